@@ -13,8 +13,8 @@ const packr = new Packr({ useRecords: false, int64AsType: 'number', copyBuffers:
 /** Encodes `value` into a new buffer, with `reserve` free bytes (at most 255) before it. */
 export function pack(value: MsgpackValue, reserve = 0): Uint8Array {
   const packed = reserve === 0 ? packr.pack(value) : packr.pack(value, RESERVE_START_SPACE + reserve)
-  // The packer writes into a buffer of several times the largest value so far, which even a short result would keep in memory.
-  packr.position = 0
+  // All packers of the process share one buffer of several times the largest value so far, which even a short result
+  // would keep in memory. The application's results live in that buffer too, so its position must never be reset.
   return copyPooled(packed)
 }
 

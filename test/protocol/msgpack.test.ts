@@ -1,4 +1,5 @@
 // What is packed stays as it is, and takes no more memory than it needs.
+import { pack as packOfApplication, unpack as unpackOfApplication } from 'msgpackr'
 import { t } from 'tap'
 import { pack, unpack } from '../../lib/protocol/msgpack.ts'
 
@@ -15,5 +16,18 @@ t.test('later results do not change earlier ones, with and without free bytes be
   t.same(
     packed.map((bytes, at) => unpack(bytes.subarray(at * 10))),
     values
+  )
+})
+
+t.test('what the application has packed with the same msgpackr stays as it is', async t => {
+  const jobs = Array.from({ length: 500 }, (_, id) => ({ id, payee: 'a'.repeat(id) }))
+  const packed = jobs.map(job => {
+    const bytes = packOfApplication(job)
+    pack(['a secret of the store'.repeat(job.id), job.id], job.id % 2 === 0 ? 0 : 16)
+    return bytes
+  })
+  t.same(
+    packed.map(bytes => unpackOfApplication(bytes)),
+    jobs
   )
 })
