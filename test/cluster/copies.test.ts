@@ -1,5 +1,5 @@
 // The copy of a cluster outside of it: written by the leader, listed, and restored at a time or revision.
-import { renameSync } from 'node:fs'
+import { renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/server/embed.ts'
@@ -157,4 +157,42 @@ t.test('a copy that was away goes on, and nothing waits for it', async t => {
   await until('the copy is level', async () => (await lag()) === 0)
   await store.stop()
   t.equal((await (await restored(t, copyTo)).db.get('large/4'))?.value, `59${value}`)
+})
+
+t.test(
+  'a restored cluster that is lost before its first full backup is followed by one with the same data',
+  async t => {
+    const folder = t.testdir({ copy: {} })
+    const copyTo = `file://${folder}/copy`
+    const start = (name: string) =>
+      startStore({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
+    const first = await start('first')
+    await first.db.put('order', 'paid')
+    await copied(copyTo, first)
+    await first.stop()
+    const second = await start('second')
+    const { clusterId } = second.status()
+    await until('the second cluster owns the backup', async () => (await listed(copyTo)).length === 2)
+    await second.stop()
+    for (const part of ['state', 'log']) rmSync(join(folder, 'copy', clusterId, part), { recursive: true, force: true })
+    const third = await start('third')
+    t.teardown(() => third.stop())
+    t.equal((await third.db.get('order'))?.value, 'paid')
+  }
+)
+
+t.test("an application's backup is restored when a new term begins right after the full backup", async t => {
+  const folder = t.testdir({ copy: {} })
+  const copyTo = `file://${folder}/copy`
+  const start = (name: string) =>
+    startNode({ ...options, dataDir: join(folder, name), machine: new List(), copyTo, restoreFromCopy: true })
+  for (const word of ['a', 'b']) {
+    const node = await start('first')
+    await node.propose(word)
+    await copied(copyTo, node)
+    await node.stop()
+  }
+  const next = await start('second')
+  t.teardown(() => next.stop())
+  t.equal(Buffer.from(await next.query('')).toString(), 'a b')
 })
