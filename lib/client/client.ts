@@ -38,10 +38,12 @@ export type {
   CallOptions,
   ChangeOptions,
   ClientOptions,
+  CommitOptions,
   CountOptions,
   DeleteOptions,
   DeleteRangeOptions,
   Duration,
+  FencingOptions,
   FencingRef,
   GetOptions,
   IncrementOptions,
@@ -51,6 +53,7 @@ export type {
   PutOptions,
   RangeOptions,
   ReadOptions,
+  TransactOptions,
   TransactRangeOptions,
   WriteOptions
 } from './options.ts'
@@ -73,7 +76,7 @@ export { Store } from './store.ts'
 export { type Comparison, cmp } from './txn/comparisons.ts'
 export type { DeleteRangeResult } from './txn/delete-range.ts'
 export { type Op, op, type Responses } from './txn/operations.ts'
-export type { Transaction } from './txn/optimistic-txn.ts'
+export type { Transaction, TransactionParticipant } from './txn/optimistic-txn.ts'
 export type { Txn, TxnResult } from './txn/txn.ts'
 export type { EventsOptions, PublishedEvent } from './watch/events.ts'
 export type { Mirror, MirrorErrorListener, MirrorListener } from './watch/mirror.ts'

@@ -14,6 +14,7 @@ import type { KeyRange } from '../protocol/kv/fields.ts'
 import { checkSize, formatKey, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
 import { ownCopy } from './own-copy.ts'
+import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
 
 /** Encodes and decodes values. `decode` gets a copy of the bytes, which it may keep. */
 export interface Codec<V> {
@@ -21,6 +22,12 @@ export interface Codec<V> {
   encode(value: V): Uint8Array
   /** The value of stored bytes. May throw if they are none of this encoding. */
   decode(bytes: Uint8Array): V
+}
+
+/** A codec, and what the client knows about its format. */
+export interface ValueCodec extends Codec<unknown> {
+  /** Absent for all formats but JSON. `schema`: a schema validates each value. */
+  readonly format?: 'json' | 'schema'
 }
 
 /** A key: text, which is stored as UTF-8, or bytes. At most 8,192 bytes. */
@@ -147,7 +154,8 @@ export const binary: Codec<Uint8Array> = {
   decode: ownCopy
 }
 
-export const json: Codec<unknown> = {
+export const json: ValueCodec = {
+  format: 'json',
   encode(value) {
     const text = JSON.stringify(value) as string | undefined
     if (text === undefined) refuseInput(`the value is ${typeof value}, which JSON does not have`)
@@ -191,7 +199,7 @@ export class ResultDiscarded extends NoResult {
 }
 
 /** The codec that `valueEncoding` selects. @throws StrettoError BAD_REQUEST */
-export function codecOf(encoding: unknown): Codec<unknown> {
+export function codecOf(encoding: unknown): ValueCodec {
   if (encoding === undefined || encoding === 'utf8') return utf8
   if (encoding === 'json') return json
   if (encoding === 'bytes') return binary
@@ -217,21 +225,52 @@ function isCodec(value: unknown): value is Codec<unknown> {
 
 export class Namespace {
   readonly prefix: Uint8Array
-  readonly codec: Codec<unknown>
+  readonly codec: ValueCodec
+  /** A typed namespace does not contain the keys that stretto keeps for itself. */
+  readonly isTyped: boolean
 
-  constructor(prefix: Uint8Array, codec: Codec<unknown>) {
+  constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false) {
     this.prefix = prefix
     this.codec = codec
+    this.isTyped = isTyped
   }
 
   /** A namespace inside this one. @throws StrettoError BAD_REQUEST, TOO_LARGE */
-  within(prefix: Key, codec: Codec<unknown> = this.codec): Namespace {
-    return new Namespace(this.bound(prefix), codec)
+  within(prefix: Key, codec = this.codec, isTyped = this.isTyped): Namespace {
+    return new Namespace(this.bound(prefix), codec, isTyped)
+  }
+
+  /** A namespace inside this one that shows all keys, and values as they are stored. */
+  raw(prefix: Key = ''): Namespace {
+    return this.within(prefix, binary, false)
   }
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   toStoredKey(key: Key): Uint8Array {
     return this.#withPrefix(encodeKey(key))
+  }
+
+  /** Like `toStoredKey`, for a key that gets a value: no range or watch would show a reserved one. */
+  toWrittenKey(key: Key): Uint8Array {
+    const stored = this.toStoredKey(key)
+    if (!this.isTyped || reservedRangeOf(stored) === null) return stored
+    refuseInput('the key is reserved for locks, semaphores, elections and queues')
+  }
+
+  /** The bytes that `append` adds to a value. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+  appended(value: unknown): Uint8Array {
+    if (this.codec.format === undefined) return this.value(value)
+    refuseInput('`append` would turn a JSON value into invalid JSON; use `update`')
+  }
+
+  /** Whether reads of this range leave out the reserved keys. */
+  hidesReserved(range: KeyRange): boolean {
+    return this.isTyped && !isReservedRange(range)
+  }
+
+  /** The parts of a range that a node is to evaluate: one, unless reserved keys of this namespace lie in between. */
+  split(range: KeyRange): KeyRange[] {
+    return this.isTyped ? splitAroundReserved(range, this.prefix) : [range]
   }
 
   /** The beginning or end of a range, which unlike a key may be empty. */

@@ -51,14 +51,24 @@ export interface IncrementOptions extends ChangeOptions {
   readonly ttl?: Duration | undefined
 }
 
+/** The option of writes that a lock protects. */
+export interface FencingOptions {
+  /** Applies only while this lock is held; otherwise the cluster rejects the write with FENCED. */
+  readonly fencing?: FencingRef | undefined
+}
+
+/** Options of `commit` of a transaction. */
+export interface CommitOptions extends ChangeOptions, FencingOptions {}
+
+/** Options of `transact`. */
+export interface TransactOptions extends CallOptions, FencingOptions {}
+
 /** Options of `delete`. */
-export interface DeleteOptions extends ChangeOptions {
+export interface DeleteOptions extends ChangeOptions, FencingOptions {
   /** Applies only if the entry was last changed at this revision; 0: only if the key does not exist. */
   readonly ifRevision?: number | undefined
   /** Adds the previous entry to the result. */
   readonly previous?: boolean | undefined
-  /** Applies only while this lock is held; otherwise the cluster rejects the write with FENCED. */
-  readonly fencing?: FencingRef | undefined
 }
 
 /** When a key expires. With neither option it does not, even if it had a lease before. */
@@ -175,11 +185,14 @@ export const knownOptions = {
   lease: ['ttl', 'lease'],
   transactRange: [...boundNames, 'limit', 'reverse'],
   opPut: ['previous', 'ttl', 'lease'],
+  opAdd: ['ttl'],
   opDelete: ['previous'],
   opRange: [...boundNames, 'limit', 'reverse', 'keysOnly'],
   opTxn: ['if', 'then', 'else'],
   write: [...callNames, 'notAfter'],
   change: changeNames,
+  commit: [...changeNames, 'fencing'],
+  transact: [...callNames, 'fencing'],
   grant: [...callNames, 'notAfter', 'ttl'],
   leaseOf: [...readNames, 'keys'],
   leases: readNames,

@@ -106,11 +106,11 @@ export const emptyRangeSettings: RangeSettings = {
 export function parseRangeOptions(options: RangeOptions, namespace: Namespace, timeoutMs: number): RangeSettings {
   rejectUnknownOptions(options, knownOptions.range)
   const { limit, timeout, signal = null, reverse = false, keysOnly = false, explain = false } = options
-  const { from, to } = namespace.range(options)
+  const range = namespace.range(options)
   // Properties that follow a spread would cost 10 µs, more than the rest of the call.
   return {
-    from,
-    to,
+    from: range.from,
+    to: range.to,
     limit: limit === undefined ? 0 : parseCount(limit, 'limit', 1),
     reverse,
     keysOnly,
@@ -120,7 +120,8 @@ export function parseRangeOptions(options: RangeOptions, namespace: Namespace, t
     maxAgeMs: maxStalenessOf(options),
     timeoutMs: timeout === undefined ? timeoutMs : parseMs(timeout, 'timeout'),
     signal,
-    explain
+    explain,
+    hidesReserved: namespace.hidesReserved(range)
   }
 }
 

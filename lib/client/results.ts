@@ -108,11 +108,6 @@ export function toClientEntry(
   return entryWith(value ?? namespace.decode(entry.value, key), entry, namespace, key)
 }
 
-/** Decodes an entry that was requested with `keysOnly`. */
-export function decodeKeyOnlyEntry(packed: MsgpackValue | undefined, namespace: Namespace): Entry<null> {
-  return withoutValue(readEntry(packed), namespace)
-}
-
 /** The entry as the client shows it where its value is not known. */
 export function withoutValue(entry: PackedEntry, namespace: Namespace): Entry<null> {
   return entryWith(null, entry, namespace, namespace.toUserKey(entry.key))

@@ -1,6 +1,7 @@
 // Typed namespaces: a validator with the Standard Schema interface (zod, valibot, arktype, ...) as a value encoding.
 import { refuseInput } from '../base/errors.ts'
-import { type Codec, codecOf } from './encoding.ts'
+import { codecOf, json, type ValueCodec } from './encoding.ts'
+import { valueDifference } from './value-difference.ts'
 
 /** The Standard Schema interface, version 1: https://standardschema.dev. */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -23,32 +24,51 @@ interface Issue {
 const issuesShown = 5
 
 /** The codec for a codec, the name of an encoding, or a schema. @throws StrettoError BAD_REQUEST */
-export function codecFor(described: unknown): Codec<unknown> {
+export function codecFor(described: unknown): ValueCodec {
   return isSchema(described) ? checked(described) : codecOf(described)
 }
 
-/** Stores values as JSON, and validates them when they are written and when they are read. */
-function checked(schema: StandardSchema): Codec<unknown> {
-  const json = codecOf('json')
+/**
+ * Stores the output of the schema as JSON, and validates it again when it is read: other programs may have written it.
+ * So a write is accepted only if its output survives JSON and a second validation unchanged.
+ */
+function checked(schema: StandardSchema): ValueCodec {
   return {
-    encode: value => json.encode(validate(schema, value)),
+    format: 'schema',
+    encode(value) {
+      const output = validate(schema, value)
+      const bytes = json.encode(output)
+      const read = validateNow(schema, json.decode(bytes))
+      const fault = read.issues === undefined ? valueDifference(output, read.value) : issuesText(read.issues)
+      if (fault === null) return bytes
+      refuseInput(
+        `the value could not be read back, since the schema must accept its own output as JSON and leave it unchanged: ${fault}`
+      )
+    },
     decode: bytes => validate(schema, json.decode(bytes))
   }
 }
 
 /** @throws StrettoError BAD_REQUEST with the issues that the schema reports */
 function validate(schema: StandardSchema, value: unknown): unknown {
-  const validated = schema['~standard'].validate(value)
-  if ('then' in validated) {
-    // The call fails in any case: a rejection of this promise needs no handler.
-    Promise.resolve(validated).catch(() => {})
-    refuseInput('the schema validates asynchronously; use one that validates synchronously')
-  }
+  const validated = validateNow(schema, value)
   if (validated.issues === undefined) return validated.value
-  const { issues } = validated
+  refuseInput(`the value does not match its schema: ${issuesText(validated.issues)}`)
+}
+
+/** @throws StrettoError BAD_REQUEST if the schema is asynchronous */
+function validateNow(schema: StandardSchema, value: unknown): Validated<unknown> {
+  const validated = schema['~standard'].validate(value)
+  if (!('then' in validated)) return validated
+  // The call fails in any case: a rejection of this promise needs no handler.
+  Promise.resolve(validated).catch(() => {})
+  refuseInput('the schema validates asynchronously; use one that validates synchronously')
+}
+
+function issuesText(issues: readonly Issue[]): string {
   const shown = issues.slice(0, issuesShown).map(issueText)
   if (issues.length > issuesShown) shown.push(`and ${issues.length - issuesShown} more`)
-  refuseInput(`the value does not match its schema: ${shown.join('; ')}`)
+  return shown.join('; ')
 }
 
 /** "address.city: expected a text" */

@@ -74,6 +74,7 @@ export class StoreReader<V> {
     return this.sessionClient.attempt(() => {
       rejectUnknownOptions(options, knownOptions.count)
       const range = this.storeNamespace.range(options)
+      if (this.storeNamespace.hidesReserved(range)) return this.#countKeys(options)
       return this.#query('count', [packCount(range, atRevisionOf(options))], [], range.from.length, options)
     })
   }
@@ -106,7 +107,7 @@ export class StoreReader<V> {
    */
   async mirror(options: Bounds & Pick<WatchOptions, 'signal' | 'undecodable'> = {}): Promise<Mirror<V>> {
     if (typeof options !== 'object') rejectUnknownOptions(options, knownOptions.bounds)
-    const mirror = new LiveMirror<V>(this.watch({ ...options, initial: true }))
+    const mirror = new LiveMirror<V>(this.watch({ ...options, initial: true }), options.signal)
     await mirror.begin()
     return mirror
   }
@@ -129,6 +130,14 @@ export class StoreReader<V> {
       failed.fail(error)
       return failed
     }
+  }
+
+  /** A node cannot tell reserved keys from others, so the client counts. */
+  async #countKeys(options: CountOptions): Promise<number> {
+    const keys = this.range({ ...options, keysOnly: true })
+    let count = 0
+    while ((await keys.next()).done !== true) count++
+    return count
   }
 
   #get(kind: ReadKind, keys: readonly Key[], options: GetOptions = noOptions): Promise<never> {

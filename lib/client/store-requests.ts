@@ -1,9 +1,10 @@
 // Requests that concern no namespace: for leases, users, quotas and the history of the store, and for entries as they are stored.
 
 import { type Command, packCommand } from '../protocol/kv/commands.ts'
+import { packGet } from '../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
-import { binary, Namespace, type ReceivedKey, toBinaryString } from './encoding.ts'
-import type { ReadOptions } from './options.ts'
+import { binary, fromBinaryString, Namespace, type ReceivedKey, toBinaryString } from './encoding.ts'
+import type { CallOptions, ReadOptions } from './options.ts'
 import { defaultRangeSettings, type Range, type RangeSettings, RangeStream } from './read/range.ts'
 import { PendingRead } from './read/read-queue.ts'
 import { requirementsOf } from './request-options.ts'
@@ -36,6 +37,34 @@ export async function readAll(
   const entries: RawEntry[] = []
   for await (const entry of open) entries.push(entry)
   return { revision: open.revision ?? 0, entries }
+}
+
+export interface SnapshotReadResult {
+  readonly revision: number
+  readonly entries: readonly (RawEntry | null)[]
+}
+
+/** Reads entries at one revision: `at`, or the present one if that is 0. `keys`: one character for each byte. */
+export function readSnapshot(
+  session: SessionClient,
+  keys: readonly string[],
+  at: number,
+  options: CallOptions
+): Promise<SnapshotReadResult> {
+  const requests = keys.map(key => packGet(fromBinaryString(key), at))
+  const bytes = keys.reduce((sum, key) => sum + key.length + 4, 0)
+  const read = new PendingRead('snapshot', rawNamespace, requests, keys, bytes)
+  return session.attempt((): Promise<SnapshotReadResult> => {
+    const terms = { maxAgeMs: 0, deadline: session.deadline(options), ...snapshotRequirements(at) }
+    return session.sendRead(read, terms, options.signal)
+  })
+}
+
+/** The state at a past revision never changes, so any node that has reached the revision can answer. */
+export function snapshotRequirements(at: number) {
+  return at === 0
+    ? ({ consistency: 'linearizable', minRevision: 0, atRevision: 0 } as const)
+    : ({ consistency: 'session', minRevision: at, atRevision: at } as const)
 }
 
 /** Approximate size of a query, in bytes. */

@@ -8,36 +8,42 @@ import {
   packCommand
 } from '../protocol/kv/commands.ts'
 import { keyBytesMax } from '../protocol/kv/fields.ts'
-import { binary, type Codec, type Key, Namespace } from './encoding.ts'
+import type { Codec, Key } from './encoding.ts'
 import { Election } from './lock/election.ts'
 import { type Holder, type LockKind, readHolders } from './lock/holder.ts'
 import { type Lease, letExpireSoon } from './lock/lease.ts'
 import type { AcquireOptions } from './lock/lease-guard.ts'
 import type { GrantOptions, Leases } from './lock/leases.ts'
-import { acquireLock, type Lock, type LockContext, reservedPrefix } from './lock/lock.ts'
+import { acquireLock, type Lock, type LockContext } from './lock/lock.ts'
 import { Semaphore } from './lock/semaphore.ts'
 import {
   type CallOptions,
   type ChangeOptions,
   checkFunction,
-  checkNumber,
   type DeleteOptions,
   type DeleteRangeOptions,
+  type Duration,
   type IncrementOptions,
   knownOptions,
   type NamedBounds,
   type PutOptions,
   type ReadOptions,
-  rejectUnknownOptions
+  rejectUnknownOptions,
+  type TransactOptions
 } from './options.ts'
 import { conditionOf, fencingOf, leaseOf } from './request-options.ts'
+import { reservedPrefix } from './reserved-keys.ts'
 import type { AppendResult, DeleteResult, IncrementResult, PutResult, Resolution } from './results.ts'
 import { codecFor, type StandardSchema } from './schema.ts'
 import { StoreReader } from './store-reader.ts'
 import { type DeleteRangeResult, deleteRangeInPages } from './txn/delete-range.ts'
-import { runOptimisticTxn, type Transaction } from './txn/optimistic-txn.ts'
+import { sequenceOf } from './txn/encode-txn.ts'
+import { expiringIncrement, incrementedValue, numberCommand } from './txn/number-commands.ts'
+import { runOptimisticTxn, Transaction } from './txn/optimistic-txn.ts'
+import { sendPackedTxn } from './txn/send-txn.ts'
+import type { TransactionAttempt } from './txn/transaction-attempt.ts'
 import { Txn } from './txn/txn.ts'
-import { expiringIncrement, type TouchOptions, touch } from './write/expiring.ts'
+import { type TouchOptions, touch } from './write/expiring.ts'
 import {
   decodeDeleted,
   decodeLength,
@@ -53,21 +59,29 @@ import { type UpdateFunction, type UpdateOptions, type UpdateResult, update } fr
 /** Room for the name of a lease in a queue, and for the bound after it. */
 const leaseNameMax = 20
 
+/** The key of a counter. In a namespace whose values cannot be numbers, no key has this type. */
+type CounterKey<V> = unknown extends V
+  ? Key
+  : [Extract<V, number | bigint | string | Uint8Array>] extends [never]
+    ? never
+    : Key
+
 /**
  * All keys, or those under a prefix. Calls reject with a `StrettoError`, whose `fate` says whether a write may have been
- * applied, or with the reason of their signal.
+ * applied, or with the reason of their signal. `V` is the type of the values that reads return, `In` the type that
+ * writes take; they differ only with a schema.
  */
-export class Store<V = string> extends StoreReader<V> {
+export class Store<V = string, In = V> extends StoreReader<V> {
   /**
    * Stores a value: `const { revision } = await db.put('a', '1')`. Rejects with CONDITION_FAILED if `ifRevision` or
    * `ifAbsent` does not hold, with FENCED if the lock of `fencing` is lost, and with LEASE_NOT_FOUND if the `lease` has
    * ended.
    */
-  put(key: Key, value: V, options?: PutOptions): Promise<PutResult<V>> {
+  put(key: Key, value: In, options?: PutOptions): Promise<PutResult<V>> {
     return this.sessionClient.attempt(() => {
       if (options === undefined) {
         // The most frequent call: packed directly, without a command object.
-        const name = this.storeNamespace.toStoredKey(key)
+        const name = this.storeNamespace.toWrittenKey(key)
         const bytes = this.storeNamespace.value(value)
         const command = [commandOp.put, name, bytes]
         return this.sessionClient.sendWrite({
@@ -78,20 +92,23 @@ export class Store<V = string> extends StoreReader<V> {
         })
       }
       rejectUnknownOptions(options, knownOptions.put)
-      const { previous = false } = options
-      const bytes = this.storeNamespace.value(value)
-      const command: PutCommand = {
-        op: 'put',
-        key: this.storeNamespace.toStoredKey(key),
-        value: bytes,
-        ifRevision: conditionOf(options),
-        previous,
-        ...leaseOf(options),
-        fencing: fencingOf(options)
-      }
-      const read = previous || options.ttl !== undefined ? putDecoder(this.storeNamespace, previous) : decodeRevision
-      return this.#write(read, command, bytes.length, options)
+      return this.#putBytes(key, this.storeNamespace.value(value), options)
     })
+  }
+
+  #putBytes(key: Key, bytes: Uint8Array, options: PutOptions): Promise<PutResult<V>> {
+    const { previous = false } = options
+    const command: PutCommand = {
+      op: 'put',
+      key: this.storeNamespace.toWrittenKey(key),
+      value: bytes,
+      ifRevision: conditionOf(options),
+      previous,
+      ...leaseOf(options),
+      fencing: fencingOf(options)
+    }
+    const read = previous || options.ttl !== undefined ? putDecoder(this.storeNamespace, previous) : decodeRevision
+    return this.#write(read, command, bytes.length, options)
   }
 
   /**
@@ -115,39 +132,37 @@ export class Store<V = string> extends StoreReader<V> {
 
   /**
    * Adds `by` to an integer; an absent key counts as 0: `const { value } = await db.increment('visits')`. Rejects with
-   * BAD_REQUEST if the value is no integer in decimal.
+   * BAD_REQUEST if the value is no integer in decimal, or if the schema of the namespace rejects the result.
    */
-  increment(key: Key, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
+  increment(key: CounterKey<V>, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => {
       if (options?.ttl === undefined) return this.#updateNumber('increment', key, by, options)
       const { ttl, ...others } = options
-      rejectUnknownOptions(others, knownOptions.change)
-      checkNumber('increment', by)
-      return this.sessionClient.sendWrite(expiringIncrement(this.storeNamespace, key, by, ttl), others)
+      return this.#updateNumber('increment', key, by, others, ttl)
     })
   }
 
   /** Stores `number` if the value is greater or the key is absent: `await db.min('best/seconds', 42)`. */
-  min(key: Key, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+  min(key: CounterKey<V>, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => this.#updateNumber('min', key, number, options))
   }
 
   /** Stores `number` if the value is less or the key is absent: `await db.max('high-score', 9000)`. */
-  max(key: Key, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+  max(key: CounterKey<V>, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => this.#updateNumber('max', key, number, options))
   }
 
   /**
    * Appends the encoded `value` to the stored one: `await db.append('log/today', 'started\n')`. `length` is the new
-   * size in bytes.
+   * size in bytes. Rejects with BAD_REQUEST in a namespace of JSON values.
    */
-  append(key: Key, value: V, options: ChangeOptions = {}): Promise<AppendResult> {
+  append(key: Key, value: In, options: ChangeOptions = {}): Promise<AppendResult> {
     return this.sessionClient.attempt(() => {
       rejectUnknownOptions(options, knownOptions.change)
       const command = {
         op: 'append',
-        key: this.storeNamespace.toStoredKey(key),
-        value: this.storeNamespace.value(value)
+        key: this.storeNamespace.toWrittenKey(key),
+        value: this.storeNamespace.appended(value)
       } as const
       return this.#write(decodeLength, command, command.value.length, options)
     })
@@ -168,8 +183,9 @@ export class Store<V = string> extends StoreReader<V> {
    * String(Number(value) - 1))`. If another write interferes, calls `change` again, until the deadline. `change` gets
    * null if the key does not exist. The key keeps its lease unless `ttl` or `lease` is given.
    */
-  update(key: Key, change: UpdateFunction<V>, options: UpdateOptions = {}): Promise<UpdateResult<V>> {
-    return this.sessionClient.attempt(() => update(this, this.sessionClient, key, change, options))
+  update(key: Key, change: UpdateFunction<V, In>, options: UpdateOptions = {}): Promise<UpdateResult<V>> {
+    const store = { namespace: this.storeNamespace, get: this.get.bind(this), putBytes: this.#putBytes.bind(this) }
+    return this.sessionClient.attempt(() => update<V, In>(store, this.sessionClient, key, change, options))
   }
 
   /**
@@ -178,8 +194,7 @@ export class Store<V = string> extends StoreReader<V> {
    */
   touch(key: Key, options: TouchOptions = {}): Promise<boolean> {
     return this.sessionClient.attempt(() => {
-      const { prefix } = this.storeNamespace
-      const values = new Store<Uint8Array>(this.sessionClient, new Namespace(prefix, binary))
+      const values = new Store<Uint8Array>(this.sessionClient, this.storeNamespace.raw())
       return touch(values, this.sessionClient, this.leases, key, options)
     })
   }
@@ -198,17 +213,24 @@ export class Store<V = string> extends StoreReader<V> {
   }
 
   /** Begins an atomic transaction: `await db.txn().if(cmp('a').absent()).then(op.put('a', '1')).else(op.get('a')).commit()`. */
-  txn(): Txn<V> {
-    return new Txn<V>(this.sessionClient, this.storeNamespace)
+  txn(): Txn<V, [], [], In> {
+    return new Txn<V, [], [], In>(this.sessionClient, this.storeNamespace)
   }
 
   /**
    * Runs `body` as an optimistic transaction and returns its result: `await db.transact(async tx => tx.put('b', (await
    * tx.get('a'))?.value ?? ''))`. The writes are stored only if nothing that `body` read has changed; otherwise `body`
-   * runs again, until the deadline. If `body` throws, nothing is written and the call rejects.
+   * runs again, until the deadline. If `body` throws, nothing is written and the call rejects. Other
+   * namespaces take part through `tx.in(namespace)`.
    */
-  transact<T>(body: (tx: Transaction<V>) => Promise<T> | T, options: CallOptions = {}): Promise<T> {
+  transact<T>(body: (tx: Transaction<V, In>) => Promise<T> | T, options: TransactOptions = {}): Promise<T> {
     return this.sessionClient.attempt(() => runOptimisticTxn(this.sessionClient, this.storeNamespace, body, options))
+  }
+
+  /** Called by `tx.in`. */
+  joinTransaction(attempt: TransactionAttempt): Transaction<V, In> {
+    attempt.checkClient(this.sessionClient)
+    return new Transaction(attempt, this.storeNamespace)
   }
 
   /**
@@ -247,10 +269,12 @@ export class Store<V = string> extends StoreReader<V> {
    * Names an election: `const leadership = await db.election('scheduler').campaign('me')`. One client leads at a time,
    * and all clients can observe it. Throws a StrettoError BAD_REQUEST for an invalid name.
    */
-  election(name: string): Election<V> {
+  election(name: string): Election<V, In> {
     const namespace = this.storeNamespace.within(reservedPrefix('election', name))
     const candidates = new Store<V>(this.sessionClient, namespace)
-    return new Election<V>(this.#lockContext('election', name), candidates, value => this.storeNamespace.value(value))
+    return new Election<V, In>(this.#lockContext('election', name), candidates, value =>
+      this.storeNamespace.value(value)
+    )
   }
 
   /**
@@ -271,23 +295,25 @@ export class Store<V = string> extends StoreReader<V> {
 
   /**
    * A namespace whose values have an encoding of their own, or match a schema (Standard Schema: zod, valibot, ...) and
-   * are stored as JSON: `const users = db.sub('users/', 'json')`. Writes and reads of values that do not match reject
-   * with BAD_REQUEST. Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix or encoding.
+   * are stored as JSON: `const users = db.sub('users/', 'json')`. With a schema, writes take its input type and reads
+   * return its output type. A value that does not match, or that could not be read back unchanged, rejects with
+   * BAD_REQUEST. Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix or encoding.
    */
+  sub<Input, T>(prefix: Key, described: StandardSchema<Input, T>): Store<T, Input>
   sub<T>(prefix: Key, described: Codec<T> | StandardSchema<unknown, T>): Store<T>
   sub(prefix: Key, described: 'utf8'): Store
   sub(prefix: Key, described: 'bytes'): Store<Uint8Array>
   sub<T = unknown>(prefix: Key, described: 'json'): Store<T>
   sub<T>(prefix: Key, described: unknown): Store<T> {
-    return new Store<T>(this.sessionClient, this.storeNamespace.within(prefix, codecFor(described)))
+    return new Store<T>(this.sessionClient, this.storeNamespace.within(prefix, codecFor(described), true))
   }
 
   /**
    * The same interface for the keys under `prefix`, which callers do not see: `const team = db.namespace('team-a/')`.
    * Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix.
    */
-  namespace(prefix: Key): Store<V> {
-    return new Store<V>(this.sessionClient, this.storeNamespace.within(prefix))
+  namespace(prefix: Key): Store<V, In> {
+    return new Store<V, In>(this.sessionClient, this.storeNamespace.within(prefix))
   }
 
   /**
@@ -305,7 +331,7 @@ export class Store<V = string> extends StoreReader<V> {
   #lockContext(kind: LockKind, name: string): LockContext {
     const { sessionClient } = this
     const { context, leases, description } = sessionClient
-    const namespace = this.storeNamespace.within(reservedPrefix(kind, name), binary)
+    const namespace = this.storeNamespace.raw(reservedPrefix(kind, name))
     // A long name leaves no room for it.
     const hasRoom = namespace.prefix.length + 3 * description.length + leaseNameMax <= keyBytesMax
     return {
@@ -327,10 +353,22 @@ export class Store<V = string> extends StoreReader<V> {
     }
   }
 
-  #updateNumber(op: NumberCommand['op'], key: Key, by: number, options: ChangeOptions): Promise<IncrementResult> {
+  #updateNumber(
+    name: NumberCommand['op'],
+    key: Key,
+    by: number,
+    options: ChangeOptions,
+    ttl?: Duration
+  ): Promise<IncrementResult> {
     rejectUnknownOptions(options, knownOptions.change)
-    checkNumber(op, by)
-    return this.#write(decodeNumberValue, { op, key: this.storeNamespace.toStoredKey(key), by }, 0, options)
+    const { sessionClient, storeNamespace } = this
+    const command = numberCommand(name, storeNamespace, key, by)
+    if (ttl === undefined && storeNamespace.codec.format !== 'schema')
+      return this.#write(decodeNumberValue, command, 0, options)
+    const txn = ttl === undefined ? sequenceOf([command]) : expiringIncrement(command, ttl)
+    return sendPackedTxn(sessionClient, storeNamespace, txn, options, (revision, answer) => {
+      return answer === null ? { revision, resultGone: true } : { value: incrementedValue(answer, by), revision }
+    })
   }
 
   #write(

@@ -383,7 +383,7 @@ void t.test('while a leader stays, asking for it does not read the other candida
     },
     watch: options => store.watch(options)
   }
-  const election = new Election<string>({} as LockContext, candidates, value => Buffer.from(value))
+  const election = new Election<string>({} as LockContext, candidates, value => Buffer.from(String(value)))
   for (let times = 0; times < 3; times++) t.match(await sim.end(election.leader()), { value: 'one' })
   t.equal(ranges, 1)
   await sim.end(held.release())

@@ -25,15 +25,15 @@ export interface CandidateStore<V> {
 }
 
 /** Elects one leader at a time. Create it with `db.election(name)`. */
-export class Election<V> {
+export class Election<V, In = V> {
   readonly #context: LockContext
   readonly #candidates: CandidateStore<V>
-  readonly #encode: (value: V) => Uint8Array
+  readonly #encode: (value: unknown) => Uint8Array
   #held: Held | null = null
   /** The leader that was read last. It leads for as long as its key exists: see `WaitQueue`. */
   #known: Entry<V> | undefined
 
-  constructor(context: LockContext, candidates: CandidateStore<V>, encode: (value: V) => Uint8Array) {
+  constructor(context: LockContext, candidates: CandidateStore<V>, encode: (value: unknown) => Uint8Array) {
     this.#context = context
     this.#candidates = candidates
     this.#encode = encode
@@ -43,7 +43,7 @@ export class Election<V> {
    * Resolves when this candidate leads: `await using leadership = await election.campaign('me')`. Rejects with the same
    * errors as `lock`.
    */
-  async campaign(value: V, options: AcquireOptions = {}): Promise<Held> {
+  async campaign(value: In, options: AcquireOptions = {}): Promise<Held> {
     const held = await acquireLock(this.#context, options, this.#encode(value))
     this.#held = held
     return held

@@ -1,6 +1,6 @@
 // Locks: one holder at a time, granted in the order of the requests, with a fencing token for writes under the lock.
 import type { Env } from '../../base/env.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors.ts'
 import { addAbortListener, removeAbortListener } from '../core/call.ts'
 import type { CallOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
@@ -28,12 +28,6 @@ export interface LockContext {
   readonly leases: Leases
   /** Begins the name of a key that joins a queue now. These names rise in about the order of joining, whichever client joins. */
   newName(options: CallOptions): Promise<string>
-}
-
-/** A prefix that begins with the character 0, which keeps these keys apart from those of users. @throws StrettoError BAD_REQUEST */
-export function reservedPrefix(kind: string, name: string): string {
-  if (typeof name === 'string' && name !== '' && !name.includes('\0')) return `\0${kind}\0${name}\0`
-  refuseInput(`the name of a ${kind} must be a non-empty string without the character 0`)
 }
 
 const nothing = new Uint8Array(0)

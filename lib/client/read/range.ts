@@ -1,5 +1,6 @@
 // Streams the entries of a range, all at one revision, in pages. The node sends only as fast as the consumer reads, and another one
 // continues after the last entry.
+import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import {
   type Consistency,
@@ -9,6 +10,7 @@ import {
   writeControlFrame,
   writeQueryFrame
 } from '../../protocol/client.ts'
+import type { KeyRange } from '../../protocol/kv/fields.ts'
 import { packScan, type Scan } from '../../protocol/kv/queries.ts'
 import type { EntryWithKey } from '../../protocol/kv/read-page.ts'
 import { requestTimings } from '../../protocol/timings.ts'
@@ -27,6 +29,7 @@ import {
   UndecodableValue,
   undecodableError
 } from '../encoding.ts'
+import { reservedRangeOf } from '../reserved-keys.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
 import { readTextPage } from './text-page.ts'
 
@@ -42,6 +45,8 @@ export interface RangeSettings extends Scan {
   readonly timeoutMs: number
   readonly signal: AbortSignal | null
   readonly explain: boolean
+  /** Leaves out the keys that stretto keeps for itself. They do not count towards `limit`. */
+  readonly hidesReserved: boolean
 }
 
 /** Default settings of a range, except its bounds and timeout. */
@@ -54,7 +59,8 @@ export const defaultRangeSettings = {
   minRevision: 0,
   maxAgeMs: 0,
   signal: null,
-  explain: false
+  explain: false,
+  hidesReserved: false
 } as const
 
 /** The entries of a range in the order of their keys, or in reverse. */
@@ -109,8 +115,13 @@ class RangeRequest extends StreamRequest {
   #calledAt = 0
   /** The first page of the present attempt has arrived. */
   #hasPage = false
+  /** Entries that the consumer has got, and reserved ones that were left out. */
   #received = 0
-  #lastKey: Uint8Array | null = null
+  #hidden = 0
+  /** How many more entries the node may send in the present attempt. */
+  #expected = Infinity
+  /** The part of the range that follows the last received entry; null before the first one. */
+  #rest: KeyRange | null = null
 
   constructor(context: ClientContext, places: RangePlaces, settings: RangeSettings, consumer: RangeStream) {
     super(context, new ReadRoute(context.connections, settings.consistency), aheadBytesMax)
@@ -157,8 +168,8 @@ class RangeRequest extends StreamRequest {
     const { body, last } = readPage(frame)
     const { revision, entries } = readTextPage(body)
     const { explain, limit } = this.#settings
-    this.#received += entries.length
-    if (limit > 0 && this.#received > limit) throw unexpectedReply()
+    this.#expected -= entries.length
+    if (this.#expected < 0) throw unexpectedReply()
     if (this.revision !== null && this.revision !== revision)
       refuseInput('malformed response: a page has another revision than the first one')
     this.revision = revision
@@ -170,16 +181,42 @@ class RangeRequest extends StreamRequest {
     // The time begins anew with each page.
     this.context.wheel.remove(this)
     this.unreadBytes += body.length
-    const lastEntry = entries.at(-1)
-    if (lastEntry === undefined) this.consumed(body.length)
-    else this.#lastKey = typeof lastEntry.key === 'string' ? encodeText(lastEntry.key) : lastEntry.key
+    const shown = this.#shown(entries)
+    this.#received += shown.length
+    if (shown.length === 0) this.consumed(body.length)
+    const skips = entries.length > 0 && this.#passed(entries[0]!.key, entries.at(-1)!.key)
+    const isComplete = (limit > 0 && this.#received === limit) || (last && this.#expected > 0)
     if (last) this.connection = null
-    this.#consumer.receive(entries, body.length, last || this.#received === limit)
+    if (!isComplete && (last || skips)) this.follow()
+    this.#consumer.receive(shown, body.length, isComplete)
+  }
+
+  #shown(entries: readonly EntryWithKey<ReceivedKey>[]): readonly EntryWithKey<ReceivedKey>[] {
+    const { hidesReserved, limit } = this.#settings
+    if (!hidesReserved) return entries
+    const shown = entries.filter(({ key }) => reservedRangeOf(key) === null)
+    this.#hidden += entries.length - shown.length
+    return limit === 0 ? shown : shown.slice(0, limit - this.#received)
+  }
+
+  /**
+   * Notes where the range continues after a page. Returns true if the whole page belongs to one lock or queue: a queue
+   * can have millions of keys, so a new request skips the rest of them.
+   */
+  #passed(firstKey: ReceivedKey, lastKey: ReceivedKey): boolean {
+    const { from, to, reverse, hidesReserved } = this.#settings
+    const reserved = hidesReserved ? reservedRangeOf(lastKey) : null
+    const last = typeof lastKey === 'string' ? encodeText(lastKey) : lastKey
+    const start = reverse ? from : (reserved?.to ?? boundAfter(last))
+    const end = reverse ? (reserved?.from ?? last) : to
+    const isEmpty = start === null || (end !== null && compareBytes(start, end) > 0)
+    this.#rest = isEmpty ? { from: last, to: last } : { from: start, to: end }
+    return reserved !== null && compareBytes(reservedRangeOf(firstKey)?.to ?? last, reserved.to) === 0
   }
 
   protected override rejected(reply: ErrorReply): void {
     const { code, text } = reply
-    const isBroken = this.#received > 0 && this.#settings.atRevision === 0
+    const isBroken = this.#rest !== null && this.#settings.atRevision === 0
     if (!isBroken || (code !== 'COMPACTED' && code !== 'FUTURE_REVISION')) return super.rejected(reply)
     const why = `the range was interrupted, and revision ${this.revision} can no longer be read; start the range again`
     this.endWith(() => new StrettoError('UNAVAILABLE', `${why} (${text})`, { fate: 'not-applied' }))
@@ -187,7 +224,9 @@ class RangeRequest extends StreamRequest {
 
   protected override transmit(connection: Connection, now: number): void {
     this.#hasPage = false
-    if (this.#lastKey === null) this.revision = null
+    if (this.#rest === null) this.revision = null
+    const scan = this.#scan()
+    this.#expected = scan.limit === 0 ? Infinity : scan.limit
     const { consistency, minRevision, maxAgeMs, timeoutMs, explain } = this.#settings
     const { number } = this
     const frame = writeQueryFrame({
@@ -198,7 +237,7 @@ class RangeRequest extends StreamRequest {
       maxAgeMs,
       // When a range resumes, the new node may not have reached its revision yet.
       ...leastStateOf(this.context, consistency, Math.max(minRevision, this.revision ?? 0)),
-      body: packScan(this.#scan())
+      body: packScan(scan)
     })
     if (explain && this.timings === null) requestTimings(frame)
     connection.send(frame)
@@ -206,15 +245,13 @@ class RangeRequest extends StreamRequest {
   }
 
   /** The rest of the range, after the last received key and at the revision of the first page. */
-  #scan() {
-    const { from, to, limit, reverse, keysOnly, atRevision } = this.#settings
-    const last = this.#lastKey
-    if (last === null) return { from, to, limit, reverse, keysOnly, atRevision }
-    const left = limit === 0 ? 0 : limit - this.#received
-    const rest = { limit: left, reverse, keysOnly, atRevision: this.revision! }
-    if (reverse) return { from, to: last, ...rest }
-    const next = boundAfter(last)
-    return next === null ? { from: last, to: last, ...rest } : { from: next, to, ...rest }
+  #scan(): Scan {
+    const { limit, reverse, keysOnly, atRevision } = this.#settings
+    const { from, to } = this.#rest ?? this.#settings
+    if (this.#rest === null) return { from, to, limit, reverse, keysOnly, atRevision }
+    // Asking for as many more as were hidden so far passes n reserved keys in log n requests.
+    const left = limit === 0 ? 0 : limit - this.#received + this.#hidden
+    return { from, to, limit: left, reverse, keysOnly, atRevision: this.revision! }
   }
 
   override end(): void {

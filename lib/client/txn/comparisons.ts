@@ -18,9 +18,9 @@ export class Comparison<V = unknown> {
   /** Only carries the type. */
   declare readonly named: V
   /** Called by the transaction. @throws StrettoError BAD_REQUEST, TOO_LARGE */
-  readonly pack: (namespace: Namespace) => PackedComparison
+  readonly pack: (namespace: Namespace) => PackedComparison | PackedComparison[]
 
-  constructor(pack: (namespace: Namespace) => PackedComparison) {
+  constructor(pack: Comparison['pack']) {
     this.pack = pack
   }
 }
@@ -133,18 +133,21 @@ function testsOf<T>(
   const test =
     (relation: Relation) =>
     (operand: T): Comparison<never> =>
-      new Comparison(namespace => ({
-        target,
-        relation,
-        ...comparedRange(namespace, subject),
-        operand: read(namespace, operand)
-      }))
+      new Comparison(namespace =>
+        comparedRanges(namespace, subject).map(({ from, to }) => ({
+          target,
+          relation,
+          from,
+          to,
+          operand: read(namespace, operand)
+        }))
+      )
   return { eq: test('eq'), ne: test('ne'), lt: test('lt'), gt: test('gt') }
 }
 
-function comparedRange(namespace: Namespace, subject: Key | NamedBounds): Pick<PackedComparison, 'from' | 'to'> {
-  if (typeof subject === 'string' || isBytes(subject)) return { from: namespace.toStoredKey(subject), to: undefined }
-  return namedRange(namespace, subject)
+function comparedRanges(namespace: Namespace, subject: Key | NamedBounds): Pick<PackedComparison, 'from' | 'to'>[] {
+  if (typeof subject === 'string' || isBytes(subject)) return [{ from: namespace.toStoredKey(subject), to: undefined }]
+  return namespace.split(namedRange(namespace, subject))
 }
 
 /**

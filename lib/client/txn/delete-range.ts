@@ -7,10 +7,12 @@ import { abortReason } from '../core/call.ts'
 import type { WithTimings } from '../core/timings.ts'
 import { boundAfter, fromBinaryString, type Namespace } from '../encoding.ts'
 import { type DeleteRangeOptions, knownOptions, type NamedBounds, parseMs, rejectUnknownOptions } from '../options.ts'
+import { unpackResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, readAll } from '../store-requests.ts'
-import { decodeDeleted } from '../write/result-decoders.ts'
+import { decodeDeleted, type ResultDecoder } from '../write/result-decoders.ts'
 import { namedRange } from './comparisons.ts'
+import { overParts, sumOf } from './encode-txn.ts'
 
 /** The result of `deleteRange`. */
 export interface DeleteRangeResult extends WithTimings {
@@ -34,26 +36,37 @@ export async function deleteRangeInPages(
   rejectUnknownOptions(options, knownOptions.deleteRange)
   const range = namedRange(namespace, bounds)
   const { atomic = true, ...call } = options
-  if (atomic) return deleteAtOnce(session, namespace, range, call)
+  // The prefix may be that of a nested namespace, which has reserved keys of its own.
+  const nested = namespace.within(bounds.prefix ?? '')
+  const parts = namespace.split(range).flatMap(part => nested.split(part))
+  if (atomic) return deleteAtOnce(session, namespace, parts, call)
   if (call.explain === true) refuseInput('`explain` cannot be combined with `atomic: false`')
   const { timeout, signal = null, notAfter } = call
   const { env } = session.context
   const lateAt = notAfter === undefined ? null : env.now() + parseMs(notAfter, 'notAfter')
   const waiting = { signal, ...(timeout === undefined ? {} : { timeoutMs: parseMs(timeout, 'timeout') }) }
-  let { from } = range
+  let revision = 0
   let deleted = 0
   try {
-    for (;;) {
-      const page = { from, to: range.to, limit: pageKeysMax, keysOnly: true, ...waiting }
-      const { entries } = await readAll(session, page)
-      const last = lastOfPage(entries)
-      const next = last === null ? null : boundAfter(fromBinaryString(last.key))
-      const terms = lateAt === null ? call : { ...call, notAfter: Math.max(1, lateAt - env.now()) }
-      const result = await deleteAtOnce(session, namespace, { from, to: next ?? range.to }, terms)
-      deleted += result.deleted
-      if (next === null) return { revision: result.revision, deleted }
-      from = next
+    for (const part of parts) {
+      for (let from: Uint8Array | null = part.from; from !== null; ) {
+        const { entries } = await readAll(session, {
+          from,
+          to: part.to,
+          limit: pageKeysMax,
+          keysOnly: true,
+          ...waiting
+        })
+        const last = lastOfPage(entries)
+        const next: Uint8Array | null = last === null ? null : boundAfter(fromBinaryString(last.key))
+        const terms = lateAt === null ? call : { ...call, notAfter: Math.max(1, lateAt - env.now()) }
+        const result = await deleteAtOnce(session, namespace, [{ from, to: next ?? part.to }], terms)
+        revision = result.revision
+        deleted += result.deleted
+        from = next
+      }
     }
+    return { revision, deleted }
   } catch (error) {
     throw deleted === 0 ? error : interrupted(error, deleted, signal)
   }
@@ -78,10 +91,15 @@ function interrupted(error: unknown, deleted: number, signal: AbortSignal | null
 function deleteAtOnce(
   session: SessionClient,
   namespace: Namespace,
-  { from, to }: KeyRange,
+  parts: readonly KeyRange[],
   options: DeleteRangeOptions
 ): Promise<DeleteRangeResult> {
-  const command = packCommand({ op: 'deleteRange', from, to })
-  const contentBytes = from.length + (to?.length ?? 0)
-  return session.sendWrite({ read: decodeDeleted, namespace, command, contentBytes }, options)
+  const command = packCommand(overParts(parts, part => ({ op: 'deleteRange', ...part }) as const))
+  const contentBytes = parts.reduce((sum, { from, to }) => sum + from.length + (to?.length ?? 0), 0)
+  const read = parts.length === 1 ? decodeDeleted : decodeDeletedInParts
+  return session.sendWrite({ read, namespace, command, contentBytes }, options)
+}
+
+const decodeDeletedInParts: ResultDecoder = (revision, answer) => {
+  return answer === null ? decodeDeleted(revision, null) : { deleted: sumOf(unpackResult(answer)), revision }
 }

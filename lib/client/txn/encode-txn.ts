@@ -8,11 +8,13 @@ import {
   txnRangesMax,
   txnStepsMax
 } from '../../protocol/kv/commands.ts'
+import type { KeyRange } from '../../protocol/kv/fields.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Namespace } from '../encoding.ts'
+import { numberOf, readPackedList } from '../results.ts'
 
 export interface PackableCompare {
-  pack(namespace: Namespace): PackedComparison
+  pack(namespace: Namespace): PackedComparison | PackedComparison[]
 }
 
 export interface PackableOp {
@@ -46,10 +48,35 @@ export function packTxn(
   if (depth === 0) refuseInput(`transactions are nested more than ${txnDepthMax} levels deep`)
   return {
     op: 'txn',
-    compares: compares.map(each => each.pack(namespace)),
+    compares: compares.flatMap(each => each.pack(namespace)),
     onTrue: onTrue.map(each => each.pack(namespace, depth - 1)),
     onFalse: onFalse.map(each => each.pack(namespace, depth - 1))
   }
+}
+
+/** A transaction without comparisons, which runs the operations as one. */
+export function sequenceOf(operations: readonly TxnOperation[]): TxnCommand {
+  return { op: 'txn', compares: [], onTrue: operations, onFalse: [] }
+}
+
+/** One operation for each part of a range that `Namespace.split` has divided, as a single operation. */
+export function overParts<T extends TxnOperation>(
+  parts: readonly KeyRange[],
+  create: (part: KeyRange) => T
+): T | TxnCommand {
+  return parts.length === 1 ? create(parts[0]!) : sequenceOf(parts.map(create))
+}
+
+/** The total of the numbers with which the operations of `overParts` respond. @throws StrettoError BAD_REQUEST */
+export function sumOf(answer: MsgpackValue): number {
+  return Array.isArray(answer)
+    ? responsesOf(answer).reduce((sum: number, each) => sum + numberOf(each), 0)
+    : numberOf(answer)
+}
+
+/** The responses of a nested transaction. @throws StrettoError BAD_REQUEST */
+export function responsesOf(answer: MsgpackValue | undefined): readonly MsgpackValue[] {
+  return readPackedList(readPackedList(answer)[1])
 }
 
 /** @throws StrettoError BAD_REQUEST for a malformed response; UndecodableValue */

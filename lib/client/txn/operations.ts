@@ -1,11 +1,12 @@
 // `op`: the operations of transactions, and their responses.
 import { refuseInput } from '../../base/errors.ts'
 import type { NumberCommand, TxnOperation } from '../../protocol/kv/commands.ts'
+import { readEntry } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Bounds, Key, Namespace } from '../encoding.ts'
 import {
   checkList,
-  checkNumber,
+  type IncrementOptions,
   knownOptions,
   type LeaseOptions,
   type NamedBounds,
@@ -13,9 +14,11 @@ import {
   rejectUnknownOptions
 } from '../options.ts'
 import { leaseOf } from '../request-options.ts'
-import { decodeEntry, decodeEntryOrNull, decodeKeyOnlyEntry, type Entry, numberOf, readPackedList } from '../results.ts'
+import { reservedRangeOf } from '../reserved-keys.ts'
+import { decodeEntryOrNull, type Entry, numberOf, readPackedList, toClientEntry, withoutValue } from '../results.ts'
 import { type Comparison, namedRange, validateComparisons } from './comparisons.ts'
-import { packTxn, readTxn, type TxnAnswer, type TxnParts } from './encode-txn.ts'
+import { overParts, packTxn, readTxn, responsesOf, sumOf, type TxnAnswer, type TxnParts } from './encode-txn.ts'
+import { expiringIncrement, incrementedValue, numberCommand } from './number-commands.ts'
 
 /** The responses of operations, by kind. */
 export interface Responses<V> {
@@ -83,7 +86,7 @@ export const op = {
       const lease = leaseOf(options)
       return {
         op: 'put',
-        key: namespace.toStoredKey(key),
+        key: namespace.toWrittenKey(key),
         value: namespace.value(value),
         ifRevision: null,
         previous,
@@ -113,12 +116,23 @@ export const op = {
 
   /** Deletes all keys of a range. The response is `{ deleted }`. */
   deleteRange(bounds: NamedBounds): Op<'deleteRange', never> {
-    const pack = (namespace: Namespace): TxnOperation => ({ op: 'deleteRange', ...namedRange(namespace, bounds) })
-    return new Op('deleteRange', pack, answer => ({ deleted: numberOf(answer) }))
+    const pack = (namespace: Namespace): TxnOperation =>
+      overParts(namespace.split(namedRange(namespace, bounds)), part => ({ op: 'deleteRange', ...part }))
+    return new Op('deleteRange', pack, answer => ({ deleted: sumOf(answer) }))
   },
 
-  /** Adds `by` to an integer; an absent key counts as 0. The response is `{ value }`. */
-  add: (key: Key, by = 1): Op<'number', never> => numeric('increment', key, by),
+  /**
+   * Adds `by` to an integer; an absent key counts as 0. With `ttl`, a key that the operation creates is deleted after
+   * this time. The response is `{ value }`.
+   */
+  add(key: Key, by = 1, options: Pick<IncrementOptions, 'ttl'> = {}): Op<'number', never> {
+    const pack = (namespace: Namespace): TxnOperation => {
+      rejectUnknownOptions(options, knownOptions.opAdd)
+      const command = numberCommand('increment', namespace, key, by)
+      return options.ttl === undefined ? command : expiringIncrement(command, options.ttl)
+    }
+    return new Op('number', pack, answer => ({ value: incrementedValue(answer, by) }))
+  },
 
   /** Stores `number` if the value is greater or the key is absent. The response is `{ value }`. */
   min: (key: Key, number: number): Op<'number', never> => numeric('min', key, number),
@@ -130,8 +144,8 @@ export const op = {
   append<V>(key: Key, value: V): Op<'append', V> {
     const pack = (namespace: Namespace): TxnOperation => ({
       op: 'append',
-      key: namespace.toStoredKey(key),
-      value: namespace.value(value)
+      key: namespace.toWrittenKey(key),
+      value: namespace.appended(value)
     })
     return new Op('append', pack, answer => ({ length: numberOf(answer) }))
   },
@@ -149,14 +163,22 @@ export const op = {
     const { keysOnly = false } = options
     const pack = (namespace: Namespace): TxnOperation => {
       const limit = options.limit === undefined ? 0 : parseCount(options.limit, 'limit', 1)
-      const range = namespace.orderedRange(options)
-      return { op: 'range', ...range, limit, reverse: options.reverse === true, keysOnly, countOnly: false }
+      const reverse = options.reverse === true
+      const parts = namespace.split(namespace.orderedRange(options))
+      if (reverse) parts.reverse()
+      return overParts(parts, part => ({ op: 'range', ...part, limit, reverse, keysOnly, countOnly: false }))
     }
     const kind = (keysOnly ? 'getKeys' : 'getRange') as KeysOnly extends true ? 'getKeys' : 'getRange'
     return new Op(kind, pack, (answer, namespace) => {
-      const [more, ...entries] = readPackedList(answer)
-      const read = keysOnly ? decodeKeyOnlyEntry : decodeEntry
-      return { entries: entries.map(entry => read(entry, namespace)), more: more === 1 }
+      const range = namespace.orderedRange(options)
+      const parts = (namespace.split(range).length === 1 ? [answer] : responsesOf(answer)).map(readPackedList)
+      const all = parts.flatMap(part => part.slice(1).map(readEntry))
+      const read = all.slice(0, options.limit)
+      const shown = namespace.hidesReserved(range) ? read.filter(({ key }) => reservedRangeOf(key) === null) : read
+      return {
+        entries: shown.map(entry => (keysOnly ? withoutValue : toClientEntry)(entry, namespace)),
+        more: read.length < all.length || parts.some(([more]) => more === 1)
+      }
     })
   },
 
@@ -164,16 +186,11 @@ export const op = {
   count(bounds: Bounds = {}): Op<'count', never> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(bounds, knownOptions.bounds)
-      return {
-        op: 'range',
-        ...namespace.orderedRange(bounds),
-        limit: 0,
-        reverse: false,
-        keysOnly: true,
-        countOnly: true
-      }
+      return overParts(namespace.split(namespace.orderedRange(bounds)), part => {
+        return { op: 'range', ...part, limit: 0, reverse: false, keysOnly: true, countOnly: true }
+      })
     }
-    return new Op('count', pack, numberOf)
+    return new Op('count', pack, sumOf)
   },
 
   /** A nested transaction `{ if, then, else }`. The response is `{ succeeded, responses }` of the branch that ran. */
@@ -209,9 +226,6 @@ function isOp(value: unknown): value is Op {
 }
 
 function numeric(name: NumberCommand['op'], key: Key, by: number): Op<'number', never> {
-  const pack = (namespace: Namespace): TxnOperation => {
-    checkNumber(name, by)
-    return { op: name, key: namespace.toStoredKey(key), by }
-  }
+  const pack = (namespace: Namespace): TxnOperation => numberCommand(name, namespace, key, by)
   return new Op('number', pack, answer => ({ value: numberOf(answer) }))
 }

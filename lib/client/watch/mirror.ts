@@ -12,7 +12,10 @@ export type MirrorListener<V> = (changes: readonly Change<V>[], revision: number
 /** Gets the error that stopped a mirror, or that of a value that cannot be decoded. */
 export type MirrorErrorListener = (error: unknown) => void
 
-/** A local copy that follows the store until it is closed. `get` does not find keys that are not valid UTF-8. */
+/**
+ * A local copy that follows the store until it is closed. If an error stops it, `get`, `entries` and `size` throw that
+ * error instead of returning outdated entries. `get` does not find keys that are not valid UTF-8.
+ */
 export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
   /** The revision of the copy. */
   readonly revision: number
@@ -44,6 +47,8 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
 export class LiveMirror<V> implements Mirror<V> {
   failure: unknown = null
   readonly #watch: Watch<V>
+  readonly #signal: AbortSignal | undefined
+  #hasFailed = false
   readonly #listeners = new Set<MirrorListener<V>>()
   readonly #errorListeners = new Set<MirrorErrorListener>()
   /** Errors of values that cannot be decoded, by key. */
@@ -55,9 +60,10 @@ export class LiveMirror<V> implements Mirror<V> {
   /** Collects the current entries, at the start and after compacted history; null otherwise. */
   #present: Map<string, Entry<V>> | null = new Map()
 
-  /** `watch` must start with the current entries. */
-  constructor(watch: Watch<V>) {
+  /** `watch` must start with the current entries. `signal`: the one that ends the watch. */
+  constructor(watch: Watch<V>, signal?: AbortSignal) {
     this.#watch = watch
+    this.#signal = signal
   }
 
   get revision(): number {
@@ -65,14 +71,25 @@ export class LiveMirror<V> implements Mirror<V> {
   }
 
   get size(): number {
+    this.#throwIfFailed()
     return this.#entries.size
   }
 
   get(key: string): Entry<V> | null {
+    this.#throwIfFailed()
     return this.#entries.get(key) ?? null
   }
 
-  *entries(prefix = ''): Generator<Entry<V>, undefined> {
+  entries(prefix = ''): Generator<Entry<V>, undefined> {
+    this.#throwIfFailed()
+    return this.#entriesWith(prefix)
+  }
+
+  #throwIfFailed(): void {
+    if (this.#hasFailed) throw this.failure
+  }
+
+  *#entriesWith(prefix: string): Generator<Entry<V>, undefined> {
     for (let at = lowerBound(this.#keys, prefix); at < this.#keys.length; at++) {
       const key = this.#keys[at]!
       if (!key.startsWith(prefix)) return
@@ -129,6 +146,8 @@ export class LiveMirror<V> implements Mirror<V> {
       for await (const batch of this.#watch) this.#take(batch)
     } catch (error) {
       this.failure = error
+      // A caller that aborts the mirror ends it on purpose, as with `close`.
+      this.#hasFailed = this.#signal?.aborted !== true
       await this.close()
       for (const listener of this.#errorListeners) listener(error)
     }

@@ -94,6 +94,7 @@ export interface WatchSettings {
   readonly progressMs: number
   readonly failIfCompacted: boolean
   readonly skipUndecodable: boolean
+  readonly hidesReserved: boolean
   readonly signal: AbortSignal | null
 }
 
@@ -110,8 +111,9 @@ export function parseWatchOptions(options: WatchOptions, namespace: Namespace): 
   const isFilter = Array.isArray(filter) && filter.every(type => type === 'put' || type === 'delete')
   if (!isFilter || filter.length === 0) refuseInput("filter must be an array with 'put', 'delete' or both")
   const after = fromRevision === undefined ? null : parseCount(fromRevision, 'fromRevision', 1) - 1
+  const span = spanOf(options, namespace)
   return {
-    ...spanOf(options, namespace),
+    ...span,
     after: initial ? null : after,
     clusterId,
     initial,
@@ -122,6 +124,7 @@ export function parseWatchOptions(options: WatchOptions, namespace: Namespace): 
     progressMs: progress === undefined ? 0 : Math.ceil(parseMs(progress, 'progress')),
     failIfCompacted: lost === 'throw',
     skipUndecodable: undecodable === 'skip',
+    hidesReserved: namespace.hidesReserved(span),
     signal
   }
 }

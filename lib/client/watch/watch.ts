@@ -85,8 +85,20 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
   }
 
   protected override take(): Batch<unknown> | undefined {
-    const first = this.#waiting.shift()
-    if (first === undefined || 'changes' in first) return first
+    for (;;) {
+      const first = this.#waiting.shift()
+      if (first === undefined || 'changes' in first) return first
+      const batch = this.#decode(first)
+      if (batch === undefined || batch.changes.length > 0) return batch
+      // Only reserved keys have changed. The node counts that as a change, and so sends no `progress` of its own.
+      const isPage = 'isPage' in first && first.isPage
+      if (this.#settings.progressMs > 0 && !isPage && this.#waiting.last === undefined)
+        return { ...batch, progress: true }
+    }
+  }
+
+  /** Undefined if a value that cannot be decoded has ended the watch. */
+  #decode(first: ReceivedChanges | LatestChanges): Batch<unknown> | undefined {
     this.waitingBytes -= first.cost(this.#settings.previous)
     this.subscription.taken(this.waitingBytes)
     try {

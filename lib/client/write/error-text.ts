@@ -69,6 +69,11 @@ function conditionText(fields: readonly MsgpackValue[], found: MsgpackValue | un
 
 function fencedText(fields: readonly MsgpackValue[]): string {
   const [key, token] = fields[0] === commandOp.put ? fields.slice(7) : fields.slice(4)
+  return lostFenceText(key, token)
+}
+
+/** Why a write with this fencing key and token was not applied. */
+export function lostFenceText(key: MsgpackValue | undefined, token: MsgpackValue | undefined): string {
   // The keys of locks, semaphores and elections begin with their kind and name.
   const [, kind, name] = textOf(key).split('\0')
   const held = kind === undefined || name === undefined ? shown(key) : `the ${kind} '${name}'`

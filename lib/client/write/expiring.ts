@@ -1,33 +1,12 @@
-// Changes that set when a key expires: counters that begin with a ttl, and `touch`.
-import { packCommand } from '../../protocol/kv/commands.ts'
-import { encodeText, type Key, type Namespace } from '../encoding.ts'
+// `touch`: restarts or sets the time after which a key expires.
+import type { Key } from '../encoding.ts'
 import type { Leases } from '../lock/leases.ts'
 import { type CallOptions, type Duration, knownOptions, type PutOptions, rejectUnknownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
-import { type Entry, numberOf, type PutResult, unpackResult } from '../results.ts'
+import type { Entry, PutResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { OptimisticRetry } from './optimistic-retry.ts'
-import type { ResultDecoder } from './result-decoders.ts'
 import { isConflict } from './update.ts'
-import type { WriteRequest } from './write-batch.ts'
-
-/** Adds `by` to a number, or creates it with a lease of its own. @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function expiringIncrement(namespace: Namespace, key: Key, by: number, ttl: Duration): WriteRequest {
-  const name = namespace.toStoredKey(key)
-  const read: ResultDecoder = (revision, answer) => {
-    if (answer === null) return { revision, resultGone: true }
-    const [exists, responses] = unpackResult(answer)
-    return { value: exists === 1 ? numberOf((responses as readonly number[])[0]) : by, revision }
-  }
-  const value = encodeText(String(by))
-  const command = packCommand({
-    op: 'txn',
-    compares: [{ target: 'version', relation: 'gt', from: name, to: undefined, operand: 0 }],
-    onTrue: [{ op: 'increment', key: name, by }],
-    onFalse: [{ op: 'put', key: name, value, ifRevision: null, previous: false, ttlMs: ttlOf(ttl) }]
-  })
-  return { read, namespace, command, contentBytes: 3 * name.length }
-}
 
 /** Options of `touch`. */
 export interface TouchOptions extends CallOptions {

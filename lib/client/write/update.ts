@@ -1,15 +1,16 @@
 // `update`: reads an entry, computes the new value, and stores it unless another write has changed the entry.
 import { StrettoError } from '../../base/errors.ts'
-import type { Key } from '../encoding.ts'
+import type { Key, Namespace } from '../encoding.ts'
 import {
   type CallOptions,
   checkFunction,
   knownOptions,
   type LeaseOptions,
   type PutOptions,
-  rejectUnknownOptions
+  rejectUnknownOptions,
+  type TransactOptions
 } from '../options.ts'
-import { leaseOf } from '../request-options.ts'
+import { fencingOf, leaseOf } from '../request-options.ts'
 import type { Entry, PutResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { OptimisticRetry } from './optimistic-retry.ts'
@@ -22,38 +23,48 @@ export interface UpdateResult<V> {
 }
 
 /** Without `ttl` and `lease`, the key keeps the lease that it has. */
-export interface UpdateOptions extends CallOptions, LeaseOptions {}
+export interface UpdateOptions extends TransactOptions, LeaseOptions {}
 
 /** The part of the store that `update` uses. */
 interface Updatable<V> {
   get(key: Key, options: CallOptions): Promise<Entry<V> | null>
-  put(key: Key, value: V, options: PutOptions): Promise<PutResult<V>>
+  readonly namespace: Namespace
+  putBytes(key: Key, value: Uint8Array, options: PutOptions): Promise<PutResult<V>>
 }
 
 /** Returns the new value. `value` and `entry` are null if the key does not exist. May be called several times. */
-export type UpdateFunction<V> = (value: V | null, entry: Entry<V> | null) => V | Promise<V>
+export type UpdateFunction<V, In = V> = (value: V | null, entry: Entry<V> | null) => In | Promise<In>
 
-export async function update<V>(
+export async function update<V, In>(
   store: Updatable<V>,
   session: SessionClient,
   key: Key,
-  change: UpdateFunction<V>,
-  { ttl, lease, ...options }: UpdateOptions
+  change: UpdateFunction<V, In>,
+  { ttl, lease, fencing, ...options }: UpdateOptions
 ): Promise<UpdateResult<V>> {
   rejectUnknownOptions(options, knownOptions.call)
   const given = ttl === undefined && lease === undefined ? null : { ttl, lease }
   leaseOf(given ?? {})
+  fencingOf({ fencing })
   checkFunction(change, 'change')
   const attempts = new OptimisticRetry(session, options)
   try {
     for (;;) {
       const entry = await store.get(key, attempts.options)
       const value = await change(entry === null ? null : entry.value, entry)
+      const bytes = store.namespace.value(value)
       const kept = entry !== null && entry.leaseId !== 0 ? { lease: entry.leaseIdText ?? entry.leaseId } : {}
       try {
         const ifRevision = entry === null ? 0 : entry.modRevision
-        const { revision } = await store.put(key, value, { ifRevision, ...attempts.options, ...(given ?? kept) })
-        return { value, revision }
+        const { revision } = await store.putBytes(key, bytes, {
+          ifRevision,
+          fencing,
+          ...attempts.options,
+          ...(given ?? kept)
+        })
+        const { codec } = store.namespace
+        // A schema may have added defaults or converted the value.
+        return { value: (codec.format === 'schema' ? codec.decode(bytes) : value) as V, revision }
       } catch (error) {
         if (!isConflict(error, given === null)) throw error
       }

@@ -43,7 +43,16 @@ const permits = 1
 const ttl = '10s'
 
 /** Neither reads nor writes anything: the cluster it belongs to, its end, and the outcome of an own write. */
-type Harmless = 'clusterId' | 'ready' | 'close' | 'resolve' | 'lease' | 'cluster' | 'auth' | typeof Symbol.asyncDispose
+type Harmless =
+  | 'joinTransaction'
+  | 'clusterId'
+  | 'ready'
+  | 'close'
+  | 'resolve'
+  | 'lease'
+  | 'cluster'
+  | 'auth'
+  | typeof Symbol.asyncDispose
 
 /** The compiler asks for an example of each new call. `cluster` and `auth` have a test of their own. */
 const calls: Readonly<Record<Exclude<keyof Db, Harmless>, readonly Call[]>> = {

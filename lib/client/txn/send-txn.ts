@@ -1,0 +1,197 @@
+// Sends a transaction, and adds the conditions that nodes do not check for transactions by themselves.
+//
+// A guard is a comparison that the caller does not see. If one fails, neither of the caller's branches runs:
+//
+//   if guards and comparisons then <then> else [if guards then <else>, if fence]
+//
+// The outer result is true only if the caller's first branch ran, so `resolve` reports it correctly to any client.
+// `fencing` is a guard. So are the revisions of the counters in a namespace with a schema: nodes compute the new value
+// of a counter and know no schema, so the client validates the value in advance.
+import { refuseInput, StrettoError } from '../../base/errors.ts'
+import {
+  type NumberCommand,
+  type PackedComparison,
+  packCommand,
+  type TxnCommand,
+  type TxnOperation
+} from '../../protocol/kv/commands.ts'
+import { checkSize } from '../../protocol/kv/fields.ts'
+import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
+import { decodeText, type Namespace, ResultDiscarded, toBinaryString } from '../encoding.ts'
+import type { CommitOptions } from '../options.ts'
+import { fencingOf } from '../request-options.ts'
+import { readPackedList, unpackResult } from '../results.ts'
+import type { SessionClient } from '../session-client.ts'
+import { readSnapshot } from '../store-requests.ts'
+import { lostFenceText } from '../write/error-text.ts'
+import { OptimisticRetry } from '../write/optimistic-retry.ts'
+import type { ResultDecoder } from '../write/result-decoders.ts'
+import { commandBytesMax } from '../write/write-batch.ts'
+import { checkTxnLimits, packTxn, readTxn, responsesOf, sequenceOf, type TxnParts } from './encode-txn.ts'
+
+/** Creates the result of the call. `answer` is null if it got lost and was too large to be kept for a retry. */
+type TxnDecoder = (revision: number, answer: readonly MsgpackValue[] | null) => object
+
+/** Resolves with `{ succeeded, responses, revision }`. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function sendTxn(
+  session: SessionClient,
+  namespace: Namespace,
+  parts: TxnParts,
+  options: CommitOptions
+): Promise<never> {
+  const txn = packTxn(parts, namespace)
+  return sendPackedTxn(session, namespace, txn, options, (revision, answer) => {
+    const { succeeded, responses } = readTxn(parts, answer ?? knownAnswer(txn, options), namespace)
+    return { succeeded, responses, revision }
+  })
+}
+
+/** The answer of a transaction that can have only one, as a list of puts. @throws ResultDiscarded for any other */
+function knownAnswer({ compares, onTrue }: TxnCommand, { fencing }: CommitOptions): readonly MsgpackValue[] {
+  const isKnown =
+    fencing === undefined && compares.length === 0 && onTrue.every(each => each.op === 'put' && !each.previous)
+  if (!isKnown) throw new ResultDiscarded()
+  return [1, onTrue.map(() => null)]
+}
+
+/** Resolves with what `decode` returns. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function sendPackedTxn(
+  session: SessionClient,
+  namespace: Namespace,
+  txn: TxnCommand,
+  options: CommitOptions,
+  decode: TxnDecoder
+): Promise<never> {
+  const counters = namespace.codec.format === 'schema' ? numberCommandsOf(txn) : []
+  const call = { session, namespace, decode }
+  return (
+    counters.length === 0 ? sendGuarded(call, txn, [], options) : sendValidated(call, txn, counters, options)
+  ) as Promise<never>
+}
+
+interface TxnCall {
+  readonly session: SessionClient
+  readonly namespace: Namespace
+  readonly decode: TxnDecoder
+}
+
+/** Resolves with null if one of `conditions` fails. Rejects with FENCED if the lock of `fencing` is lost. */
+function sendGuarded(
+  call: TxnCall,
+  txn: TxnCommand,
+  conditions: readonly PackedComparison[],
+  options: CommitOptions
+): Promise<object | null> {
+  const { decode } = call
+  const lock = fencingOf(options)
+  const fence = lock === null ? [] : [hasRevision(lock.key, 'createRevision', lock.token)]
+  const guards = [...fence, ...conditions]
+  if (guards.length === 0) {
+    return send(call, txn, options, (revision, answer) =>
+      decode(revision, answer === null ? null : unpackResult(answer))
+    )
+  }
+  const onFalse = [
+    { ...sequenceOf(txn.onFalse), compares: guards },
+    { ...sequenceOf([]), compares: fence }
+  ]
+  const guarded = { ...txn, compares: [...guards, ...txn.compares], onFalse }
+  let failed: 'fence' | 'conditions' | null = null
+  const sent = send(call, guarded, options, (revision, bytes) => {
+    if (bytes === null) throw new ResultDiscarded()
+    const answer = unpackResult(bytes)
+    if (answer[0] === 1) return decode(revision, answer)
+    const [otherwise, fenced] = responsesOf(answer).map(readPackedList)
+    if (otherwise?.[0] === 1) return decode(revision, [0, responsesOf(otherwise)])
+    failed = fenced?.[0] === 1 ? 'conditions' : 'fence'
+    return { succeeded: false, responses: [], revision }
+  })
+  return sent.then(result => {
+    if (failed === 'fence') throw new StrettoError('FENCED', `not applied: ${lostFenceText(lock?.key, lock?.token)}`)
+    return failed === null ? result : null
+  })
+}
+
+function send(
+  { session, namespace }: TxnCall,
+  txn: TxnCommand,
+  options: CommitOptions,
+  read: ResultDecoder
+): Promise<object> {
+  checkTxnLimits(txn)
+  const command = packCommand(txn)
+  const contentBytes = pack(command).length
+  checkSize('transaction', contentBytes, commandBytesMax)
+  return session.sendWrite({ read, namespace, command, contentBytes }, options)
+}
+
+/** Reads the counters, validates their new values, and sends the transaction. Starts again if a counter has changed. */
+async function sendValidated(
+  call: TxnCall,
+  txn: TxnCommand,
+  counters: readonly NumberCommand[],
+  options: CommitOptions
+): Promise<object> {
+  const { session, namespace } = call
+  const keys = counters.map(({ key }) => toBinaryString(key))
+  const attempts = new OptimisticRetry(session, options)
+  try {
+    for (;;) {
+      const { entries } = await readSnapshot(session, keys, 0, attempts.options)
+      const unchanged = counters.map(({ key }, at) => hasRevision(key, 'modRevision', entries[at]?.modRevision ?? 0))
+      const refusals = new Map<TxnOperation, unknown>()
+      for (const [at, counter] of counters.entries()) {
+        try {
+          validateCounter(namespace, counter, entries[at]?.value)
+        } catch (error) {
+          refusals.set(counter, error)
+        }
+      }
+      try {
+        const result = await sendGuarded(call, withFailures(txn, refusals), unchanged, {
+          ...options,
+          ...attempts.options
+        })
+        if (result !== null) return result
+      } catch (error) {
+        const isRefused = error instanceof StrettoError && error.code === 'BAD_REQUEST' && error.fate === 'not-applied'
+        throw isRefused && refusals.size > 0 ? [...refusals.values()][0] : error
+      }
+      await attempts.rest(keys[0]!)
+    }
+  } finally {
+    attempts.end()
+  }
+}
+
+/** @throws StrettoError BAD_REQUEST unless the schema accepts the value that the command would store, as it is */
+function validateCounter(namespace: Namespace, { op, by }: NumberCommand, stored: Uint8Array | undefined): void {
+  const before = stored === undefined ? null : Number(decodeText(stored))
+  const after = before === null ? by : op === 'increment' ? before + by : Math[op](before, by)
+  const output = decodeText(namespace.value(after))
+  if (output !== String(after)) refuseInput(`the schema turns the new value of the counter, ${after}, into ${output}`)
+}
+
+function numberCommandsOf(operation: TxnOperation): NumberCommand[] {
+  if (operation.op === 'txn') return [...operation.onTrue, ...operation.onFalse].flatMap(numberCommandsOf)
+  return 'by' in operation ? [operation] : []
+}
+
+/**
+ * Only the node knows whether the branch of a refused operation runs. The operation therefore appears twice: a node
+ * rejects the whole transaction with BAD_REQUEST when it changes a key for the second time.
+ */
+function withFailures(txn: TxnCommand, refusals: ReadonlyMap<TxnOperation, unknown>): TxnCommand {
+  const replace = (each: TxnOperation): TxnOperation | TxnOperation[] => {
+    if (refusals.has(each)) return [each, each]
+    return each.op === 'txn' ? withFailures(each, refusals) : each
+  }
+  const onTrue = txn.onTrue.flatMap(replace)
+  // The second branch of an expiring increment stores the same refused value with a put.
+  const isRefusedIncrement = 'isExpiringIncrement' in txn && onTrue.length > 1
+  return { ...txn, onTrue, onFalse: isRefusedIncrement ? onTrue : txn.onFalse.flatMap(replace) }
+}
+
+function hasRevision(key: Uint8Array, target: 'createRevision' | 'modRevision', operand: number): PackedComparison {
+  return { target, relation: 'eq', from: key, to: undefined, operand }
+}

@@ -1,0 +1,38 @@
+// Compares a value with what was read back after storing it, and names the first difference.
+
+/**
+ * Describes the first difference, such as `tags changes from Set to Object`; null if there is none. A property
+ * that is `undefined` equals a missing one.
+ */
+export function valueDifference(written: unknown, read: unknown, path = ''): string | null {
+  if (written === read || Object.is(written, read)) return null
+  const [kind, readKind] = [kindOf(written), kindOf(read)]
+  if (kind !== readKind || !isObject(written) || !isObject(read)) {
+    return `${path === '' ? 'the value' : path} changes from ${kind} to ${readKind}`
+  }
+  const [ours, theirs] = [contentOf(written), contentOf(read)]
+  for (const name of Object.keys({ ...ours, ...theirs })) {
+    const found = valueDifference(ours[name], theirs[name], path === '' ? name : `${path}.${name}`)
+    if (found !== null) return found
+  }
+  return null
+}
+
+type Content = Readonly<Record<string, unknown>>
+
+function isObject(value: unknown): value is Content {
+  return typeof value === 'object' && value !== null
+}
+
+/** Names the class of an object, so that objects of another realm compare equal. Strings may be secrets. */
+function kindOf(value: unknown): string {
+  if (isObject(value)) return (Object.getPrototypeOf(value) as object | null)?.constructor?.name ?? 'Object'
+  return typeof value === 'string' || typeof value === 'function' ? `a ${typeof value}` : String(value)
+}
+
+/** Maps, sets, dates and URLs keep their content outside of their properties. */
+function contentOf(value: Content): Content {
+  if (Symbol.iterator in value) return Object.fromEntries([...(value as Iterable<unknown>)].entries())
+  const { toJSON } = value
+  return typeof toJSON === 'function' && kindOf(value) !== 'Object' ? { toJSON: toJSON.call(value) } : value
+}
