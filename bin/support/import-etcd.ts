@@ -86,7 +86,8 @@ async function reconnect(urls: readonly string[], stop: AbortSignal): Promise<Gr
 function isOutage(error: unknown): boolean {
   if (error instanceof GrpcError) return outages.has(error.code)
   // The connection is lost.
-  return !(error instanceof StrettoError || error instanceof CommandError) && systemErrorCode(error) !== undefined
+  const isOwn = error instanceof StrettoError || error instanceof CommandError || error instanceof UsageError
+  return !isOwn && systemErrorCode(error) !== undefined
 }
 
 function endpointOf(text: string): string {

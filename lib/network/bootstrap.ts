@@ -206,8 +206,7 @@ export class Bootstrap {
     const { id, cluster } = this.#options
     const from = nodeIdOf(hello.from)
     if (hello.clusterId !== '') return { code: 'not-bootstrapped', text: `${id} is not bootstrapped yet` }
-    if (from === id)
-      return { code: 'cluster-differs', text: `two nodes have the id ${id}: give each node its own --id` }
+    if (from === id) return { code: 'cluster-differs', text: `two nodes have the id ${id}: give each node its own id` }
     if (!cluster.has(from)) return { code: 'cluster-differs', text: `the cluster list of ${id} does not name ${from}` }
     return null
   }
@@ -217,7 +216,7 @@ export class Bootstrap {
     const id = nodeIdOf(from)
     for (const linked of this.#links.values()) {
       if (linked === from || nodeIdOf(linked) !== id) continue
-      const text = `another node with the id ${id} is connected to ${this.#options.id}: give each node its own --id`
+      const text = `another node with the id ${id} is connected to ${this.#options.id}: give each node its own id`
       return { code: 'cluster-differs', text }
     }
     return null

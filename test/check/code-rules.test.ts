@@ -178,3 +178,10 @@ t.test('every file states its purpose in the first line, and stays within the li
   }
   t.ok(all.length > 0)
 })
+
+t.test('an error that a node can throw names options in a template that each caller can spell', async t => {
+  const files = [...filesUnder('lib/server'), ...filesUnder('lib/node')]
+  const withFlag = /new (?:Usage|Open|Stretto)Error\(\s*(?:'[\w-]+',\s*)?(?:`[^`]*|'[^']*)(?<!\w)--[a-z]/
+  const found = files.filter(path => withFlag.test(readFileSync(join(root, path), 'utf8')))
+  t.same(found, [], 'use usageError`...` or optionError')
+})

@@ -107,10 +107,10 @@ t.test('a start that fails rejects with one line that says what to do', async t 
     [{ dataDir: '~/n1' }, { message: /^`dataDir` begins with '~'/ }],
     [
       { listen: taken, dataDir: join(folder, 'n2') },
-      { message: /^127.0.0.1:\d+ is in use by another process: .+ `listen` address$/, code: 'EADDRINUSE' }
+      { message: /^127.0.0.1:\d+ is already in use: .+ `listen` address$/, code: 'EADDRINUSE' }
     ],
     [{ listen: '127.0.0.1:0' }, { message: /this process already runs a node in .+, with other options/ }],
-    [{ listen: '127.0.0.1:0', dataDir: import.meta.filename }, { message: /cannot .+ write to .+ EEXIST/ }],
+    [{ listen: '127.0.0.1:0', dataDir: import.meta.filename }, { message: /^cannot write to .+EEXIST/ }],
     [{ listen: '0.0.0.0:0' }, { message: /wildcard address: add `advertise` host:port/ }],
     [{ cluster: `n2=127.0.0.1:${port}` }, { message: /`id` 'n1' is not in `cluster`, which lists n2/ }],
     [

@@ -276,7 +276,7 @@ const faults: readonly (readonly [what: string, flags: Given, line: RegExp])[] =
   [
     'an address with a password',
     { listen: 'ws://ada:secret@a:1' },
-    /^an address has a login before '@': write only host:port$/
+    /^(?:invalid --[a-z]+: )?an address has a login before '@': write only host:port$/
   ],
   ['a cluster with a password', { id: 'n1', cluster: 'ws://ada:secret@a:1' }, /^an address has a login/],
   ['an origin with a password', { 'allow-origin': 'https://ada:secret@a' }, /^an address has a login/],

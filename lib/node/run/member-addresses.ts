@@ -1,5 +1,6 @@
 // Computes the addresses at which members are dialled. The log has an address for each, which the leader updates when
 // a member moves. If so many have moved at once that no leader can be elected, only --cluster has the new addresses.
+import { type OptionText, optionText } from '../../base/option-text.ts'
 import type { Member, Membership, NodeId } from '../../raft/types.ts'
 import type { NodeRuntimeOptions } from './node-runtime-parts.ts'
 
@@ -47,12 +48,13 @@ export function memberAddresses(
  * the same ids is detected once one of its nodes answers (`membership/joiner.ts`). A list of this node alone proves
  * nothing, and neither does a log without members.
  */
-export function clusterMismatch(options: ListOptions, { members }: Pick<Membership, 'members'>): string | null {
+export function clusterMismatch(options: ListOptions, { members }: Pick<Membership, 'members'>): OptionText | null {
   if (members.length === 0) return null
   const held = new Map(members.map(member => [member.id, member.address]))
   const others = otherListedNodes(options)
   if (others.length === 0 || others.some(([other]) => held.has(other))) return null
-  return `the data directory belongs to the cluster ${listOf(held)}, not to ${listOf(options.cluster)}: list a member of it, or choose another by --data-dir`
+  const fault = `the data directory belongs to the cluster ${listOf(held)}, not to ${listOf(options.cluster)}`
+  return optionText`${fault}: list a member of it, or choose another by --data-dir`
 }
 
 /** In the format of --cluster. */

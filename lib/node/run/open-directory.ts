@@ -1,8 +1,10 @@
 // Opens the data directory of a node: its metadata, log and state. A new one first gets its cluster, and a state that cannot
 // be used is replaced by an empty one.
+
 import { toHex } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { optionError } from '../../base/option-text.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { Bootstrap, type BootstrappedCluster } from '../../network/bootstrap.ts'
 import { readMembership } from '../../protocol/membership.ts'
@@ -95,7 +97,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     const foreign = clusterMismatch(options, openedLog.restored.memberships.at(-1)!.membership)
     const { listsOtherCluster = () => Promise.resolve(true) } = parts
     if (foreign !== null && (await listsOtherCluster(metadataStore.metadata.clusterId!)))
-      throw new OpenError('foreign-cluster', foreign)
+      throw optionError(foreign, message => new OpenError('foreign-cluster', message))
     return { metadataStore, openedLog, log, ...state! }
   } catch (error) {
     await Promise.allSettled([

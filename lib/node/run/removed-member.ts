@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { UsageError, usageError } from '../../base/usage-error.ts'
 import { CommittedEntriesLost } from '../../raft/log-state.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 
@@ -24,9 +24,7 @@ export function removedMemberError(dataDir: string): UsageError | null {
   if (!existsSync(markOf(dataDir))) return null
   const reason = readFileSync(markOf(dataDir), 'utf8')
   if (reason !== '') return new UsageError(reason)
-  return new UsageError(
-    `this node was removed from its cluster: delete ${dataDir}, and start it with --join if it is to join again`
-  )
+  return usageError`this node was removed from its cluster: delete ${dataDir}, and start it with --join if it is to join again`
 }
 
 /**

@@ -1,17 +1,20 @@
 // A node in the process of an application: what the key-value store and the application's own state machine share.
+
 import cluster from 'node:cluster'
 import type { Server } from 'node:http'
 import { StrettoError } from '../../base/errors.ts'
+import { respell } from '../../base/option-text.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import { closeSoon } from '../clients/own-node-net.ts'
 import type { NodeStatus } from '../http/status.ts'
+import { formatAddress } from '../options/address.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { startErrorOf } from '../options/start-error.ts'
 import type { NodeServer, ServerEvents } from '../server.ts'
 import { endServer } from './end-server.ts'
-import { nameOptions } from './read-options.ts'
+import { asProperty } from './read-options.ts'
 
 /** Options of `stop`. */
 export interface StopOptions {
@@ -44,7 +47,8 @@ export class EmbeddedServer implements AsyncDisposable {
    * `store.on('ended', error => ...)`.
    */
   on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): this {
-    this.#server.on(event, listener)
+    if (event !== 'ended') this.#server.on(event, listener)
+    else this.#server.on('ended', error => (listener as ServerEvents['ended'])(respell(error, asProperty)))
     return this
   }
 
@@ -72,30 +76,25 @@ export class EmbeddedServer implements AsyncDisposable {
   }
 }
 
-/** Starts the node. @throws UsageError for an address or a folder that cannot be used, OpenError */
+/** Starts the node. @throws UsageError for an address or a directory that cannot be used, OpenError */
 export async function startEmbedded(server: NodeServer, options: ServerOptions): Promise<void> {
   try {
     await server.start()
   } catch (error) {
-    const workersText = cluster.isWorker && isInUse(error) ? sharedStoreText(options) : null
-    if (error instanceof StrettoError || error instanceof UsageError) {
-      error.message = workersText ?? nameOptions(error.message)
-      throw error
-    }
-    const explained = startErrorOf(error, options)
-    if (explained === null) throw error
-    const text = workersText ?? nameOptions(explained.message)
-    throw Object.assign(new UsageError(text, { cause: error }), { code: systemErrorCode(error) })
+    if (cluster.isWorker && isInUse(error)) throw workerError(error, options)
+    const explained = error instanceof StrettoError ? null : startErrorOf(error, options, true)
+    throw respell(explained ?? error, asProperty)
   }
 }
 
-/** Another process has the address or the data directory. */
+/** The address is taken, or the data directory is locked. */
 export function isInUse(error: unknown): boolean {
   return systemErrorCode(error) === 'EADDRINUSE' || (error instanceof OpenError && error.fault === 'locked')
 }
 
-/** For workers of node:cluster, and those of `pm2 -i`, which all run the same program. */
-function sharedStoreText({ advertise, dataDir }: ServerOptions): string {
-  const remedy = `run it in a process of its own, and connect the workers to ${advertise}`
-  return `another process has the store in ${dataDir}. The workers of a machine share one store: ${remedy}`
+/** The workers of node:cluster and of `pm2 -i` all run the same program, so each of them tries to start the node. */
+function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptions): Error {
+  const remedy = `The workers of a machine share one store: run it in a process of its own, and connect the workers to ${advertise}`
+  if (cause instanceof OpenError) return new OpenError('locked', `${dataDir} is already in use. ${remedy}`, cause)
+  return new UsageError(`${formatAddress(listen)} is already in use. ${remedy}`, { cause, code: 'EADDRINUSE' })
 }

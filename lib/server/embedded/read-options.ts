@@ -1,5 +1,6 @@
 // Validates the options of an embedded node: those of `stretto start`, named as in JavaScript.
 
+import { respell } from '../../base/option-text.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { closestName } from '../options/closest-name.ts'
 import { serverOptionTexts } from '../options/option-texts.ts'
@@ -38,7 +39,7 @@ export async function readEmbeddedOptions(
   try {
     return await readServerOptions({ flags, env: {}, directory: process.cwd() })
   } catch (error) {
-    throw error instanceof UsageError ? new UsageError(nameOptions(error.message)) : error
+    throw respell(error, asProperty)
   }
 }
 
@@ -54,9 +55,9 @@ function entriesOf(options: object): [string, unknown][] {
   })
 }
 
-/** Names the options in a message as in JavaScript: --data-dir -> `dataDir`. */
-export function nameOptions(message: string): string {
-  return message.replaceAll(/--([a-z][a-z-]*)/g, (_, name: string) => `\`${camelCase(name)}\``)
+/** Spells an option as a program passes it: `dataDir` for data-dir. */
+export function asProperty(name: string): string {
+  return `\`${camelCase(name)}\``
 }
 
 function unknownOption(key: string, others: readonly string[]): UsageError {

@@ -1,18 +1,25 @@
 // Starts a node in the process of an application, which may have just replaced another one or evaluate its modules twice.
-import { resolve } from 'node:path'
+
+import { realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
-import { UsageError } from '../../base/usage-error.ts'
+import { errorText, UsageError } from '../../base/usage-error.ts'
 import { parseMs } from '../../client/options.ts'
 import { platformFinding } from '../../storage/log/directory.ts'
+import { formatDuration } from '../options/durations.ts'
 import { type EmbeddedServer, isInUse } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 
 interface StartedNode {
-  readonly terms: string
+  /** The data directory as it was given, made absolute. */
+  readonly path: string
+  readonly terms: Readonly<Record<string, string>>
   readonly node: Promise<EmbeddedServer>
 }
 
+/** The term that says which function was called. No option has this name. */
+const callTerm = '()'
 const startTimeoutDefault = 30_000
 const retryMs = 100
 /** A wait that is longer is reported. */
@@ -27,8 +34,8 @@ const startedNodes = ((globalThis as Record<symbol, unknown>)[Symbol.for('strett
 >
 
 /**
- * Gives a second call with the same options the node that already runs. `open` is called again while another process has the directory or
- * the address. `kind`: the function that the application has called.
+ * Gives a second call with the same options the node that already runs. `open` is called again while the directory or the
+ * address is in use. `kind`: the function that the application has called.
  * @throws UsageError if this process runs a node there with other options
  */
 export async function startOnce<Node extends EmbeddedServer>(
@@ -38,19 +45,25 @@ export async function startOnce<Node extends EmbeddedServer>(
 ): Promise<Node> {
   // `open` refuses such options.
   if (typeof options?.dataDir !== 'string') return open()
-  const folder = resolve(options.dataDir)
-  // Evaluated again, a module has another logger and another machine.
-  const terms = inspect({ kind, ...options, log: undefined, machine: undefined }, { depth: 3, sorted: true })
+  const path = resolve(options.dataDir)
+  const folder = realFolderOf(path)
+  const terms = termsOf(kind, options)
   const known = startedNodes.get(folder)
-  if (known?.terms === terms) return known.node as Promise<Node>
   if (known !== undefined) {
+    const names = Object.keys({ ...known.terms, ...terms }).filter(name => known.terms[name] !== terms[name])
+    if (names.length === 0) return known.node as Promise<Node>
+    const differences = names.includes(callTerm)
+      ? `started by ${known.terms[callTerm]}`
+      : `with other options (${names.join(', ')})`
+    const refusal = alreadyStarted(folder, differences)
+    // Within one process, LevelDB's lock holds only for the same path. There, the attempt also finds invalid options.
+    if (known.path !== path) throw refusal
     return open().catch((error: unknown) => {
-      if (!isInUse(error)) throw error
-      throw new UsageError(`this process already runs a node in ${folder}, with other options: stop that one first`)
+      throw isInUse(error) ? refusal : error
     })
   }
   const node = openWhenFree(kind, options, open)
-  const started = { terms, node }
+  const started = { path, terms, node }
   const forget = (): void => {
     if (startedNodes.get(folder) === started) startedNodes.delete(folder)
   }
@@ -65,6 +78,31 @@ export async function startOnce<Node extends EmbeddedServer>(
     })
   }, forget)
   return node
+}
+
+/** The error for a call that cannot get the node which this process runs in `folder`. */
+export function alreadyStarted(folder: string, difference: string): UsageError {
+  const text = `this process already runs a node in ${folder}, ${difference}: stop that one first, or restart the process`
+  return new UsageError(text, { code: 'ALREADY_STARTED' })
+}
+
+/** The directory without symbolic links, as far as it exists: two paths can lead to the same one. */
+function realFolderOf(absolute: string): string {
+  try {
+    return realpathSync(absolute)
+  } catch {
+    const parent = dirname(absolute)
+    return parent === absolute ? absolute : join(realFolderOf(parent), basename(absolute))
+  }
+}
+
+/** The options as texts. A module that is evaluated again has another logger and another machine, so those are left out. */
+function termsOf(kind: string, options: EmbeddedOptions): Readonly<Record<string, string>> {
+  const given = Object.entries(options).filter(
+    ([name, value]) => value !== undefined && name !== 'log' && name !== 'machine'
+  )
+  const terms = given.map(([name, value]) => [name, inspect(value, { depth: 2, sorted: true })])
+  return { ...(Object.fromEntries(terms) as Record<string, string>), [callTerm]: kind }
 }
 
 function reportReasons(kind: string, node: EmbeddedServer): void {
@@ -89,7 +127,7 @@ async function openWhenFree<Node>(kind: string, options: EmbeddedOptions, open: 
       if (!isInUse(error) || waitedMs >= waitMs) throw error
       if (isReported || waitedMs < quietMs) continue
       isReported = true
-      report(`${kind} waits for the process before it: ${(error as Error).message}`)
+      report(`${kind} tries again for up to ${formatDuration(waitMs)}: ${errorText(error)}`)
     }
   }
 }

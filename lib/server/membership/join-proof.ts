@@ -1,7 +1,9 @@
 // Whether a node that asks to join belongs to the operator of the cluster. It is then admitted at once; any other one waits
 // until an operator adds it.
+
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { StrettoError } from '../../base/errors.ts'
+import { optionError, optionText } from '../../base/option-text.ts'
 import { isIssuedTo } from '../../network/tls/identity.ts'
 import type { JoinProof, JoinRequest, ProvenNode } from '../../protocol/admin.ts'
 import { isLoopback, parseAddress } from '../options/address.ts'
@@ -73,8 +75,9 @@ export function needsProofOfMoves(options: JoinOptions): boolean {
 export function refuseOpenCluster(options: JoinOptions): void {
   if (!isOpen(options)) return
   const make = "run 'openssl rand -hex 32 > peer-secret && chmod 600 peer-secret'"
-  const hint = `${make}, and start each node with --peer-secret-file peer-secret`
-  throw new StrettoError('BAD_REQUEST', `a new cluster that other machines can reach needs a peer secret: ${hint}`)
+  const hint = optionText`${make}, and start each node with --peer-secret-file peer-secret`
+  const text = optionText`a new cluster that other machines can reach needs a peer secret: ${hint}`
+  throw optionError(text, message => new StrettoError('BAD_REQUEST', message))
 }
 
 /** Whether any machine that reaches this node may speak as one. */

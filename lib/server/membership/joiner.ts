@@ -1,6 +1,8 @@
 // Joins a cluster: requests admission until it succeeds, then maintains this node's membership, address and role.
+
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { optionError, optionNamed, optionText } from '../../base/option-text.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { MachineClient } from '../../client/machine-client.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
@@ -243,14 +245,14 @@ export class ClusterJoiner {
   #stopAsRemoved(): void {
     const { id } = this.#parts.options
     markRemoved(this.#parts.options.dataDir)
-    const text = `${id} has been removed from the cluster: to join again, start it with an empty data directory and --join`
-    this.#parts.ended(new StrettoError('STOPPED', text, { fate: 'not-applied' }))
+    const text = optionText`${id} has been removed from the cluster: to join again, start it with an empty data directory and --join`
+    this.#parts.ended(optionError(text, message => new StrettoError('STOPPED', message, { fate: 'not-applied' })))
     this.close()
   }
 
   /** Checks that --join names the cluster of the data directory. A member does not need the option. */
   async #verifyJoined(runtime: NodeRuntime): Promise<void> {
-    if (!(await this.#isSameCluster(runtime, this.#parts.options.join, '--join'))) return
+    if (!(await this.#isSameCluster(runtime, this.#parts.options.join, 'join'))) return
     this.#parts.warn('this node is already a member: --join has no effect')
     this.#isClusterVerified = true
   }
@@ -258,7 +260,7 @@ export class ClusterJoiner {
   /** Tells moved members from another cluster with the same ids in --cluster. A known leader makes this unnecessary. */
   async #verifyListed(runtime: NodeRuntime): Promise<void> {
     const addresses = otherListedNodes(this.#parts.options).map(([, address]) => address)
-    await this.#isSameCluster(runtime, addresses, '--cluster')
+    await this.#isSameCluster(runtime, addresses, 'cluster')
   }
 
   /** Stops the node if the option names another cluster than the data directory. False also if nobody answers there. */
@@ -268,8 +270,9 @@ export class ClusterJoiner {
       await client.ready(this.#terms)
       const own = runtime.metadataStore.metadata.clusterId!
       if (client.clusterId === own) return true
-      const text = `the data directory belongs to cluster ${own}, and ${option} names cluster ${client.clusterId}`
-      this.#parts.ended(new OpenError('foreign-cluster', `${text}: choose another --data-dir`))
+      const named = optionText`${optionNamed(option)} names cluster ${client.clusterId!}`
+      const text = optionText`the data directory belongs to cluster ${own}, and ${named}: choose another --data-dir`
+      this.#parts.ended(optionError(text, message => new OpenError('foreign-cluster', message)))
       this.close()
       return false
     } catch (error) {

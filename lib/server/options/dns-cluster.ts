@@ -9,7 +9,7 @@ import { hostname, networkInterfaces } from 'node:os'
 import { join, resolve } from 'node:path'
 import { setTimeout as pass } from 'node:timers/promises'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { errorText, UsageError } from '../../base/usage-error.ts'
+import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { FileSlots } from '../../storage/log/metadata/file-slots.ts'
 import { readMetadata } from '../../storage/log/metadata/format.ts'
@@ -94,7 +94,7 @@ export function isInDns(cluster: string): boolean {
 export function parseDnsCluster(text: string): DnsCluster {
   const match = pattern.exec(text.slice(prefix.length))
   if (match === null) {
-    throw new UsageError(`'${text}' in --cluster is not a name: write dns:NAME, dns:NAME:PORT or dns:NAME/MEMBERS`)
+    throw usageError`'${text}' in --cluster is not a name: write dns:NAME, dns:NAME:PORT or dns:NAME/MEMBERS`
   }
   const [, host, port = String(portDefault), members = String(membersDefault)] = match
   return { host: host!, port: Number(port), members: Number(members) }
@@ -139,7 +139,7 @@ async function findSelf(
     const isNamed = values.has('id')
     if (isNamed && found.length >= cluster.members && own?.id !== id && !isHeld) {
       const ids = found.map(each => each.id).join(', ')
-      throw new UsageError(`--id '${id}' is not in --cluster, which lists ${ids}`)
+      throw usageError`--id '${id!}' is not in --cluster, which lists ${ids}`
     }
     if (own !== undefined) return { ...own, id: id ?? own.id }
     if (performance.now() >= end) {
@@ -147,9 +147,7 @@ async function findSelf(
       if (failure !== null)
         throw new UsageError(`DNS does not answer for ${host} (${errorText(failure)}): check its servers`)
       const ids = found.map(each => each.id).join(', ') || 'none'
-      throw new UsageError(
-        `none of the members in DNS for ${host} (${ids}) runs on this machine: add --advertise and --id`
-      )
+      throw usageError`none of the members in DNS for ${host} (${ids}) runs on this machine: add --advertise and --id`
     }
     await pass(pollMs)
   }

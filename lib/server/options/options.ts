@@ -1,7 +1,9 @@
 // The options of a node. Flags override environment variables, which override the config file; each value is validated.
+
 import { resolve } from 'node:path'
 import { domainToASCII } from 'node:url'
-import { UsageError } from '../../base/usage-error.ts'
+import { optionNamed, type TextPart } from '../../base/option-text.ts'
+import { UsageError, usageError } from '../../base/usage-error.ts'
 import { defaultPriority } from '../../node/health/leadership-transfer.ts'
 import { nodeLimits } from '../../node/limits.ts'
 import { nodeIdPattern } from '../../protocol/membership.ts'
@@ -15,6 +17,7 @@ import { type DnsCluster, type DnsClusterSources, resolveDnsCluster } from './dn
 import { parseDuration } from './durations.ts'
 import { environmentNameOf } from './environment.ts'
 import { serverOptionTexts } from './option-texts.ts'
+import { parseOption } from './option-value.ts'
 import { findOwnId } from './own-id.ts'
 import { readPath } from './paths.ts'
 import { readPeerSecrets } from './peer-secret.ts'
@@ -118,11 +121,11 @@ export async function readServerOptions(sources: OptionSources): Promise<ServerO
   const found = values.has('id') ? undefined : await findOwnId(values, cluster, sources.directory)
   if (found !== undefined) values.set('id', found)
   const id = readId(values, cluster)
-  const listen = parseAddress(values.get('listen') ?? cluster?.get(id) ?? '127.0.0.1:7001')
+  const listen = parseOption('listen', values.get('listen') ?? cluster?.get(id) ?? '127.0.0.1:7001', parseAddress)
   const advertise = readAdvertise(values.get('advertise'), cluster?.get(id), listen)
   const join = readJoin(values.get('join'), advertise)
   const learner = isOn('learner', values)
-  if (learner && join.length === 0 && cluster?.has(id) !== false) throw new UsageError('--learner requires --join')
+  if (learner && join.length === 0 && cluster?.has(id) !== false) throw usageError`--learner requires --join`
   const nodes = cluster ?? new Map(join.length === 0 ? [[id, advertise]] : [])
   const secrets = readPeerSecrets(values, sources.directory)
   const tls = await readTls(values, sources.directory, id)
@@ -130,8 +133,7 @@ export async function readServerOptions(sources: OptionSources): Promise<ServerO
   if (!insecure && tls === null) refuseExposure([formatAddress(listen), advertise, ...nodes.values(), ...join])
   const logFile = values.get('log-file')
   const logLevel = values.get('log-level') ?? 'info'
-  if (!isLogLevel(logLevel))
-    throw new UsageError(`invalid --log-level '${logLevel}': use one of ${logLevels.join(', ')}`)
+  if (!isLogLevel(logLevel)) throw usageError`invalid --log-level '${logLevel}': use one of ${logLevels.join(', ')}`
   return {
     id,
     listen,
@@ -173,11 +175,11 @@ const paths: ReadonlySet<string> = new Set(
 
 async function gatherValues({ flags, env, directory, isReload = false }: OptionSources): Promise<Map<string, string>> {
   const values = new Map<string, string>()
-  const check = (source: string, name: string, value: string): string =>
+  const check = (source: TextPart, name: string, value: string): string =>
     paths.has(name) ? readPath(source, value, directory) : value
   const given = (name: string) => {
     const flag = flags[name]
-    if (flag !== undefined) return check(`--${name}`, name, String(flag))
+    if (flag !== undefined) return check(optionNamed(name), name, String(flag))
     const variable = environmentNameOf(name)
     const value = env[variable]
     return value === undefined || value === '' ? undefined : check(variable, name, value)
@@ -190,11 +192,11 @@ async function gatherValues({ flags, env, directory, isReload = false }: OptionS
     if (value !== undefined) values.set(name, value)
     // An empty path would be the current directory.
     if (paths.has(name) && values.get(name) === '')
-      throw new UsageError(`--${name} is empty: write a path, or omit the option`)
+      throw usageError`${optionNamed(name)} is empty: write a path, or omit the option`
   }
   // An empty file is more likely a lost one than the wish for a new cluster of one node, or for the defaults.
   if (config === null && (isReload || [...values.keys()].every(name => ownOptions.has(name)))) {
-    throw new UsageError(`the config file ${file} is empty: write options, such as 'id: n1', or omit --config`)
+    throw usageError`the config file ${file!} is empty: write options, such as 'id: n1', or omit --config`
   }
   return values
 }
@@ -207,30 +209,29 @@ export function parseCluster(text: string | undefined): Map<NodeId, string> | nu
   for (const item of listOf(text)) {
     refuseCredentials(item)
     const at = item.indexOf('=')
-    if (at < 1)
-      throw new UsageError(`'${item}' in --cluster is not of the form id=host:port, such as n1=127.0.0.1:7001`)
+    if (at < 1) throw usageError`'${item}' in --cluster is not of the form id=host:port, such as n1=127.0.0.1:7001`
     const id = checkId(item.slice(0, at).trim())
-    const address = parseAddress(item.slice(at + 1))
-    if (address.port === 0) throw new UsageError(`'${item}' in --cluster needs a port other than 0`)
+    const address = parseOption('cluster', item.slice(at + 1), parseAddress)
+    if (address.port === 0) throw usageError`'${item}' in --cluster needs a port other than 0`
     if (isWildcard(address.host))
-      throw new UsageError(`'${item}' in --cluster has a wildcard address: use one that other nodes can reach`)
-    if (cluster.has(id)) throw new UsageError(`--cluster lists '${id}' twice`)
+      throw usageError`'${item}' in --cluster has a wildcard address: use one that other nodes can reach`
+    if (cluster.has(id)) throw usageError`--cluster lists '${id}' twice`
     const written = formatAddress(address)
-    if (addresses.has(written)) throw new UsageError(`--cluster gives the address ${written} to two nodes`)
+    if (addresses.has(written)) throw usageError`--cluster gives the address ${written} to two nodes`
     addresses.add(written)
     cluster.set(id, written)
   }
-  if (cluster.size === 0) throw new UsageError('--cluster is empty: write n1=host:port,n2=host:port,...')
+  if (cluster.size === 0) throw usageError`--cluster is empty: write n1=host:port,n2=host:port,...`
   return cluster
 }
 
 function readId(values: ReadonlyMap<string, string>, cluster: ReadonlyMap<NodeId, string> | null): NodeId {
   const text = values.get('id')
   if (text === undefined && values.has('join')) {
-    throw new UsageError('--join requires --id: choose an id that no member has')
+    throw usageError`--join requires --id: choose an id that no member has`
   }
   if (text === undefined && cluster !== null) {
-    throw new UsageError(`--cluster requires the id of this node: add --id ${[...cluster.keys()][0]!}`)
+    throw usageError`--cluster requires the id of this node: add --id ${[...cluster.keys()][0]!}`
   }
   const id = checkId(text ?? 'n1')
   if (cluster !== null && !cluster.has(id)) refuseListed(id, cluster, values)
@@ -245,7 +246,7 @@ function refuseListed(id: NodeId, cluster: ReadonlyMap<NodeId, string>, values: 
   if (own.length > 0 && listed === undefined) return
   const near = listed ?? closestName(id, cluster.keys())
   const hint = near === null ? '' : ` (did you mean '${near}'?)`
-  throw new UsageError(`--id '${id}' is not in --cluster, which lists ${[...cluster.keys()].join(', ')}${hint}`)
+  throw usageError`--id '${id}' is not in --cluster, which lists ${[...cluster.keys()].join(', ')}${hint}`
 }
 
 function checkId(id: string): NodeId {
@@ -258,22 +259,18 @@ function checkId(id: string): NodeId {
 
 function readAdvertise(text: string | undefined, own: string | undefined, listen: Address): string {
   if (text !== undefined) {
-    const address = parseAddress(text)
+    const address = parseOption('advertise', text, parseAddress)
     if (isWildcard(address.host))
-      throw new UsageError(`--advertise '${text}' is a wildcard address: use one that other nodes can reach`)
+      throw usageError`--advertise '${text}' is a wildcard address: use one that other nodes can reach`
     const written = formatAddress(address)
     if (own !== undefined && own !== written) {
-      throw new UsageError(
-        `--advertise is ${written}, but --cluster has ${own} for this node: use the same address in both`
-      )
+      throw usageError`--advertise is ${written}, but --cluster has ${own} for this node: use the same address in both`
     }
     return written
   }
   if (own !== undefined) return own
   if (isWildcard(listen.host)) {
-    throw new UsageError(
-      '--listen is a wildcard address: add --advertise host:port with an address that other nodes can reach'
-    )
+    throw usageError`--listen is a wildcard address: add --advertise host:port with an address that other nodes can reach`
   }
   return formatAddress(listen)
 }
@@ -281,16 +278,15 @@ function readAdvertise(text: string | undefined, own: string | undefined, listen
 function readJoin(text: string | undefined, advertise: string): string[] {
   if (text === undefined) return []
   const addresses = listOf(text).map(item => {
-    const address = parseAddress(item)
+    const address = parseOption('join', item, parseAddress)
     if (address.port === 0 || isWildcard(address.host)) {
-      throw new UsageError(`'${item}' in --join cannot be dialled: use the host:port of a node`)
+      throw usageError`'${item}' in --join cannot be dialled: use the host:port of a node`
     }
     return formatAddress(address)
   })
-  if (addresses.length === 0) throw new UsageError('--join is empty: use the host:port of a node of the cluster')
+  if (addresses.length === 0) throw usageError`--join is empty: use the host:port of a node of the cluster`
   const others = addresses.filter(address => address !== advertise)
-  if (others.length === 0)
-    throw new UsageError(`--join lists only this node, ${advertise}: add another node of the cluster`)
+  if (others.length === 0) throw usageError`--join lists only this node, ${advertise}: add another node of the cluster`
   return others
 }
 
@@ -298,9 +294,8 @@ function readJoin(text: string | undefined, advertise: string): string[] {
 function refuseExposure(addresses: readonly string[]): void {
   const open = addresses.find(address => !isLoopback(parseAddress(address).host))
   if (open === undefined) return
-  throw new UsageError(
-    `${open} can be reached from other machines, and traffic is not encrypted: add --tls-cert (see 'stretto certs'), or --insecure on a trusted network`
-  )
+  const fault = `${open} can be reached from other machines, and traffic is not encrypted`
+  throw usageError`${fault}: add --tls-cert (see 'stretto certs'), or --insecure on a trusted network`
 }
 
 /** `limit`: of the container or service; 0 or a huge number for none. */
@@ -316,15 +311,15 @@ export function memoryShare({ memoryBytes }: Pick<ServerOptions, 'memoryBytes'>,
 
 function readMemory(text: string | undefined): number {
   if (text === undefined) return defaultMemory(process.constrainedMemory())
-  const bytes = parseSize(text)
-  if (bytes < memoryBytesMin) throw new UsageError(`--memory '${text}' is too small: use at least 16MiB`)
+  const bytes = parseOption('memory', text, parseSize)
+  if (bytes < memoryBytesMin) throw usageError`--memory '${text}' is too small: use at least 16MiB`
   return bytes
 }
 
 function readLogMax(text: string | undefined): number {
   if (text === undefined) return nodeLimits.logBytesMax
-  const bytes = parseSize(text)
-  if (bytes < logBytesMin) throw new UsageError(`--log-max '${text}' is too small: use at least 1MiB`)
+  const bytes = parseOption('log-max', text, parseSize)
+  if (bytes < logBytesMin) throw usageError`--log-max '${text}' is too small: use at least 1MiB`
   return bytes
 }
 
@@ -333,8 +328,10 @@ function readCopy(values: ReadonlyMap<string, string>): Pick<ServerOptions, 'cop
   const restoreFromCopy = isOn('restore-from-copy', values)
   if (copyTo !== null) openObjectStore(copyTo, process.env)
   else if (restoreFromCopy || values.has('keep'))
-    throw new UsageError(`--${restoreFromCopy ? 'restore-from-copy' : 'keep'} requires --copy-to`)
-  const keepMs = parseDuration(values.get('keep'), Number.MAX_SAFE_INTEGER) ?? keepMsDefault
+    throw usageError`${optionNamed(restoreFromCopy ? 'restore-from-copy' : 'keep')} requires --copy-to`
+  const keep = values.get('keep')
+  const keepMs =
+    keep === undefined ? keepMsDefault : parseOption('keep', keep, text => parseDuration(text, Number.MAX_SAFE_INTEGER))
   return { copyTo, keepMs, restoreFromCopy }
 }
 
@@ -344,45 +341,45 @@ function readHistory(text: string | undefined): HistoryRetention | null {
   const ages = parts.filter(part => /(?:\d\s?|^)(?:ms|s|m|h|d)$/.test(part))
   const sizes = parts.filter(part => !ages.includes(part))
   if (parts.length === 0 || ages.length > 1 || sizes.length > 1) {
-    throw new UsageError(`invalid --history '${text}': use an age, a size or both, such as 1h, 1GiB or 1h,1GiB`)
+    throw usageError`invalid --history '${text}': use an age, a size or both, such as 1h, 1GiB or 1h,1GiB`
   }
   const ageMs = ages[0] === undefined ? null : parseDuration(ages[0])
-  return { ageMs, bytes: sizes[0] === undefined ? null : parseSize(sizes[0]) }
+  return { ageMs, bytes: sizes[0] === undefined ? null : parseOption('history', sizes[0], parseSize) }
 }
 
 function readBallast(text: string | undefined): number | null {
   if (text === undefined) return null
-  return text.trim() === '0' ? 0 : parseSize(text)
+  return text.trim() === '0' ? 0 : parseOption('ballast', text, parseSize)
 }
 
 function readPriority(text: string | undefined): number {
   if (text === undefined) return defaultPriority
   const priority = /^\d{1,4}$/.test(text) ? Number(text) : Number.NaN
   if (priority <= priorityMax) return priority
-  throw new UsageError(`invalid --priority '${text}': use a whole number from 0 to ${priorityMax}`)
+  throw usageError`invalid --priority '${text}': use a whole number from 0 to ${priorityMax}`
 }
 
 function readForgetAfter(text: string | undefined): number {
   if (text === undefined) return nodeLimits.memberGoneMs
-  const ms = parseDuration(text, Number.MAX_SAFE_INTEGER)
-  if (ms < forgetAfterMsMin) throw new UsageError(`--forget-after '${text}' is too short: use at least 1m`)
+  const ms = parseOption('forget-after', text, after => parseDuration(after, Number.MAX_SAFE_INTEGER))
+  if (ms < forgetAfterMsMin) throw usageError`--forget-after '${text}' is too short: use at least 1m`
   return ms
 }
 
 function readSlow(text: string | undefined): number {
   if (text === undefined) return slowMsDefault
-  return text.trim() === '0' ? 0 : parseDuration(text)
+  return text.trim() === '0' ? 0 : parseOption('slow', text, slow => parseDuration(slow))
 }
 
 function readAudit(text = 'admin'): boolean {
   if (text === 'admin' || text === 'writes') return text === 'writes'
-  throw new UsageError(`invalid --audit '${text}': use admin or writes`)
+  throw usageError`invalid --audit '${text}': use admin or writes`
 }
 
 /** A switch that is not given is off. */
 function isOn(name: string, values: ReadonlyMap<string, string>): boolean {
   const text = values.get(name)
-  return text !== undefined && readSwitch(`--${name}`, text)
+  return text !== undefined && readSwitch(optionNamed(name), text)
 }
 
 export function readHostName(text: string): string {
@@ -392,21 +389,18 @@ export function readHostName(text: string): string {
   try {
     return parseAddress(`${name}:0`).host.toLowerCase()
   } catch {
-    throw new UsageError(
-      `invalid host name '${text}' in --allow-host: write a name without a port, such as db.example.org`
-    )
+    throw usageError`invalid host name '${text}' in --allow-host: write a name without a port, such as db.example.org`
   }
 }
 
 function readOrigin(text: string): string {
   refuseCredentials(text)
-  if (text.includes('*'))
-    throw new UsageError(`invalid origin '${text}' in --allow-origin: name each origin, without '*'`)
+  if (text.includes('*')) throw usageError`invalid origin '${text}' in --allow-origin: name each origin, without '*'`
   const origin = URL.canParse(text) ? new URL(text).origin : 'null'
   if (origin === text && origin !== 'null') return origin
   // Browsers leave out the port that belongs to the scheme, and write the host in lower case.
   const accepted = origin === 'null' ? 'scheme://host:port without a path' : origin
-  throw new UsageError(`invalid origin '${text}' in --allow-origin: write ${accepted}`)
+  throw usageError`invalid origin '${text}' in --allow-origin: write ${accepted}`
 }
 
 /** The items of a list with commas or, as in YAML, line breaks. */

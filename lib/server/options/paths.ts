@@ -1,15 +1,10 @@
 // Reads a path, and refuses one that a shell, a template or an env file has not made ready: it would name another folder.
+
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { UsageError } from '../../base/usage-error.ts'
-import { checkWord } from './pasted-value.ts'
-
-/** Joiners and variation selectors belong to a script or an emoji, but not at the ends of a name. */
-const joining = /\u200c|\u200d|\ufe0e|\ufe0f|[\u{e0020}-\u{e007f}]/u
-const invisible = new RegExp(
-  String.raw`(?!${joining.source})\p{Default_Ignorable_Code_Point}|^\p{Join_Control}|\p{Join_Control}$`,
-  'u'
-)
+import type { TextPart } from '../../base/option-text.ts'
+import { usageError } from '../../base/usage-error.ts'
+import { checkVisible, checkWord } from './pasted-value.ts'
 
 const faults: readonly (readonly [pattern: RegExp, fault: string])[] = [
   [/^~/, "begins with '~', which only a shell replaces: write the whole path"],
@@ -33,16 +28,12 @@ const backslashFault = 'has a backslash, which separates folders only on Windows
  * is the one that was meant, whatever its name is.
  * @throws UsageError
  */
-export function readPath(source: string, text: string, directory = process.cwd()): string {
+export function readPath(source: TextPart, text: string, directory = process.cwd()): string {
   checkWord(source, text)
   if (text === '' || existsSync(resolve(directory, text))) return text
-  const hidden = invisible.exec(text)?.[0]
-  if (hidden !== undefined) {
-    const code = hidden.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')
-    throw new UsageError(`${source} has the invisible character U+${code}: remove it`)
-  }
+  checkVisible(source, text)
   const fault = faults.find(([pattern]) => pattern.test(text))?.[1]
-  if (fault !== undefined) throw new UsageError(`${source} ${fault}`)
-  if (process.platform !== 'win32' && text.includes('\\')) throw new UsageError(`${source} ${backslashFault}`)
+  if (fault !== undefined) throw usageError`${source} ${fault}`
+  if (process.platform !== 'win32' && text.includes('\\')) throw usageError`${source} ${backslashFault}`
   return text
 }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { textOf } from '../../base/text.ts'
-import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
+import { errorText, systemErrorCode, UsageError, usageError } from '../../base/usage-error.ts'
 
 const secretBytesMin = 16
 const secretBytesMax = 4_096
@@ -85,7 +85,7 @@ export function readPeerSecrets(
   const [file, oldFile] = [values.get('peer-secret-file'), values.get('old-peer-secret-file')]
   const read = (name: string): Uint8Array => readPeerSecret(resolve(directory, name))
   if (file === undefined && oldFile !== undefined) {
-    throw new UsageError('--old-peer-secret-file requires --peer-secret-file: the new secret')
+    throw usageError`--old-peer-secret-file requires --peer-secret-file: the new secret`
   }
   const readOldSecret = (): Uint8Array | null => {
     if (oldFile !== undefined) return oldFile === 'none' ? new Uint8Array(0) : read(oldFile)

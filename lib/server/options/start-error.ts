@@ -1,25 +1,53 @@
-// Explains errors of a start that other options or permissions would fix.
+// Explains errors of a start that other options or permissions would fix. A message names only what the system has
+// reported: the call that has failed tells the address from the data directory.
 import { StrettoError } from '../../base/errors.ts'
+import { type OptionText, optionError, optionText } from '../../base/option-text.ts'
 import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { formatAddress } from './address.ts'
 import type { ServerOptions } from './options.ts'
 
-/** Codes of system errors about a folder or a port that this process may not use. */
-const unusable: ReadonlySet<string> = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'])
+/** Codes of system errors about a path that this process cannot use. */
+const unusablePath: ReadonlySet<string> = new Set([
+  'EACCES',
+  'EPERM',
+  'EROFS',
+  'ENOTDIR',
+  'EEXIST',
+  'ELOOP',
+  'ENAMETOOLONG'
+])
 
-/** A UsageError for system errors that other options or permissions would fix; null for anything else. */
-export function startErrorOf(error: unknown, { listen, dataDir }: ServerOptions): UsageError | null {
-  const address = formatAddress(listen)
+/**
+ * A UsageError for system errors that other options or permissions would fix; null for anything else. `isEmbedded`: the
+ * node shares its process with an application, which may be what listens at its address.
+ */
+export function startErrorOf(
+  error: unknown,
+  options: Pick<ServerOptions, 'listen' | 'dataDir'>,
+  isEmbedded = false
+): UsageError | null {
   const code = systemErrorCode(error)
-  if (error instanceof StrettoError && code === 'BAD_REQUEST') return new UsageError(error.message)
+  if (code === undefined) return null
+  if (error instanceof StrettoError) return code === 'BAD_REQUEST' ? new UsageError(error.message) : null
+  const text = explain(error as NodeJS.ErrnoException, code, options, isEmbedded)
+  return text === null ? null : optionError(text, message => new UsageError(message, { cause: error, code }))
+}
+
+function explain(
+  error: NodeJS.ErrnoException,
+  code: string,
+  { listen, dataDir }: Pick<ServerOptions, 'listen' | 'dataDir'>,
+  isEmbedded: boolean
+): OptionText | null {
+  const address = formatAddress(listen)
+  const remedy = optionText`choose another --listen address`
   if (code === 'EADDRINUSE') {
-    return new UsageError(`${address} is in use by another process: stop it, or choose another --listen address`)
+    const fault = isEmbedded ? 'is already in use: stop what listens there' : 'is in use by another process: stop it'
+    return optionText`${address} ${fault}, or ${remedy}`
   }
-  if (code === 'EADDRNOTAVAIL' || code === 'ENOTFOUND') {
-    return new UsageError(`${address} is not an address of this machine: choose another --listen address`)
-  }
-  if (code !== undefined && unusable.has(code)) {
-    return new UsageError(`cannot listen on ${address} or write to ${dataDir}: ${errorText(error)}`)
-  }
-  return null
+  if (code === 'EADDRNOTAVAIL') return optionText`${address} is not an address of this machine: ${remedy}`
+  if (code === 'ENOTFOUND') return optionText`no address was found for the name ${listen.host}: ${remedy}`
+  if (!unusablePath.has(code)) return null
+  if (error.syscall === 'listen') return optionText`cannot listen on ${address} (${errorText(error)}): ${remedy}`
+  return optionText`cannot write to ${dataDir} (${errorText(error)}): correct that, or choose another --data-dir`
 }

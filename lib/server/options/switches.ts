@@ -1,5 +1,6 @@
 // Reads switches: `true` or `false`, and the other words that YAML and env files have for them.
-import { UsageError } from '../../base/usage-error.ts'
+import type { TextPart } from '../../base/option-text.ts'
+import { usageError } from '../../base/usage-error.ts'
 
 const words: ReadonlyMap<string, boolean> = new Map([
   ['true', true],
@@ -13,8 +14,8 @@ const words: ReadonlyMap<string, boolean> = new Map([
 ])
 
 /** Case does not matter. `source` says where the text comes from. @throws UsageError */
-export function readSwitch(source: string, text: string): boolean {
+export function readSwitch(source: TextPart, text: string): boolean {
   const value = words.get(text.trim().toLowerCase())
-  if (value === undefined) throw new UsageError(`invalid ${source} '${text}': use true or false`)
+  if (value === undefined) throw usageError`invalid ${source} '${text}': use true or false`
   return value
 }

@@ -1,7 +1,9 @@
 // The options `--tls-cert`, `--tls-key` and `--tls-ca` of a node: all three turn TLS on.
+
 import { resolve } from 'node:path'
 import { StrettoError } from '../../base/errors.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { optionNamed, optionText } from '../../base/option-text.ts'
+import { UsageError, usageError } from '../../base/usage-error.ts'
 import { readTlsFiles, type TlsCredentials } from '../../network/tls/credentials.ts'
 import type { TlsFiles } from '../../network/tls/files.ts'
 
@@ -29,8 +31,8 @@ export async function readTls(
   const [cert, key, ca] = tlsOptionTexts.map(({ name }) => values.get(name))
   if (cert === undefined && key === undefined && ca === undefined) return null
   if (cert === undefined || key === undefined || ca === undefined) {
-    const missing = tlsOptionTexts.filter(({ name }) => !values.has(name)).map(({ name }) => `--${name}`)
-    throw new UsageError(`TLS needs --tls-cert, --tls-key and --tls-ca: add ${missing.join(' and ')}`)
+    const missing = tlsOptionTexts.filter(({ name }) => !values.has(name)).map(({ name }) => optionNamed(name))
+    throw usageError`TLS needs --tls-cert, --tls-key and --tls-ca: add ${missing.reduce((a, b) => optionText`${a} and ${b}`)}`
   }
   const files = { cert: resolve(directory, cert), key: resolve(directory, key), ca: resolve(directory, ca) }
   try {

@@ -44,7 +44,11 @@ export function toOpenError(what: string, error: Error): OpenError {
   if (error instanceof StrettoError && error.code === 'BAD_REQUEST')
     return new OpenError('newer-format', error.message, error)
   const code = levelCodeOf(error)
-  if (code === 'LEVEL_LOCKED') return new OpenError('locked', `${what} is in use by another process`, error)
+  if (code === 'LEVEL_LOCKED') {
+    // These are LevelDB's words for a lock of the same process: another thread, or another path to the directory.
+    const holder = reasonOf(error).endsWith('already held by process') ? 'node of this process' : 'process'
+    return new OpenError('locked', `${what} is in use by another ${holder}`, error)
+  }
   if (code === 'LEVEL_CORRUPTION') {
     return damagedFilesError(what, reasonOf(error), error)
   }

@@ -4,7 +4,7 @@ import { clusterMismatch } from '../../../lib/node/run/member-addresses.ts'
 
 function judge(list: Readonly<Record<string, string>>, log: Readonly<Record<string, string>>, id = 'a'): string | null {
   const members = Object.entries(log).map(([id, address]) => ({ id, address, incarnation: '01', key: `${id}.01` }))
-  return clusterMismatch({ id, cluster: new Map(Object.entries(list)) }, { members })
+  return clusterMismatch({ id, cluster: new Map(Object.entries(list)) }, { members })?.toString() ?? null
 }
 
 const three = { a: 'h:1', b: 'h:2', c: 'h:3' }

@@ -602,7 +602,7 @@ t.test('a directory that cannot be opened is refused with one line', async t => 
   const second = await mountLog(fileParts(folder))
   await t.rejects(
     call<OpenedLog>(done => second.open(done)),
-    { fault: 'locked', message: /in use by another process/ }
+    { fault: 'locked', message: /in use by another node of this process/ }
   )
   await call<void>(done => log.write(persist({ blocks: [block(log.tail, 1)] }), done))
   await call<void>(done => log.close(done))
