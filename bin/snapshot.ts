@@ -1,6 +1,6 @@
 // `stretto snapshot save|verify|restore|list`: saves a backup of a running cluster, verifies it, or creates a cluster from it or from a copy.
-import { createWriteStream } from 'node:fs'
-import { link, open, rename, rm } from 'node:fs/promises'
+import { createReadStream, createWriteStream } from 'node:fs'
+import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
@@ -98,15 +98,22 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
   }
 }
 
-/** Calls `use` with the name of the file; a backup on standard input is written to a temporary file first. */
+/** Calls `use` with the name of the file. A pipe can be read only once, so it is written to a temporary file first. */
 async function withFile<T>(file: string, use: (file: string) => Promise<T>): Promise<T> {
-  if (file !== standardStream) return await use(file)
+  const isInput = file === standardStream || file === '/dev/stdin'
+  if (!isInput && !(await isPipe(file))) return await use(file)
   const { withTemporaryFolder } = await import('../lib/offline/temporary-folder.ts')
   return withTemporaryFolder(async folder => {
     const copy = join(folder, 'backup')
-    await pipeline(process.stdin, createWriteStream(copy, { mode: 0o600 }))
+    await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(copy, { mode: 0o600 }))
     return await use(copy)
   })
+}
+
+/** False for a file that cannot be examined: its reader reports that. */
+async function isPipe(file: string): Promise<boolean> {
+  const found = await stat(file).catch(() => null)
+  return found?.isFIFO() === true
 }
 
 async function refuseTaken(file: string): Promise<void> {

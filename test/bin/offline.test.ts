@@ -1,6 +1,7 @@
 // The commands `inspect`, `repair`, `recover` and `snapshot`: exit codes, text and JSON.
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -82,6 +83,10 @@ t.test('snapshot: save, verify, restore and errors', async t => {
     members: [{ id: 'n1' }],
     fingerprint: jsonOf(said)['fingerprint']
   })
+  const pipe = join(home, 'pipe')
+  execFileSync('mkfifo', [pipe])
+  const [piped] = await Promise.all([runCommand(['snapshot', 'verify', pipe]), writeFile(pipe, readFileSync(backup))])
+  t.match(piped, { code: 0, out: /fingerprint/ }, 'a pipe is read like a file')
   t.match((await runCommand(['snapshot', 'verify', backup, '-o', 'table'])).out, /^valid backup: cluster .*\n30 keys, /)
 
   const directory = join(folderOf(t), 'm1')

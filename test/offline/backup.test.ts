@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { pino } from 'pino'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
@@ -123,6 +124,7 @@ t.test('a shortened, altered or foreign file is refused, and nothing is created'
   await refused(() => truncateSync(bad, 0), /not a stretto backup/)
   await refused(() => writeFileSync(bad, 'x', { flag: 'a' }), /1 bytes too many/)
   await refused(() => writeFileSync(bad, Buffer.alloc(100_000, 'z')), /not a stretto backup/)
+  await refused(() => writeFileSync(bad, gzipSync(bytes)), /a compressed file: unpack it with gunzip/)
   await refused(() => writeFileSync(bad, flipped(bytes, 9)), /newer version/)
   await refused(() => writeFileSync(bad, flipped(bytes, 30)), /header of the backup is damaged/)
   for (const at of [200, Math.floor(bytes.length / 2), bytes.length - 2]) {

@@ -20,7 +20,7 @@ import { hashToken } from '../../lib/server/auth/secrets.ts'
 import { createHttpServer, type HttpBackend } from '../../lib/server/http/http-server.ts'
 import type { HttpKv, WriteCondition } from '../../lib/server/http/kv-http.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
-import { callerRules } from '../../lib/server/http/origin-check.ts'
+import { callerRules, checkCaller } from '../../lib/server/http/origin-check.ts'
 import { createFaultLog } from '../../lib/server/http/reply.ts'
 import { type NodeStatus, redundancyText } from '../../lib/server/http/status.ts'
 import type { PlainEntry } from '../../lib/server/json-entry.ts'
@@ -681,6 +681,24 @@ t.test('a node knows the name by which DNS has its cluster', t => {
   t.same(known('DB.example.org'), ['db', '10.0.0.1', 'db.example.org'])
   t.same(known('_stretto._tcp.db.example.org'), ['db', '10.0.0.1', 'db.example.org'])
   t.end()
+})
+
+t.test('the console of a member is known by the origin that a browser makes of its address', async t => {
+  const isAllowed = (address: string, origin: string): boolean => {
+    const options = { hosts: [], listen: { host: 'db', port: 1 }, advertise: 'db:1', dnsCluster: null, origins: [] }
+    const rules = callerRules(
+      options,
+      () => [{ address }],
+      () => {}
+    )
+    return checkCaller({ headers: { origin, host: 'db:1' } } as never, rules) === null
+  }
+  t.ok(isAllowed('DB-2.Example:7001', 'http://db-2.example:7001'))
+  t.ok(isAllowed('db-2:443', 'https://db-2'))
+  t.ok(isAllowed('db-2:80', 'http://db-2'))
+  t.ok(isAllowed('[FD00:0:0::2]:443', 'https://[fd00::2]'))
+  t.notOk(isAllowed('db-2:443', 'http://db-2'))
+  t.notOk(isAllowed('db-2:7001', 'https://db-2'))
 })
 
 t.test('health checks may name the node as they like; web pages of other origins may not ask', async t => {

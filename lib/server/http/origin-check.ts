@@ -51,7 +51,17 @@ export function isOfProgram({ headers }: IncomingMessage): boolean {
 /** A page of this node or of another member. The Host header is checked as well, so the name of the page is known. */
 function isConsole(origin: string, { headers }: IncomingMessage, rules: CallerRules): boolean {
   const address = origin.replace(/^https?:\/\//, '')
-  return address === headers.host || rules.isMember(address)
+  if (address === headers.host) return true
+  // Browsers leave out the port that belongs to the scheme.
+  const defaultPort = origin.startsWith('https://') ? 443 : 80
+  return rules.isMember(/:\d+$/.test(address) ? address : `${address}:${defaultPort}`)
+}
+
+/** `host:port` as a browser writes it: a name in lower case, and an IPv6 address in its shortest form. */
+function browserAddress(address: string): string {
+  if (!URL.canParse(`http://${address}`)) return address
+  const { hostname, port } = new URL(`http://${address}`)
+  return `${hostname}:${port || 80}`
 }
 
 const exposedHeaders = 'stretto-revision, stretto-served-by, stretto-age-ms, retry-after'
@@ -102,7 +112,7 @@ export function callerRules(
   return {
     hosts: new Set([...hosts, ...own.map(host => host.toLowerCase().replace(/\.$/, ''))]),
     origins: new Set(origins),
-    isMember: address => members().some(member => member.address === address),
+    isMember: address => members().some(member => browserAddress(member.address) === address),
     pageRefused: reason => {
       if (warned.has(reason) || warned.size === warningsMax) return
       warned.add(reason)

@@ -82,14 +82,27 @@ export function writeBackupHeader(header: BackupHeader): Uint8Array {
   return bytes
 }
 
+/** The first bytes of compressed files, and the programs that read them. */
+const unpackers = [
+  ['\x1f\x8b', 'gunzip'],
+  ['\x28\xb5\x2f\xfd', 'unzstd'],
+  ['\xfd7zXZ', 'unxz'],
+  ['BZh', 'bunzip2'],
+  ['\x04\x22\x4d\x18', 'unlz4'],
+  ['PK\x03\x04', 'unzip']
+] as const
+
 /**
  * Returns the length of the header. `bytes`: its first `backupPrefixBytes` bytes.
  * @throws StrettoError CORRUPT if it is not a backup, BAD_REQUEST if it was written by a newer version
  */
 export function backupHeaderLength(bytes: Uint8Array): number {
   const begin = String.fromCharCode(...bytes.subarray(0, magic.length))
-  if (bytes.length < headerOffset.made || begin !== magic)
-    throw new StrettoError('CORRUPT', 'this file is not a stretto backup')
+  if (bytes.length < headerOffset.made || begin !== magic) {
+    const unpacker = unpackers.find(([signature]) => begin.startsWith(signature))?.[1]
+    const remedy = unpacker === undefined ? '' : `, but a compressed file: unpack it with ${unpacker}`
+    throw new StrettoError('CORRUPT', `this file is not a stretto backup${remedy}`)
+  }
   if (readU16(bytes, headerOffset.format) !== format) {
     throw new StrettoError('BAD_REQUEST', 'the backup was written by a newer version of stretto: use that version')
   }

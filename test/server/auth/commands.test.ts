@@ -49,6 +49,9 @@ t.test('a password is the same in each encoding of its file, or is refused', asy
     [Buffer.from('naïve', 'latin1'), /cannot read standard input: line 1 is not valid UTF-8/],
     ['na\ufffdve', /the new password is not valid UTF-8/],
     ['secret \n', /the new password begins or ends with a space: remove it/],
+    ['secret\u200b', /the new password has the invisible character U\+200B: remove it/],
+    ['sec\u200dret', /the new password has the invisible character U\+200D/],
+    ['two\u00a0words', /the new password has the special space U\+00A0/],
     ['"secret"', /standard input is in quotation marks/],
     ['sec\tret', /standard input contains the control character U\+0009/]
   ]
