@@ -12,6 +12,7 @@ export { errorCodes, StrettoError } from '../base/errors.ts'
 export { jsonClient } from './json-client.ts'
 export { Client } from './kv-client.ts'
 export { Store } from './store.ts'
+export { tupleKey } from './tuple-key.ts'
 export { cmp } from './txn/comparisons.ts'
 export { op } from './txn/operations.ts'
 

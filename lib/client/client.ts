@@ -50,6 +50,7 @@ export type {
   LeaseOptions,
   LeaseRef,
   NamedBounds,
+  PageOptions,
   PutOptions,
   RangeOptions,
   ReadOptions,
@@ -58,6 +59,7 @@ export type {
   WriteOptions
 } from './options.ts'
 export type { QuotaInfo, QuotaLimits, Quotas } from './quotas/quotas.ts'
+export type { Page } from './read/page.ts'
 export type { Range } from './read/range.ts'
 export type {
   AppendResult,
@@ -73,6 +75,7 @@ export type {
 export type { StandardSchema } from './schema.ts'
 export type { ClientPlace } from './session-client.ts'
 export { Store } from './store.ts'
+export { type KeyPart, tupleKey } from './tuple-key.ts'
 export { type Comparison, cmp } from './txn/comparisons.ts'
 export type { DeleteRangeResult } from './txn/delete-range.ts'
 export { type Op, op, type Responses } from './txn/operations.ts'

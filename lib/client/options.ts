@@ -135,6 +135,14 @@ export interface RangeOptions extends GetOptions, Bounds {
   readonly keysOnly?: boolean | undefined
 }
 
+/** Options of `page`. */
+export interface PageOptions extends Omit<RangeOptions, 'explain'> {
+  /** The largest number of entries. */
+  readonly limit: number
+  /** Continues after the page that returned this cursor. Without it, or with null, the first page is read. */
+  readonly cursor?: string | null | undefined
+}
+
 /** Options of a range in `transact`. */
 export interface TransactRangeOptions extends Bounds {
   /** The largest number of entries. */
@@ -200,6 +208,7 @@ export const knownOptions = {
   put: [...changeNames, 'ifRevision', 'previous', 'fencing', 'ifAbsent', 'ttl', 'lease'],
   get: [...readNames, 'atRevision', 'explain'],
   getMany: [...readNames, 'atRevision'],
+  page: [...readNames, ...boundNames, 'atRevision', 'limit', 'reverse', 'keysOnly', 'cursor'],
   count: [...readNames, ...boundNames, 'atRevision'],
   range: [...readNames, ...boundNames, 'atRevision', 'explain', 'limit', 'reverse', 'keysOnly']
 } as const

@@ -10,10 +10,13 @@ import {
   checkList,
   type GetOptions,
   knownOptions,
+  type PageOptions,
+  parseCount,
   type RangeOptions,
   rejectUnknownOptions
 } from './options.ts'
 import { history } from './read/history.ts'
+import { cursorAfter, type Page, rangeAfterCursor } from './read/page.ts'
 import { type Range, type RangeItem, RangeStream } from './read/range.ts'
 import { PendingRead, type ReadKind } from './read/read-queue.ts'
 import { atRevisionOf, emptyRangeSettings, parseRangeOptions, requirementsOf } from './request-options.ts'
@@ -99,6 +102,31 @@ export class StoreReader<V> {
       failed.fail(error)
       return failed
     }
+  }
+
+  /**
+   * Reads up to `limit` entries of a range, and a cursor for the next ones: `const { entries, cursor } = await db.page({
+   * prefix: 'users/', limit: 20, cursor: previous })`. Each page is read at its own revision.
+   */
+  page<KeysOnly extends boolean = false>(
+    options: PageOptions & { readonly keysOnly?: KeysOnly | undefined }
+  ): Promise<Page<RangeItem<V, KeysOnly>>> {
+    const { sessionClient, storeNamespace } = this
+    return sessionClient.attempt(async () => {
+      rejectUnknownOptions(options, knownOptions.page)
+      const { cursor = null, ...others } = options
+      const limit = parseCount(options.limit, 'limit', 1)
+      // One more entry shows whether another page follows.
+      const settings = { ...parseRangeOptions(others, storeNamespace, sessionClient.timeoutMs), limit: limit + 1 }
+      const rest = cursor === null ? {} : rangeAfterCursor(settings, cursor, settings.reverse, storeNamespace)
+      const range = new RangeStream(sessionClient.context, sessionClient.ranges, storeNamespace, {
+        ...settings,
+        ...rest
+      })
+      const entries: Entry<never>[] = await range.toArray()
+      const hasMore = entries.splice(limit).length > 0
+      return { entries, cursor: hasMore ? cursorAfter(entries.at(-1)!) : null, revision: range.revision! }
+    })
   }
 
   /**

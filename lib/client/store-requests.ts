@@ -34,8 +34,7 @@ export async function readAll(
 ): Promise<{ readonly revision: number; readonly entries: readonly RawEntry[] }> {
   const terms: RangeSettings = { ...defaultRangeSettings, timeoutMs: session.timeoutMs, ...range }
   const open: Range<Uint8Array> = new RangeStream(session.context, session.ranges, rawNamespace, terms)
-  const entries: RawEntry[] = []
-  for await (const entry of open) entries.push(entry)
+  const entries = await open.toArray()
   return { revision: open.revision ?? 0, entries }
 }
 

@@ -81,3 +81,25 @@ void t.test('op.add gives a new counter its ttl, and refuses unknown options', a
     { code: 'BAD_REQUEST' }
   )
 })
+
+void t.test('thirty callers that keep changing one key from three clients all finish in time', async t => {
+  const clients = await sim.clients(3)
+  const callers = Array.from({ length: 30 }, async (_, at) => {
+    const counts = clients[at % 3]!.db.sub<number>('hot/', 'json')
+    for (let round = 0; round < 10; round++) {
+      if (at % 2 === 0) await counts.update('n', n => (n ?? 0) + 1, { timeout: '5s' })
+      else await counts.transact(async tx => tx.put('n', ((await tx.get('n'))?.value ?? 0) + 1), { timeout: '5s' })
+    }
+  })
+  await sim.end(Promise.all(callers))
+  t.equal((await sim.end(db.get('hot/n')))?.value, '300')
+})
+
+void t.test('a change that is called by the change whose turn it is does not wait forever', async t => {
+  let runs = 0
+  const outer = db.update('nested', async () => {
+    if (++runs === 1) await db.put('nested', 'conflict')
+    return await db.transact(async tx => `${(await tx.get('nested'))?.value}!`)
+  })
+  t.equal((await sim.end(outer)).value, 'conflict!')
+})

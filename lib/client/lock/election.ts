@@ -61,8 +61,7 @@ export class Election<V, In = V> {
     const known = this.#known
     const present = known === undefined ? null : await this.#candidates.get(known.key, options)
     if (present !== null && present.createRevision === known?.createRevision) return leaderOf(present)
-    const entries: Entry<V>[] = []
-    for await (const entry of this.#candidates.range({ ...options, prefix: '' })) entries.push(entry)
+    const entries = await this.#candidates.range({ ...options, prefix: '' }).toArray()
     this.#known = byCreation(entries)[0]
     return leaderOf(this.#known)
   }

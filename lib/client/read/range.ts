@@ -69,6 +69,8 @@ export interface Range<V> extends AsyncItems<Entry<V>> {
   readonly revision: number | null
   /** With `explain`: timings from the first `next` to the first page; null until it arrives. */
   readonly timings: Timings | null
+  /** Reads the remaining entries into memory: `await db.range({ prefix: 'users/', limit: 100 }).toArray()`. */
+  toArray(): Promise<Entry<V>[]>
 }
 
 /** The type of values: null with `keysOnly`. */
@@ -297,6 +299,12 @@ export class RangeStream extends PagedIterator<Entry<unknown>> implements AsyncI
       if (!this.isEnded && this.listenToSignal()) this.#request.open()
     }
     return super.next()
+  }
+
+  async toArray(): Promise<never[]> {
+    const entries: never[] = []
+    for await (const entry of this as AsyncIterable<never>) entries.push(entry)
+    return entries
   }
 
   receive(packed: readonly EntryWithKey<ReceivedKey>[], bytes: number, isLast: boolean): void {

@@ -136,6 +136,7 @@ async function sendValidated(
   const keys = counters.map(({ key }) => toBinaryString(key))
   const attempts = new OptimisticRetry(session, options)
   try {
+    await attempts.queueBehindOthers(keys[0]!)
     for (;;) {
       const { entries } = await readSnapshot(session, keys, 0, attempts.options)
       const unchanged = counters.map(({ key }, at) => hasRevision(key, 'modRevision', entries[at]?.modRevision ?? 0))

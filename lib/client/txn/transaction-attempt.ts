@@ -41,6 +41,8 @@ interface RangeRead extends KeyRange {
 export class TransactionAttempt {
   /** The function has returned: later reads and writes throw. */
   over = false
+  /** The first key or range that was read: transactions that read it, too, are likely to conflict with this one. */
+  firstRead = ''
   /** A read failed because the revision of the transaction is compacted. */
   snapshotUnavailable = false
   readonly #client: SessionClient
@@ -57,12 +59,6 @@ export class TransactionAttempt {
     this.#attempts = attempts
   }
 
-  /** The first key or range that was read: transactions that read it, too, are likely to conflict with this one. */
-  get firstRead(): string {
-    for (const name of this.#read.keys()) return name
-    return this.#ranges[0] === undefined ? '' : toBinaryString(this.#ranges[0].from)
-  }
-
   /** @throws StrettoError BAD_REQUEST unless the transaction belongs to this client */
   checkClient(session: SessionClient): void {
     if (session !== this.#client) refuseInput('a transaction can include only namespaces and queues of its own client')
@@ -76,7 +72,9 @@ export class TransactionAttempt {
     const stored = new Map<string, RawEntry | null>()
     const missing = [...new Set(names.filter((_, at) => own[at] === undefined))]
     if (missing.length > 0) {
-      const { entries } = await this.#reading(at => readSnapshot(this.#client, missing, at, this.#attempts.options))
+      const { entries } = await this.#reading(missing[0]!, at =>
+        readSnapshot(this.#client, missing, at, this.#attempts.options)
+      )
       for (const [at, name] of missing.entries()) {
         const entry = entries[at]!
         stored.set(name, entry)
@@ -102,7 +100,7 @@ export class TransactionAttempt {
     )
     // Reads more entries, because this transaction may have deleted some of them.
     const asked = limit === 0 ? 0 : limit + own.size
-    const { revision, entries } = await this.#reading(at => {
+    const { revision, entries } = await this.#reading(toBinaryString(range.from), at => {
       const { timeout, signal = null } = this.#attempts.options
       const terms = {
         limit: asked,
@@ -168,10 +166,14 @@ export class TransactionAttempt {
   }
 
   /** Runs a read at the revision of the first one. */
-  async #reading<T extends { readonly revision: number }>(ask: (atRevision: number) => Promise<T>): Promise<T> {
+  async #reading<T extends { readonly revision: number }>(
+    key: string,
+    ask: (atRevision: number) => Promise<T>
+  ): Promise<T> {
     try {
       if (this.#revision !== null) return await ask(await this.#revision)
-      const first = ask(0)
+      this.firstRead = key
+      const first = this.#attempts.queueBehindOthers(key)?.then(() => ask(0)) ?? ask(0)
       this.#revision = first.then(({ revision }) => revision)
       // No other read may be waiting for it: avoids an unhandled rejection.
       this.#revision.catch(() => {})

@@ -1,5 +1,5 @@
 // `touch`: restarts or sets the time after which a key expires.
-import type { Key } from '../encoding.ts'
+import { encodeKey, type Key, toBinaryString } from '../encoding.ts'
 import type { Leases } from '../lock/leases.ts'
 import { type CallOptions, type Duration, knownOptions, type PutOptions, rejectUnknownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
@@ -44,7 +44,7 @@ export async function touch(
       } catch (error) {
         if (!isConflict(error)) throw error
       }
-      await attempts.rest(key)
+      await attempts.rest(toBinaryString(encodeKey(key)))
     }
   } finally {
     attempts.end()

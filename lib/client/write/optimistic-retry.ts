@@ -1,10 +1,10 @@
 // Retries an optimistic change after a conflict, with a growing delay and until its deadline.
 //
-// Those of one client that conflict with each other take turns: all at once, they would only make each other fail.
+// Those of one client that conflict with each other take turns: all at once, they would only make each
+// other fail. Turns go in the order of the calls, so that a stream of new calls cannot starve an old one.
 import type { StrettoError } from '../../base/errors.ts'
 import { CallRequest, type ClientContext } from '../connection/requests.ts'
 import { timeoutError } from '../connection/retry-policy.ts'
-import { type Key, toBinaryString } from '../encoding.ts'
 import type { CallOptions } from '../options.ts'
 
 const restMsMin = 4
@@ -24,6 +24,7 @@ export class OptimisticRetry {
   readonly #signal: AbortSignal | undefined
   #failed = 0
   #rests = 0
+  #hasEnded = false
   /** The key that this change has a turn for, see `Contention`; null before the first conflict. */
   #contendedKey: string | null = null
 
@@ -42,22 +43,51 @@ export class OptimisticRetry {
   }
 
   /**
+   * Call it before the first read. If other changes of this client compete for the key, waits behind them, but at most
+   * for half of the remaining time: this change may be called by the function of the one whose turn it is.
+   * `key`: the stored key, with one character for each byte.
+   */
+  queueBehindOthers(key: string): Promise<void> | null {
+    const { contention, context } = this.#client
+    if (this.#contendedKey !== null || !contention.has(key)) return null
+    const halfway = (context.env.now() + this.#deadline) / 2
+    return contention
+      .enter(key, 'waiting', halfway, () => this.#late(), this.#signal)
+      .then(
+        () => {
+          this.#contendedKey = key
+          // The function of a transaction may have returned without awaiting its read.
+          if (this.#hasEnded) this.end()
+        },
+        // If the call is aborted or the client is closed, the read reports it.
+        () => {}
+      )
+  }
+
+  /**
    * Waits after an attempt that failed because of a key: until other changes of this client have had their turn, and after
    * conflicts with other clients longer each time, with a random part.
    * @throws StrettoError TIMED_OUT if the deadline would pass during the wait; the reason of the signal
    */
-  async rest(contended: Key): Promise<void> {
-    const key = typeof contended === 'string' ? contended : toBinaryString(contended)
+  async rest(key: string): Promise<void> {
     const { contention, context } = this.#client
     const { env } = context
     const former = this.#contendedKey
     this.#contendedKey = null
     this.#failed++
+    const turn = contention.enter(
+      key,
+      former === key ? 'retrying' : 'waiting',
+      this.#deadline,
+      () => this.#late(),
+      this.#signal
+    )
     const wasAlone = former !== null && contention.leave(former, false) === 0
-    await contention.enter(key, this.#deadline, () => this.#late(), this.#signal)
+    await turn
     this.#contendedKey = key
     if (!wasAlone) return
-    const most = Math.min(restMsMax, restMsMin * 2 ** this.#rests++)
+    // Every change behind this one waits as long, so they share the longest delay.
+    const most = Math.ceil(Math.min(restMsMax / (1 + contention.waitingFor(key)), restMsMin * 2 ** this.#rests++))
     const ms = 1 + env.random(most)
     this.#signal?.throwIfAborted()
     if (env.now() + ms >= this.#deadline) throw this.#late()
@@ -67,7 +97,9 @@ export class OptimisticRetry {
 
   /** Ends the turn after the last attempt. */
   end(): void {
+    this.#hasEnded = true
     if (this.#contendedKey !== null) this.#client.contention.leave(this.#contendedKey, true)
+    this.#contendedKey = null
   }
 
   #late(): StrettoError {
@@ -80,6 +112,8 @@ interface Lane {
   running: number
   /** Doubled after a success, 1 after a conflict: changes that only read the key need no turns. */
   runningMax: number
+  /** Those that have had a turn and failed. They go before `waiting`. */
+  readonly retrying: Set<Turn>
   readonly waiting: Set<Turn>
 }
 
@@ -93,32 +127,51 @@ export class Contention {
     this.#context = context
   }
 
-  /** Resolves when a change that has failed because of `key` may run again. `late` creates the error for the deadline. */
-  enter(key: string, deadline: number, late: () => StrettoError, signal: AbortSignal | undefined): Promise<void> {
+  has(key: string): boolean {
+    return this.#lanes.has(key)
+  }
+
+  /** How many changes wait for their turn. */
+  waitingFor(key: string): number {
+    const { retrying, waiting } = this.#lanes.get(key)!
+    return retrying.size + waiting.size
+  }
+
+  /** Resolves when a change that competes for `key` may run. `late` creates the error for the deadline. */
+  enter(
+    key: string,
+    line: 'retrying' | 'waiting',
+    deadline: number,
+    late: () => StrettoError,
+    signal: AbortSignal | undefined
+  ): Promise<void> {
     let lane = this.#lanes.get(key)
     if (lane === undefined) {
-      lane = { running: 0, runningMax: 1, waiting: new Set() }
+      lane = { running: 0, runningMax: 1, retrying: new Set(), waiting: new Set() }
       this.#lanes.set(key, lane)
     }
-    const turn = new Turn(this.#context, deadline, lane.waiting, late).begin(signal)
-    this.#admit(key, lane)
+    const turn = new Turn(this.#context, deadline, lane[line], late).begin(signal)
+    // A change that retries still has its turn: `leave` follows, and admits the next one.
+    if (line === 'waiting') this.#admit(key, lane)
     return turn
   }
 
   /** A change has run. Returns how many others of this client run. */
   leave(key: string, hasSucceeded: boolean): number {
     const lane = this.#lanes.get(key)!
-    lane.running--
+    const others = --lane.running
     lane.runningMax = hasSucceeded ? Math.min(togetherMax, lane.runningMax * 2) : 1
     this.#admit(key, lane)
-    return lane.running
+    return others
   }
 
   #admit(key: string, lane: Lane): void {
-    for (const turn of lane.waiting) {
-      if (lane.running >= lane.runningMax) return
-      lane.running++
-      turn.admit()
+    for (const line of [lane.retrying, lane.waiting]) {
+      for (const turn of line) {
+        if (lane.running >= lane.runningMax) return
+        lane.running++
+        turn.admit()
+      }
     }
     if (lane.running === 0) this.#lanes.delete(key)
   }

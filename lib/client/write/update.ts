@@ -1,6 +1,6 @@
 // `update`: reads an entry, computes the new value, and stores it unless another write has changed the entry.
 import { StrettoError } from '../../base/errors.ts'
-import type { Key, Namespace } from '../encoding.ts'
+import { type Key, type Namespace, toBinaryString } from '../encoding.ts'
 import {
   type CallOptions,
   checkFunction,
@@ -47,8 +47,11 @@ export async function update<V, In>(
   leaseOf(given ?? {})
   fencingOf({ fencing })
   checkFunction(change, 'change')
+  const storedKey = toBinaryString(store.namespace.toWrittenKey(key))
   const attempts = new OptimisticRetry(session, options)
   try {
+    const turn = attempts.queueBehindOthers(storedKey)
+    if (turn !== null) await turn
     for (;;) {
       const entry = await store.get(key, attempts.options)
       const value = await change(entry === null ? null : entry.value, entry)
@@ -68,7 +71,7 @@ export async function update<V, In>(
       } catch (error) {
         if (!isConflict(error, given === null)) throw error
       }
-      await attempts.rest(key)
+      await attempts.rest(storedKey)
     }
   } finally {
     attempts.end()

@@ -65,6 +65,7 @@ const calls: Readonly<Record<Exclude<keyof Db, Harmless>, readonly Call[]>> = {
   delete: [db => db.delete('b/x')],
   quotas: [db => db.quotas.set('b/', { maxKeys: 0 }), db => db.quotas.delete('b/'), db => db.quotas.list()],
   increment: [db => db.increment('b/x'), db => db.increment('b/new', 1, { ttl })],
+  page: [db => db.page({ ...all, limit: 1 })],
   min: [db => db.min('b/x', 1)],
   max: [db => db.max('b/x', 1)],
   append: [db => db.append('b/x', '1')],

@@ -1,0 +1,39 @@
+// Pages of a range. A cursor is the last key of a page in base64url, so that it can be part of a URL.
+import { compareBytes } from '../../base/bytes.ts'
+import { refuseInput } from '../../base/errors.ts'
+import type { KeyRange } from '../../protocol/kv/fields.ts'
+import { boundAfter, encodeKey, fromBinaryString, type Namespace, toBinaryString } from '../encoding.ts'
+import type { Entry } from '../results.ts'
+
+/** The result of `page`. */
+export interface Page<V> {
+  readonly entries: Entry<V>[]
+  /** Pass it to `page` for the next entries; null if this page is the last one. */
+  readonly cursor: string | null
+  /** The revision of all entries of this page. */
+  readonly revision: number
+}
+
+export function cursorAfter({ key, keyBytes }: Entry<unknown>): string {
+  const base64 = btoa(toBinaryString(keyBytes ?? encodeKey(key)))
+  return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
+}
+
+/**
+ * The part of a range that follows a cursor. Cursors come back from untrusted callers, so one can only narrow the range.
+ * @throws StrettoError BAD_REQUEST, TOO_LARGE
+ */
+export function rangeAfterCursor(
+  { from, to }: KeyRange,
+  cursor: string,
+  reverse: boolean,
+  namespace: Namespace
+): KeyRange {
+  if (typeof cursor !== 'string' || !/^[\w-]+$/.test(cursor) || cursor.length % 4 === 1) {
+    refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
+  }
+  const last = namespace.toStoredKey(fromBinaryString(atob(cursor.replaceAll('-', '+').replaceAll('_', '/'))))
+  if (reverse) return { from, to: to !== null && compareBytes(to, last) < 0 ? to : last }
+  const next = boundAfter(last)
+  return next === null ? { from, to: from } : { from: compareBytes(next, from) > 0 ? next : from, to }
+}
