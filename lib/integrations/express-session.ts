@@ -1,7 +1,8 @@
-// A session store for express-session: all servers share the sessions.
+// A session store for express-session and @fastify/session: all servers share the sessions.
 import { nextTick } from 'node:process'
+import { isDeepStrictEqual } from 'node:util'
 import { type SessionData, Store as SessionStoreBase } from 'express-session'
-import { cmp, op, type Store, StrettoError } from '../client/client.ts'
+import { cmp, op, type Store } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
 import { leaseTtl } from './lease-ttl.ts'
 
@@ -9,22 +10,46 @@ import { leaseTtl } from './lease-ttl.ts'
 export interface SessionStoreOptions {
   /** Prefix of the keys; `sessions/` by default. */
   readonly prefix?: string
-  /** How long an unused session is kept whose cookie has no `maxAge`, in milliseconds; a day by default. */
+  /** How long an unused session is kept whose cookie does not expire, in milliseconds; a day by default. */
   readonly ttl?: number
 }
 
 type Callback<T = void> = (error: unknown, result?: T) => void
 
-const ttlDefault = 86_400_000
-/** The store keeps each session for so much longer than its cookie, so that not every request needs a write. */
-const sparedShare = 0.1
+/** The JSON form of a cookie. */
+interface CookieFields {
+  readonly expires?: string | null | false
+  readonly originalMaxAge?: number | null | false
+  /** Set by @fastify/session for a cookie that was configured with a date. */
+  readonly originalExpires?: string
+}
 
-/** Fits the option `store` of express-session. */
+/** A stored cookie. Its `expires` is always the end of the session, even if the cookie itself does not expire. */
+interface StoredCookie extends CookieFields {
+  readonly expires: string
+  /** The cookie's own `expires`. Absent where it follows from `originalMaxAge`. */
+  readonly browserExpires?: string | null | false
+}
+
+/** What a request has read or written last. */
+interface StoredSession {
+  /** Null after `regenerate`: the request may then create a session, even with the same id. */
+  readonly id: string | null
+  readonly cookie: StoredCookie
+}
+
+const ttlDefault = 86_400_000
+/** A session outlives its stored end by this share of its lifetime, so that not every request needs a write. */
+const graceShare = 0.1
+/** express-session recomputes `originalMaxAge` from the clock in each request, which can take milliseconds off it. */
+const maxAgeDriftMs = 10
+
+/** Fits the option `store` of express-session and of @fastify/session. */
 export class SessionStore extends SessionStoreBase {
   readonly #sessions: Store
   readonly #ttl: number
-  /** When the stored sessions end, by the cookies of those that requests use. */
-  readonly #ends = new WeakMap<object, number>()
+  /** By the cookie objects of running requests. A login may copy such a cookie into a session with another id. */
+  readonly #stored = new WeakMap<object, StoredSession>()
 
   constructor(db: AnyStore, options: SessionStoreOptions = {}) {
     super()
@@ -36,22 +61,37 @@ export class SessionStore extends SessionStoreBase {
   override get(id: string, callback: Callback<SessionData | null>): void {
     answer(async () => {
       const entry = await this.#sessions.get(id)
-      const session = entry === null ? null : this.#parse(entry.value)
-      return session === null || this.#hasEnded(session) ? null : session
+      return entry === null ? null : this.#parse(id, entry.value)
     }, callback)
   }
 
   /** Called by express-session with the data that `get` has returned. */
   override createSession(...[request, data]: Parameters<SessionStoreBase['createSession']>) {
-    const end = this.#ends.get(data.cookie)
+    const stored = this.#stored.get(data.cookie)
     const session = super.createSession(request, data)
-    if (end !== undefined) this.#ends.set(session.cookie, end)
+    if (stored !== undefined) this.#stored.set(session.cookie, stored)
     return session
   }
 
-  /** Stores a session until its cookie expires. */
+  /** Called by express-session to replace the session of a request with an empty one. */
+  override regenerate(...[request, callback]: Parameters<SessionStoreBase['regenerate']>): void {
+    const stored = this.#stored.get(request.session?.cookie)
+    if (stored !== undefined) this.#stored.set(request.session.cookie, { ...stored, id: null })
+    super.regenerate(request, callback)
+  }
+
+  /** Stores a session until its cookie expires. A request that has read the session cannot undo its destruction. */
   override set(id: string, session: SessionData, callback?: Callback): void {
-    answer(() => this.#put(id, session, session), callback)
+    answer(async () => {
+      const before = this.#stored.get(session.cookie)
+      const cookie = this.#toStoredCookie(session)
+      if (this.#isEndedBy(cookie, before)) return void (await this.#sessions.delete(id))
+      const value = JSON.stringify({ ...session, cookie })
+      const ttl = leaseTtl(this.#timeLeft(cookie))
+      if (before?.id === id) await this.#replace(id, value, ttl, before.cookie)
+      else await this.#sessions.put(id, value, { ttl })
+      if (session.cookie) this.#stored.set(session.cookie, { id, cookie })
+    }, callback)
   }
 
   /** Deletes a session. */
@@ -59,21 +99,23 @@ export class SessionStore extends SessionStoreBase {
     answer(async () => void (await this.#sessions.delete(id)), callback)
   }
 
-  /**
-   * Prolongs a session that has not changed, if a part of its time has passed: see `sparedShare`.
-   */
+  /** Stores the cookie of a session whose data have not changed, unless the stored cookie still covers it. */
   override touch(id: string, session: SessionData, callback?: Callback): void {
     answer(async () => {
-      const left = this.#timeLeft(session)
-      const end = this.#ends.get(session.cookie)
-      if (end !== undefined && Math.abs(Date.now() + left - end) < left * sparedShare) return
-      const entry = await this.#sessions.get(id)
-      if (entry === null) return
-      try {
-        await this.#put(id, session, JSON.parse(entry.value) as SessionData, entry.modRevision)
-      } catch (error) {
-        // Another request has stored the session, which prolongs it, or has deleted it.
-        if (!(error instanceof StrettoError && error.code === 'CONDITION_FAILED')) throw error
+      const before = this.#stored.get(session.cookie)
+      const cookie = this.#toStoredCookie(session)
+      if (before?.id === id && this.#covers(before.cookie, cookie)) return
+      // Repeats if another request writes in between, whose data must stay.
+      for (;;) {
+        const entry = await this.#sessions.get(id)
+        if (entry === null) return
+        const stored = JSON.parse(entry.value) as { readonly cookie: StoredCookie }
+        if (this.#timeLeft(stored.cookie) <= 0 || this.#covers(stored.cookie, cookie)) return
+        const change = this.#isEndedBy(cookie, before)
+          ? op.delete(id)
+          : op.put(id, JSON.stringify({ ...stored, cookie }), { ttl: leaseTtl(this.#timeLeft(cookie)) })
+        const unchanged = cmp(id).modRevision.eq(entry.modRevision)
+        if ((await this.#sessions.txn().if(unchanged).then(change).commit()).succeeded) return
       }
     }, callback)
   }
@@ -82,14 +124,18 @@ export class SessionStore extends SessionStoreBase {
   override all(callback: Callback<(SessionData & { readonly id: string })[]>): void {
     answer(async () => {
       const sessions = []
-      for await (const { key, value } of this.#sessions.range()) sessions.push({ ...this.#parse(value), id: key })
+      for await (const session of this.#liveSessions()) sessions.push(session)
       return sessions
     }, callback)
   }
 
-  /** The number of sessions. */
+  /** The number of sessions. Reads all of them, because the keys of ended sessions may still exist. */
   override length(callback: Callback<number>): void {
-    answer(() => this.#sessions.count(), callback)
+    answer(async () => {
+      let count = 0
+      for await (const _ of this.#liveSessions()) count++
+      return count
+    }, callback)
   }
 
   /** Deletes all sessions. */
@@ -97,54 +143,92 @@ export class SessionStore extends SessionStoreBase {
     answer(async () => void (await this.#sessions.deleteRange({ prefix: '' }, { atomic: false })), callback)
   }
 
-  /** Stores `data` with the cookie of `session`. */
-  async #put(id: string, { cookie }: SessionData, data: SessionData, ifRevision?: number): Promise<void> {
-    const left = this.#timeLeft({ cookie })
-    if (left <= 0) return void (await this.#sessions.delete(id, { ifRevision }))
-    const end = Date.now() + left
-    const stored = JSON.stringify({ ...data, cookie: { ...plain(cookie), expires: new Date(end) } })
-    const ttl = leaseTtl(Math.ceil(left * (1 + sparedShare)))
-    if (ifRevision !== undefined || !this.#ends.has(cookie)) await this.#sessions.put(id, stored, { ifRevision, ttl })
-    // A request that has read the session does not bring it back after a logout.
-    else
-      await this.#sessions
-        .txn()
-        .if(cmp(id).exists())
-        .then(op.put(id, stored, { ttl }))
-        .commit()
-    this.#ends.set(cookie, end)
+  async *#liveSessions(): AsyncGenerator<SessionData & { readonly id: string }> {
+    for await (const { key, value } of this.#sessions.range()) {
+      const session = this.#parse(key, value)
+      if (session !== null) yield { ...session, id: key }
+    }
   }
 
-  /** Leases last longer than their ttl while no node runs. */
-  #hasEnded({ cookie }: SessionData): boolean {
-    const lasted = cookie.originalMaxAge ?? this.#ttl
-    return Date.now() > this.#ends.get(cookie)! + sparedShare * lasted
+  /** Overwrites a session unless it has been destroyed. One that has merely expired during the request is stored again. */
+  async #replace(id: string, value: string, ttl: number, before: StoredCookie): Promise<void> {
+    const put = op.put(id, value, { ttl })
+    const { succeeded } = await this.#sessions.txn().if(cmp(id).exists()).then(put).commit()
+    if (succeeded || Date.now() < Date.parse(before.expires)) return
+    let hasExpired = false
+    for await (const change of this.#sessions.history(id)) {
+      hasExpired = change.type === 'delete' && change.cause === 'expired'
+    }
+    if (hasExpired) await this.#sessions.txn().if(cmp(id).absent()).then(put).commit()
   }
 
-  #parse(text: string): SessionData {
-    const session = JSON.parse(text) as SessionData
-    const { cookie } = session
-    this.#ends.set(cookie, new Date(cookie.expires!).getTime())
-    // The cookie of a browser session has no end of its own.
-    if (typeof cookie.originalMaxAge !== 'number') cookie.expires = null
-    return session
+  /** Null if the session has ended: its lease lasts longer if no node has run for a while. */
+  #parse(id: string, text: string): SessionData | null {
+    const stored = JSON.parse(text) as { readonly cookie: StoredCookie }
+    if (this.#timeLeft(stored.cookie) <= 0) return null
+    const { browserExpires: _, ...fields } = stored.cookie
+    const cookie = { ...fields, expires: browserExpiresOf(stored.cookie) }
+    this.#stored.set(cookie, { id, cookie: stored.cookie })
+    // The session libraries revive the date themselves.
+    return { ...stored, cookie } as unknown as SessionData
+  }
+
+  #toStoredCookie({ cookie }: SessionData): StoredCookie {
+    const fields = JSON.parse(JSON.stringify(cookie ?? {})) as CookieFields
+    const expires = new Date(fields.expires || Date.now() + this.#ttl).toISOString()
+    const isRolling = Boolean(fields.expires) && typeof fields.originalMaxAge === 'number'
+    return isRolling ? { ...fields, expires } : { ...fields, expires, browserExpires: fields.expires ?? null }
+  }
+
+  /**
+   * Whether the application has ended the session by giving its cookie a date in the past. A past date that was read from
+   * the store does not count: later requests may have prolonged the session without a write.
+   */
+  #isEndedBy({ expires }: StoredCookie, before: StoredSession | undefined): boolean {
+    return Date.parse(expires) <= Date.now() && expires !== before?.cookie.expires
+  }
+
+  /** Whether a session with the `stored` cookie lasts as long as `wanted` demands, and has the same attributes. */
+  #covers(stored: StoredCookie, wanted: StoredCookie): boolean {
+    const laterMs = Date.parse(wanted.expires) - Date.parse(stored.expires)
+    const driftMs = Math.abs(Number(wanted.originalMaxAge ?? 0) - Number(stored.originalMaxAge ?? 0))
+    if (laterMs < 0 || laterMs > this.#graceMs(stored) || driftMs > maxAgeDriftMs) return false
+    return isDeepStrictEqual(attributesOf(stored), attributesOf(wanted))
   }
 
   /** Milliseconds until the session ends. */
-  #timeLeft({ cookie }: Pick<SessionData, 'cookie'>): number {
-    return cookie.expires ? new Date(cookie.expires).getTime() - Date.now() : this.#ttl
+  #timeLeft(cookie: StoredCookie): number {
+    return Date.parse(cookie.expires) + this.#graceMs(cookie) - Date.now()
+  }
+
+  /** None for a cookie with a fixed date, which requests do not prolong. */
+  #graceMs(cookie: StoredCookie): number {
+    const lifetimeMs = browserExpiresOf(cookie) ? Number(cookie.originalMaxAge ?? 0) : this.#ttl
+    return Math.ceil(Math.max(lifetimeMs, 0) * graceShare)
   }
 }
 
-/** A cookie without its accessors. */
-function plain(cookie: object & { readonly toJSON?: () => object }): object {
-  return cookie.toJSON?.() ?? cookie
+/** When the browser drops the cookie; null or false if it does so when it is closed. */
+function browserExpiresOf(cookie: StoredCookie): string | null | false {
+  if (cookie.browserExpires !== undefined) return cookie.browserExpires
+  // Earlier releases did not store `browserExpires`.
+  return typeof cookie.originalMaxAge === 'number' || cookie.originalExpires !== undefined ? cookie.expires : null
+}
+
+/** The fields of a cookie that do not change with the time. */
+function attributesOf(cookie: StoredCookie): object {
+  return { ...cookie, expires: null, originalMaxAge: null, browserExpires: Boolean(browserExpiresOf(cookie)) }
 }
 
 /** Calls `callback` outside of the promise: what it throws is not an error of the store. */
-function answer<T>(run: () => Promise<T>, callback: Callback<T> = () => {}): void {
+function answer<T>(run: () => Promise<T>, callback: Callback<T> = warnOfFailure): void {
   run().then(
     result => nextTick(callback, null, result),
     (error: unknown) => nextTick(callback, error)
   )
+}
+
+/** Stands in for a missing callback: a logout that has failed must not go unnoticed. */
+function warnOfFailure(error: unknown): void {
+  if (error !== null) process.emitWarning(`the session store has failed: ${(error as Error).message}`)
 }

@@ -6,7 +6,9 @@ import express, { type Express } from 'express'
 import session, { type SessionData } from 'express-session'
 import { type Test, t } from 'tap'
 import { SessionStore } from '../../lib/integrations/express-session.ts'
+import { serveApplications, startBuiltClients, stoppedClock } from '../help/client/adapter-scenarios.ts'
 import { startClients } from '../help/client/single-node-store.ts'
+import { until } from '../help/time/awaited.ts'
 
 declare module 'express-session' {
   interface SessionData {
@@ -122,4 +124,81 @@ t.test('errors reach the error handler of the application', async t => {
   const { cookie } = await ask('/visit')
   await db!.close()
   t.equal((await ask('/look', cookie)).text, 'STOPPED')
+})
+
+t.test('a login that keeps the old cookie is stored, even under the same id', async t => {
+  const [db] = await startClients(t, 1)
+  const ask = await serveApplications(t)
+  const store = new SessionStore(db!)
+  let ids = 0
+  for (const genid of [() => `id-${++ids}`, () => 'fixed']) {
+    const app = express()
+      .use(session({ store, genid, secret: 'secret', resave: false, saveUninitialized: false }))
+      .use((request, response) => {
+        const before = request.session
+        request.session.regenerate(() => {
+          Object.assign(request.session, before, { visits: (before.visits ?? 0) + 1 })
+          response.send(String(request.session.visits))
+        })
+      })
+    let cookie = ''
+    for (const visits of ['1', '2', '3']) {
+      const { body, headers } = await ask(app, { cookie })
+      t.equal(body, visits)
+      cookie = headers['set-cookie']?.[0]!.split(';')[0] ?? cookie
+    }
+  }
+})
+
+t.test('saving a session that was prolonged without a write does not delete it', async t => {
+  const [db] = await startBuiltClients(t, 1)
+  const clock = stoppedClock(t)
+  const store = new SessionStore(db!)
+  const [set, get] = [promisify(store.set.bind(store)), promisify(store.get.bind(store))]
+  await set('a', dataOf(600_000))
+  clock.now += 630_000
+  await set('a', Object.assign((await get('a'))!, { visits: 2 }))
+  t.match(await get('a'), { visits: 2 })
+  await set('a', { ...dataOf(600_000), cookie: { originalMaxAge: 600_000, expires: new Date(clock.now - 1) } })
+  t.equal(await get('a'), null, 'a date that the application has set is exact')
+})
+
+t.test('a request that outlasts its session stores it again, unless it was destroyed', async t => {
+  const [db] = await startBuiltClients(t, 1)
+  const clock = stoppedClock(t)
+  const store = new SessionStore(db!)
+  const [set, get] = [promisify(store.set.bind(store)), promisify(store.get.bind(store))]
+  const [expired, destroyed] = [dataOf(500), dataOf(500)]
+  await Promise.all([
+    set('expired', expired),
+    set('destroyed', destroyed),
+    promisify(store.destroy.bind(store))('destroyed')
+  ])
+  await until('the end of the lease', async () => (await db!.get('sessions/expired')) === null)
+  clock.now += 1_000
+  for (const { cookie } of [expired, destroyed]) Object.assign(cookie, dataOf(600_000).cookie)
+  await Promise.all([set('expired', expired), set('destroyed', destroyed)])
+  t.match(await get('expired'), { visits: 1 })
+  t.equal(await get('destroyed'), null)
+})
+
+t.test('a cookie with a date and no maxAge, as @fastify/session has them, ends at that date', async t => {
+  const [db] = await startBuiltClients(t, 1)
+  const clock = stoppedClock(t)
+  const store = new SessionStore(db!)
+  const [set, get] = [promisify(store.set.bind(store)), promisify(store.get.bind(store))]
+  const expires = new Date(clock.now + 600_000)
+  await set('a', { cookie: { originalMaxAge: null, expires }, visits: 1 })
+  await set('a', (await get('a'))!)
+  t.strictSame(await get('a'), { cookie: { originalMaxAge: null, expires: expires.toISOString() }, visits: 1 })
+  clock.now += 600_000
+  t.equal(await get('a'), null)
+})
+
+t.test('a failure that no callback receives becomes a warning', async t => {
+  const [db] = await startClients(t, 1)
+  await db!.close()
+  const warned = new Promise(resolve => t.capture(process, 'emitWarning', resolve))
+  new SessionStore(db!).destroy('a')
+  t.match(await warned, /^the session store has failed: /)
 })

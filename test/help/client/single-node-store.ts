@@ -5,10 +5,19 @@ import { type Client, connect } from '../../../lib/client/client.ts'
 import { startStore } from '../../../lib/server/embed.ts'
 
 /** Clients of the same store, as in different processes. */
-export async function startClients(t: Test, count: number): Promise<readonly Client[]> {
+export async function startClients(
+  t: Test,
+  count: number,
+  library = { connect, startStore }
+): Promise<readonly Client[]> {
   const [port] = await freePorts(1)
-  const store = await startStore({ id: 'n1', listen: `127.0.0.1:${port}`, dataDir: t.testdir({}), ballast: '0' })
-  const clients = Array.from({ length: count }, () => connect([store.address]))
+  const store = await library.startStore({
+    id: 'n1',
+    listen: `127.0.0.1:${port}`,
+    dataDir: t.testdir({}),
+    ballast: '0'
+  })
+  const clients = Array.from({ length: count }, () => library.connect([store.address]))
   t.teardown(async () => {
     await Promise.all(clients.map(client => client.close()))
     await store.stop()
