@@ -4,7 +4,9 @@ import type { AddressInfo } from 'node:net'
 import express, { type Express } from 'express'
 import { type Options, rateLimit } from 'express-rate-limit'
 import { type Test, t } from 'tap'
+import type { Client } from '../../lib/client/client.ts'
 import { RateLimitStore } from '../../lib/integrations/express-rate-limit.ts'
+import { serveApplications, startBuiltClients, stoppedClock } from '../help/client/adapter-scenarios.ts'
 import { startClients } from '../help/client/single-node-store.ts'
 
 async function serve(t: Test, options: Partial<Options>): Promise<(path?: string) => Promise<Response>> {
@@ -68,4 +70,98 @@ t.test('skipped requests do not count, and a key can be reset', async t => {
   t.match(await store.get('hot'), { totalHits: 500 })
   await store.resetAll()
   t.equal(await store.get('hot'), undefined)
+})
+
+async function revisionOf(db: Client): Promise<number> {
+  return (await db.read('any')).revision
+}
+
+t.test('a flood of refused requests costs few writes, and a reset in another process ends it at once', async t => {
+  const [db, other] = await startClients(t, 2)
+  for (const [name, options, highestLimit, writes] of [
+    ['a number', { limit: 5 }, undefined, 16],
+    ['a function', { limit: () => 5 }, 5, 16],
+    ['refusals that are taken back', { limit: 5, skipFailedRequests: true }, undefined, 7]
+  ] as const) {
+    const store = new RateLimitStore(db!, { prefix: `${name}/`, ...(highestLimit && { highestLimit }) })
+    store.init({ windowMs: 600_000, ...options })
+    const before = await revisionOf(db!)
+    const counts: number[] = []
+    for (let left = 100; left > 0; left--) {
+      counts.push((await store.increment('ada')).totalHits)
+      if ('skipFailedRequests' in options && counts.length > 5) await store.decrement('ada')
+    }
+    t.equal((await revisionOf(db!)) - before, writes, name)
+    t.equal(counts.filter(count => count <= 5).length, 5)
+    t.equal(counts.at(-1), 'skipFailedRequests' in options ? 6 : 100)
+    await new RateLimitStore(other!, { prefix: `${name}/` }).resetKey('ada')
+    t.match(await store.increment('ada'), { totalHits: 1 })
+  }
+})
+
+t.test('with a limit of 0, as express-slow-down sets it, all processes know every request', async t => {
+  const stores = (await startClients(t, 2)).map(db => new RateLimitStore(db))
+  for (const store of stores) store.init({ windowMs: 600_000, limit: 0 })
+  for (let count = 1; count <= 30; count++) t.match(await stores[count % 2]!.increment('ada'), { totalHits: count })
+})
+
+t.test('a changed window applies to clients whose window is open', async t => {
+  const [db] = await startBuiltClients(t, 1)
+  const clock = stoppedClock(t)
+  const start = clock.now
+  const [minute, hour, forever] = [60_000, 3_600_000, Infinity].map(windowMs => {
+    const store = new RateLimitStore(db!)
+    store.init({ windowMs, limit: 5 })
+    return store
+  })
+  for (const client of ['soon', 'late']) await hour!.increment(client)
+  await minute!.increment('longer')
+  clock.now += 30_000
+  t.same(await minute!.increment('soon'), { totalHits: 2, resetTime: new Date(start + 60_000) })
+  t.same(await hour!.increment('longer'), { totalHits: 2, resetTime: new Date(start + 3_600_000) })
+  t.match(await db!.leases.ttl((await db!.get('rate-limit/hits/longer'))!.leaseId), { ttl: 3_600_000 })
+  clock.now += 30_000
+  t.equal(await minute!.get('late'), undefined)
+  const counts = await Promise.all([1, 2, 3].map(() => minute!.increment('late')))
+  t.same(
+    new Set(counts.map(({ totalHits }) => totalHits)),
+    new Set([1, 2, 3]),
+    'concurrent requests begin one new window'
+  )
+  t.match(await hour!.increment('longer'), { totalHits: 3 })
+  for (const totalHits of [1, 2]) t.match(await forever!.increment('ada'), { totalHits })
+})
+
+t.test('a response that finishes in the next window takes nothing off that window', async t => {
+  const [db] = await startBuiltClients(t, 1)
+  const ask = await serveApplications(t)
+  const clock = stoppedClock(t)
+  const store = new RateLimitStore(db!)
+  store.init({ windowMs: 600_000, limit: 3, skipSuccessfulRequests: true })
+  const decrements: Promise<void>[] = []
+  // Like express-rate-limit 7, which takes a successful request back without looking at its window.
+  const request = (status: number, meanwhile: () => Promise<unknown> = async () => {}) =>
+    ask(async (request, response) => {
+      Object.assign(request, { rateLimit: await store.increment('ada') })
+      if (status === 200) response.on('finish', () => decrements.push(store.decrement('ada')))
+      await meanwhile()
+      response.writeHead(status).end()
+    })
+  await request(401)
+  await request(200, () => {
+    clock.now += 600_000
+    return request(401)
+  })
+  await request(200)
+  await Promise.all(decrements)
+  t.equal(decrements.length, 2)
+  t.match(await store.get('ada'), { totalHits: 1 })
+})
+
+t.test('resetAll leaves a limiter alone whose prefix begins with its own', async t => {
+  const [db] = await startClients(t, 1)
+  const inner = new RateLimitStore(db!, { prefix: 'rate-limit/login/' })
+  await inner.increment('ada')
+  await new RateLimitStore(db!).resetAll()
+  t.match(await inner.get('ada'), { totalHits: 1 })
 })
