@@ -1,6 +1,7 @@
 // A storage adapter for Keyv.
 import { type Store, StrettoError } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
+import { isPrivateKey, KeyvEntries, newestOf, withoutTag } from './keyv-entries.ts'
 import { ttlOption } from './lease-ttl.ts'
 
 /** Options of a storage adapter. */
@@ -11,22 +12,41 @@ export interface KeyvStoreOptions {
 
 type ErrorListener = (error: unknown) => void
 
+/** A name under which an entry may be stored, and the namespace to which it belongs. */
+interface Place {
+  readonly entries: KeyvEntries
+  readonly name: string
+}
+
 /** The namespace of Keyv 5 if the application names none. Keyv 6 has none then. */
 const namespaceDefault = 'keyv'
 
-/** Fits the option `store` of Keyv. */
+/** Fits the option `store` of Keyv. Each namespace of Keyv 5 needs a store object of its own. */
 export class KeyvStore {
-  /** Set by Keyv 5, which puts it before each key. */
-  namespace: string | undefined
   /** Keyv iterates only over stores with one of the dialects that it knows. */
   readonly opts = { dialect: 'etcd' }
-  readonly #entries: Store
+  readonly #store: Store
   readonly #listeners: ErrorListener[] = []
+  /** The namespace of each Keyv 5 that uses this object, '' for none. Keyv 6 sets none: it puts `namespace::` before keys. */
+  readonly #namespaces: string[] = []
+  /** Keyv 5 adds a listener just before it sets its namespace. Without one, the latest Keyv changes its namespace. */
+  #hasNewListener = false
   /** A call has timed out, and no later one has been answered. */
   #isAway = false
 
   constructor(db: AnyStore, options: KeyvStoreOptions = {}) {
-    this.#entries = db.sub(options.prefix ?? 'keyv/', 'utf8')
+    this.#store = db.sub(options.prefix ?? 'keyv/', 'utf8')
+  }
+
+  /** Set by Keyv 5. */
+  get namespace(): string | undefined {
+    return this.#namespaces.at(-1) || undefined
+  }
+
+  set namespace(namespace: string | undefined) {
+    if (!this.#hasNewListener) this.#namespaces.pop()
+    this.#hasNewListener = false
+    this.#namespaces.push(namespace ?? '')
   }
 
   /** The stored text of a key. */
@@ -35,12 +55,14 @@ export class KeyvStore {
     return value
   }
 
-  /** The stored texts of several keys, all at one revision. */
+  /** The stored texts of several keys. */
   async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
-    const names = [...keys, ...this.#formerNames(keys)]
+    const read = async (key: string): Promise<string | undefined> => {
+      const entry = newestOf(await Promise.all(this.#placesOf(key).map(({ entries, name }) => entries.get(name))))
+      return entry === null ? undefined : withoutTag(entry.value)
+    }
     try {
-      const entries = await this.#answer(() => this.#entries.getMany(names))
-      return keys.map((_, at) => (entries[at] ?? entries[at + keys.length])?.value)
+      return await this.#answer(() => Promise.all(keys.map(read)))
     } catch (error) {
       // Keyv itself takes a failed read for an absent key, and reports only failed writes.
       for (const listener of this.#listeners) listener(error)
@@ -50,41 +72,91 @@ export class KeyvStore {
 
   /** Keyv compares the time itself: it does not return a key that is deleted later than its `ttl`, in milliseconds. */
   async set(key: string, value: string, ttl?: number): Promise<void> {
-    const former = this.#formerNames([key])
-    await this.#answer(() =>
-      Promise.all([this.#entries.put(key, value, ttlOption(ttl)), ...former.map(name => this.#entries.delete(name))])
-    )
+    const [place, ...former] = this.#placesOf(key)
+    const deletions = former.flatMap(({ entries, name }) => entries.deletions(name))
+    await this.#answer(() => place.entries.put(place.name, value, ttlOption(ttl), deletions))
   }
 
   /** Returns whether the key existed. */
   async delete(key: string): Promise<boolean> {
-    const names = [key, ...this.#formerNames([key])]
-    const results = await this.#answer(() => Promise.all(names.map(name => this.#entries.delete(name))))
-    return results.some(({ deleted }) => deleted > 0)
+    const deletions = this.#placesOf(key).flatMap(({ entries, name }) => entries.deletions(name))
+    const txn = this.#store.txn().then(...deletions)
+    const { responses } = await this.#answer(() => txn.commit())
+    return responses.some(({ succeeded }) => succeeded)
   }
 
-  /** Deletes the keys of the namespace; without one, all keys. */
+  /** Deletes the keys of the namespace. Keyv 6 calls this only if it has no namespace, and then means all keys. */
   async clear(): Promise<void> {
-    const prefix = this.#prefixOf(this.namespace)
-    await this.#answer(() => this.#entries.deleteRange({ prefix }, { atomic: false }))
+    if (this.#isKeyv5) await this.#answer(() => this.#onlyNamespace().clear())
+    else await this.#answer(() => this.#store.deleteRange({ prefix: '' }, { atomic: false }))
   }
 
   /** The keys of a namespace with their stored texts. */
   async *iterator(namespace?: string): AsyncGenerator<[string, string], void> {
-    for await (const { key, value } of this.#entries.range({ prefix: this.#prefixOf(namespace) })) {
-      yield [this.namespace === undefined ? nameInKeyv6(key, namespace) : key, value]
+    if (this.#isKeyv5) return yield* this.#onlyNamespace()
+    // An entry may exist under both of its names while Keyv 5 and Keyv 6 run side by side.
+    const listed = new Set<string>()
+    for await (const [stored, text] of this.#entriesOfKeyv6(namespace)) {
+      const name = nameInKeyv6(stored, namespace)
+      if (!listed.has(name)) yield [name, text]
+      listed.add(name)
     }
   }
 
   /** Listens to `error`, for reads that fail. */
   on(event: string, listener: ErrorListener): this {
-    if (event === 'error') this.#listeners.push(listener)
+    if (event !== 'error') return this
+    this.#listeners.push(listener)
+    this.#hasNewListener = true
     return this
   }
 
-  /** What Keyv 5 has stored under other names: its entries stay after an upgrade to Keyv 6, which sets no `namespace` here. */
-  #formerNames(keys: readonly string[]): readonly string[] {
-    return this.namespace === undefined ? keys.map(nameInKeyv5) : []
+  get #isKeyv5(): boolean {
+    return this.#namespaces.length > 0
+  }
+
+  /** Where the entry of a key belongs, and for Keyv 6 also where Keyv 5 has stored it: its entries survive the upgrade. */
+  #placesOf(given: string | number): [Place, ...Place[]] {
+    const name = String(given)
+    const place = (namespace: string, at: string) => ({ entries: new KeyvEntries(this.#store, namespace), name: at })
+    if (this.#isKeyv5) return [place(this.#namespaceOf(name), name)]
+    const [, namespace = '', key = name] = /^(.*?)::(.*)$/s.exec(name) ?? []
+    const former = namespace || namespaceDefault
+    // With a third colon, the former name is that of a namespace that ends with a colon.
+    return [place(namespace, name), place(key.startsWith(':') ? `${former}:` : former, `${former}:${key}`)]
+  }
+
+  /** If several instances of Keyv 5 share this object, only the name tells which of them is calling. */
+  #namespaceOf(name: string): string {
+    const matching = this.#namespaces.filter(namespace => namespace === '' || name.startsWith(`${namespace}:`))
+    return matching.toSorted((a, b) => b.length - a.length)[0] ?? this.#namespaces.at(-1)!
+  }
+
+  /** @throws StrettoError BAD_REQUEST if instances of Keyv 5 with different namespaces share this object */
+  #onlyNamespace(): KeyvEntries {
+    const namespaces = [...new Set(this.#namespaces)]
+    if (namespaces.length === 1) return new KeyvEntries(this.#store, namespaces[0]!)
+    const text =
+      `the namespaces ${namespaces.map(name => `'${name}'`).join(', ')} share one KeyvStore, which cannot tell which ` +
+      'of them to clear or to list: create a KeyvStore for each Keyv'
+    // Keyv 5 drops an error of `clear` if nobody listens to it.
+    process.emitWarning(text)
+    throw new StrettoError('BAD_REQUEST', text)
+  }
+
+  async *#entriesOfKeyv6(namespace: string | undefined): AsyncGenerator<[string, string], void> {
+    if (namespace === undefined) {
+      for await (const { key, value } of this.#store.range()) if (!isPrivateKey(key)) yield [key, withoutTag(value)]
+      return
+    }
+    // Other calls see only the name, and take the text before its first separator for the namespace.
+    const [apparent = namespace] = `${namespace}::`.split('::')
+    if (apparent !== namespace) {
+      for await (const entry of new KeyvEntries(this.#store, apparent)) {
+        if (entry[0].startsWith(`${namespace}::`)) yield entry
+      }
+    }
+    yield* new KeyvEntries(this.#store, namespace)
   }
 
   /** Fails at once while the cluster does not answer: an application works without its cache, but should not wait for it. */
@@ -102,16 +174,12 @@ export class KeyvStore {
     this.#isAway = true
     while (this.#isAway) {
       try {
-        await this.#entries.get(namespaceDefault)
+        await this.#store.get(namespaceDefault)
         this.#isAway = false
       } catch (error) {
         this.#isAway = hasTimedOut(error)
       }
     }
-  }
-
-  #prefixOf(namespace: string | undefined): string {
-    return namespace === undefined ? '' : `${namespace}:`
   }
 }
 
@@ -120,11 +188,6 @@ function hasTimedOut(error: unknown): boolean {
 }
 
 /** Keyv 5 separates namespace and key by one colon, Keyv 6 by two. */
-function nameInKeyv5(name: string): string {
-  const [, namespace = namespaceDefault, key = name] = /^(.*?)::(.*)$/s.exec(name) ?? []
-  return `${namespace}:${key}`
-}
-
 function nameInKeyv6(name: string, namespace: string | undefined): string {
   const former = `${namespace ?? namespaceDefault}:`
   if (!name.startsWith(former) || name.startsWith(`${former}:`)) return name

@@ -9,5 +9,5 @@ export function leaseTtl(ms: number): number {
 
 /** The option of a write for the time that a library passes. Without one, or with 0, the key stays. */
 export function ttlOption(ms: number | null | undefined): { readonly ttl?: number } {
-  return ms === null || ms === undefined || ms === 0 ? {} : { ttl: leaseTtl(ms) }
+  return ms ? { ttl: leaseTtl(ms) } : {}
 }

@@ -106,3 +106,69 @@ t.test('only the first calls wait for a cluster that is away', async t => {
   )
   t.equal(await store.get('key'), 'value')
 })
+
+t.test('namespaces of Keyv 6 do not meet those that begin with them', async t => {
+  const [db] = await startClients(t, 1)
+  const store = new KeyvStore(db!)
+  const names = ['a::x', 'a:b::x', 'a:::x', 'x']
+  for (const name of names) await store.set(name, JSON.stringify({ value: name }))
+  await new Keyv({ store: new KeyvStore(db!), namespace: 'a:b' }).set('y', 'of Keyv 5')
+  t.same(
+    await store.getMany([...names, 'a::b:y', 'a:b::y']),
+    [...names, undefined, 'of Keyv 5'].map(value => value && JSON.stringify({ value }))
+  )
+  const listed: string[] = []
+  for await (const [name] of store.iterator('a')) listed.push(name)
+  t.same(listed, ['a:::x', 'a::x'])
+})
+
+t.test('a store object that two namespaces share keeps their entries apart, and refuses to clear', async t => {
+  const [db] = await startClients(t, 1)
+  const store = new KeyvStore(db!)
+  const [pages, users] = ['pages', 'users'].map(namespace => new Keyv({ store, namespace, throwOnErrors: true }))
+  await pages!.set('key', 'page')
+  await users!.set('key', 'user')
+  const warnings = t.capture(process, 'emitWarning', () => {})
+  await t.rejects(pages!.clear(), { code: 'BAD_REQUEST', message: /'pages', 'users' share one KeyvStore/ })
+  t.equal(warnings().length, 1)
+  const alone = new Keyv({ store: new KeyvStore(db!), namespace: 'users' })
+  t.equal(await alone.get('key'), 'user')
+  alone.namespace = 'pages'
+  t.equal(await alone.get('key'), 'page')
+  await alone.clear()
+  t.same([await pages!.get('key'), await users!.get('key')], [undefined, 'user'])
+})
+
+t.test('values of a custom serializer are stored as they are', async t => {
+  const [db] = await startClients(t, 1)
+  const serialize = ({ value }: { readonly value?: unknown }): string => `<${String(value)}>`
+  const deserialize = (text: string) => ({ value: text.slice(1, -1) as never })
+  const keyv = new Keyv({ store: new KeyvStore(db!), serialize, deserialize })
+  for (const value of ['first', 'second']) await keyv.set('key', value)
+  t.equal(await keyv.get('key'), 'second')
+  t.match(await db!.get('keyv/keyv:key'), { value: '<second>' })
+  t.equal(await keyv.delete('key'), true)
+})
+
+t.test('the node in the same process answers reads', async t => {
+  const ports = await freePorts(2)
+  const cluster = ports.map((port, at) => `n${at}=127.0.0.1:${port}`).join()
+  const folder = t.testdir({})
+  const nodes = await Promise.all(
+    ['n0', 'n1'].map(id => startStore({ id, cluster, dataDir: `${folder}/${id}`, ballast: '0' }))
+  )
+  t.teardown(() => Promise.all(nodes.map(node => node.stop())))
+  for (const { db } of nodes) await db.put('key', 'value', { timeout: '60s' })
+  // A busy node hands reads to the leader, so one round without such reads is enough.
+  const rounds = until('reads that the leader does not answer', async () => {
+    const [leader, follower] = nodes[0]!.status().role === 'leader' ? nodes : nodes.toReversed()
+    const readsOfLeader = async () =>
+      /^stretto_reads_total \d+/m.exec(await (await fetch(`http://${leader!.address}/metrics`)).text())![0]
+    const keyv = new Keyv({ store: new KeyvStore(follower!.db), throwOnErrors: true })
+    const before = await readsOfLeader()
+    await keyv.get('key')
+    await keyv.get(['key', 'other'])
+    return (await readsOfLeader()) === before
+  })
+  await t.resolves(rounds)
+})
