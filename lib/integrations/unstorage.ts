@@ -2,6 +2,7 @@
 import { type Client, type ClientOptions, connect, type Store, StrettoError, type Watch } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
 import { ttlOption } from './lease-ttl.ts'
+import { isKindKey, UnstorageItems } from './unstorage-items.ts'
 
 /** Options of the client that the driver connects to `endpoints`. */
 type ConnectOptions = Pick<ClientOptions, 'user' | 'password' | 'token' | 'tls' | 'timeout'>
@@ -29,7 +30,12 @@ type WatchCallback = (event: 'update' | 'remove', key: string) => unknown
 /** Creates a driver: `createStorage({ driver: strettoDriver({ db }) })`. */
 export function strettoDriver(options: DriverOptions) {
   const own = options.db === undefined ? connectTo(options) : null
-  const items = (options.db ?? own!).sub(options.prefix ?? 'unstorage/', 'utf8')
+  const db = options.db ?? own!
+  const prefix = options.prefix ?? 'unstorage/'
+  const items = db.sub(prefix, 'utf8')
+  const values = new UnstorageItems(db.sub(prefix, 'bytes'))
+  const setItem = (key: string, value: unknown, { ttl = options.ttl }: ItemOptions = {}): Promise<void> =>
+    values.put(key, value, ttlOption(ttl && ttl * 1_000))
   const watches = new Set<Watch<string>>()
   return {
     name: 'stretto',
@@ -37,16 +43,15 @@ export function strettoDriver(options: DriverOptions) {
     flags: { ttl: true },
     getInstance: (): Store => items,
     hasItem: async (key: string): Promise<boolean> => (await items.get(key)) !== null,
-    getItem: async (key: string): Promise<string | null> => (await items.get(key))?.value ?? null,
-    async setItem(key: string, value: string, { ttl = options.ttl }: ItemOptions = {}): Promise<void> {
-      await items.put(key, value, ttlOption(ttl && ttl * 1_000))
-    },
-    async removeItem(key: string): Promise<void> {
-      await items.delete(key)
-    },
+    // Bytes only if `setItemRaw` has stored bytes, as with the memory driver.
+    getItem: (key: string) => values.get(key, 'text') as Promise<string | null>,
+    getItemRaw: (key: string): Promise<string | Uint8Array | null> => values.get(key, 'base64'),
+    setItem,
+    setItemRaw: setItem,
+    removeItem: (key: string): Promise<void> => values.delete(key),
     async getKeys(base = ''): Promise<string[]> {
       const keys: string[] = []
-      for await (const { key } of items.range({ prefix: base, keysOnly: true })) keys.push(key)
+      for await (const { key } of items.range({ prefix: base, keysOnly: true })) if (!isKindKey(key)) keys.push(key)
       return keys
     },
     async clear(base = ''): Promise<void> {
@@ -98,6 +103,7 @@ async function report(watch: Watch<string>, callback: WatchCallback): Promise<vo
     for await (const { changes, reset, synced } of watch) {
       if (reset === true) missing = new Set(updated)
       for (const { type, entry } of changes) {
+        if (isKindKey(entry.key)) continue
         missing.delete(entry.key)
         if (type === 'put') updated.add(entry.key)
         else updated.delete(entry.key)

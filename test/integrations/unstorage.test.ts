@@ -1,9 +1,11 @@
 // The driver for unstorage, created from a client or from a configuration.
+import { isDeepStrictEqual } from 'node:util'
 import { t } from 'tap'
 import { createStorage, type Driver, prefixStorage } from 'unstorage'
 import { type Batch, type Client, StrettoError } from '../../lib/client/client.ts'
 import { strettoDriver } from '../../lib/integrations/unstorage.ts'
 import { startClients } from '../help/client/single-node-store.ts'
+import { until } from '../help/time/awaited.ts'
 
 t.test('items of all types, keys with a base, and changes by other processes', async t => {
   const [one, other] = await startClients(t, 2)
@@ -169,4 +171,29 @@ t.test('a storage that is disposed of reports no more changes, and leaves its cl
   await changes.next()
   await new Promise(resolve => setImmediate(resolve))
   t.same(seen, ['before'])
+})
+
+t.test('raw items may be as large as values, and keep their kind', async t => {
+  const [db] = await startClients(t, 1)
+  const storage = createStorage({ driver: strettoDriver({ db: db! }) })
+  const seen: string[] = []
+  await storage.watch((event, key) => seen.push(`${event} ${key}`))
+  // Bytes that are also valid text, on both sides of the largest size that fits as base64.
+  const values = [
+    Buffer.alloc(786_426, 'a'),
+    Buffer.alloc(786_427, 'a'),
+    'a'.repeat(786_427),
+    Buffer.alloc(1_048_576, 255)
+  ]
+  for (const value of values) {
+    await storage.setItemRaw('image', value)
+    t.ok(isDeepStrictEqual(await storage.getItemRaw('image'), value), `${typeof value} of ${value.length} bytes`)
+  }
+  t.same(await storage.getKeys(), ['image'])
+  await t.rejects(storage.setItemRaw('image', Buffer.alloc(1_048_577)), { code: 'TOO_LARGE' })
+  await t.rejects(storage.setItemRaw('image', [1.5, 'a']), { code: 'BAD_REQUEST', message: /a string or bytes/ })
+  await storage.removeItem('image')
+  t.equal(await db!.count(), 0)
+  await until('the removal', () => seen.includes('remove image'))
+  t.same(seen, [...values.map(() => 'update image'), 'remove image'])
 })
