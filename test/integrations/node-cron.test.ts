@@ -4,6 +4,7 @@ import { t } from 'tap'
 import { runCoordinator, schedule } from '../../lib/integrations/node-cron.ts'
 import { startClients } from '../help/client/single-node-store.ts'
 import { type SimClient, SimClients } from '../help/sim/sim-clients.ts'
+import { until } from '../help/time/awaited.ts'
 
 t.test('each run of a job happens in one process', async t => {
   const clients = await startClients(t, 3)
@@ -77,4 +78,37 @@ t.test('prefixes are independent, and an error never allows a run', async t => {
   t.equal(await runCoordinator(other!, { prefix: 'staging/' }).shouldRun('job:1', 1), true)
   await one!.close()
   await t.rejects(runCoordinator(one!).shouldRun('job:2', 1000), { code: 'STOPPED' })
+})
+
+t.test('with noOverlap, a job is skipped while another process runs it, until that one ends or dies', async t => {
+  const sim = await new SimClients(1).awaitBootstrap()
+  const clients = await sim.clients(2)
+  const [one, other] = clients.map(({ db }) => runCoordinator(db, { noOverlap: true }))
+  const runAt = (minute: number, job = 'mail:daily'): string => `${job}:2030-01-01T03:0${minute}:00.000Z`
+  t.equal(await sim.end(one!.shouldRun(runAt(1), 5_000)), true)
+  await sim.rest(20_000)
+  t.equal(await sim.end(other!.shouldRun(runAt(2), 5_000)), false, 'the run may last longer than the lease')
+  t.equal(await sim.end(other!.shouldRun(runAt(2, 'mail:weekly'), 5_000)), true)
+  await sim.end(one!.onComplete!(runAt(1)))
+  t.equal(await sim.end(one!.shouldRun(runAt(2), 5_000)), false, 'a skipped run is not made up for')
+  t.equal(await sim.end(other!.shouldRun(runAt(3), 5_000)), true)
+  sim.die(clients[1]!)
+  await sim.rest(7_000)
+  t.equal(await sim.end(one!.shouldRun(runAt(4), 5_000)), true)
+})
+
+t.test('schedule passes noOverlap on, and a task that is stopped before its delayed run frees the job', async t => {
+  const [one, other] = await startClients(t, 2)
+  const job = (): void => {}
+  const options = { noOverlap: true, logger: { info: job, warn: job, error: job, debug: job } }
+  const delayed = await schedule(one!, 'mail', '* * * * * *', job, { ...options, maxRandomDelay: 2 ** 31 - 1 })
+  t.teardown(() => delayed.destroy())
+  await new Promise(resolve => delayed.once('execution:started', resolve))
+  let runs = 0
+  const task = await schedule(other!, 'mail', '* * * * * *', () => runs++, options)
+  t.teardown(() => task.destroy())
+  await new Promise(resolve => task.once('execution:skipped', resolve))
+  t.equal(runs, 0)
+  await delayed.stop()
+  await until('a run in the other process', () => runs > 0)
 })
