@@ -13,8 +13,9 @@ const packr = new Packr({ useRecords: false, int64AsType: 'number', copyBuffers:
 /** Encodes `value` into a new buffer, with `reserve` free bytes (at most 255) before it. */
 export function pack(value: MsgpackValue, reserve = 0): Uint8Array {
   const packed = reserve === 0 ? packr.pack(value) : packr.pack(value, RESERVE_START_SPACE + reserve)
-  // All packers of the process share one buffer of several times the largest value so far, which even a short result
-  // would keep in memory. The application's results live in that buffer too, so its position must never be reset.
+  // All packers of one msgpackr module share a buffer of several times the largest value so far, which even a short
+  // result would keep in memory. Its position must never be reset: the built library has a private instance of the
+  // module, but a program that runs these sources may keep results of its own in that buffer.
   return copyPooled(packed)
 }
 

@@ -19,9 +19,28 @@ export function installedPackage(name: 'msgpackr' | 'ws', copy: () => unknown): 
   const load = createRequire(__filename)
   try {
     // By its path: Bun has a replacement of its own under the name ws.
-    return load(name === 'ws' ? load.resolve('ws/package.json').replace(/package\.json$/, 'index.js') : name)
+    if (name === 'ws') return load(load.resolve('ws/package.json').replace(/package\.json$/, 'index.js'))
+    return privateInstance(load, name) ?? copy()
   } catch {
     return copy()
+  }
+}
+
+/**
+ * Evaluates a package anew, without leaving it in the module cache. msgpackr keeps its output buffer and its extensions
+ * in the module: if the application shared it, each side could change what the other one encodes. Null where the package
+ * resolves to ES modules, whose files would still be shared.
+ */
+function privateInstance(load: NodeJS.Require, name: string): unknown {
+  const path = load.resolve(name)
+  if (!path.endsWith('.cjs')) return null
+  const shared = load.cache[path]
+  delete load.cache[path]
+  try {
+    return load(path)
+  } finally {
+    if (shared === undefined) delete load.cache[path]
+    else load.cache[path] = shared
   }
 }
 

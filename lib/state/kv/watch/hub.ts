@@ -4,6 +4,7 @@
 // found in an index, and a revision is sent once per connection, however many of its watches match.
 
 import { copyPooled } from '../../../base/bytes.ts'
+import type { Cancel } from '../../../base/env.ts'
 import type { StrettoError } from '../../../base/errors.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { WatchFeed, WatchSink } from '../../watch-feed.ts'
@@ -41,7 +42,8 @@ export class WatchHub implements ChangeListener, WatchHubView {
   #dispatchedAt = Number.NEGATIVE_INFINITY
   /** Time from the last dispatch to the next one. */
   #waitMs = 0
-  #sweeps = false
+  #cancelDispatch: Cancel | null = null
+  #cancelSweep: Cancel | null = null
 
   constructor(parts: WatchHubParts, limits: WatchLimits = watchLimits) {
     this.parts = parts
@@ -79,6 +81,9 @@ export class WatchHub implements ChangeListener, WatchHubView {
     if (this.ended !== null) return
     this.ended = error
     for (const feed of this.#feeds) feed.fail(error)
+    // The timers would keep the process alive after its node has stopped.
+    this.#cancelDispatch?.()
+    this.#cancelSweep?.()
   }
 
   changing(previous: Version | null): void {
@@ -99,7 +104,7 @@ export class WatchHub implements ChangeListener, WatchHubView {
     const { env } = this.parts
     const waitMs = this.#dispatchedAt + this.#waitMs - env.now()
     if (waitMs <= 0) env.defer(dispatch)
-    else env.after(waitMs, dispatch)
+    else this.#cancelDispatch = env.after(waitMs, dispatch)
   }
 
   /** Sends all stored changes to the matching watches. */
@@ -173,11 +178,10 @@ export class WatchHub implements ChangeListener, WatchHubView {
 
   /** Reports progress to the watches periodically while there are any. */
   #sweep(): void {
-    if (this.#sweeps) return
-    this.#sweeps = true
+    if (this.#cancelSweep !== null) return
     const { env } = this.parts
-    env.after(this.limits.sweepMs, () => {
-      this.#sweeps = false
+    this.#cancelSweep = env.after(this.limits.sweepMs, () => {
+      this.#cancelSweep = null
       if (this.#count === 0) return
       this.dispatch()
       const now = env.now()
