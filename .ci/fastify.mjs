@@ -13,6 +13,27 @@ const user = new UserFolder(...packages.split(' '))
 const { startStore } = createRequire(join(user.path, 'main.js'))('stretto/node')
 const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: join(user.path, 'data') })
 
+/** A cookie with `expires` and no `maxAge` keeps its date, and its session ends then. */
+async function expectFixedEnd() {
+  const load = createRequire(join(user.path, 'main.js'))
+  const expires = new Date(Date.now() + 3_600_000)
+  const app = load('fastify')()
+  await app.register(load('@fastify/cookie'))
+  await app.register(load('@fastify/session'), {
+    store: new (load('stretto/express-session').SessionStore)(store.db),
+    secret: 'a secret of at least 32 characters',
+    cookie: { expires, secure: false }
+  })
+  app.get('/', async ({ session }) => session.sessionId)
+  let cookie = ''
+  for (let left = 3; left > 0; left--) {
+    const { headers, body: id } = await app.inject({ url: '/', headers: { cookie } })
+    assert.ok(headers['set-cookie'].includes(`Expires=${expires.toUTCString()}`), headers['set-cookie'])
+    assert.equal(JSON.parse((await store.db.get(`sessions/${id}`)).value).cookie.expires, expires.toISOString())
+    cookie = headers['set-cookie'].split(';')[0]
+  }
+}
+
 const ports = [await freePort(), await freePort()]
 const servers = ports.map((port, at) => {
   const program = text.replace(/connect\(\[.*\]\)/, `connect(['${store.address}'])`).replace('8080', port)
@@ -41,6 +62,12 @@ try {
     [200, 200, 429]
   )
   assert.match(found[2].headers.get('retry-after'), /^[1-9]\d?$/)
+  // A flood is refused without a write for each request.
+  const writes = async () => (await store.db.read('any')).revision
+  const before = await writes()
+  for (let left = 60; left > 0; left--) assert.equal((await ask(one, '/search')).status, 429)
+  assert.ok((await writes()) - before < 20)
+  await expectFixedEnd()
   console.log('two servers with Fastify share sessions and rate limits')
 } finally {
   for (const server of servers) server.kill()
