@@ -105,7 +105,10 @@ async function textOf(reports: readonly NodeStatusReport[], output: Output): Pro
   const insecure = reports.some(({ status }) => status?.insecure) ? '\ntraffic is not encrypted (--insecure)' : ''
   const leader = reports.find(({ status }) => status?.role === 'leader')?.status
   // Nodes of earlier releases do not report silent voters.
-  const voters = leader?.silentVoters === undefined ? '' : `: ${redundancyText(leader.members, leader.silentVoters)}`
+  const voters =
+    leader?.silentVoters === undefined
+      ? ''
+      : `: ${redundancyText(leader.members, leader.silentVoters, leader.differing)}`
   return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${insecure}`
 }
 

@@ -1,6 +1,7 @@
 // `stretto wait-ready`: waits until a restarted node serves again and the cluster can do without the next one.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { differenceText, type NodeStatus } from '../lib/server/http/status.ts'
 import { toleratedFailures } from '../lib/server/membership/change-plan.ts'
 import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, type ClientOptions } from './support/client-options.ts'
@@ -12,6 +13,7 @@ import { outputOf, printJson, printLine } from './support/print.ts'
 
 interface WaitReadyOptions extends ClientOptions {
   readonly all?: boolean
+  readonly compare?: boolean
 }
 
 const pollMs = 250
@@ -20,6 +22,10 @@ const answerMsMax = 2_000
 
 export function waitReady(command: Command): void {
   command.option('--all', 'wait for all members, not only for the nodes at --endpoints')
+  command.option(
+    '--compare',
+    'also wait until their states have been compared with the others (default: during an upgrade of the machine)'
+  )
   addClientOptions(command, '60s')
   command.addHelpText(
     'after',
@@ -37,7 +43,7 @@ async function runWaitReady(options: WaitReadyOptions): Promise<void> {
     const answerMs = Math.max(1, Math.min(answerMsMax, deadline - performance.now()))
     const reports = await gatherReports(http, answerMs, named)
     if (http.refusal !== null) throw http.refusal
-    const obstacle = obstacleIn(reports, options.all === true ? null : http.endpoints)
+    const obstacle = obstacleIn(reports, options.all === true ? null : http.endpoints, options.compare === true)
     if (obstacle === null) {
       const voters = readyVoters(reports)
       if (outputOf(options) === 'json') printJson({ ready: true, voters })
@@ -54,14 +60,24 @@ async function runWaitReady(options: WaitReadyOptions): Promise<void> {
 
 /**
  * Why no other node may be restarted yet; null if one may. `endpoints`: the nodes that have to be ready; null for all members. Of
- * the voters, so many must be ready that a majority is left without one of them, as far as their number allows.
+ * the voters, so many must be ready that a majority is left without one of them, as far as their number allows. No
+ * state may differ. `compare`: the awaited nodes must also have passed a comparison, as they must during an upgrade.
  */
-export function obstacleIn(reports: readonly NodeStatusReport[], endpoints: readonly string[] | null): string | null {
+export function obstacleIn(
+  reports: readonly NodeStatusReport[],
+  endpoints: readonly string[] | null,
+  compare = false
+): string | null {
   const awaited = reports.filter(({ endpoint }) => endpoints === null || endpoints.includes(endpoint))
   const missing = awaited.find(({ status }) => status?.ready !== true)
   if (missing !== undefined) return notReadyText(missing)
   const known = reports.find(({ status }) => status?.ready === true)?.status
   if (known === null || known === undefined) return 'no node responds'
+  const differing = reports.find(({ status }) => status?.role === 'leader')?.status?.differing ?? []
+  if (differing.length > 0) return differenceText(differing)
+  // Nodes of earlier releases report no pending comparison.
+  const pending = awaited.find(({ status }) => status!.comparisonPending === true && (compare || isUpgrading(status!)))
+  if (pending !== undefined) return `the state of ${pending.status!.id} has not been compared with the others yet`
   const voters = known.members.filter(({ role }) => role === 'voter').map(({ id }) => id)
   const ready = new Set(readyVoters(reports))
   const needed = voters.length - Math.max(0, toleratedFailures(voters.length) - 1)
@@ -70,6 +86,11 @@ export function obstacleIn(reports: readonly NodeStatusReport[], endpoints: read
   const other = reports.find(({ status }) => status !== null && down.includes(status.id))
   const why = other === undefined ? `${down.join(', ')} cannot be reached` : notReadyText(other)
   return `only ${voters.length - down.length} of ${voters.length} voters are ready: ${why}`
+}
+
+/** The node runs a newer machine than the cluster does, which is when a changed rule can give other results. */
+function isUpgrading({ machineVersion, machineVersionMax = 0 }: NodeStatus): boolean {
+  return machineVersionMax > machineVersion
 }
 
 function notReadyText({ endpoint, status, error }: NodeStatusReport): string {

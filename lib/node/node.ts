@@ -47,9 +47,9 @@ export class Node {
   readonly #reads = new PendingReads()
   readonly #applier: Applier
   readonly #replication: Replication
-  readonly #stateSources: StateSources
+  readonly stateSources: StateSources
   readonly #membershipChanges = new PendingMembershipChanges()
-  readonly #stateHashExchange: StateHashExchange
+  readonly stateHashExchange: StateHashExchange
   readonly #expiry: LeaseExpiry
   readonly #transferPolicy: LeadershipTransferPolicy
   readonly #writes: LogWriter
@@ -101,13 +101,13 @@ export class Node {
     const logReadFailed = run.whileRunning((error: Error, from: Index) => this.#onLogReadFailed(error, from))
     const damaged = (error: StrettoError): void => this.#onStateUnusable(error)
     this.upgrade = new VersionUpgrade({ ...context, halted: error => this.#reads.refuseAll(error) })
-    this.#stateHashExchange = new StateHashExchange({ ...context, diverged: damaged })
+    this.stateHashExchange = new StateHashExchange({ ...context, diverged: damaged })
     this.#expiry = new LeaseExpiry(context)
     const stallDetector = new StallDetector(limits)
     this.#transferPolicy = new LeadershipTransferPolicy({
       ...context,
       stallDetector,
-      stateDamage: () => this.#stateSources.repair.reason,
+      stateDamage: () => this.stateSources.repair.reason,
       diskSpace,
       priority: parts.priority ?? defaultPriority,
       supportsVersion: peer => this.upgrade.supportsVersion(peer)
@@ -121,14 +121,14 @@ export class Node {
     this.#writes = new LogWriter({ ...context, stallDetector, writeTimeline: this.writeTimeline, persisted })
     const stateDamaged = (error: StrettoError): boolean => this.reportStateDamage(error)
     this.#replication = new Replication({ ...context, stateDamaged, logReadFailed })
-    this.#stateSources = new StateSources({
+    this.stateSources = new StateSources({
       ...parts,
       ...context,
       failed: parts.failed,
       upgrade: this.upgrade,
       end: () => this.#end(endRefusals.stateReplaced)
     })
-    const pin = (): Index => Math.min(this.#replication.snapshotSender.pin, this.#stateSources.pin)
+    const pin = (): Index => Math.min(this.#replication.snapshotSender.pin, this.stateSources.pin)
     this.logCompaction = new LogCompaction({ ...context, pin, compacted: base => step({ kind: 'compacted', base }) })
     this.#applier = new Applier(
       {
@@ -149,14 +149,14 @@ export class Node {
       },
       forwarded: (_from, request, answer) => this.#forwarded(request, answer),
       asked: (from, { topic, bytes }, answer) => {
-        if (topic === 'repair') return this.#stateSources.requests.onRequest(bytes, answer)
-        if (topic === 'hash') this.#stateHashExchange.onPeerReport(from, bytes)
+        if (topic === 'repair') return this.stateSources.requests.onRequest(bytes, answer)
+        if (topic === 'hash') this.stateHashExchange.onPeerReport(from, bytes)
         else if (topic === 'vote') return this.voters.onQuestion(from, bytes, answer)
         else diskSpace.onPeerReport(from, bytes)
         answer(new Uint8Array(0))
       },
       // Runs after the turn that handles the snapshot offer sent before this chunk.
-      chunk: (from, chunk, answer) => env.defer(() => this.#stateSources.receiver.onChunk(from, chunk, answer)),
+      chunk: (from, chunk, answer) => env.defer(() => this.stateSources.receiver.onChunk(from, chunk, answer)),
       connected: (peer, { boot, protocol, machine: versions, priority = defaultPriority, committed }) => {
         this.voters.onPeerConnected(peer, protocol[1])
         this.upgrade.onPeerConnected(peer, versions)
@@ -175,7 +175,7 @@ export class Node {
   start(): void {
     // The previous run may have ended after a log compaction and before it called `compacted`.
     if (this.#parts.log.base.index > 0) this.#parts.machine.inner.compacted(this.#parts.log.base.index)
-    this.#stateHashExchange.checkDivergence()
+    this.stateHashExchange.checkDivergence()
     this.#parts.transport.connect(this.raft.status.membership.members)
     this.#sweep()
     this.#turns.schedule('time')
@@ -217,7 +217,9 @@ export class Node {
 
   /** Calls `done` without an error as soon as the machine can answer the query, perhaps inside the call. */
   read(terms: ReadConditions, done: ReadDone): void {
-    const refusal = this.raft.status.awaitsSnapshot ? awaitingSnapshotError : this.upgrade.refusal
+    const refusal = this.raft.status.awaitsSnapshot
+      ? awaitingSnapshotError
+      : (this.upgrade.refusal ?? this.stateHashExchange.refusal)
     const fault = this.run.hasEnded || this.#stopping ? stoppedError : refusal
     if (fault !== null) return done(fault, null)
     const now = this.#parts.env.now()
@@ -247,7 +249,7 @@ export class Node {
 
   /** Removes a partly received snapshot or a partly built state, after the end of the run. */
   discardPartialSnapshot(done: Done): void {
-    this.#stateSources.stop(done)
+    this.stateSources.stop(done)
   }
 
   /** Transfers leadership to the voter `to`, or to the best successor if `to` is null. */
@@ -345,7 +347,7 @@ export class Node {
   #ownRecord(now: number): Uint8Array | null {
     if (now < this.#ownRecordDueAt) return null
     this.#ownRecordDueAt = now + this.limits.sweepMs
-    return this.upgrade.recordToPropose() ?? this.#stateHashExchange.recordToPropose(now)
+    return this.upgrade.recordToPropose() ?? this.stateHashExchange.recordToPropose(now)
   }
 
   #handleReady(ready: Ready, now: number): void {
@@ -356,20 +358,20 @@ export class Node {
     for (const { ticket, index } of ready.reads) this.#reads.onReadIndex(ticket, index, now)
     for (const { ticket } of ready.refused) this.#reads.retry(ticket)
     for (const result of ready.changeResults) this.#membershipChanges.settle(result)
-    if (ready.offer !== null) this.#stateSources.receiver.onOffer(ready.offer)
+    if (ready.offer !== null) this.stateSources.receiver.onOffer(ready.offer)
     if (ready.changed) this.#parts.raftStatusChanged()
   }
 
   /** A part of the state cannot be read. The state stays in use until it is replaced. True if the damage is new. */
   reportStateDamage(error: StrettoError): boolean {
-    return !this.run.hasEnded && this.#stateSources.repair.report(error, true)
+    return !this.run.hasEnded && this.stateSources.repair.report(error, true)
   }
 
   /** Stops reading from the state and applying to it. */
   #onStateUnusable(error: StrettoError): void {
     if (this.run.hasEnded) return
     this.#applier.stop()
-    this.#stateSources.repair.report(error, false)
+    this.stateSources.repair.report(error, false)
     this.#proposer.refusePending()
   }
 
@@ -398,7 +400,7 @@ export class Node {
   }
 
   #onApplied(answers: readonly RecordResult[]): void {
-    if (this.#stateHashExchange.checkDivergence()) return
+    if (this.stateHashExchange.checkDivergence()) return
     this.#proposer.onApplied(answers)
     this.#reads.onApplied(this.applied)
     const now = this.#parts.env.now()
@@ -416,7 +418,7 @@ export class Node {
       this.voters.review(now)
       for (const peer of this.#partialMessages.senders()) this.#input({ kind: 'bytes-received', peer })
       this.#diskSpace.report()
-      this.#stateSources.advance(now)
+      this.stateSources.advance(now)
       this.logCompaction.compactIfDue()
       this.#proposer.expire(now)
       if (this.#proposer.mayPropose(now)) this.#turns.schedule()

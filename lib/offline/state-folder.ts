@@ -5,7 +5,8 @@ import { StrettoError } from '../base/errors.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { LogId } from '../raft/types.ts'
-import { fromMemoryMachine } from '../state/application/in-memory-machine.ts'
+import { applicationVersionMax } from '../state/application/command-execution.ts'
+import { fromMemoryMachine, type StateContext } from '../state/application/in-memory-machine.ts'
 import { isMemorySnapshot } from '../state/application/in-memory-snapshot.ts'
 import { memoryStateName } from '../state/application/state-file.ts'
 import { fromTableMachine } from '../state/application/table-machine-adapter.ts'
@@ -23,7 +24,16 @@ export function stateMachineOf(folder: string, kind: MachineKind): StateMachine 
   const env = realEnv()
   if (kind === 'memory') {
     let state: Uint8Array = new Uint8Array()
-    const machine = { ...withoutProgram, save: () => state, load: (bytes: Uint8Array) => void (state = bytes) }
+    // It accepts the form of any version, and saves the state in the form in which it was loaded.
+    const machine = {
+      ...withoutProgram,
+      version: applicationVersionMax,
+      save: () => state,
+      load(bytes: Uint8Array, context?: StateContext): void {
+        state = bytes
+        machine.version = context!.version
+      }
+    }
     return fromMemoryMachine(machine, new AtomicStateFile(join(folder, memoryStateName)), env)
   }
   const store = createStateFiles(folder)

@@ -17,7 +17,7 @@ export {
 export type { NodeLog } from '../node/run/log.ts'
 export type { Outcome } from '../protocol/command-result.ts'
 export type { CommandContext, QueryContext } from '../state/application/command-execution.ts'
-export type { MemoryMachine } from '../state/application/in-memory-machine.ts'
+export type { MemoryMachine, StateContext } from '../state/application/in-memory-machine.ts'
 export { type JsonContext, type JsonMachine, jsonMachine } from '../state/application/json-machine.ts'
 export type { Table, TableMachine, TableRange, TableView } from '../state/application/table-machine.ts'
 export type { CommandBatch as Batch, Outcomes, Source, StateMachine } from '../state/state-machine.ts'

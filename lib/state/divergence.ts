@@ -99,3 +99,7 @@ export function compareHashes({ comparedIndex, voters, votes }: HashRecord): Sta
   }
   return { index: comparedIndex, majority: null, differing: counts.size > 1 ? votes.map(({ from }) => from) : [] }
 }
+
+/** What a difference means that faulty hardware does not explain, because it has returned or concerns several nodes. */
+export const likelyCause =
+  'the likely cause is a rule that was changed without a check of the machine version, or one that is not deterministic'

@@ -1,4 +1,4 @@
-// The error for data in the format of a later release: the data is not damaged, the program is too old for it.
+// The errors for data in the format of a later release: the data is not damaged, the program is too old for it.
 import { readU16 } from '../base/bytes.ts'
 import { StrettoError } from '../base/errors.ts'
 
@@ -14,4 +14,12 @@ export function newerFormatError(what: string, bytes: Uint8Array, readable: numb
   if (format <= readable || format > formatMax) return null
   const text = `${what} written in format ${format}, and this version reads up to ${readable}: use a newer version`
   return new StrettoError('BAD_REQUEST', text)
+}
+
+/** A newer machine of the application has saved the state in its own form, which this one would misread. */
+export class UnknownStateVersion extends StrettoError {
+  constructor(saved: number, versionMax: number) {
+    const fault = `the state was saved in the form of machine version ${saved}, and this program supports up to ${versionMax}`
+    super('BAD_REQUEST', `${fault}: run the newer program, and let its \`save\` follow \`context.version\``)
+  }
 }

@@ -114,6 +114,11 @@ export function newerSidecar(bytes: Uint8Array): StrettoError | null {
   return newerFormatError('the sessions are', bytes, sidecarFormat)
 }
 
+/** Reads the active machine version from the first bytes of a sidecar; 1 if there are too few. */
+export function machineVersionIn(bytes: Uint8Array): number {
+  return bytes.length < 8 ? 1 : readU32(bytes, 4)
+}
+
 /** Decodes the bytes of `encodeSidecar`; null if they are invalid. The result does not refer to `bytes`. */
 export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
   const head = headOf(bytes)

@@ -6,8 +6,8 @@
 // depends on the log alone. Once two replicas differ, all their later hashes differ too.
 import { numberOfCode } from '../base/errors.ts'
 import type { RecordResult } from '../protocol/command-result.ts'
-import type { Index } from '../raft/types.ts'
-import { compareHashes, type HashRecord, type StateHashComparison } from './divergence.ts'
+import type { Index, MemberKey } from '../raft/types.ts'
+import { compareHashes, type HashRecord, type StateHashComparison, type StateHashVote } from './divergence.ts'
 
 /** Only the two ends of a longer answer are hashed, so that a megabyte costs no more than a kilobyte. */
 const foldedBytesMax = 1024
@@ -72,6 +72,14 @@ export interface Divergence {
   readonly index: Index
 }
 
+/** A comparison in which the states differed and none had a majority, so that nobody knows which one is right. */
+export interface Conflict {
+  readonly index: Index
+  readonly votes: readonly StateHashVote[]
+  /** The hash of this node at `index`; null if it was not known. */
+  readonly own: number | null
+}
+
 export class StateHash {
   #running = 0
   #known = true
@@ -83,6 +91,13 @@ export class StateHash {
   #records = 0
   #bytes = 0
   #hasUncompared = false
+  /** A restored state does not say whether its last records were compared. A comparison takes two hash records. */
+  #owedHashRecords = 0
+  /** The first hash record that covers records which this run has executed; 0 for none. */
+  #firstCoveringIndex: Index = 0
+  #isConfirmed = false
+  readonly #differing = new Set<MemberKey>()
+  #conflict: Conflict | null = null
 
   /** The index of the last hash record, 0 for none. */
   get hashRecordIndex(): Index {
@@ -111,6 +126,26 @@ export class StateHash {
   /** True if the last hash record covers new records: their hash is compared by the next one. */
   get hasUncompared(): boolean {
     return this.#hasUncompared
+  }
+
+  /** The state may contain records from before this run that no comparison has covered. */
+  get owesComparison(): boolean {
+    return this.#owedHashRecords > 0
+  }
+
+  /** True once records that this run has executed have led to the same state as on a majority. */
+  get isConfirmed(): boolean {
+    return this.#isConfirmed
+  }
+
+  /** The voters that were found to differ. Each stays until its vote agrees again: one that has stopped casts none. */
+  get differing(): ReadonlySet<MemberKey> {
+    return this.#differing
+  }
+
+  /** Null unless the states have differed without a majority, and no majority has formed since. */
+  get conflict(): Conflict | null {
+    return this.#conflict
   }
 
   get diverged(): Divergence | null {
@@ -145,6 +180,8 @@ export class StateHash {
     this.#hashRecordIndex = index
     this.#hashRecordValue = this.#known ? mixHash(mixHash(this.#running, stateFacts), index) >>> 0 : null
     this.#hasUncompared = this.#records > 0
+    if (this.#hasUncompared && this.#firstCoveringIndex === 0) this.#firstCoveringIndex = index
+    if (this.#owedHashRecords > 0) this.#owedHashRecords--
     this.#records = 0
     this.#bytes = 0
     if (record?.resets !== true) return
@@ -168,6 +205,7 @@ export class StateHash {
     this.#hashRecordIndex = stored.hashRecordIndex
     this.#hashRecordValue = stored.hashRecordValue
     this.#divergedAt = stored.divergedAt
+    this.#owedHashRecords = 2
   }
 
   /** Only a majority can prove that this state is wrong; a node with an unknown hash is not compared. */
@@ -175,7 +213,17 @@ export class StateHash {
     const comparison = compareHashes(record)
     this.#comparison = comparison
     const own = this.#hashRecordValue
-    if (own === null || comparison.majority === null || own === comparison.majority) return
+    const { index, majority, differing } = comparison
+    // Too few votes prove nothing, unless they differ.
+    if (majority === null && differing.length === 0) return
+    for (const { from } of record.votes) this.#differing.delete(from)
+    for (const member of differing) this.#differing.add(member)
+    this.#conflict = majority === null ? { index, votes: record.votes, own } : null
+    if (own === null || majority === null) return
+    if (own === majority) {
+      this.#isConfirmed ||= this.#firstCoveringIndex > 0
+      return
+    }
     if (this.#divergedAt === 0) this.#divergedAt = record.comparedIndex
   }
 }

@@ -27,3 +27,17 @@ t.test('the node is ready, and a majority is left without one more voter', async
   t.match(obstacle('rrrdd'), /^only 3 of 5 voters are ready/)
   t.match(obstacle('rrrrd', null), /^h5:1 does not respond/, 'all members')
 })
+
+t.test('no state may differ, and an upgraded node waits for one comparison', async t => {
+  const obstacle = (facts: Partial<NodeStatus>, compare = false) => {
+    const [first, ...others] = reportsOf('rrr')
+    const status = { ...first!.status!, machineVersion: 1, machineVersionMax: 1, ...facts }
+    return obstacleIn([{ ...first!, status }, ...others], ['h1:1'], compare)
+  }
+  const pending = 'the state of n1 has not been compared with the others yet'
+  t.equal(obstacle({ role: 'leader', differing: ['n2'] }), 'the state of n2 differs')
+  t.equal(obstacle({ comparisonPending: true }), null)
+  t.equal(obstacle({ comparisonPending: true }, true), pending)
+  t.equal(obstacle({ comparisonPending: true, machineVersionMax: 2 }), pending)
+  t.equal(obstacle({ comparisonPending: false, machineVersionMax: 2 }, true), null)
+})

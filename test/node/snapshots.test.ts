@@ -347,7 +347,7 @@ class Follower {
       env: new VirtualTime().env('n2'),
       raft: this.raft,
       log: log as unknown as Log,
-      machine: { inner: {} } as ReplicatedMachine,
+      machine: { inner: {}, hash: { diverged: null } } as ReplicatedMachine,
       transport: { ask: () => {} },
       upgrade: { highestVersionOf: () => null },
       limits: quickLimits,

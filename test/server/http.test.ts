@@ -683,6 +683,11 @@ t.test('a node knows the name by which DNS has its cluster', t => {
   t.end()
 })
 
+t.test('a cluster whose states differ does not claim to survive a failure', async t => {
+  const voters = [{ role: 'voter' }, { role: 'voter' }, { role: 'voter' }]
+  t.equal(redundancyText(voters, [], ['n2', 'n3']), '3 voters, 3 alive, the states of n2, n3 differ')
+})
+
 t.test('the console of a member is known by the origin that a browser makes of its address', async t => {
   const isAllowed = (address: string, origin: string): boolean => {
     const options = { hosts: [], listen: { host: 'db', port: 1 }, advertise: 'db:1', dnsCluster: null, origins: [] }

@@ -3,12 +3,16 @@
 // A voter that has applied a hash record sends its own hash at that record to the leader. The next hash record contains the
 // hashes that the leader has collected, and each replica compares its own with them (`state/divergence.ts`). A hash that
 // is late is missing in one comparison; since the hashes are cumulative, the next comparison shows the difference.
+//
+// A node that differs from a majority gives up its state (`replication/state-repair.ts`). If no state has a majority,
+// nobody knows which one is right, and all are kept. Clients must still see only one of them, so only the leader and
+// the nodes that agree with it serve reads. Comparisons continue, also without writes, until all voters agree again.
 
 import { StrettoError } from '../../base/errors.ts'
 import type { Transport } from '../../network/transport.ts'
 import { isVoter, votersOf } from '../../raft/membership.ts'
-import { type Index, type MemberKey, nodeIdOf, type Term } from '../../raft/types.ts'
-import { hashRecord, readHashRecord, type StateHashComparison } from '../../state/divergence.ts'
+import { type Index, type MemberKey, type NodeId, nodeIdOf, type Term } from '../../raft/types.ts'
+import { hashRecord, likelyCause, readHashRecord, type StateHashComparison } from '../../state/divergence.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { NodeLimits } from '../limits.ts'
 import type { NodeContext } from '../node-run.ts'
@@ -48,6 +52,38 @@ export class StateHashExchange {
     this.#parts = parts
   }
 
+  /** The voters whose states were found to differ, and have not agreed with a majority since. */
+  get differing(): NodeId[] {
+    const { raft, machine } = this.#parts
+    if (machine.hash.differing.size === 0) return []
+    const voters = votersOf(raft.status.membership).filter(voter => machine.hash.differing.has(voter))
+    return voters.map(nodeIdOf).toSorted()
+  }
+
+  /** This run has executed records, and the comparison that can confirm their results is still to come. */
+  get isPending(): boolean {
+    const { raft, machine } = this.#parts
+    const { isConfirmed, records, hasUncompared } = machine.hash
+    return !isConfirmed && (records > 0 || hasUncompared) && raft.status.membership.members.length > 1
+  }
+
+  /** The error for all reads while no state has a majority and this one is not the leader's; else null. */
+  get refusal(): StrettoError | null {
+    const { conflict } = this.#parts.machine.hash
+    if (conflict === null || conflict.own === null) return null
+    const { leader, self } = this.#parts.raft.status
+    const agrees = conflict.votes.some(({ from, value }) => from === leader && value === conflict.own)
+    if (leader === self || agrees) return null
+    const names = conflict.votes.map(({ from }) => nodeIdOf(from)).toSorted()
+    const text = `the states of ${names.join(', ')} differ and none has a majority, so only the leader's is served`
+    return new StrettoError('UNAVAILABLE', text + this.#cause, { fate: 'not-applied' })
+  }
+
+  /** The rules of the key-value store are not the operator's. */
+  get #cause(): string {
+    return this.#parts.machine.inner.owner === 'application' ? `: ${likelyCause}` : ''
+  }
+
   /** Called after each apply, before its answers. True if the state of this node must not be used any more. */
   checkDivergence(): boolean {
     const { machine, counters } = this.#parts
@@ -58,6 +94,7 @@ export class StateHashExchange {
       this.#parts.diverged(new StrettoError('CORRUPT', text, { fate: 'unknown' }))
       return true
     }
+    if (machine.hash.isConfirmed) counters.hasUnconfirmedReplacement = false
     if (comparison !== null && comparison !== this.#compared) this.#warnOfDivergence(comparison)
     this.#report()
     return false
@@ -113,8 +150,9 @@ export class StateHashExchange {
   /** False if there is no other member to compare with, or nothing to compare. */
   #due(now: number): boolean {
     const { raft, machine, limits } = this.#parts
-    const { records, bytes, hasUncompared } = machine.hash
-    if (raft.status.membership.members.length < 2 || (records === 0 && !hasUncompared)) {
+    const { records, bytes, hasUncompared, owesComparison } = machine.hash
+    const isSettled = records === 0 && !hasUncompared && !owesComparison && this.differing.length === 0
+    if (raft.status.membership.members.length < 2 || isSettled) {
       this.#since = null
       return false
     }
@@ -152,6 +190,7 @@ export class StateHashExchange {
     this.#warnedMembers = names
     if (names === '') return
     const who = majority === null ? `the states of ${names} differ` : `the state of ${names} differs from all others`
-    this.#parts.warn(`${who} since before index ${index}${majority === null ? ', and no state has a majority' : ''}`)
+    const outlook = majority === null ? `, and no state has a majority${this.#cause}` : ''
+    this.#parts.warn(`${who} since before index ${index}${outlook}`)
   }
 }

@@ -5,7 +5,15 @@ import type { Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { ChunkAnswer } from '../../network/transport.ts'
 import type { SnapshotOffer } from '../../raft/interface.ts'
-import { compareLogIds, type LogId, type LogStart, type MemberKey, type SnapshotMeta } from '../../raft/types.ts'
+import {
+  compareLogIds,
+  type Index,
+  type LogId,
+  type LogStart,
+  type MemberKey,
+  type SnapshotMeta
+} from '../../raft/types.ts'
+import { UnknownStateVersion } from '../../state/format-error.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { SnapshotSink } from '../../storage/snapshot.ts'
 
@@ -48,6 +56,8 @@ export class SnapshotReceiver {
   #incoming: IncomingSnapshot | null = null
   /** The last snapshot that was offered does not fit on the disk. */
   #lacksSpace = false
+  /** The last snapshot whose form the machine does not know; null for none. */
+  refused: { readonly index: Index; readonly reason: string } | null = null
 
   constructor(parts: SnapshotReceiverParts) {
     this.#parts = parts
@@ -64,7 +74,10 @@ export class SnapshotReceiver {
     if (current !== null && !current.over && isSame(current.offer, offer)) return
     // The space of one that is still being received becomes free.
     if (!this.#fits(offer.meta, current?.bytesOnDisk ?? 0)) return this.discard()
-    const next = new IncomingSnapshot(this.#parts, offer, this.#parts.newStateNumber())
+    const next = new IncomingSnapshot(this.#parts, offer, this.#parts.newStateNumber(), error => {
+      this.refused =
+        error instanceof UnknownStateVersion ? { index: offer.meta.last.index, reason: error.message } : null
+    })
     this.#incoming = next
     if (current === null) next.begin()
     else current.abort(() => next.begin())
@@ -123,6 +136,7 @@ class IncomingSnapshot {
   readonly offer: SnapshotOffer
   readonly #parts: SnapshotReceiverParts
   readonly #state: number
+  readonly #failed: (error: Error) => void
   #target: SnapshotTarget | null = null
   #sink: SnapshotSink | null = null
   readonly #waiting: { readonly chunk: SnapshotChunk; readonly answer: ChunkAnswer }[] = []
@@ -136,7 +150,8 @@ class IncomingSnapshot {
   /** Called once nothing is being written any more. */
   #onAborted: (() => void) | null = null
 
-  constructor(parts: SnapshotReceiverParts, offer: SnapshotOffer, state: number) {
+  constructor(parts: SnapshotReceiverParts, offer: SnapshotOffer, state: number, failed: (error: Error) => void) {
+    this.#failed = failed
     this.#parts = parts
     this.offer = offer
     this.#state = state
@@ -237,6 +252,7 @@ class IncomingSnapshot {
   #fail(error: Error): void {
     this.over = true
     this.isAbandoned = true
+    this.#failed(error)
     this.#parts.warn(`a snapshot could not be taken in: ${error.message}`)
     this.#refuseWaiting()
     this.#close()

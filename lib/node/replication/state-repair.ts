@@ -3,12 +3,18 @@
 //
 // The damaged state stays active, and readable by `stretto recover`, until its replacement is complete. Until then the
 // node answers the reads that it can, avoids leading, and refuses reads of damaged parts.
+//
+// A state that differs from that of a majority is replaced in the same way, but only once in a row. If the replacement
+// differs too, the node executes the log by other rules than the rest, and each further state would again give wrong
+// answers until the next comparison. The node then only votes and stores the log, until its process is restarted.
 
 import { isDataLoss } from '../../base/data-loss.ts'
 import type { Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import { type Block, type Index, type LogId, type LogStart, lastIndexOf } from '../../raft/types.ts'
+import { likelyCause } from '../../state/divergence.ts'
+import { UnknownStateVersion } from '../../state/format-error.ts'
 import { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import { AppliedLogReader } from '../apply/applied-log-reader.ts'
 import type { NodeLimits } from '../limits.ts'
@@ -28,6 +34,11 @@ export interface StateRepairParts
   readonly install: (base: LogStart) => void
 }
 
+const haltedText = [
+  'the state differs from that of a majority again after it was replaced, so this node applies nothing until it is restarted',
+  likelyCause
+].join(': ')
+
 const retryMs = 60_000
 /**
  * No state is built from the log earlier in a run. If the log leads to a wrong state again, the node would otherwise restart
@@ -42,9 +53,9 @@ const blockedRetryMs = 1_000
 
 /**
  * `waits`: for the next flush. The other members may have compacted the revision of the last one, so that they can send only
- * rows of a newer one.
+ * rows of a newer one. `halted`: the state has differed again, and is not replaced.
  */
-type Phase = 'repairs' | 'waits' | 'replaces'
+type Phase = 'repairs' | 'waits' | 'replaces' | 'halted'
 
 export class StateRepair {
   readonly #parts: StateRepairParts
@@ -71,10 +82,18 @@ export class StateRepair {
   /** Why this node should not lead; null if its state is intact. */
   get reason(): string | null {
     const { raft, machine } = this.#parts
-    if (raft.status.awaitsSnapshot) return 'the state is missing or damaged'
+    if (raft.status.awaitsSnapshot)
+      return this.unusableReason === null ? 'the state is missing or damaged' : 'the state cannot be used'
     // Until the repair has ended, no client gets an answer.
     if (machine.inner.isBlocked) return 'a part of the state that an entry needs is damaged'
     return this.#damage === null || this.#phase !== 'replaces' ? null : 'a part of the state is damaged'
+  }
+
+  /** Why an intact state cannot be used, for the operator; null if it can, or if it is damaged. */
+  get unusableReason(): string | null {
+    if (this.#phase === 'halted') return haltedText
+    const isIntact = this.#damage instanceof UnknownStateVersion || this.#parts.machine.hash.diverged !== null
+    return isIntact ? (this.#damage?.message ?? null) : null
   }
 
   /**
@@ -99,8 +118,15 @@ export class StateRepair {
     this.#damage = error
     this.#usable = usable
     if (this.#isRepairable) this.#repairInPlace(error)
+    else if (this.#parts.machine.hash.diverged !== null && this.#parts.counters.hasUnconfirmedReplacement) this.#halt()
     else this.#replace(error)
     return true
+  }
+
+  #halt(): void {
+    this.#phase = 'halted'
+    this.#parts.warn(haltedText)
+    this.#parts.step({ kind: 'state-damaged', usable: false, requestsSnapshot: false })
   }
 
   get #isRepairable(): boolean {
@@ -146,10 +172,12 @@ export class StateRepair {
     const { step, warn, env, log, raft, isOnlyCopy } = this.#parts
     const usable = this.#usable
     this.#phase = 'replaces'
-    const fault = error.code === 'NO_SPACE' ? 'the state cannot be used' : 'the state is damaged'
-    const outlook = isOnlyCopy()
-      ? 'and no other copy exists: damaged keys are refused, and `stretto recover` keeps all others'
-      : 'and kept until it can be replaced'
+    const isDamaged = error.code !== 'NO_SPACE' && this.unusableReason === null
+    const fault = isDamaged ? 'the state is damaged' : 'the state cannot be used'
+    const outlook =
+      isOnlyCopy() && this.unusableReason === null
+        ? 'and no other copy exists: damaged keys are refused, and `stretto recover` keeps all others'
+        : 'and kept until it can be replaced'
     warn(`${fault}, ${outlook}: ${error.message}`)
     const isLogComplete = log.base.index === 0 && raft.status.logIntact
     step({ kind: 'state-damaged', usable, requestsSnapshot: !isLogComplete })
@@ -265,6 +293,9 @@ export class StateRebuild {
     if (blocks.length === 0) return this.#finish()
     const applied = (error: Error | null): void => {
       if (error !== null) return this.#fail(error)
+      // The log contains the hashes of the others, so a state that repeats a difference is known before it is installed.
+      if (this.#machine.hash.diverged !== null)
+        return this.#fail(new Error(`this program gets other results from it than a majority did: ${likelyCause}`))
       if (this.#machine.inner.unflushedBytes < this.#parts.limits.flushStateBytes) return this.#defer()
       this.#machine.flush(error => (error === null ? this.#defer() : this.#fail(error)))
     }

@@ -58,6 +58,13 @@ export class StateSources {
     return Math.min(this.repair.pin, pinForSnapshot(this.#parts, last, meta?.size ?? 0))
   }
 
+  /** Why this node has no state that it may serve, although nothing is damaged; else null. */
+  get unusableReason(): string | null {
+    const { refused } = this.receiver
+    const isNeeded = refused !== null && this.#needsSnapshot(refused.index)
+    return isNeeded ? `the leader's snapshot is refused: ${refused.reason}` : this.repair.unusableReason
+  }
+
   /** Called a few times a second. */
   advance(now: number): void {
     const { meta } = this.receiver
@@ -89,7 +96,8 @@ export class StateSources {
   #install(base: LogStart): void {
     if (this.#ended) return
     this.#ended = true
-    const { log, end, stateReplaced, failed } = this.#parts
+    const { log, machine, counters, end, stateReplaced, failed } = this.#parts
+    if (machine.hash.diverged !== null) counters.hasUnconfirmedReplacement = true
     end()
     log.advanceBase(base, error => (error === null ? stateReplaced() : failed(error)))
   }

@@ -11,6 +11,7 @@ import { readMembership } from '../../protocol/membership.ts'
 import { leaseMsDefault } from '../../raft/config.ts'
 import type { LogStart, MembershipAt } from '../../raft/types.ts'
 import { foreignCommandsError } from '../../state/foreign-commands.ts'
+import { UnknownStateVersion } from '../../state/format-error.ts'
 import { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { stateDirectoryName } from '../../storage/log/base-record.ts'
@@ -223,8 +224,9 @@ async function bootstrapCluster(
   }
 }
 
-/** The state on disk is damaged, or there is no disk space to convert that of an older version. */
+/** The state on disk is damaged or in the form of a newer machine, or there is no disk space to convert an older one. */
 function isUnusable(error: unknown): error is StrettoError {
+  if (error instanceof UnknownStateVersion) return true
   return error instanceof StrettoError && (error.code === 'CORRUPT' || error.code === 'NO_SPACE')
 }
 

@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { isBytes } from '../../base/bytes.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { UsageError } from '../../base/usage-error.ts'
+import { errorText, UsageError } from '../../base/usage-error.ts'
 import { applicationVersionMax, invalidText } from '../../state/application/command-execution.ts'
-import { fromMemoryMachine, type MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import { fromMemoryMachine, type MemoryMachine, newestForm } from '../../state/application/in-memory-machine.ts'
 import { memoryStateName } from '../../state/application/state-file.ts'
 import { isTableMachine, type TableMachine } from '../../state/application/table-machine.ts'
 import { fromTableMachine, tableMachineDefaults } from '../../state/application/table-machine-adapter.ts'
@@ -17,7 +17,7 @@ import { manifestName } from '../../storage/lsm/manifest.ts'
 import { memoryShare, type ServerOptions } from '../options/options.ts'
 import type { ServerMachine } from '../server-machine.ts'
 import { markOwner, refuseState } from '../state-owner.ts'
-import { copyOfAnswer, separateStates } from './machine-states.ts'
+import { copyOfAnswer, handOver, separateStates } from './machine-states.ts'
 
 /**
  * A machine in memory that is saved as a whole, one whose state is in tables on disk, or a function that opens one with its own files in
@@ -44,16 +44,59 @@ export function checkMachine(machine: ApplicationMachine): void {
   if (!Number.isInteger(version) || version < 1 || version > applicationVersionMax)
     throw new UsageError(`\`version\` of the machine must be a whole number from 1 to ${applicationVersionMax}`)
   if (hasTables) return
-  const state: unknown = machine.save()
+  const state: unknown = machine.save(newestForm(machine))
   if (!isBytes(state)) throw new UsageError(invalidText('save', state))
+}
+
+/** The machine of a running node. A module that is evaluated again, as after a hot reload, brings another one. */
+export class RunningMachine {
+  #current: ApplicationMachine
+
+  constructor(machine: ApplicationMachine) {
+    this.#current = machine
+  }
+
+  get current(): ApplicationMachine {
+    return this.#current
+  }
+
+  /**
+   * Lets `next` execute all further commands on the present state. Code cannot be compared, because an edit may be in
+   * any function that a method calls. Returns why `next` cannot take over; null if the node can go on.
+   */
+  replace(next: ApplicationMachine): string | null {
+    const current = this.#current
+    if (next === current) return null
+    if (typeof current === 'function' || typeof next === 'function') {
+      if (typeof current !== 'function' || typeof next !== 'function') return 'with a machine of another kind'
+      if (current.toString() !== next.toString()) return 'with another machine that has files of its own'
+      // The same module may have been evaluated again without an edit, which must not fail.
+      process.emitWarning(
+        'startNode: a machine with files of its own cannot be replaced, so the first one keeps running'
+      )
+      return null
+    }
+    if (isTableMachine(current) !== isTableMachine(next)) return 'with a machine of another kind'
+    // The other nodes have been told which versions this one supports.
+    const [version, nextVersion] = [current.version ?? 1, next.version ?? 1]
+    if (version !== nextVersion) return `with version ${version} of the machine instead of ${nextVersion}`
+    try {
+      if (!isTableMachine(current) && !isTableMachine(next)) handOver(current, next)
+    } catch (error) {
+      return `with a state that the new machine cannot take over (${errorText(error)})`
+    }
+    this.#current = next
+    return null
+  }
 }
 
 /** `users`: those that may call the machine; null: everybody. */
 export function machineFactory(
-  machine: ApplicationMachine,
+  running: RunningMachine,
   options: Pick<ServerOptions, 'memoryBytes'>,
   users: AuthTable | null
 ): (folder: string) => ServerMachine {
+  const machine = running.current
   const logins = users === null ? {} : { users }
   const shared = { isKeyValue: false, revision: () => 0, compactedRevision: () => 0, ...logins }
   if (typeof machine === 'function')
@@ -61,10 +104,11 @@ export function machineFactory(
   const env = realEnv()
   if (isTableMachine(machine)) {
     const memtableBytesMax = memoryShare(options, tableMachineDefaults.memtableBytesMax)
+    const current = (): TableMachine => running.current as TableMachine
     const copying: TableMachine = {
       ...(machine.version !== undefined && { version: machine.version }),
-      apply: (command, table, context) => copyOfAnswer(machine.apply(command, table, context)),
-      query: (question, view, context) => copyOfAnswer(machine.query(question, view, context))
+      apply: (command, table, context) => copyOfAnswer(current().apply(command, table, context)),
+      query: (question, view, context) => copyOfAnswer(current().query(question, view, context))
     }
     return folder => {
       refuseState(folder, memoryStateName, 'a machine in memory')
@@ -79,7 +123,7 @@ export function machineFactory(
     }
   }
   // After a disk fault the node restarts with the initial state. The saved state and the log restore the rest.
-  const newState = separateStates(machine)
+  const newState = separateStates(machine, () => running.current as MemoryMachine)
   return folder => {
     refuseState(folder, manifestName, 'a machine with tables')
     markOwner(folder, true)

@@ -11,11 +11,11 @@ import { embeddedLog } from '../../node/run/log.ts'
 import { usersWithToken } from '../auth/shared-token.ts'
 import { clientPartsOf, otherEndpoints } from '../clients/own-node-net.ts'
 import { NodeServer } from '../server.ts'
-import { type ApplicationMachine, checkMachine, machineFactory } from './application-machine.ts'
+import { type ApplicationMachine, checkMachine, machineFactory, RunningMachine } from './application-machine.ts'
 import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { readEmbeddedOptions } from './read-options.ts'
-import { startOnce } from './start-once.ts'
+import { alreadyStarted, startOnce } from './start-once.ts'
 
 /** Options of `startNode`. */
 export interface NodeOptions extends EmbeddedOptions {
@@ -30,10 +30,13 @@ export interface NodeOptions extends EmbeddedOptions {
 /**
  * Starts a node with a state machine: `const node = await startNode({ id: 'n1', dataDir: 'data', machine })`. Resolves when its
  * data are open, or when it begins to wait for other nodes. A second call with the same options gives the same node.
+ * If that call has another machine of the same kind and version, as after a hot reload, that one takes over the state.
  * @throws UsageError for an invalid option or address, a StrettoError if the data directory cannot be used
  */
-export function startNode(options: NodeOptions): Promise<EmbeddedNode> {
-  return startOnce('startNode', options, () => openNode(options))
+export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
+  const node = await startOnce('startNode', options, () => openNode(options))
+  node.useMachine(options)
+  return node
 }
 
 async function openNode(options: NodeOptions): Promise<EmbeddedNode> {
@@ -49,23 +52,38 @@ async function openNode(options: NodeOptions): Promise<EmbeddedNode> {
     throw new UsageError('`token` must be a text of ASCII characters without spaces')
   const users = token === undefined ? null : usersWithToken(token)
   const serverOptions = { ...known, etcdApi: false }
-  const server = new NodeServer(serverOptions, embeddedLog(options.log), machineFactory(machine, known, users))
+  const running = new RunningMachine(machine)
+  const server = new NodeServer(serverOptions, embeddedLog(options.log), machineFactory(running, known, users))
   await startEmbedded(server, serverOptions)
   const [parts, own] = clientPartsOf(server, serverOptions)
   const endpoints = [...own, ...otherEndpoints(server, serverOptions)]
-  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }))
+  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }), running)
 }
 
 /** A node with the application's own state machine in this process. */
 export class EmbeddedNode extends EmbeddedServer {
   readonly #server: NodeServer
   readonly #client: MachineClient
+  readonly #machine: RunningMachine
 
   /** @internal */
-  constructor(server: NodeServer, client: MachineClient) {
+  constructor(server: NodeServer, client: MachineClient, machine: RunningMachine) {
     super(server, client)
     this.#server = server
     this.#client = client
+    this.#machine = machine
+  }
+
+  /**
+   * Runs the machine of a later call of `startNode`.
+   * @throws UsageError if that machine is invalid or cannot take over
+   * @internal
+   */
+  useMachine({ machine, dataDir }: NodeOptions): void {
+    if (machine === this.#machine.current) return
+    checkMachine(machine)
+    const obstacle = this.#machine.replace(machine)
+    if (obstacle !== null) throw alreadyStarted(dataDir, obstacle)
   }
 
   /**

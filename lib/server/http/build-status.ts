@@ -60,7 +60,9 @@ export function buildStatus(parts: StatusParts): NodeStatus {
     appliedIndex: node?.applied ?? 0,
     trusted: status?.logIntact ?? true,
     machineVersion: replicatedMachine?.version ?? 0,
-    differing: (replicatedMachine?.hash.comparison?.differing ?? []).map(nodeIdOf).toSorted(),
+    machineVersionMax: replicatedMachine?.versionMax ?? 0,
+    differing: node?.stateHashExchange.differing ?? [],
+    comparisonPending: node?.stateHashExchange.isPending ?? false,
     members: membersOf(parts),
     silentVoters: silentVotersOf(runtime),
     health: node?.health ?? { diskStallMs: 0, unfit: null },
@@ -78,9 +80,11 @@ export function buildReadiness({
   if (runtime !== null) {
     const { status } = runtime.node.raft
     const { unsupportedVersion } = runtime.replicatedMachine
+    const stateReason = runtime.node.stateSources.unusableReason ?? runtime.node.stateHashExchange.refusal?.message
     if (runtime.copyReason !== null) reasons.push(runtime.copyReason)
     if (unsupportedVersion !== null) reasons.push(unsupportedVersionError(unsupportedVersion).message)
     if (status.leader === null) reasons.push('no leader is known')
+    else if (stateReason !== undefined) reasons.push(stateReason)
     else if (status.awaitsSnapshot) reasons.push('installing a snapshot from the leader')
     else if (status.needsNoop || status.commit === 0)
       reasons.push('the leader has not committed anything in its term yet')

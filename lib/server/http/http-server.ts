@@ -131,10 +131,10 @@ function createHttpHandler(
     },
     '/readyz': (_, response) => {
       const { ready, reasons } = view.report.readiness()
-      const { clusterId, members, silentVoters } = view.report.status()
+      const { clusterId, members, silentVoters, differing } = view.report.status()
       // A new node first has to learn who the members are.
       const isMember = clusterId !== '' && members.length > 0
-      const voters = isMember ? { voters: redundancyText(members, silentVoters) } : {}
+      const voters = isMember ? { voters: redundancyText(members, silentVoters, differing) } : {}
       sendJson(response, ready ? 200 : 503, { ready, reasons, ...voters })
     },
     '/status': (_, response) => sendJson(response, 200, view.report.status()),

@@ -185,7 +185,11 @@ const statusGauges: readonly GaugeOf<NodeStatus>[] = [
   ['commit_index', 'Index up to which the log is known to be committed.', status => status.commitIndex],
   ['applied_index', 'Index up to which the log has been applied.', status => status.appliedIndex],
   ['machine_version', 'Version of the state machine in force.', status => status.machineVersion],
-  ['diverged', 'Members whose states differed at the last comparison.', status => status.differing.length],
+  [
+    'diverged',
+    'Voters whose states were found to differ, and have not agreed since.',
+    status => status.differing.length
+  ],
   ['revision', 'Revision of the store.', status => status.revision],
   ['compacted_revision', 'Lowest revision that can be read.', status => status.compactedRevision],
   ['voters', 'Number of voters.', status => countOf(status, 'voter')],

@@ -44,8 +44,12 @@ export interface NodeStatus {
   readonly uptimeMs: number
   /** Version of the state machine in force. Rises when every voter supports a higher one. */
   readonly machineVersion: number
-  /** Members whose states differed at the last comparison; if a majority agrees, those that differ from it. */
+  /** The highest version of the state machine that the program of this node supports. */
+  readonly machineVersionMax?: number
+  /** Voters whose states were found to differ and have not agreed since; if a majority agrees, those that differ from it. */
   readonly differing: readonly NodeId[]
+  /** The node has executed commands since its start, and the comparison that can confirm its state is still to come. */
+  readonly comparisonPending?: boolean
   /** Version of the program. */
   readonly version: string
   /** The node was started with --insecure. */
@@ -67,10 +71,14 @@ export interface SilentVoter {
   readonly silentMs: number | null
 }
 
-/** How many failures the cluster survives: `4 voters, 3 alive, survives no failure: n1 gone for 2h 0m`. */
+/**
+ * How many failures the cluster survives: `4 voters, 3 alive, survives no failure: n1 gone for 2h 0m`. While states
+ * differ, it names those voters instead.
+ */
 export function redundancyText(
   members: readonly { readonly role: string }[],
-  silentVoters: readonly SilentVoter[]
+  silentVoters: readonly SilentVoter[],
+  differing: readonly NodeId[] = []
 ): string {
   const voters = members.filter(({ role }) => role === 'voter').length
   const alive = voters - silentVoters.length
@@ -81,7 +89,13 @@ export function redundancyText(
     silentMs === null ? `${id} gone` : `${id} gone for ${formatDuration(silentMs)}`
   )
   const whom = gone.length === 0 ? '' : `: ${gone.join(', ')}`
-  return `${voters} ${voters === 1 ? 'voter' : 'voters'}, ${alive} alive, ${failures}${whom}`
+  return `${voters} ${voters === 1 ? 'voter' : 'voters'}, ${alive} alive, ${differing.length > 0 ? differenceText(differing) : failures}${whom}`
+}
+
+/** `the state of n1 differs`, or `the states of n1, n2 differ`. */
+export function differenceText(differing: readonly NodeId[]): string {
+  const names = differing.join(', ')
+  return differing.length === 1 ? `the state of ${names} differs` : `the states of ${names} differ`
 }
 
 export interface Readiness {

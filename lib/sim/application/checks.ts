@@ -10,6 +10,8 @@ export interface MachineView {
   readonly node: string
   /** Begins at 1 and grows by one with each executed command. The machine with the higher revision is ahead. */
   readonly revision: number
+  /** The active version on this node. `query` and `save` follow it. */
+  readonly version?: number
   readonly query: (question: Uint8Array) => Uint8Array
   readonly save: () => Uint8Array
 }
@@ -63,16 +65,16 @@ export function runInvariants(view: ClusterSnapshot, { name, check }: NamedInvar
   if (result === false) throw new Violation(name, `it does not hold at ${Math.round(view.now)} ms`)
 }
 
-/** The first state seen at a revision is what all other machines must have there. */
+/** The first state seen at a revision is what all other machines must have there, while the same version is active. */
 export function checkEqualStates(): NamedInvariant {
-  const seen = new Map<number, { readonly node: string; readonly digest: string; readonly text: string }>()
+  const seen = new Map<string, { readonly node: string; readonly digest: string; readonly text: string }>()
   const check = ({ machines }: ClusterSnapshot): string | void => {
-    for (const { node, revision, save } of machines) {
+    for (const { node, revision, version, save } of machines) {
       const bytes = save()
       const digest = createHash('sha256').update(bytes).digest('base64')
       const text = formatBytes(bytes)
-      const known = seen.get(revision)
-      if (known === undefined) seen.set(revision, { node, digest, text })
+      const known = seen.get(`${revision} ${version}`)
+      if (known === undefined) seen.set(`${revision} ${version}`, { node, digest, text })
       else if (known.digest !== digest)
         return `${node} and ${known.node} saved different bytes at revision ${revision}: ${text} and ${known.text}`
     }

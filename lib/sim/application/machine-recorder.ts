@@ -5,7 +5,7 @@ import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { type CommandContext, type QueryContext, StateFault } from '../../state/application/command-execution.ts'
-import { fromMemoryMachine, type MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import { fromMemoryMachine, type MemoryMachine, type StateContext } from '../../state/application/in-memory-machine.ts'
 import { isTableMachine, type TableMachine } from '../../state/application/table-machine.ts'
 import { fromTableMachine, type TableStateMachine } from '../../state/application/table-machine-adapter.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
@@ -61,6 +61,11 @@ export class MachineRecorder {
   /** The node has the present machine from its next start on. */
   upgrade(node: NodeId): void {
     this.#upgraded.add(node)
+  }
+
+  /** The node has the earlier machine again from its next start on. */
+  rollBack(node: NodeId): void {
+    this.#upgraded.delete(node)
   }
 
   /** The machine of a running node, as it is now; null if the disk refuses to read its state. */
@@ -144,17 +149,17 @@ class RecordedMachine implements MemoryMachine {
     return this.inner.query(question, context)
   }
 
-  save(): Uint8Array {
-    const state = this.inner.save()
+  save(context?: StateContext): Uint8Array {
+    const state = this.inner.save(context)
     const bytes = new Uint8Array(countBytes + state.length)
     writeU64(bytes, 0, this.revision)
     bytes.set(state, countBytes)
     return bytes
   }
 
-  load(bytes: Uint8Array): void {
+  load(bytes: Uint8Array, context?: StateContext): void {
     this.revision = readU64(bytes, 0)
-    this.inner.load(bytes.slice(countBytes))
+    this.inner.load(bytes.slice(countBytes), context)
   }
 }
 

@@ -3,7 +3,7 @@ import { AssertionError } from '../../base/assert.ts'
 import { equalBytes, isBytes } from '../../base/bytes.ts'
 import { sessionIdBytes } from '../../protocol/record.ts'
 import type { CommandContext } from '../../state/application/command-execution.ts'
-import type { MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import { type MemoryMachine, newestForm } from '../../state/application/in-memory-machine.ts'
 import type { SequentialModel } from '../history/sequential-model.ts'
 import { latinTextOf } from '../latin-text.ts'
 
@@ -65,7 +65,7 @@ class MachineModel implements SequentialModel<SavedState, MachineInput, MachineR
   ): SavedState | undefined {
     if (this.#at !== state) {
       this.#machine = this.#create()
-      this.#machine.load(new Uint8Array(state.bytes))
+      this.#machine.load(new Uint8Array(state.bytes), newestForm(this.#machine))
       this.#at = state
     }
     // The machine may keep or change its input, so it gets a copy.
@@ -104,7 +104,7 @@ class MachineModel implements SequentialModel<SavedState, MachineInput, MachineR
 }
 
 function savedState(machine: MemoryMachine): SavedState {
-  const bytes = machine.save()
+  const bytes = machine.save(newestForm(machine))
   return { bytes, key: latinTextOf(bytes) }
 }
 

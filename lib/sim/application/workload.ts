@@ -1,4 +1,5 @@
 // The clients of a user's machine: each runs the user's program, and all results are checked.
+
 import { isBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { AsyncItems } from '../../client/core/queued-iterator.ts'
@@ -6,6 +7,7 @@ import { MachineClient } from '../../client/machine-client.ts'
 import type { EventsOptions, PublishedEvent } from '../../client/watch/events.ts'
 import type { QueryContext } from '../../state/application/command-execution.ts'
 import type { MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import type { SimNode } from '../node/sim-node.ts'
 import { Violation } from '../oracle/violation.ts'
 import { CallTracker, callMsMax, SimulatedCaller, type Workload, type WorkloadParts } from '../workload/workload.ts'
 import { type Acknowledged, type NamedInvariant, runInvariants, thrownText } from './checks.ts'
@@ -249,18 +251,31 @@ export class MachineWorkload implements Workload {
     return answer
   }
 
-  /** Nodes that a fault keeps down get the new program when they start again. */
+  /**
+   * Upgrades the nodes one by one. The first one is rolled back once in between, so that the earlier machine meets a
+   * state that the new one has saved. Nodes that a fault keeps down get their program when they start again.
+   */
   #scheduleUpgrades(): void {
     const { world, nodes } = this.#parts.cluster
     const { recorder, upgradeMs } = this.#options
-    for (const [at, node] of nodes.entries()) {
-      world.after((upgradeMs * (at + 1)) / (2 * nodes.length), null, () => {
-        recorder.upgrade(node.id)
+    const stepMs = upgradeMs / (2 * nodes.length)
+    const install = (node: SimNode, step: number, change: 'upgrade' | 'rollBack'): void => {
+      world.after(step * stepMs, null, () => {
+        recorder[change](node.id)
         if (node.processRun === null) return
         node.crash('killed')
         world.after(restartMs, null, () => node.start())
       })
     }
+    if (nodes.length > 1) {
+      const first = nodes[0]!
+      install(first, 0, 'upgrade')
+      // A run is short, so the new machine would otherwise not have saved a state by then.
+      first.limits.flushAfterMs = stepMs / 10
+      world.after(0.7 * stepMs, null, () => void (first.limits.flushAfterMs = first.usualLimits.flushAfterMs))
+      install(first, 0.7, 'rollBack')
+    }
+    for (const [at, node] of nodes.entries()) install(node, at + 1, 'upgrade')
   }
 
   #scheduleInvariantCheck(): void {
@@ -280,14 +295,16 @@ export class MachineWorkload implements Workload {
     if (invariants.length === 0) return
     const machines = cluster.running.flatMap(node => {
       const machine = recorder.of(node)
-      if (machine === null) return []
+      // A machine that is too old for the active version has not loaded the state.
+      if (machine === null || (node.replicated?.version ?? 1) > (machine.inner.version ?? 1)) return []
       const { inner, revision } = machine
       const context = { time: node.node?.clusterTime ?? 0, version: node.replicated?.version ?? 1 }
       return {
         node: node.id,
         revision,
+        version: context.version,
         query: (question: Uint8Array) => inner.query(new Uint8Array(question), context),
-        save: () => inner.save()
+        save: () => inner.save({ version: context.version })
       }
     })
     const view = { now: this.#now, machines, acknowledged: this.#acknowledged }

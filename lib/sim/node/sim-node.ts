@@ -7,6 +7,7 @@ import { StrettoError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { MemoryNet, type MemoryNetwork } from '../../network/memory-net.ts'
+import { Counters } from '../../node/counters.ts'
 import type { DiskSpaceReading } from '../../node/health/disk-space.ts'
 import { defaultPriority } from '../../node/health/leadership-transfer.ts'
 import { type NodeLimits, nodeLimits } from '../../node/limits.ts'
@@ -117,6 +118,8 @@ export class SimNode {
   key: MemberKey = ''
   #clientService: ClientService | null = null
   #faultTimes: number[] = []
+  /** As in a server, they outlive the runs of one process. */
+  #counters = new Counters()
   #effectsLeft = 0
   #died: () => void = () => {}
   /** Admits the node when its disk is empty; null for an initial node. */
@@ -167,6 +170,7 @@ export class SimNode {
     this.env = world.env(this.processRun, this.random)
     const report = (line: string): void => warn(this, line)
     this.#clientService = openClientEndpoint(this, this.env, memoryNetwork, address, report, admission)
+    this.#counters = new Counters()
     this.#open(this.processRun, this.env)
   }
 
@@ -279,6 +283,7 @@ export class SimNode {
         return created
       },
       limits: this.limits,
+      counters: this.#counters,
       diskSpace: (): DiskSpaceReading => spaceOf(disk.settings, world.now),
       ...(this.#admit !== null && { join: incarnation => this.#join(env, incarnation) }),
       bootstrapProgress: () => {},

@@ -1,22 +1,37 @@
 // Adapts a simple state machine, which is in memory and saves its whole state at once, to the `StateMachine` interface.
 //
+// A machine never loads a form of its state that it cannot know. During an upgrade a newer machine runs while an older
+// version is still active, and its file can reach an older machine: by a rollback, a snapshot or a backup. A `save` that
+// asks for the active version writes that version's form. One that does not ask can only have written its own form, so
+// the file then records the machine's version, and an older machine refuses it.
+//
 // Content of the state file (numbers big-endian):
 //
 //    0  u16  format, 1
-//    2  u16  zero
+//    2  u16  the version whose form the state has, if it is above the active one in the sidecar; else zero
 //    4  u32  term of the last record contained
 //    8  u64  its index
 //   16  u64  revision
 //   24  u32  length of the sidecar
 //   28       the sidecar, then the saved state of the machine
+import { assert } from '../../base/assert.ts'
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
-import { newerFormatError } from '../format-error.ts'
+import { newerFormatError, UnknownStateVersion } from '../format-error.ts'
+import { unsupportedVersionError } from '../replicated-machine.ts'
+import { machineVersionIn } from '../sidecar.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../state-machine.ts'
-import { type CommandContext, CommandExecution, checkCommands, type QueryContext } from './command-execution.ts'
+import {
+  applicationVersionMax,
+  type CommandContext,
+  CommandExecution,
+  checkCommands,
+  type QueryContext,
+  textOfThrown
+} from './command-execution.ts'
 import { InMemorySnapshotSink, InMemorySnapshotSource, type SavedMachine } from './in-memory-snapshot.ts'
 import { answerOf, pagesOf, sendAnswer } from './machine-query.ts'
 import type { StateFile } from './state-file.ts'
@@ -39,10 +54,31 @@ export interface MemoryMachine {
   apply(command: Uint8Array, context: CommandContext): Uint8Array | null | undefined | void
   /** Answers a query without changing the state. */
   query(question: Uint8Array, context: QueryContext): Uint8Array
-  /** Returns the whole state as bytes; later changes of the state must not modify them. */
-  save(): Uint8Array
-  /** Replaces the state with one that `save` has returned: at a start, and after a disk error. */
-  load(bytes: Uint8Array): void
+  /**
+   * Returns the whole state as bytes; later changes of the state must not modify them. A `save` that reads
+   * `context.version` must write the form of that version. Otherwise machines of a lower `version` refuse the state.
+   */
+  save(context?: StateContext): Uint8Array
+  /** Replaces the state with one that `save` has returned, in the form of `context.version`. */
+  load(bytes: Uint8Array, context?: StateContext): void
+}
+
+/**
+ * What `save` and `load` of a machine are told. A node always passes it.
+ *
+ * @example
+ * save({ version }: StateContext) {
+ *   return version >= 2 ? { buyers: this.buyers, refunds: this.refunds } : this.buyers
+ * }
+ */
+export interface StateContext {
+  /** The version whose form the saved state has. On disk this is the active version. It is never above the machine's own. */
+  readonly version: number
+}
+
+/** The context for a copy of the state that only the same machine loads: its newest form loses nothing. */
+export function newestForm({ version = 1 }: Pick<MemoryMachine, 'version'>): StateContext {
+  return { version }
 }
 
 const stateFileFormat = 1
@@ -75,6 +111,8 @@ class MemoryMachineAdapter implements StateMachine {
   #deferredSave: (() => void) | null = null
   /** Called after the flush that repairs the file. */
   #repaired: Done | null = null
+  /** Not null if the active version is above that of the machine, which has therefore not loaded the state. */
+  #unsupported: StrettoError | null = null
 
   constructor(machine: MemoryMachine, stateFile: StateFile, env: Omit<Env, 'random'>) {
     this.versionMax = machine.version ?? 1
@@ -102,7 +140,8 @@ class MemoryMachineAdapter implements StateMachine {
 
   /** The state is intact in memory: the next flush replaces the damaged file. */
   repair(done: Done): void {
-    this.#repaired = done
+    if (this.#unsupported === null) this.#repaired = done
+    else this.#env.defer(() => done(this.#unsupported))
   }
 
   open(done: Done<{ readonly durable: LogId; readonly sidecar: Uint8Array | null }>): void {
@@ -110,17 +149,40 @@ class MemoryMachineAdapter implements StateMachine {
       if (error !== null || bytes === null) return done(error, { durable: logOrigin, sidecar: null })
       const saved = readSaved(bytes)
       if (saved === null) return done(unreadable(bytes), { durable: logOrigin, sidecar: null })
-      this.#execution.revision = readU64(bytes, 16)
-      try {
-        this.#machine.load(new Uint8Array(bytes.subarray(headBytes + saved.sidecar.length)))
-      } catch (cause) {
-        return done(new Error('the machine cannot load its saved state', { cause }), {
-          durable: logOrigin,
-          sidecar: null
-        })
-      }
+      const fault = unknownFormError(bytes, this.versionMax) ?? this.#load(bytes, saved)
+      if (fault !== null) return done(fault, { durable: logOrigin, sidecar: null })
       done(null, { durable: saved.last, sidecar: saved.sidecar })
     })
+  }
+
+  /** A machine that is too old for the active version stays empty: its node only votes and stores the log. */
+  #load(bytes: Uint8Array, { sidecar }: SavedMachine): Error | null {
+    this.#execution.revision = readU64(bytes, 16)
+    const active = machineVersionIn(sidecar)
+    if (active > this.versionMax) {
+      this.#unsupported = unsupportedVersionError(active)
+      return null
+    }
+    const version = Math.max(active, readU16(bytes, 2))
+    try {
+      this.#machine.load(new Uint8Array(bytes.subarray(headBytes + sidecar.length)), { version })
+      return null
+    } catch (cause) {
+      return new Error(`the machine cannot load its saved state: ${textOfThrown(cause)}`, { cause })
+    }
+  }
+
+  /** `newerForm`: the version whose form the state has if that is above `active`, else 0. */
+  #save(active: number): { readonly saved: Uint8Array; readonly newerForm: number } {
+    assert(this.#unsupported === null, 'a state that was not loaded is not saved')
+    let form = this.#machine.version ?? 1
+    const saved = this.#machine.save({
+      get version() {
+        form = active
+        return active
+      }
+    })
+    return { saved, newerForm: form > active ? form : 0 }
   }
 
   check(commands: Uint8Array, count: number): StrettoError | null {
@@ -143,11 +205,12 @@ class MemoryMachineAdapter implements StateMachine {
 
   flush(upTo: LogId, sidecar: Uint8Array, done: Done): void {
     const begun = this.#env.now()
-    const saved = this.#machine.save()
+    const { saved, newerForm } = this.#save(machineVersionIn(sidecar))
     this.#flushPauseMs = restsPerSave * (this.#env.now() - begun)
     const state = saved.length > copiedBytesMax ? saved : new Uint8Array(saved)
     const bytes = new Uint8Array(headBytes + sidecar.length)
     writeU16(bytes, 0, stateFileFormat)
+    writeU16(bytes, 2, newerForm)
     writeU32(bytes, 4, upTo.term)
     writeU64(bytes, 8, upTo.index)
     writeU64(bytes, 16, this.#execution.revision)
@@ -183,7 +246,8 @@ class MemoryMachineAdapter implements StateMachine {
   }
 
   restore(): SnapshotSink {
-    return new InMemorySnapshotSink({ stateFile: this.#stateFile, env: this.#env, read: readSaved })
+    const refusalOf = (bytes: Uint8Array): StrettoError | null => unknownFormError(bytes, this.versionMax)
+    return new InMemorySnapshotSink({ stateFile: this.#stateFile, env: this.#env, read: readSaved, refusalOf })
   }
 
   compacted(): void {
@@ -198,17 +262,25 @@ class MemoryMachineAdapter implements StateMachine {
   }
 
   #answer(request: Uint8Array, time: number): Uint8Array | Error {
-    return answerOf(() => this.#machine.query(request, this.#execution.queryContext(time)))
+    return this.#unsupported ?? answerOf(() => this.#machine.query(request, this.#execution.queryContext(time)))
   }
 }
 
 /** Returns null if `bytes` are not a saved machine. */
 function readSaved(bytes: Uint8Array): SavedMachine | null {
-  if (bytes.length < headBytes || readU16(bytes, 0) !== stateFileFormat || readU16(bytes, 2) !== 0) return null
+  if (bytes.length < headBytes || readU16(bytes, 0) !== stateFileFormat) return null
+  if (readU16(bytes, 2) > applicationVersionMax) return null
   const sidecarBytes = readU32(bytes, 24)
   if (bytes.length < headBytes + sidecarBytes) return null
   const last = { term: readU32(bytes, 4), index: readU64(bytes, 8) }
   return { last, sidecar: bytes.subarray(headBytes, headBytes + sidecarBytes) }
+}
+
+/** Judges by the first bytes of a state file. If the active version is too high as well, the state is kept unread instead. */
+function unknownFormError(bytes: Uint8Array, versionMax: number): StrettoError | null {
+  if (bytes.length < headBytes || machineVersionIn(bytes.subarray(headBytes)) > versionMax) return null
+  const form = readU16(bytes, 2)
+  return form > versionMax ? new UnknownStateVersion(form, versionMax) : null
 }
 
 function unreadable(bytes: Uint8Array): StrettoError {

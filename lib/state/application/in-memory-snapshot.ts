@@ -109,6 +109,8 @@ export interface InMemorySnapshotSinkParts {
   readonly env: Pick<Env, 'defer'>
   /** Reads last record and sidecar from the bytes of a saved machine; null if they are invalid. */
   readonly read: (bytes: Uint8Array) => SavedMachine | null
+  /** Why the machine cannot use a state that begins with these bytes; null if nothing shows that. */
+  readonly refusalOf: (bytes: Uint8Array) => StrettoError | null
 }
 
 /** Collects a snapshot in memory and saves it when it is complete. */
@@ -125,6 +127,8 @@ export class InMemorySnapshotSink implements SnapshotSink {
     this.#pieces.push(new Uint8Array(bytes))
     const whole = this.#pieces.length === 1 && bytes.length >= headAt.crc
     if (whole && !isMemorySnapshot(bytes)) this.#fault = invalidSnapshotError()
+    // Refused at its first piece, a snapshot costs no transfer, and its sender pauses before it takes the next one.
+    else if (whole) this.#fault = this.#parts.refusalOf(bytes.subarray(headAt.saved))
     this.#parts.env.defer(() => done(this.#fault))
   }
 
@@ -142,6 +146,8 @@ export class InMemorySnapshotSink implements SnapshotSink {
       const bytes = stream.subarray(headAt.saved)
       const saved = crc === readU32(stream, headAt.crc) ? this.#parts.read(bytes) : null
       if (saved === null) return this.#refuse(invalidSnapshotError(), done)
+      const refusal = this.#parts.refusalOf(bytes)
+      if (refusal !== null) return this.#refuse(refusal, done)
       this.#parts.stateFile.save([bytes], error => done(error, saved))
     })
   }

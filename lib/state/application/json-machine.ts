@@ -1,7 +1,7 @@
 // A state machine whose commands, answers, events and state are JSON values instead of bytes.
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import type { CommandContext, QueryContext } from './command-execution.ts'
-import type { MemoryMachine } from './in-memory-machine.ts'
+import { type MemoryMachine, newestForm, type StateContext } from './in-memory-machine.ts'
 
 /**
  * A machine in memory with JSON values: pass `jsonMachine(new Orders())` to `startNode`. The types of its methods are also those of its
@@ -14,10 +14,10 @@ export interface JsonMachine {
   apply(command: unknown, context: JsonContext): unknown
   /** Answers a question without changing the state. */
   query(question: unknown, context: QueryContext): unknown
-  /** Returns the whole state. */
-  save(): unknown
-  /** Replaces the state with one that `save` has returned. */
-  load(state: unknown): void
+  /** Returns the whole state. A `save` that reads `context.version` must write the form of that version. */
+  save(context?: StateContext): unknown
+  /** Replaces the state with one that `save` has returned, in the form of `context.version`. */
+  load(state: unknown, context?: StateContext): void
 }
 
 /** What a `JsonMachine` may use besides the command. */
@@ -26,8 +26,17 @@ export interface JsonContext<Event = unknown> extends Omit<CommandContext, 'publ
   readonly publish: (event: Event) => void
 }
 
+/** A node knows a machine by its identity, so one object always gets the same wrapper. */
+const wrappers = new WeakMap<JsonMachine, MemoryMachine>()
+
 /** Lets a machine with JSON values run: `startNode({ machine: jsonMachine(new Orders()), ... })`. Its answers are never missing. */
 export function jsonMachine(machine: JsonMachine): MemoryMachine {
+  const wrapper = wrappers.get(machine) ?? wrap(machine)
+  if (typeof machine === 'object' && machine !== null) wrappers.set(machine, wrapper)
+  return wrapper
+}
+
+function wrap(machine: JsonMachine): MemoryMachine {
   return {
     get version() {
       return machine.version ?? 1
@@ -37,7 +46,7 @@ export function jsonMachine(machine: JsonMachine): MemoryMachine {
       return jsonBytes(machine.apply(jsonValue(command), { ...context, publish }))
     },
     query: (question, context) => jsonBytes(machine.query(jsonValue(question), context)),
-    save: () => jsonBytes(machine.save()),
-    load: state => machine.load(jsonValue(state))
+    save: (context = newestForm(machine)) => jsonBytes(machine.save(context)),
+    load: (state, context = newestForm(machine)) => machine.load(jsonValue(state), context)
   }
 }

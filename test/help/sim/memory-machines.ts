@@ -2,7 +2,11 @@
 
 import type { MakeMachine } from '../../../lib/sim/node/machines.ts'
 import { fromMemoryMachine, type MemoryMachine } from '../../../lib/state/application/in-memory-machine.ts'
+import { Tally } from '../machine/counting-machine.ts'
 
 export function memoryMachines(make: () => MemoryMachine): MakeMachine {
   return ({ stateFile, env }) => ({ machine: fromMemoryMachine(make(), stateFile, env), revision: () => 0 })
 }
+
+/** For nodes whose `versionMax` is changed between their starts. */
+export const upgradableTallies = memoryMachines(() => Object.assign(new Tally(), { version: 3 }))

@@ -3,6 +3,7 @@
 
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
+import { upgradableTallies } from '../../help/sim/memory-machines.ts'
 import { Scenario } from '../../help/sim/scenario.ts'
 
 /**
@@ -11,7 +12,7 @@ import { Scenario } from '../../help/sim/scenario.ts'
  */
 export async function scenario(): Promise<void> {
   for (let seed = 250; seed < 254; seed++) {
-    const scene = new Scenario({ seed, nodes: 3 })
+    const scene = new Scenario({ seed, nodes: 3, machine: upgradableTallies, versionMax: 1 })
     const { nodes } = scene.cluster
     await scene.elect()
     for (const node of nodes) {

@@ -2,7 +2,7 @@
 
 import type { Client } from '../../../client/client.ts'
 import type { MemberStatus } from '../../../protocol/admin.ts'
-import { type NodeStatus, redundancyText } from '../../http/status.ts'
+import { differenceText, type NodeStatus, redundancyText } from '../../http/status.ts'
 import { formatDuration } from '../../options/durations.ts'
 import { formatSize } from '../../options/sizes.ts'
 import { formatNumber } from '../elements/format.ts'
@@ -36,13 +36,20 @@ export interface ClusterState {
   readonly redundancy: string | null
   /** How many more voters may fail; negative without a majority. Null if the state of some voters is unknown. */
   readonly tolerates: number | null
+  /** The voters whose states differ. */
+  readonly differing: readonly string[]
 }
 
 /** What the cluster survives, in a few words. Only a cluster that survives a failure is `good`. */
-export function resilienceOf({ tolerates, voters }: Pick<ClusterState, 'tolerates' | 'voters'>): {
+export function resilienceOf({
+  tolerates,
+  voters,
+  differing = []
+}: Pick<ClusterState, 'tolerates' | 'voters'> & Partial<Pick<ClusterState, 'differing'>>): {
   readonly level: MemberState['level']
   readonly text: string
 } {
+  if (differing.length > 0) return { level: 'bad', text: `Not consistent: ${differenceText(differing)}` }
   if (tolerates === null) return { level: 'quiet', text: 'Works, but not all voters are visible from here' }
   if (tolerates < 0) return { level: 'bad', text: 'No majority: writes and linearizable reads wait' }
   if (tolerates > 0) return { level: 'good', text: `Survives ${tolerates} ${tolerates === 1 ? 'failure' : 'failures'}` }
@@ -77,10 +84,12 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
     revision: own.revision,
     version: own.version,
     voters: voters.length,
+    differing: own.differing,
     redundancy: isComplete
       ? redundancyText(
           voters.map(({ member }) => member),
-          gone
+          gone,
+          own.differing
         )
       : null,
     tolerates: isComplete ? voters.length - gone.length - (Math.floor(voters.length / 2) + 1) : null
