@@ -87,7 +87,7 @@ writeLicences(await buildLibrary([inserted]), 'dist/lib')
 
 // It has no code of other packages.
 await build({
-  entryPoints: { stretto: 'lib/client/browser.ts' },
+  entryPoints: { stretto: 'lib/client/browser.ts', queue: 'lib/client/queue.ts' },
   outdir: 'dist/browser',
   bundle: true,
   platform: 'browser',

@@ -97,6 +97,12 @@ export const commands: readonly CommandEntry[] = [
     load: async () => (await import('./elect.ts')).elect
   },
   {
+    name: 'queue',
+    summary: 'count the jobs of queues; list, retry and remove dead jobs',
+    writes: true,
+    load: async () => (await import('./queue.ts')).queue
+  },
+  {
     name: 'compact',
     summary: 'compact history older than a revision',
     writes: true,

@@ -1,62 +1,39 @@
-// A job queue: one worker at a time processes a job, and its result is written once, even if a worker pauses in the middle
-// and continues after another one has taken over.
-import { setTimeout as sleep } from 'node:timers/promises'
-import { type Client, cmp, connect, op, StrettoError } from 'stretto'
+// A job queue: each job is added in one transaction with its data, and its result is written exactly once, even if a
+// worker fails, dies or pauses.
+import { connect } from 'stretto'
+import { createQueue } from 'stretto/queue'
 
 const endpoints = (process.env['STRETTO_ENDPOINTS'] ?? '127.0.0.1:7001').split(',')
-await using db = connect(endpoints, { valueEncoding: 'json' })
+await using db = connect(endpoints)
+const orders = db.sub<number[]>('orders/', 'json')
+const totals = db.sub<number>('totals/', 'json')
+const billing = createQueue<{ order: string }>(db, 'billing')
 
-interface Job {
-  readonly numbers: readonly number[]
+await using results = totals.watch()
+for (const order of ['1', '2', '3']) {
+  await orders.transact(tx => {
+    tx.put(order, [Number(order), Number(order) * 10])
+    tx.in(billing).add({ order })
+  })
 }
 
-async function add(id: string, job: Job): Promise<void> {
-  const { succeeded } = await db
-    .txn()
-    .if(cmp(`jobs/${id}`).absent())
-    .then(op.put(`jobs/${id}`, job))
-    .commit()
-  if (!succeeded) console.log('there already:', id)
-}
+const worker = billing.work(
+  async job => {
+    const { order } = job.data
+    if (order === '2' && job.attempt === 1) throw new Error('the printer is out of paper')
+    await job.complete(async tx => {
+      const prices = (await tx.in(orders).get(order))?.value ?? []
+      tx.in(totals).put(
+        order,
+        prices.reduce((sum, price) => sum + price, 0)
+      )
+      tx.in(orders).delete(order)
+    })
+  },
+  { concurrency: 4, backoff: '100ms', onError: error => console.log(String(error)) }
+)
 
-/** Another worker holds the job, or has taken it over while this one was paused. */
-const takenCodes = ['CONDITION_FAILED', 'LOCK_LOST', 'FENCED']
-
-/** Processes a job that no other worker holds, and replaces it by its result. Returns false if there is none. */
-async function work(db: Client<unknown>, name: string): Promise<boolean> {
-  for await (const { key, value } of db.range({ prefix: 'jobs/' })) {
-    const id = key.slice('jobs/'.length)
-    try {
-      await using lock = await db.lock(`job ${id}`, { ttl: 5000, wait: 0 })
-      const sum = (value as Job).numbers.reduce((one, other) => one + other)
-      lock.check()
-      // Another worker may have completed the job before this one got the lock: the transaction checks that it still exists.
-      await db.put(`taken/${id}`, name, { fencing: lock })
-      const done = await db
-        .txn()
-        .if(cmp(key).exists(), cmp(`taken/${id}`).value.eq(name))
-        .then(op.delete(key), op.delete(`taken/${id}`), op.put(`results/${id}`, sum), op.add('done'))
-        .commit()
-      if (done.succeeded) return true
-    } catch (error) {
-      if (!(error instanceof StrettoError && takenCodes.includes(error.code))) throw error
-    }
-  }
-  return false
-}
-
-for (let id = 1; id <= 6; id++) await add(String(id), { numbers: [id, id * 10] })
-await add('1', { numbers: [0] })
-const workers = ['ada', 'bob', 'eve'].map(async name => {
-  // The job of a worker that dies is free again after the ttl of its lock.
-  while ((await db.count({ prefix: 'jobs/' })) > 0) if (!(await work(db, name))) await sleep(100)
-})
-await Promise.all(workers)
-const results: unknown[] = []
-for await (const { value } of db.range({ prefix: 'results/' })) results.push(value)
-console.log('results:', results.join(' '))
-console.log('done:', (await db.get('done'))?.value)
-await db
-  .txn()
-  .then(op.deleteRange({ prefix: 'results/' }), op.deleteRange({ prefix: 'taken/' }), op.delete('done'))
-  .commit()
+for (let count = 0; count < 3; count++) await results.next()
+await worker.stop()
+console.log('totals:', (await totals.range().toArray()).map(({ value }) => value).join(' '))
+await totals.deleteRange({ prefix: '' })

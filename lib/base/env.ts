@@ -5,6 +5,8 @@ export interface Env {
   now(): number
   /** Milliseconds that the computer has slept since the Env was created; `now` does not count them. Absent: it never sleeps. */
   sleptMs?(): number
+  /** Unix milliseconds, for times that users name, such as that of a delayed job. It can jump. Absent: use `now`. */
+  wallClock?(): number
   /** Calls `wake` once, `ms` or more milliseconds from now. */
   after(ms: number, wake: () => void): Cancel
   /** Calls `turn` after the events that are already waiting, so that their work can be batched. */

@@ -188,6 +188,11 @@ export class SessionClient implements AsyncDisposable {
     }
   }
 
+  /** `close` has been called. */
+  get isClosing(): boolean {
+    return this.#closing !== null
+  }
+
   refuseIfClosed(): void {
     if (this.#closing !== null) throw closedError()
   }

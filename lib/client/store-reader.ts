@@ -106,7 +106,7 @@ export class StoreReader<V> {
 
   /**
    * Reads up to `limit` entries of a range, and a cursor for the next ones: `const { entries, cursor } = await db.page({
-   * prefix: 'users/', limit: 20, cursor: previous })`. Each page is read at its own revision.
+   * prefix: 'users/', limit: 20 })`. Each page is read at its own revision.
    */
   page<KeysOnly extends boolean = false>(
     options: PageOptions & { readonly keysOnly?: KeysOnly | undefined }

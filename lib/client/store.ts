@@ -8,7 +8,7 @@ import {
   packCommand
 } from '../protocol/kv/commands.ts'
 import { keyBytesMax } from '../protocol/kv/fields.ts'
-import type { Codec, Key } from './encoding.ts'
+import type { Codec, Key, Namespace } from './encoding.ts'
 import { Election } from './lock/election.ts'
 import { type Holder, type LockKind, readHolders } from './lock/holder.ts'
 import { type Lease, letExpireSoon } from './lock/lease.ts'
@@ -35,6 +35,7 @@ import { conditionOf, fencingOf, leaseOf } from './request-options.ts'
 import { reservedPrefix } from './reserved-keys.ts'
 import type { AppendResult, DeleteResult, IncrementResult, PutResult, Resolution } from './results.ts'
 import { codecFor, type StandardSchema } from './schema.ts'
+import type { SessionClient } from './session-client.ts'
 import { StoreReader } from './store-reader.ts'
 import { type DeleteRangeResult, deleteRangeInPages } from './txn/delete-range.ts'
 import { sequenceOf } from './txn/encode-txn.ts'
@@ -60,7 +61,7 @@ import { type UpdateFunction, type UpdateOptions, type UpdateResult, update } fr
 const leaseNameMax = 20
 
 /** The key of a counter. In a namespace whose values cannot be numbers, no key has this type. */
-type CounterKey<V> = unknown extends V
+type CounterKeyFor<V> = unknown extends V
   ? Key
   : [Extract<V, number | bigint | string | Uint8Array>] extends [never]
     ? never
@@ -69,9 +70,9 @@ type CounterKey<V> = unknown extends V
 /**
  * All keys, or those under a prefix. Calls reject with a `StrettoError`, whose `fate` says whether a write may have been
  * applied, or with the reason of their signal. `V` is the type of the values that reads return, `In` the type that
- * writes take; they differ only with a schema.
+ * writes take; they differ only with a schema. `CounterKey` is `never` where counters make no sense.
  */
-export class Store<V = string, In = V> extends StoreReader<V> {
+export class Store<V = string, In = V, CounterKey extends Key = Key> extends StoreReader<V> {
   /**
    * Stores a value: `const { revision } = await db.put('a', '1')`. Rejects with CONDITION_FAILED if `ifRevision` or
    * `ifAbsent` does not hold, with FENCED if the lock of `fencing` is lost, and with LEASE_NOT_FOUND if the `lease` has
@@ -134,7 +135,7 @@ export class Store<V = string, In = V> extends StoreReader<V> {
    * Adds `by` to an integer; an absent key counts as 0: `const { value } = await db.increment('visits')`. Rejects with
    * BAD_REQUEST if the value is no integer in decimal, or if the schema of the namespace rejects the result.
    */
-  increment(key: CounterKey<V>, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
+  increment(key: CounterKey, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => {
       if (options?.ttl === undefined) return this.#updateNumber('increment', key, by, options)
       const { ttl, ...others } = options
@@ -143,12 +144,12 @@ export class Store<V = string, In = V> extends StoreReader<V> {
   }
 
   /** Stores `number` if the value is greater or the key is absent: `await db.min('best/seconds', 42)`. */
-  min(key: CounterKey<V>, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+  min(key: CounterKey, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => this.#updateNumber('min', key, number, options))
   }
 
   /** Stores `number` if the value is less or the key is absent: `await db.max('high-score', 9000)`. */
-  max(key: CounterKey<V>, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+  max(key: CounterKey, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
     return this.sessionClient.attempt(() => this.#updateNumber('max', key, number, options))
   }
 
@@ -227,6 +228,12 @@ export class Store<V = string, In = V> extends StoreReader<V> {
     return this.sessionClient.attempt(() => runOptimisticTxn(this.sessionClient, this.storeNamespace, body, options))
   }
 
+  /** For queues, which are in a module of their own. `raw`: the same keys with their values as bytes. @internal */
+  get internals(): { readonly session: SessionClient; readonly namespace: Namespace; readonly raw: Store<Uint8Array> } {
+    const { sessionClient: session, storeNamespace: namespace } = this
+    return { session, namespace, raw: new Store<Uint8Array>(session, namespace.raw()) }
+  }
+
   /** Called by `tx.in`. */
   joinTransaction(attempt: TransactionAttempt): Transaction<V, In> {
     attempt.checkClient(this.sessionClient)
@@ -299,11 +306,11 @@ export class Store<V = string, In = V> extends StoreReader<V> {
    * return its output type. A value that does not match, or that could not be read back unchanged, rejects with
    * BAD_REQUEST. Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix or encoding.
    */
-  sub<Input, T>(prefix: Key, described: StandardSchema<Input, T>): Store<T, Input>
-  sub<T>(prefix: Key, described: Codec<T> | StandardSchema<unknown, T>): Store<T>
+  sub<Input, T>(prefix: Key, described: StandardSchema<Input, T>): Store<T, Input, CounterKeyFor<T>>
+  sub<T>(prefix: Key, described: Codec<T> | StandardSchema<unknown, T>): Store<T, T, CounterKeyFor<T>>
   sub(prefix: Key, described: 'utf8'): Store
   sub(prefix: Key, described: 'bytes'): Store<Uint8Array>
-  sub<T = unknown>(prefix: Key, described: 'json'): Store<T>
+  sub<T = unknown>(prefix: Key, described: 'json'): Store<T, T, CounterKeyFor<T>>
   sub<T>(prefix: Key, described: unknown): Store<T> {
     return new Store<T>(this.sessionClient, this.storeNamespace.within(prefix, codecFor(described), true))
   }
@@ -312,8 +319,8 @@ export class Store<V = string, In = V> extends StoreReader<V> {
    * The same interface for the keys under `prefix`, which callers do not see: `const team = db.namespace('team-a/')`.
    * Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix.
    */
-  namespace(prefix: Key): Store<V, In> {
-    return new Store<V, In>(this.sessionClient, this.storeNamespace.within(prefix))
+  namespace(prefix: Key): Store<V, In, CounterKey> {
+    return new Store<V, In, CounterKey>(this.sessionClient, this.storeNamespace.within(prefix))
   }
 
   /**

@@ -16,7 +16,7 @@ const adapters = [
   'unstorage',
   'verrou'
 ].map(name => `lib/integrations/${name}.ts`)
-const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/server/embed.ts', ...adapters]
+const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/client/queue.ts', 'lib/server/embed.ts', ...adapters]
 
 t.test('public names have a description', async t => {
   const api = new API({ cwd: root })

@@ -107,7 +107,13 @@ void t.test('append is refused for JSON', async t => {
 })
 
 void t.test('only namespaces that can hold numbers have counters', async t => {
-  type Counts<V> = 'k' extends Parameters<Store<V>['increment']>[0] ? true : false
-  const counts: [Counts<{ n: 1 }>, Counts<number>, Counts<string>, Counts<unknown>] = [false, true, true, true]
+  const [objects, numbers, unknowns] = [db.sub('c/', v.object({})), db.sub('c/', v.number()), db.sub('c/', 'json')]
+  type Counts<S extends { increment(key: never): unknown }> = 'k' extends Parameters<S['increment']>[0] ? true : false
+  const counts: [Counts<typeof objects>, Counts<typeof numbers>, Counts<typeof unknowns>, Counts<typeof db>] = [
+    false,
+    true,
+    true,
+    true
+  ]
   t.equal((await sim.end(db.sub<number>('c/', 'json').increment('k', counts.length))).value, 4)
 })

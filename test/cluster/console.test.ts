@@ -1,5 +1,6 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
 import { t } from 'tap'
+import { createQueue } from '../../lib/client/queue.ts'
 import { chromiumFile, OpenedPage } from '../help/client/chromium.ts'
 import { RealCluster } from '../help/cluster/real-cluster.ts'
 
@@ -64,6 +65,15 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.shows('Operations per second')
   await page.shows('config/theme')
   await page.click(follower)
+
+  const mails = createQueue(db, 'mail')
+  await mails.add({ to: 'ada' })
+  const worker = mails.work(() => Promise.reject(new Error('no mail server')), { attempts: 1, onError: () => {} })
+  await page.click('Queues')
+  await page.shows('no mail server')
+  await worker.stop()
+  await page.click('Retry')
+  await page.shows('1 waiting · 0 delayed · 0 active · 0 dead')
 
   await db.quotas.set('config/', { maxKeys: 5 })
   await page.click('Quotas')

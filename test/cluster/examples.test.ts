@@ -14,9 +14,8 @@ put web {"theme":"light","pageSize":50}
 web shows 50 rows
 refused: pageSize: at least 1
 `,
-  'job-queue.ts': `there already: 1
-results: 11 22 33 44 55 66
-done: 6
+  'job-queue.ts': `Error: the printer is out of paper
+totals: 11 22 33
 `,
   'leader-election.ts': '',
   'rate-limiter.ts': `admitted: 5 of 8

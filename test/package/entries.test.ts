@@ -41,6 +41,7 @@ t.test('strict TypeScript compiles without types of Node and without special set
      import { KeyvStore } from 'stretto/keyv'
      import { createCacheHandler } from 'stretto/next'
      import { runCoordinator } from 'stretto/node-cron'
+     import { createQueue } from 'stretto/queue'
      import { strettoDriver } from 'stretto/unstorage'
      import { lockStore } from 'stretto/verrou'
      export async function use(db: Client<string>, signal: AbortSignal): Promise<number> {
@@ -50,6 +51,7 @@ t.test('strict TypeScript compiles without types of Node and without special set
      }
      const db = connect(['127.0.0.1:7001'])
      export const stores = [new KeyvStore(db), new RateLimitStore(db), new SessionStore(db), lockStore(db)]
+     export const added = db.transact(tx => tx.in(createQueue<number>(db, 'jobs')).add(1))
      export const others = [createCacheHandler(() => db), runCoordinator(db), strettoDriver({ db })]`
   )
   project.write(

@@ -6,6 +6,7 @@ export function realEnv(): Env {
   return {
     now: () => performance.now(),
     sleptMs: sleepMeter(),
+    wallClock: () => Date.now(),
     after,
     defer: typeof setImmediate === 'function' ? turn => void setImmediate(turn) : deferByMessage(),
     random: randomBelow()

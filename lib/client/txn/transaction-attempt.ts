@@ -24,6 +24,7 @@ import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, rawNamespace, readAll, readSnapshot, snapshotRequirements } from '../store-requests.ts'
 import type { OptimisticRetry } from '../write/optimistic-retry.ts'
 import { Comparison } from './comparisons.ts'
+import type { PackableOp } from './encode-txn.ts'
 import { type Op, op } from './operations.ts'
 import { sendTxn } from './send-txn.ts'
 
@@ -53,6 +54,7 @@ export class TransactionAttempt {
   readonly #read = new Map<string, number>()
   readonly #ranges: RangeRead[] = []
   readonly #written = new Map<string, Written>()
+  readonly #included = new Map<string, PackableOp>()
 
   constructor(session: SessionClient, attempts: OptimisticRetry) {
     this.#client = session
@@ -140,11 +142,22 @@ export class TransactionAttempt {
     this.#written.set(toBinaryString(namespace.toStoredKey(key)), { value: null, options: {} })
   }
 
+  /**
+   * Adds an operation to the commit. Reads of this transaction do not see its effect. Only the first operation for a
+   * key counts. @throws StrettoError BAD_REQUEST, TOO_LARGE
+   */
+  include(namespace: Namespace, key: Key, operation: Op): void {
+    this.#refuseIfOver()
+    const name = toBinaryString(namespace.toStoredKey(key))
+    if (!this.#included.has(name))
+      this.#included.set(name, { pack: (_, depth) => operation.pack(namespace, depth), read: () => null })
+  }
+
   /** False after a conflict with another write. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
     this.over = true
-    if (this.#written.size === 0) return true
-    const onTrue: Op[] = []
+    if (this.#written.size + this.#included.size === 0) return true
+    const onTrue = [...this.#included.values()]
     for (const [name, { value, options }] of this.#written) {
       onTrue.push(value === null ? op.delete(fromBinaryString(name)) : op.put(fromBinaryString(name), value, options))
     }

@@ -8,6 +8,7 @@ import { visibleText } from './elements/format.ts'
 import { KeysView } from './keys/keys-view.tsx'
 import { LeasesView } from './locks/leases-view.tsx'
 import { LocksView } from './locks/locks-view.tsx'
+import { QueuesView } from './queues-view.tsx'
 import { QuotasView } from './quotas-view.tsx'
 import { LoginForm } from './session/login-form.tsx'
 import { type ConsoleLogin, ConsoleSession, type ViewProps } from './session/session.ts'
@@ -19,6 +20,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly view: Co
   keys: { title: 'Keys', view: KeysView },
   leases: { title: 'Leases', view: LeasesView },
   locks: { title: 'Locks', view: LocksView },
+  queues: { title: 'Queues', view: QueuesView },
   quotas: { title: 'Quotas', view: QuotasView },
   backup: { title: 'Backup', view: BackupView }
 }

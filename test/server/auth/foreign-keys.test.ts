@@ -45,6 +45,7 @@ const ttl = '10s'
 /** Neither reads nor writes anything: the cluster it belongs to, its end, and the outcome of an own write. */
 type Harmless =
   | 'joinTransaction'
+  | 'internals'
   | 'clusterId'
   | 'ready'
   | 'close'

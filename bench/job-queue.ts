@@ -1,0 +1,95 @@
+// Measures `stretto/queue` on three nodes, and BullMQ on a Redis server beside them, in turn.
+//
+//   npx tsx bench/job-queue.ts [--redis PORT] [--turns 3] [--delayed 1000000]
+//
+// For a fair comparison, start Redis with `--appendonly yes --appendfsync always`. Each load runs on an empty queue, and
+// on one in which `--delayed` jobs wait for tomorrow. Prints one JSON line for each load: jobs per second, as the median
+// and range of all turns.
+import { parseArgs } from 'node:util'
+import { Queue, Worker } from 'bullmq'
+import { connect } from '../lib/client/client.ts'
+import { createQueue } from '../lib/client/queue.ts'
+import { TestCluster } from './test-cluster.ts'
+
+/** One queue of one system. */
+interface MeasuredQueue {
+  add(count: number, delayMs: number): Promise<unknown>
+  /** Runs one worker until it has completed `count` jobs. */
+  work(count: number, concurrency: number): Promise<void>
+}
+
+const { values: options } = parseArgs({
+  options: {
+    redis: { type: 'string' },
+    turns: { type: 'string', default: '3' },
+    delayed: { type: 'string', default: '1000000' }
+  }
+})
+const loads = [
+  { concurrency: 1, jobs: 300 },
+  { concurrency: 64, jobs: 5_000 }
+] as const
+const bulk = 1_000
+const dayMs = 86_400_000
+const data = { text: 'x'.repeat(100) }
+
+const cluster = await TestCluster.begin()
+const db = connect([...cluster.nodes.values()], { timeout: '60s' })
+
+function strettoQueue(name: string): MeasuredQueue {
+  const queue = createQueue(db, name)
+  return {
+    add: (count, delay) => Promise.all(Array.from({ length: count }, () => queue.add(data, { delay }))),
+    work: (count, concurrency) =>
+      new Promise(resolve => {
+        // `stop` waits until the last jobs are completed.
+        const worker = queue.work(() => --count === 0 && resolve(worker.stop()), { concurrency })
+      })
+  }
+}
+
+function redisQueue(name: string): MeasuredQueue {
+  const connection = { host: '127.0.0.1', port: Number(options.redis), maxRetriesPerRequest: null }
+  const queue = new Queue(`${name}-${process.pid}`, { connection })
+  return {
+    add: (count, delay) =>
+      queue.addBulk(
+        Array.from({ length: count }, () => ({ name: 'job', data, opts: { delay, removeOnComplete: true } }))
+      ),
+    work: (count, concurrency) =>
+      new Promise(resolve => {
+        const worker = new Worker(queue.name, async () => {}, { connection, concurrency })
+        worker.on('completed', () => --count === 0 && resolve(worker.close()))
+      })
+  }
+}
+
+async function addAll(queue: MeasuredQueue, count: number, delayMs: number): Promise<void> {
+  for (let left = count; left > 0; left -= bulk) await queue.add(Math.min(bulk, left), delayMs)
+}
+
+const systems = Object.entries({ stretto: strettoQueue, ...(options.redis !== undefined && { bullmq: redisQueue }) })
+for (const delayed of new Set([0, Number(options.delayed)])) {
+  const queues = systems.map(([system, create]) => ({ system, queue: create(`delayed-${delayed}`) }))
+  for (const { queue } of queues) await addAll(queue, delayed, dayMs)
+  for (const { concurrency, jobs } of loads) {
+    const rates = queues.map((): number[] => [])
+    // New processes are slow at first: the turn 0 does not count.
+    for (let turn = 0; turn <= Number(options.turns); turn++) {
+      for (const [at, { queue }] of queues.entries()) {
+        await addAll(queue, jobs, 0)
+        const begun = performance.now()
+        await queue.work(jobs, concurrency)
+        if (turn > 0) rates[at]!.push(Math.round((jobs * 1_000) / (performance.now() - begun)))
+      }
+    }
+    const figures = queues.map(({ system }, at) => {
+      const sorted = rates[at]!.toSorted((a, b) => a - b)
+      return [system, { median: sorted[sorted.length >> 1], min: sorted[0], max: sorted.at(-1) }] as const
+    })
+    console.log(JSON.stringify({ concurrency, delayed, ...Object.fromEntries(figures) }))
+  }
+}
+await db.close()
+await cluster.stop()
+process.exit()

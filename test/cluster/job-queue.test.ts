@@ -1,0 +1,75 @@
+// Job queues with real processes: workers that are killed and paused, and the command line.
+import { type ChildProcess, spawn } from 'node:child_process'
+import { t } from 'tap'
+import { createQueue } from '../../lib/client/queue.ts'
+import { RealCluster } from '../help/cluster/real-cluster.ts'
+import { runCommand } from '../help/cluster/run-command.ts'
+import { until } from '../help/time/awaited.ts'
+import { root } from '../run/compile.ts'
+
+const cluster = await RealCluster.startInProcess(t)
+const db = cluster.client()
+
+/** Signals itself while it holds a claim. A paused one tries to complete its jobs when it continues. */
+const program = `
+  import { connect } from 'stretto'
+  import { createQueue } from 'stretto/queue'
+  const [endpoints, signal] = process.argv.slice(1)
+  const db = connect(endpoints.split(','), { timeout: '10m' })
+  const done = db.sub('done/', 'json')
+  let started = 0
+  createQueue(db, 'work').work(async job => {
+    if (++started === 10 && signal !== 'none') {
+      await new Promise(resolve => process.send('signal', resolve))
+      process.kill(process.pid, signal)
+    }
+    await job.complete(async tx => tx.in(done).put(job.id, ((await tx.in(done).get(job.id))?.value ?? 0) + 1))
+  }, { concurrency: 4, ttl: '2s', attempts: 100, backoff: () => 0, onError: error => process.send(error.code) })
+  process.on('disconnect', () => process.exit())`
+
+t.test('killed and paused workers lose no job, and complete none twice', async t => {
+  const messages = new Map<ChildProcess, unknown[]>()
+  const start = (signal: string): ChildProcess => {
+    const args = ['--input-type=module', '-e', program, cluster.endpoints.join(), signal]
+    const child = spawn(process.execPath, args, { cwd: root, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
+    messages.set(child, [])
+    t.teardown(() => void child.kill('SIGKILL'))
+    return child.on('message', message => messages.get(child)!.push(message))
+  }
+  const said = (child: ChildProcess, message: string) =>
+    until(`the message ${message}`, () => messages.get(child)!.includes(message))
+  const queue = createQueue(db, 'work')
+  await Promise.all(Array.from({ length: 80 }, (_, at) => queue.add(at)))
+  const [killed, paused] = [start('SIGKILL'), start('SIGSTOP')]
+  await Promise.all([said(killed, 'signal'), said(paused, 'signal')])
+  start('none')
+  await until('an empty queue', async () => Object.values(await queue.counts()).every(count => count === 0))
+  paused.kill('SIGCONT')
+  await said(paused, 'FENCED')
+  const counts = (await db.range({ prefix: 'done/' }).toArray()).map(({ value }) => value)
+  t.same(
+    counts,
+    Array.from({ length: 80 }, () => '1')
+  )
+})
+
+t.test('the command line shows counts and dead jobs, and retries and removes jobs', async t => {
+  const queue = createQueue(db.namespace('shop/'), 'mail')
+  await Promise.all([queue.add({ to: 'ada' }, { id: 'a' }), queue.add({}, { id: 'b', delay: '1h' })])
+  const worker = queue.work(() => Promise.reject(new Error('away')), { attempts: 1, onError: () => {} })
+  await until('a dead job', async () => (await queue.counts()).dead === 1)
+  await worker.stop()
+  const run = (...args: string[]) =>
+    runCommand(['queue', ...args, '--namespace', 'shop/', '--endpoints', cluster.endpoints.join()])
+  t.same(JSON.parse((await run()).out), { queue: 'mail', waiting: 0, delayed: 1, active: 0, dead: 1 })
+  t.match(JSON.parse((await run('dead', 'mail')).out), {
+    id: 'a',
+    failures: 1,
+    error: 'Error: away',
+    data: '{"to":"ada"}'
+  })
+  t.match((await run('dead', 'mail', '-o', 'table')).out, / a .* 1 .*Error: away/)
+  t.same([(await run('retry', 'mail', 'a')).code, (await run('remove', 'mail', 'b')).code], [0, 0])
+  t.match(await run('retry', 'mail', 'a'), { code: 3, err: /the queue 'mail' has no dead job 'a'/ })
+  t.match((await run('list', 'mail', '-o', 'table')).out, /mail\W+1\W+0\W+0\W+0/)
+})
