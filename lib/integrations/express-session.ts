@@ -217,7 +217,8 @@ function browserExpiresOf(cookie: StoredCookie): string | null | false {
 
 /** The fields of a cookie that do not change with the time. */
 function attributesOf(cookie: StoredCookie): object {
-  return { ...cookie, expires: null, originalMaxAge: null, browserExpires: Boolean(browserExpiresOf(cookie)) }
+  const originalMaxAge = typeof cookie.originalMaxAge === 'number' ? 0 : cookie.originalMaxAge
+  return { ...cookie, expires: null, originalMaxAge, browserExpires: Boolean(browserExpiresOf(cookie)) }
 }
 
 /** Calls `callback` outside of the promise: what it throws is not an error of the store. */

@@ -116,5 +116,13 @@ t.test('requests see the same sessions and cookies as with MemoryStore', async t
     assert.deepEqual(all!.map(({ id }) => id).toSorted(), ids.toSorted())
     assert.equal(await promisify(stores[1]!.length.bind(stores[1]))(), ids.length)
   })
-  await t.resolves(fc.assert(property, scenarioRuns))
+  // A request that changes only the cookie reaches the store as `touch`. Random scenarios seldom try each such change.
+  const plain = { resave: false, saveUninitialized: false, rolling: false, unset: 'keep' } as const
+  const examples = [{}, { maxAge: 10 * minute }].flatMap(cookie =>
+    ['endWithBrowser', 'restrict', 'shorten', 'prolongSlightly'].map(change => [
+      { ...plain, cookie },
+      [['write'], [change], []].map(names => ({ waitMs: 0, server: 0, visitor: 0, names }))
+    ])
+  )
+  await t.resolves(fc.assert(property, { ...scenarioRuns, examples: examples as never }))
 })
