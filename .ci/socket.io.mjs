@@ -1,4 +1,5 @@
 // The adapter in Socket.IO, which comes from the registry: instances of an application, each with a node of the cluster, and clients that move between them.
+// `SOCKET_IO=4.8.1` selects another release.
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -7,7 +8,8 @@ import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort, UserFolder } from './user-folder.mjs'
 
-const user = new UserFolder('socket.io@4', 'socket.io-client@4')
+const release = process.env.SOCKET_IO ?? 4
+const user = new UserFolder(`socket.io@${release}`, `socket.io-client@${release}`)
 const until = async (event, look) => {
   for (const end = performance.now() + 60_000; !(await look()); await sleep(10)) {
     if (performance.now() > end) throw new Error(`waited in vain for ${event}`)

@@ -1,103 +1,185 @@
-// The last broadcasts of a namespace of Socket.IO: what a client has missed that was connected to another instance.
+// The recent broadcasts of a Socket.IO namespace, from which a client that reconnects gets the events it has missed.
+//
+// They are kept in the order in which this instance delivered them. Broadcasts from before the start of the instance
+// are read from the history of the store when a client needs them.
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { StrettoError } from '../client/client.ts'
+import type { PastRevision } from './message-channel.ts'
+import type { PublishedMessage } from './message-parts.ts'
+import { formatOffset, type RecoveryOffset } from './recovery-offset.ts'
 
-/** A message that an instance of Socket.IO publishes for the others. */
-export interface PublishedMessage {
+/** A packet of socket.io-parser. */
+export interface ClientPacket {
   readonly type: number
-  readonly data?: unknown
+  /** Set if the packet asks for an acknowledgement. */
+  readonly id?: number | undefined
+  readonly data: readonly unknown[]
 }
 
 /** The data of a message with a packet for clients. */
-interface Broadcast {
-  readonly packet: { readonly type: number; readonly id?: number; readonly data: readonly unknown[] }
-  readonly opts: { readonly rooms: readonly string[]; readonly except: readonly string[]; readonly flags?: Flags }
-}
-
-interface Flags {
-  readonly volatile?: boolean
+export interface BroadcastData {
+  readonly packet: ClientPacket
+  readonly opts: {
+    readonly rooms: readonly string[]
+    readonly except: readonly string[]
+    readonly flags?: { readonly volatile?: boolean | undefined } | undefined
+  }
+  /** Set if the sender collects acknowledgements. */
+  readonly requestId?: string
 }
 
 interface RecentBroadcast {
-  readonly revision: number
-  readonly receivedAt: number
-  readonly opts: Broadcast['opts']
-  /** The data of the packet and its offset, which Socket.IO adds to the packet itself. */
-  readonly data: unknown[]
+  readonly data: BroadcastData
+  readonly origin: string | undefined
+  readonly sequence: number
+  readonly keptAt: number
+  /** Whether it was delivered here before the log had ordered it. */
+  readonly isEarly: boolean
+  /** Infinity while the broadcast is being stored, and null if it stays on this instance. */
+  revision: number | null
 }
 
-/** Reads the messages from a revision on. */
-type ReadMessages = (fromRevision: number) => AsyncIterable<{
-  readonly revision: number
-  readonly changes: readonly { readonly entry: { readonly value: PublishedMessage | null } }[]
-}>
+const eventPacketType = 2
 
-const eventPacket = 2
+/** Whether Socket.IO appends an offset to the packet, and replays it to clients that have missed it. */
+export function isRecoverable(data: unknown): data is BroadcastData {
+  const { packet, opts, requestId } = (data ?? {}) as Partial<BroadcastData>
+  const isAcknowledged = packet?.id !== undefined || requestId !== undefined
+  return packet?.type === eventPacketType && !isAcknowledged && opts?.flags?.volatile === undefined
+}
 
 export class RecentBroadcasts {
+  readonly #origin: string
   readonly #keptMs: number
-  readonly #read: ReadMessages
+  readonly #readHistory: (fromRevision: number) => AsyncIterable<PastRevision>
   #broadcasts: RecentBroadcast[] = []
-  #after: number
-  #extended: Promise<void> = Promise.resolve()
+  /** Own broadcasts whose revision is not known yet, by sequence number. */
+  readonly #unconfirmed = new Map<number, RecentBroadcast>()
+  /** All broadcasts after this revision are in the list. */
+  #completeAfter = 0
+  #horizon: number | null = null
+  #extended: Promise<unknown> = Promise.resolve()
 
-  /** `after`: the revision after which `add` gets each message. */
-  constructor(keptMs: number, after: number, read: ReadMessages) {
+  /** @param origin the id of the adapter that owns this list */
+  constructor(origin: string, keptMs: number, readHistory: (fromRevision: number) => AsyncIterable<PastRevision>) {
+    this.#origin = origin
     this.#keptMs = keptMs
-    this.#after = after
-    this.#read = read
+    this.#readHistory = readHistory
   }
 
-  /** All broadcasts after this revision are here. */
-  get after(): number {
-    return this.#after
+  /**
+   * No client that is connected to this instance can be missing a broadcast up to this revision. It spares a client
+   * with an old offset the search through the history. Null until messages are received.
+   */
+  get horizon(): number | null {
+    return this.#horizon
   }
 
-  add(revision: number, message: PublishedMessage): void {
-    const now = performance.now()
-    const kept = this.#broadcasts.findIndex(({ receivedAt }) => now - receivedAt < this.#keptMs)
-    const outdated = this.#broadcasts.splice(0, kept < 0 ? this.#broadcasts.length : kept)
-    this.#after = outdated.at(-1)?.revision ?? this.#after
-    if (isRecoverable(message)) this.#broadcasts.push(recentBroadcast(message.data, revision, now))
+  /** Notes that `receive` may not have been called for messages up to this revision. */
+  skipTo(revision: number): void {
+    this.#completeAfter = revision
+    this.#horizon ??= revision
   }
 
-  /** The packets for these rooms after a revision, each with its offset. Null if the cluster has forgotten some of them. */
-  async packetsFor(rooms: readonly string[], after: number): Promise<unknown[][] | null> {
-    try {
-      // One after the other: the next one may find its part here.
-      await (this.#extended = this.#extended.catch(() => {}).then(() => this.#extend(after)))
-    } catch (error) {
-      if (error instanceof StrettoError && error.code === 'COMPACTED') return null
-      throw error
-    }
-    const isFor = ({ revision, opts }: RecentBroadcast): boolean =>
-      revision > after &&
-      (opts.rooms.length === 0 || opts.rooms.some(room => rooms.includes(room))) &&
-      !opts.except.some(room => rooms.includes(room))
-    return this.#broadcasts.filter(isFor).map(({ data }) => data)
+  /** Adds a broadcast of this instance. Unless it is local, `confirm` must follow. */
+  addOwn(data: BroadcastData, sequence: number, isLocal: boolean): void {
+    this.#prune()
+    const revision = isLocal ? null : Infinity
+    const broadcast = { data, origin: this.#origin, sequence, keptAt: performance.now(), isEarly: true, revision }
+    this.#broadcasts.push(broadcast)
+    if (!isLocal) this.#unconfirmed.set(sequence, broadcast)
   }
 
-  /** Reads what was published before this instance began. */
-  async #extend(after: number): Promise<void> {
-    if (after >= this.#after) return
-    const earlier: RecentBroadcast[] = []
-    const receivedAt = performance.now()
-    for await (const { revision, changes } of this.#read(after + 1)) {
-      for (const { entry } of revision <= this.#after ? changes : []) {
-        if (isRecoverable(entry.value)) earlier.push(recentBroadcast(entry.value.data, revision, receivedAt))
+  /** Records the revision of an own broadcast, or null if it could not be stored. */
+  confirm(sequence: number, revision: number | null): void {
+    const broadcast = this.#unconfirmed.get(sequence)
+    if (broadcast === undefined) return
+    broadcast.revision = revision
+    if (revision !== null) this.#unconfirmed.delete(sequence)
+  }
+
+  /** Takes each message of the namespace, in the order of the log. */
+  receive(message: PublishedMessage, revision: number): void {
+    this.#prune()
+    if (message.origin === this.#origin) this.confirm(message.sequence ?? 0, revision)
+    else if (isRecoverable(message.data)) this.#broadcasts.push(fromLog(message, message.data, revision))
+  }
+
+  /**
+   * Returns the arguments of the events for these rooms that follow an offset, each with its own offset, or null if
+   * some of them are no longer kept. No message is received between the result and the next turn of the event loop, so
+   * a socket that joins its rooms in this turn misses nothing.
+   */
+  async missedPackets(rooms: readonly string[], offset: RecoveryOffset): Promise<unknown[][] | null> {
+    do {
+      // One read at a time: the next client may find its broadcasts in the list.
+      const extended = this.#extended.then(() => this.#extend(offset.revision))
+      this.#extended = extended.catch(() => {})
+      if (!(await extended)) return null
+      await nextTurn()
+    } while (offset.revision < this.#completeAfter)
+
+    const joined = new Set(rooms)
+    const isJoined = (room: string): boolean => joined.has(room)
+    const packets: unknown[][] = []
+    let { revision } = offset
+    const sequences = new Map(offset.sequences)
+    // An offset without any sequence would be taken for one of an earlier release.
+    if (sequences.size === 0) sequences.set(this.#origin, 0)
+    for (const broadcast of this.#broadcasts) {
+      if (!isMissed(broadcast, offset)) continue
+      if (broadcast.isEarly) sequences.set(this.#origin, broadcast.sequence)
+      else revision = broadcast.revision!
+      const { packet, opts } = broadcast.data
+      if ((opts.rooms.length === 0 || opts.rooms.some(isJoined)) && !opts.except.some(isJoined)) {
+        packets.push([...packet.data, formatOffset(revision, sequences)])
       }
-      if (revision >= this.#after) break
     }
-    this.#broadcasts.unshift(...earlier)
-    this.#after = after
+    return packets
+  }
+
+  #prune(): void {
+    const oldest = performance.now() - this.#keptMs
+    const kept = this.#broadcasts.findIndex(({ keptAt }) => keptAt > oldest)
+    for (const { isEarly, sequence, revision } of this.#broadcasts.splice(0, kept < 0 ? Infinity : kept)) {
+      if (isEarly) this.#unconfirmed.delete(sequence)
+      if (revision === null || revision === Infinity) continue
+      this.#completeAfter = Math.max(this.#completeAfter, revision)
+      this.#horizon = Math.max(this.#horizon ?? 0, revision)
+    }
+  }
+
+  /** Completes the list back to a revision. Returns false if the history no longer has all broadcasts. */
+  async #extend(after: number): Promise<boolean> {
+    if (after >= this.#completeAfter) return true
+    const earlier: RecentBroadcast[] = []
+    try {
+      for await (const { revision, message } of this.#readHistory(after + 1)) {
+        const end = this.#completeAfter
+        if (message !== null && revision <= end) {
+          if (message === 'incomplete') return false
+          if (isRecoverable(message.data)) earlier.push(fromLog(message, message.data, revision))
+        }
+        if (revision < end) continue
+        this.#broadcasts = [...earlier, ...this.#broadcasts.filter(kept => (kept.revision ?? Infinity) > end)]
+        this.#completeAfter = after
+        this.#horizon = Math.min(this.#horizon ?? after, after)
+        return true
+      }
+    } catch (error) {
+      if (!(error instanceof StrettoError && error.code === 'COMPACTED')) throw error
+    }
+    return false
   }
 }
 
-function recentBroadcast({ packet, opts }: Broadcast, revision: number, receivedAt: number): RecentBroadcast {
-  return { revision, receivedAt, opts, data: [...packet.data, String(revision)] }
+function fromLog({ origin, sequence = 0 }: PublishedMessage, data: BroadcastData, revision: number): RecentBroadcast {
+  return { data, origin, sequence, keptAt: performance.now(), isEarly: false, revision }
 }
 
-/** Socket.IO gives no offset to other packets. */
-function isRecoverable(message: PublishedMessage | null): message is PublishedMessage & { readonly data: Broadcast } {
-  const { packet, opts } = (message?.data ?? {}) as Partial<Broadcast>
-  return packet?.type === eventPacket && packet.id === undefined && opts?.flags?.volatile === undefined
+function isMissed({ origin, sequence, revision }: RecentBroadcast, offset: RecoveryOffset): boolean {
+  const received = origin === undefined ? undefined : offset.sequences.get(origin)
+  if (received !== undefined && sequence <= received) return false
+  // A broadcast that stayed on this instance was meant only for the clients of this instance.
+  return revision === null ? received !== undefined : revision > offset.revision
 }

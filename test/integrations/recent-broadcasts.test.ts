@@ -1,60 +1,68 @@
-// What a client of Socket.IO has missed. `.ci/socket.io.mjs` has the same with Socket.IO.
+// The list of recent broadcasts where it depends on time or on the history. socket.io.test.ts covers the rest.
 import { t } from 'tap'
 import { StrettoError } from '../../lib/client/client.ts'
-import { type PublishedMessage, RecentBroadcasts } from '../../lib/integrations/recent-broadcasts.ts'
+import type { PastRevision } from '../../lib/integrations/message-channel.ts'
+import type { PublishedMessage } from '../../lib/integrations/message-parts.ts'
+import { RecentBroadcasts } from '../../lib/integrations/recent-broadcasts.ts'
 
-function broadcast(text: string, opts: object = {}, packet: object = {}): PublishedMessage {
-  const data = { packet: { type: 2, data: ['news', text], ...packet }, opts: { rooms: [], except: [], ...opts } }
-  return { type: 3, data }
+/** A broadcast whose payload is its revision. */
+function broadcast(revision: number): PublishedMessage {
+  const data = { packet: { type: 2, data: ['news', revision] }, opts: { rooms: [], except: [] } }
+  return { type: 3, uid: 'other', nsp: '/', origin: 'other', sequence: revision, data }
 }
 
-t.test('a client gets the packets for its rooms, with their offsets', async t => {
-  const recent = new RecentBroadcasts(60_000, 10, () => t.fail('nothing to read') as never)
-  const messages = [
-    broadcast('to all'),
-    broadcast('to the room', { rooms: ['a', 'b'] }),
-    broadcast('to another room', { rooms: ['b'] }),
-    broadcast('to others', { except: ['a'] }),
-    broadcast('volatile', { flags: { volatile: true } }),
-    broadcast('with an acknowledgement', {}, { id: 1 }),
-    { type: 2 }
-  ]
-  for (const [at, message] of messages.entries()) {
-    recent.add(11 + at, message)
-    // Socket.IO changes the packet when it sends it.
-    const { packet } = (message.data ?? {}) as { readonly packet?: { readonly data: unknown[] } }
-    packet?.data.push('changed')
-  }
-  t.same(await recent.packetsFor(['id', 'a'], 10), [
-    ['news', 'to all', '11'],
-    ['news', 'to the room', '12']
-  ])
-  t.same(await recent.packetsFor(['id', 'a'], 11), [['news', 'to the room', '12']])
-})
-
-t.test('an instance that has just started reads once what was published before', async t => {
-  const reads: number[] = []
-  const recent = new RecentBroadcasts(60_000, 10, async function* (fromRevision) {
+/** A history with a broadcast at each revision. Notes where each read begins. */
+function history(reads: number[]) {
+  return async function* (fromRevision: number): AsyncGenerator<PastRevision> {
     reads.push(fromRevision)
-    for (let revision = fromRevision; revision <= 12; revision++) {
-      yield { revision, changes: [{ entry: { value: broadcast(`number ${revision}`) } }] }
-    }
-  })
-  recent.add(11, broadcast('number 11'))
-  const texts = async (after: number): Promise<unknown[]> =>
-    (await recent.packetsFor(['id'], after))!.map(([, text]) => text)
-  t.same(await Promise.all([texts(8), texts(7), texts(9)]), [
-    ['number 9', 'number 10', 'number 11'],
-    ['number 8', 'number 9', 'number 10', 'number 11'],
-    ['number 10', 'number 11']
+    for (let revision = fromRevision; ; revision++) yield { revision, message: broadcast(revision) }
+  }
+}
+
+async function missedAfter(recent: RecentBroadcasts, revision: number): Promise<unknown[] | undefined> {
+  return (await recent.missedPackets(['id'], { revision, sequences: new Map() }))?.map(([, payload]) => payload)
+}
+
+t.test('an instance that has just started reads each earlier broadcast once', async t => {
+  const reads: number[] = []
+  const recent = new RecentBroadcasts('own', 600_000, history(reads))
+  recent.skipTo(10)
+  recent.receive(broadcast(11), 11)
+  t.same(await Promise.all([8, 7, 9].map(revision => missedAfter(recent, revision))), [
+    [9, 10, 11],
+    [8, 9, 10, 11],
+    [10, 11]
   ])
   t.same(reads, [9, 8])
 })
 
-t.test('packets that the cluster has forgotten are not replaced by others', async t => {
-  const recent = new RecentBroadcasts(60_000, 10, () => {
+t.test('broadcasts that have aged out of the list, or were skipped, come from the history', async t => {
+  const aged = new RecentBroadcasts('own', 0, history([]))
+  aged.skipTo(10)
+  for (const revision of [11, 12, 13]) aged.receive(broadcast(revision), revision)
+  t.equal(aged.horizon, 12)
+  t.same(await missedAfter(aged, 10), [11, 12, 13])
+
+  const interrupted = new RecentBroadcasts('own', 600_000, history([]))
+  interrupted.skipTo(10)
+  interrupted.receive(broadcast(11), 11)
+  interrupted.skipTo(13)
+  interrupted.receive(broadcast(14), 14)
+  t.equal(interrupted.horizon, 10)
+  t.same(await missedAfter(interrupted, 10), [11, 12, 13, 14])
+})
+
+t.test('there is no result if the history is compacted, or begins within a large message', async t => {
+  const compacted = (): never => {
     throw new StrettoError('COMPACTED', 'compacted')
-  })
-  t.equal(await recent.packetsFor(['id'], 5), null)
-  t.same(await recent.packetsFor(['id'], 10), [])
+  }
+  async function* incomplete(revision: number): AsyncGenerator<PastRevision> {
+    yield { revision, message: 'incomplete' }
+  }
+  for (const readHistory of [compacted, incomplete]) {
+    const recent = new RecentBroadcasts('own', 600_000, readHistory)
+    recent.skipTo(10)
+    t.equal(await missedAfter(recent, 5), undefined)
+    t.same(await missedAfter(recent, 10), [])
+  }
 })
