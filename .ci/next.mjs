@@ -1,13 +1,15 @@
-// The cache handler in Next.js, which comes from the registry: the application of docs/guides/next.md with three pages, as it is built and started there.
+// The cache handler in Next.js, which comes from the registry: the application of docs/guides/next.md with a few pages,
+// built and started as the guide says. `NEXT=16.2` selects another release.
+import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort, UserFolder } from './user-folder.mjs'
 
 process.env.NEXT_TELEMETRY_DISABLED = '1'
-const user = new UserFolder('next@16', 'react', 'react-dom')
+const user = new UserFolder(`next@${process.env.NEXT ?? 16}`, 'react', 'react-dom')
 const folder = user.path
 
 /** Each value says which process made it, and when. */
@@ -26,6 +28,14 @@ const pages = {
     export async function GET() { await connection(); return new Response(await load()) }`,
   'revalidate/route.js': `import { revalidateTag } from 'next/cache'
     export async function POST() { revalidateTag('products', { expire: 0 }); return new Response() }`,
+  'built/page.js': `export default function Page() {
+    if (process.env.NEXT_PHASE !== 'phase-production-build') throw new Error('only the build can render this page')
+    return <p>built</p> }`,
+  'form/page.js': `import { updateTag } from 'next/cache'
+    export default () => <form action={async () => { 'use server'; updateTag('products') }} />`,
+  '../pages/price.js': `export const getStaticProps = async () => ({ props: { text: await (${load})() } })
+    export default function Price({ text }) { return <p>{text}</p> }`,
+  '../pages/api/price.js': `export default async function handle(_, response) { await response.revalidate('/price'); response.end() }`,
   'layout.js': 'export default ({ children }) => <html lang="en"><body>{children}</body></html>'
 }
 const paths = ['page', 'part', 'data']
@@ -47,26 +57,39 @@ class Instance {
     return /\[\d+ \d+\]/.exec(text)?.[0] ?? text
   }
 
-  async all() {
-    return String(await Promise.all(paths.map(path => this.get(path))))
+  async status(path, options) {
+    return (await fetch(`http://127.0.0.1:${this.port}/${path}`, options)).status
+  }
+
+  /** The status of the first request that the instance answers. */
+  async firstStatus(path) {
+    for (const end = performance.now() + 120_000; performance.now() < end; await sleep(50)) {
+      const status = await this.status(path).catch(() => null)
+      if (status !== null) return status
+    }
+    throw new Error(`port ${this.port} does not answer`)
+  }
+
+  async all(chosen = paths) {
+    return String(await Promise.all(chosen.map(path => this.get(path))))
   }
 
   /** Waits until requests are answered from the cache. */
-  async caches() {
+  async caches(chosen = paths) {
     for (let before = ''; ; await sleep(50)) {
-      const now = await this.all().catch(() => '')
+      const now = await this.all(chosen).catch(() => '')
       if (now !== '' && now === before) return now
       before = now
     }
   }
 
   /** Milliseconds after which no request gets a value from before `time`. */
-  async isNewerThan(time) {
+  async isNewerThan(time, chosen = paths) {
     const isOld = text => [...text.matchAll(/ (\d+)\]/g)].some(([, madeAt]) => Number(madeAt) < time)
     const begun = performance.now()
     for (let lastOld = 0; ; ) {
       const asked = performance.now() - begun
-      if (!isOld(await this.all())) return Math.round(lastOld)
+      if (!isOld(await this.all(chosen))) return Math.round(lastOld)
       lastOld = asked
       if (lastOld > 60_000) throw new Error(`port ${this.port} has old values`)
     }
@@ -86,12 +109,36 @@ class Instance {
   }
 }
 
+async function tryPagesRouter(instances) {
+  for (const each of instances) await each.caches()
+  const time = Date.now()
+  assert.equal(await instances[1].status('api/price'), 200)
+  for (const each of instances) await each.isNewerThan(time, ['price'])
+  for (const each of instances) await each.caches(['price'])
+  console.log('res.revalidate reaches all instances')
+}
+
+async function tryWithoutMajority([alone, ...others]) {
+  const [, action] = /\$ACTION_ID_(\w+)/.exec(await alone.get('form'))
+  for (const { child } of others) child.kill('SIGSTOP')
+  // An instance that has lost the cluster stops using its cached data.
+  while ((await alone.get('data')) === (await alone.get('data'))) await sleep(100)
+  assert.equal(await alone.status('built'), 200)
+  const time = Date.now()
+  assert.equal(await alone.status('form', { method: 'POST', body: '[]', headers: { 'next-action': action } }), 200)
+  for (const { child } of others) child.kill('SIGCONT')
+  for (const each of others) await each.caches()
+  for (const each of others) await each.isNewerThan(time)
+  console.log('an instance without a majority serves built pages, and its tags reach the others later')
+}
+
 async function tryInstances(kind, command, count) {
   console.time(kind)
   const ports = await Promise.all(Array.from({ length: 2 * count }, freePort))
   const nodes = ports.slice(count).map((port, at) => `n${at + 1}=127.0.0.1:${port}`)
   const variables = at => ({ CLUSTER: nodes.join(), ID: `n${at + 1}`, DATA_DIR: join(folder, kind, `n${at + 1}`) })
   const instances = ports.slice(0, count).map((port, at) => new Instance(command, port, variables(at)))
+  if (count > 1) for (const each of instances) assert.equal(await each.firstStatus('built'), 200)
   for (const each of instances) await each.caches()
   for (const each of instances) {
     const time = await each.revalidate()
@@ -108,6 +155,8 @@ async function tryInstances(kind, command, count) {
     first.child.kill('SIGCONT')
     const madeAt = Number(/ (\d+)/.exec(await answer)[1])
     if (madeAt < time) throw new Error(`${kind}: an instance that was paused served an entry whose tag had been revalidated`)
+    await tryPagesRouter(instances)
+    if (kind === 'standalone') await tryWithoutMajority(instances)
   }
   for (const each of instances) await each.stop()
   console.timeEnd(kind)
@@ -122,6 +171,10 @@ try {
   const next = join(folder, 'node_modules/next/dist/bin/next')
   user.run(process.execPath, [next, 'build'])
   if (existsSync(join(folder, 'stretto-data'))) throw new Error('next build has started a store')
+  const longAgo = new Date(Date.now() - 31 * 86_400_000)
+  for (const name of readdirSync(join(folder, '.next/server/app')).filter(name => name.startsWith('built.'))) {
+    utimesSync(join(folder, '.next/server/app', name), longAgo, longAgo)
+  }
   await tryInstances('start', [next, 'start'], 3)
   await tryInstances('standalone', ['.next/standalone/server.js'], 3)
   await tryInstances('dev', [next, 'dev'], 1)

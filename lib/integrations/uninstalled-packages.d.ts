@@ -1,11 +1,18 @@
-// What adapters use of packages that are not installed here. `.ci/next.mjs` and `.ci/socket.io.mjs` install them.
+// What adapters use of packages that are not installed here. `.ci/next.mjs` installs them.
 
 declare module 'next/dist/server/lib/incremental-cache/file-system-cache.js' {
-  const module: { readonly default: new (context: object) => import('./next.ts').ResponseCache }
+  const module: { readonly default: new (context: object) => import('./next-interfaces.ts').ResponseCache }
   export default module
 }
 
 declare module 'next/dist/server/lib/cache-handlers/default.js' {
-  const module: { readonly createDefaultCacheHandler: (bytesMax: number) => import('./next.ts').ComponentCache }
+  const module: {
+    readonly createDefaultCacheHandler: (bytesMax: number) => import('./next-interfaces.ts').ComponentCache
+  }
+  export default module
+}
+
+declare module 'next/dist/server/lib/incremental-cache/tags-manifest.external.js' {
+  const module: { readonly tagsManifest: Map<string, import('./next-caches.ts').TagTimes> }
   export default module
 }
