@@ -1,5 +1,5 @@
 // Runs random scenarios on one Socket.IO server with its in-memory adapter, and on three servers with our adapter. The
-// clients and the application must see the same. `RUNS=2000` tries more scenarios.
+// clients and the application must see the same. `FC_RUNS=2000` tries more scenarios.
 //
 // A scenario consists of bursts. One instance makes all calls of a burst in one tick, and the next burst begins when
 // these calls have taken effect: calls on different instances have no defined order.
@@ -10,13 +10,15 @@ import type { Namespace } from 'socket.io'
 import { t } from 'tap'
 import type { Client } from '../../../lib/client/client.ts'
 import { createAdapter } from '../../../lib/integrations/socket.io.ts'
+import { scenarioRuns } from '../../help/client/adapter-scenarios.ts'
 import { startClients } from '../../help/client/single-node-store.ts'
 import { type Instance, startInstance, untilAcquainted, Visitor } from '../../help/integrations/socket-instances.ts'
 import { awaited } from '../../help/time/awaited.ts'
 
 const instanceCount = 3
 const visitorCount = 4
-const numRuns = Number(process.env['RUNS'] ?? 30)
+/** Half of the scenarios run with recovery, and half without. */
+const numRuns = Math.ceil(scenarioRuns.numRuns / 2)
 
 class Account {
   readonly passwordHash = 'secret'
@@ -168,6 +170,8 @@ class Run {
       const leaving = this.#visitors.filter(({ client, socket }) => client.connected && socket.rooms.has(step.room))
       this.#instance(step.instance).io.in(step.room).disconnectSockets()
       this.#results.push(await Promise.all(leaving.map(async visitor => (await visitor.next('disconnect'))[0])))
+      // The in-memory adapter would give these clients a session again that they have already recovered.
+      for (const { client } of leaving) Object.assign(client, { _pid: undefined })
       await this.#settle(this.#instance(step.instance))
     } else {
       const visitor = this.#visitors[step.visitor]!
