@@ -142,7 +142,7 @@ export class Node {
     )
     run.own(this.#turns, this.#replication, this.#applier)
     log.onFailure(failed)
-    machine.inner.lend?.(new AppliedLogReader(log, env, logReadFailed))
+    machine.inner.attachLog?.(new AppliedLogReader(log, env, logReadFailed))
     transport.receive({
       message: envelope => {
         if (!isOfFalseLeader(raft.status, envelope)) this.#input({ kind: 'receive', envelope })

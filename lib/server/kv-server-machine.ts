@@ -74,9 +74,9 @@ class ConvertedKvMachine extends KvMachine {
     this.#releasesLog = hasOldState(this.#folder)
   }
 
-  override lend(log: LogReader): void {
+  override attachLog(log: LogReader): void {
     this.#logBase = log.base
-    super.lend(log)
+    super.attachLog(log)
   }
 
   override get released(): Index {

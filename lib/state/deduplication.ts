@@ -57,7 +57,7 @@ const statusMax = 65_535
 
 export class Deduplicator {
   readonly #table: SessionTable
-  readonly #inner: Pick<StateMachine, 'passed' | 'mayReadAllAnswers'>
+  readonly #inner: Pick<StateMachine, 'recordSkipped' | 'mayReadAllAnswers'>
   #results: OpenResult[] = []
   #batches: CommandBatch[] = []
   /** For each batch, its session and, in `#open`, its result; null for an expiry. */
@@ -72,7 +72,7 @@ export class Deduplicator {
   #folded = 0
 
   /** `inner`: the machine that executes the batches. */
-  constructor(table: SessionTable, inner: Pick<StateMachine, 'passed' | 'mayReadAllAnswers'>) {
+  constructor(table: SessionTable, inner: Pick<StateMachine, 'recordSkipped' | 'mayReadAllAnswers'>) {
     this.#table = table
     this.#inner = inner
   }
@@ -146,7 +146,7 @@ export class Deduplicator {
       result.each = result.each.map((each, at) => this.#withoutAnswerOfOther(each, session, serial + at, location))
     }
     if (skip?.includes(false) === false) {
-      this.#inner.passed?.(location.index)
+      this.#inner.recordSkipped?.(location.index)
       return true
     }
     const commands = commandsIn(bytes, at)
@@ -289,7 +289,7 @@ export class Deduplicator {
   }
 
   #refuseCommand(location: RecordLocation, serial: number, count: number, refused: RecordError): true {
-    this.#inner.passed?.(location.index)
+    this.#inner.recordSkipped?.(location.index)
     return this.#refuse(location, serial, count, refused)
   }
 

@@ -1,4 +1,27 @@
-// The interface of a replicated application: a deterministic state machine, and the types that it uses.
+// The interface between a node and the application that it replicates: a deterministic state machine with its own files.
+//
+// Raft makes all nodes agree on a log of commands. The machine turns that log into a state. The node decides what is
+// executed and when, and has already removed duplicates (`replicated-machine.ts`); the machine decides what a command
+// means and how the state is stored. The key-value store implements this interface, and so do the adapters for the
+// simpler machines in `application/`.
+//
+// A node uses a machine in this order:
+//
+// 1. `open` returns the last record that the state on disk contains. The node replays the log from there.
+// 2. `apply` executes committed commands. Between two calls, `query` and `scan` answer reads, and on the leader `check`
+//    rejects invalid commands before they enter the log.
+// 3. Every few seconds `flush` makes the state durable. Only then may the log be compacted, which `compacted` reports.
+// 4. A follower that needs compacted entries gets the last flush instead: `snapshot` on the leader, `restore` on it.
+//
+// Invariants:
+//
+// - The state and all outcomes depend on the log alone: on no clock, random number or outside data, and not on how the
+//   records are grouped into calls of `apply`. Otherwise replicas differ (`state-hash.ts` detects that).
+// - A refused or malformed command is an outcome, which every replica reaches. An error means that this replica cannot
+//   continue, for example because of its disk, or because the log belongs to another kind of machine.
+// - `apply` may read from disk first, but then changes the state in one step, so that no read sees half of a command.
+// - A flush is atomic and includes the node's own data (the sidecar), so that after a crash the state and the sessions
+//   are at the same record and no command is executed twice. The machine needs no write-ahead log of its own.
 import type { Done } from '../base/env.ts'
 import type { StrettoError } from '../base/errors.ts'
 import type { Outcome } from '../protocol/command-result.ts'
@@ -8,14 +31,72 @@ import type { SnapshotSink, SnapshotSource } from '../storage/snapshot.ts'
 import type { WatchFeed, WatchSink } from './watch-feed.ts'
 
 /**
- * A state machine with its own storage. The result of `apply` depends only on the state and the batches: no clock, no
- * random numbers, no outside data. It is called in log order, one batch list at a time. The machine may read from its
- * disk first; it then changes its state in one step and calls `done`. A refused or malformed command is an outcome, not
- * an exception; one that belongs to another kind of machine (`owner`) is an error.
+ * A state machine that keeps its own files. Most applications need less: a `MemoryMachine` or a `TableMachine`.
+ *
+ * The members that are declared here are required. The interfaces that it extends are optional, and each adds one
+ * capability.
+ *
+ * @example
+ * const node = await startNode({ dataDir: 'data', machine: directory => new Ledger(directory) })
  */
-export interface StateMachine {
+export interface StateMachine
+  extends Versioning,
+    Admission,
+    Expiry,
+    Watching,
+    FlushPacing,
+    LogAccess,
+    Repairing,
+    FormerNames {
   /** Opens the state on disk. `durable` is the last record that it contains, `sidecar` that of the same `flush`. */
   open(done: Done<{ readonly durable: LogId; readonly sidecar: Uint8Array | null }>): void
+  /**
+   * Returns why the commands of a record are invalid, or null. Called on the leader before it proposes the record. The
+   * result depends only on the commands and the version in force: a command that needs a higher version is UNAVAILABLE,
+   * and the client sends it again after `retryAfterMs`.
+   */
+  check(commands: Uint8Array, count: number): StrettoError | null
+  /**
+   * Executes the batches, if any. Returns one `Outcomes` for each batch, in order. It may end after some of them if their
+   * answers take much memory; it is then called again with the others.
+   */
+  apply(batches: readonly CommandBatch[], done: Done<readonly Outcomes[]>): void
+  /**
+   * Answers a query from the current state; the machine defines the format of the bytes. `time` is the cluster time on
+   * this node, for answers with a remaining time; 0 if unknown. `caller`: the user that asks, for a machine that has
+   * users; null or absent if it is unknown.
+   */
+  query(request: Uint8Array, done: Done<Uint8Array>, time?: number, caller?: Caller | null): void
+  /** Opens a stream of pages over the current state; later calls of `apply` do not change what the reader sees. */
+  scan(request: Uint8Array, caller?: Caller | null): Source
+  /** Atomically makes the state and the sidecar durable. `upTo` is the last record applied when it is called. */
+  flush(upTo: LogId, sidecar: Uint8Array, done: Done): void
+  /** Bytes that are only in memory: the owner flushes when they are too many. */
+  readonly unflushedBytes: number
+  /**
+   * Returns the state of the last flush as a stream of bytes, which later calls of `apply` and `flush` do not change.
+   * Null before the first flush. Not called during a flush, but the next flush may begin as soon as the call has
+   * returned. CORRUPT if a part of the state is damaged: it must not be sent to other nodes.
+   */
+  snapshot(done: Done<SnapshotSource | null>): void
+  /**
+   * Installs a snapshot; called instead of `open`, on a machine with an empty directory. The machine then supports only
+   * `close`, after `end` or to abort, and a new machine opens the directory. An incomplete snapshot is never opened as
+   * a state.
+   */
+  restore(): SnapshotSink
+  /**
+   * The log now begins after `base`: positions up to it are no longer valid, and the machine may delete data that
+   * refers to them (older versions, effects) later. `base` is not above the last flushed record and never decreases. It
+   * is repeated once in each run, so that the machine can finish deletions that the previous run left.
+   */
+  compacted(base: Index): void
+  /** Closes the files of the machine. No call follows. */
+  close(done: Done): void
+}
+
+/** For a machine whose rules or files change between releases. */
+export interface Versioning {
   /** Whose commands the machine executes: it is not opened over a log with others. When absent, this is not checked. */
   readonly owner?: CommandOwner | undefined
   /** The highest machine version that the machine supports; 1 when absent. */
@@ -30,12 +111,10 @@ export interface StateMachine {
    * between two calls of `apply` when the log sets another version.
    */
   version?(inForce: number): void
-  /**
-   * Returns why the commands of a record are invalid, or null. Called on the leader before it proposes the record. The
-   * result depends only on the commands and the version in force: a command that needs a higher version is UNAVAILABLE,
-   * and the client sends it again after `retryAfterMs`.
-   */
-  check(commands: Uint8Array, count: number): StrettoError | null
+}
+
+/** For a machine that tells the node which requests to prefer or to refuse. */
+export interface Admission {
   /**
    * True if commands that have passed `check` may make the state larger: the leader refuses them when the disk is
    * nearly full, so that commands that free disk space can still run. Called on the leader; must depend only on the
@@ -49,74 +128,65 @@ export interface StateMachine {
    */
   isUrgent?(commands: Uint8Array, count: number): boolean
   /**
-   * Cluster time in milliseconds of the next expiry. Once it has passed, the leader writes expiry records (batches of
-   * that kind), one after the other, until it is in the future again. Infinity, or absent, for none.
-   */
-  readonly dueAt?: number
-  /** Gives the machine read access to the applied log. Called once, before the first `apply`. */
-  lend?(log: LogReader): void
-  /**
-   * The whole command record at `index` was refused or is a duplicate: it changes nothing and is in no batch. Called
-   * during the `apply` with the batches before and after it.
-   */
-  passed?(index: Index): void
-  /**
    * Whether a user may have the stored answers to commands of others, at this cluster time. It depends only on the state.
    * Called between two calls of `apply`; when absent, everybody may.
    */
   mayReadAllAnswers?(caller: Caller | null, time: number): boolean
+}
+
+/** For a machine in which something expires, such as a lease. */
+export interface Expiry {
   /**
-   * Executes the batches, if any. Returns one `Outcomes` for each batch, in order. It may end after some of them if their
-   * answers take much memory; it is then called again with the others.
+   * Cluster time in milliseconds of the next expiry. Once it has passed, the leader writes expiry records (batches of
+   * that kind), one after the other, until it is in the future again. Infinity, or absent, for none.
    */
-  apply(batches: readonly CommandBatch[], done: Done<readonly Outcomes[]>): void
-  /**
-   * Answers a query from the current state; the machine defines the format of the bytes. `time` is the cluster time on
-   * this node, for answers with a remaining time; 0 if unknown. `caller`: the user that asks, for a machine that has
-   * users; null or absent if it is unknown.
-   */
-  query(request: Uint8Array, done: Done<Uint8Array>, time?: number, caller?: Caller | null): void
-  /** Opens a stream of pages over the current state; later calls of `apply` do not change what the reader sees. */
-  scan(request: Uint8Array, caller?: Caller | null): Source
+  readonly dueAt?: number
+}
+
+/** For a machine whose clients follow its changes. */
+export interface Watching {
   /** Opens the watches of one connection; absent if the machine does not support watches. */
   feed?(sink: WatchSink, caller?: Caller | null): WatchFeed
-  /** Atomically makes the state and the sidecar durable. `upTo` is the last record applied when it is called. */
-  flush(upTo: LogId, sidecar: Uint8Array, done: Done): void
-  /** Bytes that are only in memory: the owner flushes when they are too many. */
-  readonly unflushedBytes: number
+}
+
+/** For a machine that has a say in when it is flushed. */
+export interface FlushPacing {
   /** How long after a flush the next one should wait, in milliseconds, because each stops the machine; 0 when absent. */
   readonly flushPauseMs?: number
   /** The state on disk is to be written anew, though nothing has changed. */
   readonly needsFlush?: boolean
+}
+
+/** For a machine whose state refers to data in the log instead of copying them, as the history of the store does. */
+export interface LogAccess {
+  /** Gives the machine read access to the applied log. Called once, before the first `apply`. */
+  attachLog?(log: LogReader): void
   /**
-   * Returns the state of the last flush as a stream of bytes, which later calls of `apply` and `flush` do not change.
-   * Null before the first flush. Not called during a flush, but the next flush may begin as soon as the call has
-   * returned. CORRUPT if a part of the state is damaged: it must not be sent to other nodes.
+   * The whole command record at `index` was refused or is a duplicate: it changes nothing and is in no batch. Called
+   * during the `apply` with the batches before and after it.
    */
-  snapshot(done: Done<SnapshotSource | null>): void
-  /**
-   * Installs a snapshot; called instead of `open`, on a machine with an empty directory. The machine then supports only
-   * `close`, after `end` or to abort, and a new machine opens the directory. An incomplete snapshot is never opened as
-   * a state.
-   */
-  restore(): SnapshotSink
+  recordSkipped?(index: Index): void
   /**
    * Announces that the log will be compacted up to `base`, which is not above the last flushed record. The machine
    * first copies what it still needs of that part, then calls `done`; this may take time. After `done` it may be called
    * again before the log is compacted.
    */
-  leaves?(base: Index, done: Done): void
+  prepareCompaction?(base: Index, done: Done): void
   /** The machine no longer needs the log up to this index: it may be compacted even if there is enough disk space. */
   readonly released?: Index
+}
+
+/** For a machine that detects corruption, and can repair a part of its state without replacing all of it. */
+export interface Repairing {
   /**
    * Damage that the machine has met in its background work since `open`, CORRUPT; null or absent for none. The owner has
    * the state replaced; until then all other parts can be read.
    */
   readonly damage?: StrettoError | null
-  /** An apply waits for `repair`: the machine executes nothing until then. */
-  readonly isBlocked?: boolean
   /** Why background work has failed since `open`, so that the machine must be opened again; null or absent if none has. */
   readonly failure?: Error | null
+  /** An apply waits for `repair`: the machine executes nothing until then. */
+  readonly isBlocked?: boolean
   /** Gives the machine access to other replicas, for `repair`. Called once, before the first `apply`. */
   connect?(replicas: Replicas): void
   /**
@@ -125,20 +195,24 @@ export interface StateMachine {
    */
   repair?(done: Done): void
   /** Answers a request of the `repair` of another replica. */
+  answerRepair?(request: Uint8Array, done: Done<Uint8Array>): void
+}
+
+/** Other names for four members. `startNode` accepts both (`former-names.ts`). */
+export interface FormerNames {
+  /** The same as `attachLog`. */
+  lend?(log: LogReader): void
+  /** The same as `recordSkipped`. */
+  passed?(index: Index): void
+  /** The same as `prepareCompaction`. */
+  leaves?(base: Index, done: Done): void
+  /** The same as `answerRepair`. */
   assist?(request: Uint8Array, done: Done<Uint8Array>): void
-  /**
-   * The log now begins after `base`: positions up to it are no longer valid, and the machine may delete data that
-   * refers to them (older versions, effects) later. `base` is not above the last flushed record and never decreases. It
-   * is repeated once in each run, so that the machine can finish deletions that the previous run left.
-   */
-  compacted(base: Index): void
-  /** Closes the files of the machine. No call follows. */
-  close(done: Done): void
 }
 
 /** The same machine on the other nodes. */
 export interface Replicas {
-  /** Has one of them answer a request with `assist`. UNAVAILABLE if none can. */
+  /** Has one of them answer a request with `answerRepair`. UNAVAILABLE if none can. */
   ask(request: Uint8Array, done: Done<Uint8Array>): void
   /** There are no others, and the log does not lead to the state: what is damaged is lost. */
   readonly none: boolean

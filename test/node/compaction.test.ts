@@ -60,7 +60,7 @@ class Harness {
         get released() {
           return released()
         },
-        leaves: (index: Index, done: Done): void => {
+        prepareCompaction: (index: Index, done: Done): void => {
           this.left.push(index)
           this.time.env('n1').after(1, () => done(this.unreadable))
         },

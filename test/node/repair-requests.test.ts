@@ -30,7 +30,7 @@ function requestsWith(versions: readonly (number | null)[]) {
     log: { base: { index: 9 } } as Log,
     machine: {
       versionMax: 3,
-      inner: { assist: (_request: unknown, done: Done<Uint8Array>) => done(null, page) }
+      inner: { answerRepair: (_request: unknown, done: Done<Uint8Array>) => done(null, page) }
     } as unknown as ReplicatedMachine,
     transport: { ask: (to, _question, done) => void sent.push({ to, done }) },
     upgrade: { highestVersionOf: member => versions[[2, 3, 4, 5].findIndex(each => keyOf(each) === member)] ?? null }

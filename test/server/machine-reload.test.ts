@@ -2,8 +2,18 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
+import { realEnv } from '../../lib/base/process/real-env.ts'
 import { restoreBackup } from '../../lib/offline/restore.ts'
-import { jsonClient, jsonMachine, type NodeOptions, startNode, type TableMachine } from '../../lib/server/embed.ts'
+import {
+  jsonClient,
+  jsonMachine,
+  type NodeOptions,
+  type StateMachine,
+  startNode,
+  type TableMachine
+} from '../../lib/server/embed.ts'
+import { fromTableMachine } from '../../lib/state/application/table-machine-adapter.ts'
+import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { runCommand } from '../help/cluster/run-command.ts'
 
 /** The text of the methods is the same for each step, as it is when only an imported function was edited. */
@@ -66,6 +76,23 @@ t.test('an edited machine with a table continues with its rows', async t => {
   await node.propose('', { timeout: '1m' })
   await start(tableCounter(10))
   t.equal((await node.propose('', { timeout: '1m' })).answer![0], 11)
+})
+
+t.test('a machine with files of its own may use former names, and is kept by a second start', async t => {
+  const start = starter(t.testdir({}))
+  const logs: unknown[] = []
+  const open = (directory: string): StateMachine =>
+    Object.assign(fromTableMachine(tableCounter(1), createStateFiles(directory), realEnv()), {
+      lend: (log: unknown) => void logs.push(log)
+    })
+  const node = await start(open)
+  t.teardown(() => node.stop())
+  t.match(logs, [{ base: 0 }])
+  t.equal(await start(open), node)
+  await t.rejects(
+    start(directory => open(directory)),
+    { code: 'ALREADY_STARTED' }
+  )
 })
 
 t.test('an object that is wrapped and started again does not execute the log on top of its state', async t => {

@@ -89,8 +89,8 @@ export class LogCompaction {
       if (error === null) this.#bytesMax = Number.POSITIVE_INFINITY
       done(false)
     })
-    if (inner.leaves === undefined) prepared(null)
-    else inner.leaves(end.index, prepared)
+    if (inner.prepareCompaction === undefined) prepared(null)
+    else inner.prepareCompaction(end.index, prepared)
   }
 
   #move(end: ChainedLogId, done: (compacted: boolean) => void): void {

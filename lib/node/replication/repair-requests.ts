@@ -66,8 +66,8 @@ export class RepairRequests implements Replicas {
 
   onRequest(request: Uint8Array, answer: (bytes: Uint8Array) => void): void {
     const { raft, machine } = this.#parts
-    if (raft.status.awaitsSnapshot || machine.inner.assist === undefined) answer(nothing)
-    else machine.inner.assist(request, (error, bytes) => answer(error === null ? bytes : nothing))
+    if (raft.status.awaitsSnapshot || machine.inner.answerRepair === undefined) answer(nothing)
+    else machine.inner.answerRepair(request, (error, bytes) => answer(error === null ? bytes : nothing))
   }
 
   #ask(

@@ -267,7 +267,7 @@ export class StateRebuild {
     this.#parts = parts
     this.#done = done
     this.#machine = new ReplicatedMachine(target.machine)
-    target.machine.lend?.(new AppliedLogReader(log, env))
+    target.machine.attachLog?.(new AppliedLogReader(log, env))
     this.#machine.open(error => (error === null ? this.#next() : this.#fail(error)))
   }
 

@@ -9,6 +9,7 @@ import { fromMemoryMachine, type MemoryMachine, newestForm } from '../../state/a
 import { memoryStateName } from '../../state/application/state-file.ts'
 import { isTableMachine, type TableMachine } from '../../state/application/table-machine.ts'
 import { fromTableMachine, tableMachineDefaults } from '../../state/application/table-machine-adapter.ts'
+import { withCurrentNames } from '../../state/former-names.ts'
 import type { AuthTable } from '../../state/kv/auth/auth-table.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { AtomicStateFile } from '../../storage/files/atomic-state-file.ts'
@@ -100,7 +101,12 @@ export function machineFactory(
   const logins = users === null ? {} : { users }
   const shared = { isKeyValue: false, revision: () => 0, compactedRevision: () => 0, ...logins }
   if (typeof machine === 'function')
-    return folder => ({ ...shared, machine: machine(folder), bytes: async () => 0, hasOwnFiles: true })
+    return folder => ({
+      ...shared,
+      machine: withCurrentNames(machine(folder)),
+      bytes: async () => 0,
+      hasOwnFiles: true
+    })
   const env = realEnv()
   if (isTableMachine(machine)) {
     const memtableBytesMax = memoryShare(options, tableMachineDefaults.memtableBytesMax)

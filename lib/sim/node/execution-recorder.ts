@@ -59,11 +59,11 @@ export function recordExecutions(
         if (error === null) observer.flushed(upTo)
         done(error)
       }),
-    leaves: (base, done) => {
+    prepareCompaction: (base, done) => {
       const { holdCompaction: hold } = recorded
       const prepared: Done = hold === null ? done : error => hold(() => done(error))
-      if (machine.leaves === undefined) prepared(null)
-      else machine.leaves(base, prepared)
+      if (machine.prepareCompaction === undefined) prepared(null)
+      else machine.prepareCompaction(base, prepared)
     }
   }
   // The machine itself does everything else.

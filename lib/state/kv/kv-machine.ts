@@ -177,12 +177,12 @@ export class KvMachine implements StateMachine {
     return this.#hub.watchersOf(key)
   }
 
-  lend(log: LogReader): void {
+  attachLog(log: LogReader): void {
     this.#parts.records.attachLog(log)
     this.#compaction.raiseUpcomingLogBase(log.base)
   }
 
-  passed(index: Index): void {
+  recordSkipped(index: Index): void {
     this.#table.active.addEffects({ index, revisionBefore: this.#table.revision, each: [] })
   }
 
@@ -222,7 +222,7 @@ export class KvMachine implements StateMachine {
     findCompactionRevision(this.#parts, policy, done)
   }
 
-  leaves(base: Index, done: Done): void {
+  prepareCompaction(base: Index, done: Done): void {
     this.#hasHistorySpace(space => {
       if (!space) this.#compaction.dropBefore(this.#table.flushedRevision)
       this.#compaction.prepareLogCompaction(base, done)
@@ -254,7 +254,7 @@ export class KvMachine implements StateMachine {
     this.#repair.run(done)
   }
 
-  assist(request: Uint8Array, done: Done<Uint8Array>): void {
+  answerRepair(request: Uint8Array, done: Done<Uint8Array>): void {
     answerReplica(() => openScan(this.#parts, readScan(request)), this.#parts.store.limits, done)
   }
 

@@ -105,8 +105,8 @@ export class RecordingMachine implements StateMachine {
     this.#inner.version?.(inForce)
   }
 
-  lend(log: LogReader): void {
-    this.#inner.lend?.(log)
+  attachLog(log: LogReader): void {
+    this.#inner.attachLog?.(log)
   }
 
   check(commands: Uint8Array, count: number): StrettoError | null {

@@ -113,7 +113,7 @@ export class HistoryHarness {
     const machine = new KvMachine(level, this.env, this.options)
     this.flushed = this.harness.call<{ readonly durable: LogId }>(done => machine.open(done)).durable
     machine.version(2)
-    machine.lend(this.log)
+    machine.attachLog(this.log)
     if (this.log.base > 0) machine.compacted(this.log.base)
     return machine
   }
@@ -162,11 +162,11 @@ export class HistoryHarness {
     const batch = this.records.commands(commands)
     this.log.push(batch.block)
     this.#blocks.push({ block: batch.block, commands: [] })
-    this.machine.passed(batch.index)
+    this.machine.recordSkipped(batch.index)
   }
 
   #run(commands: readonly Command[], block: Block): void {
-    if (commands.length === 0) return this.machine.passed(block.first)
+    if (commands.length === 0) return this.machine.recordSkipped(block.first)
     const again = new Records()
     const batch = { ...again.commands(commands), index: block.first, block }
     const at = 32
@@ -199,7 +199,7 @@ export class HistoryHarness {
 
   /** Compacts the log up to `base`, a record on disk, as a node does. */
   cut(base: Index): void {
-    this.harness.call<void>(done => this.machine.leaves(base, done))
+    this.harness.call<void>(done => this.machine.prepareCompaction(base, done))
     this.log.base = base
     this.machine.compacted(base)
   }

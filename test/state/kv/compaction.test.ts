@@ -126,7 +126,7 @@ void t.test('compaction gives the space of old values back, also if nothing is w
   const keys = Array.from({ length: 100 }, (_, at) => `k${at}`)
   const compactLog = (): void => {
     const base = story.flush().index
-    story.harness.call<void>(done => story.machine.leaves(base, done))
+    story.harness.call<void>(done => story.machine.prepareCompaction(base, done))
     story.machine.compacted(base)
   }
   for (const key of keys) story.apply(put(key, 'v'.repeat(20_000)))
@@ -322,7 +322,7 @@ void t.test('compaction ends although each flush follows directly on the one bef
     })
   }
   let prepared = false
-  story.machine.leaves(base, error => (prepared = error === null))
+  story.machine.prepareCompaction(base, error => (prepared = error === null))
   flushAgain()
   story.harness.time.until(() => prepared)
   t.ok(flushes < 15, `the log may be compacted after ${flushes} flushes`)

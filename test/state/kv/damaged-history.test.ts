@@ -37,7 +37,7 @@ t.test('the log is compacted although a part of the history is damaged', async t
   const [damaged, sound] = [keys[150]!, keys[10]!]
   t.ok(damage(path, historyKey(damaged, 0).subarray(0, -8)) > 0)
   const after = await new Harness(path).open()
-  await promised<void>(done => after.machine.leaves(log.last.index, done))
+  await promised<void>(done => after.machine.prepareCompaction(log.last.index, done))
   after.machine.compacted(log.last.index)
   t.equal((await after.get(damaged))?.value, '3', 'its entry is in another block')
   await after.apply(log.commands([put(sound, '4')]))
@@ -70,7 +70,7 @@ t.test('the log is not compacted while the history cannot be read for a moment',
   const runner = () => new StepRunner(files, next => env.defer(next))
   const store = new RowStore({ env, folder: () => files, runner, cacheBytesMax: 0 })
   const after = await new Harness(path, undefined, store).open()
-  const leave = () => promised<void>(done => after.machine.leaves(log.last.index, done))
+  const leave = () => promised<void>(done => after.machine.prepareCompaction(log.last.index, done))
   isBusy = true
   await t.rejects(leave(), { code: 'UNAVAILABLE' })
   isBusy = false

@@ -8,7 +8,7 @@ import { del, increment, put, Records } from './harness.ts'
 void t.test('earlier values and changes are read from the log on disk, also after its compaction', async t => {
   const story = new HistoryHarness()
   const { log } = story.harness.openLog()
-  story.machine.lend(new AppliedLogReader(log, story.env))
+  story.machine.attachLog(new AppliedLogReader(log, story.env))
   story.records = new Records({ ...log.tail, term: 1 })
   const write = (blocks: readonly Block[]): void =>
     story.harness.call<void>(done =>
@@ -28,7 +28,7 @@ void t.test('earlier values and changes are read from the log on disk, also afte
   }
   t.same(story.changes({ after: 1, upTo: story.model.revision, previous: true }), story.expectedChanges)
   const end = log.endBefore(0, 0, 4)
-  story.harness.call<void>(done => story.machine.leaves(end.index, done))
+  story.harness.call<void>(done => story.machine.prepareCompaction(end.index, done))
   const { membership, machineVersion, state } = log.base
   story.harness.call<void>(done => log.advanceBase({ ...end, membership, machineVersion, state }, done))
   story.machine.compacted(end.index)

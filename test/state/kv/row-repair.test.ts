@@ -73,7 +73,7 @@ function bound(folder: Folder): Omit<Folder, 'open'> {
 }
 
 function helpedBy({ machine }: Replica): Replicas {
-  return { none: false, canReplace: true, ask: (request, done) => machine.machine.assist(request, done) }
+  return { none: false, canReplace: true, ask: (request, done) => machine.machine.answerRepair(request, done) }
 }
 
 t.test('a write to a damaged row waits until another replica has sent it', async t => {
@@ -282,7 +282,7 @@ t.test('lost effects are left out only if the log no longer contains their recor
   const { revision } = one.machine.machine
   await damage(one, effectsKey(batches[150]!.index))
   const reader = { base: 0, endBefore: () => 0, read: () => t.fail('the log is not read') }
-  one.machine.machine.lend(reader)
+  one.machine.machine.attachLog(reader)
   one.machine.machine.connect(helpedBy(other))
   const repair = (): Promise<void> => promised(done => one.machine.machine.repair(done))
   await t.rejects(repair(), { code: 'CORRUPT' }, 'the whole state has to be replaced')

@@ -59,7 +59,7 @@ class Machine {
     await this.harness.flush(this.#log.last)
     await this.harness.close()
     this.harness = await new Harness(this.#folder.path).open()
-    this.harness.machine.lend({
+    this.harness.machine.attachLog({
       base: 0,
       endBefore: () => 0,
       read: (from, _bytesMax, done) => {
