@@ -132,7 +132,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'snapshot',
-    summary: 'save, verify and restore backups, and list what a copy has',
+    summary: 'save, verify and restore backups, and list what a continuous backup has',
     load: async () => (await import('./snapshot.ts')).snapshot
   },
   {

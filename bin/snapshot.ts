@@ -1,4 +1,4 @@
-// `stretto snapshot save|verify|restore|list`: saves a backup of a running cluster, verifies it, or creates a cluster from it or from a copy.
+// `stretto snapshot save|verify|restore|list`: saves a backup file, and verifies or restores a file or a continuous backup.
 import { createReadStream, createWriteStream } from 'node:fs'
 import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -6,20 +6,24 @@ import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
 import { toPromise } from '../lib/base/process/to-promise.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
-import type { RestoreLimit } from '../lib/offline/copied-cluster.ts'
+import type { CopiedRange } from '../lib/offline/copy-ranges.ts'
+import type { NewCluster } from '../lib/offline/new-cluster.ts'
+import type { RestoredMoment } from '../lib/offline/restore-copy.ts'
+import { isStoreUrl, openObjectStore } from '../lib/server/options/backup-url.ts'
 import { parseDuration } from '../lib/server/options/durations.ts'
 import { readServerOptions } from '../lib/server/options/options.ts'
 import { readPath } from '../lib/server/options/paths.ts'
 import { formatSize } from '../lib/server/options/sizes.ts'
-import { isStoreUrl, openObjectStore } from '../lib/storage/backup/open-store.ts'
 import { syncFolder } from '../lib/storage/log/directory.ts'
 import { defaultEndpoints } from './support/client-options.ts'
 import { downloadBackup } from './support/download-backup.ts'
 import { addLoginOptions, type LoginOptions, readLogin } from './support/login-options.ts'
+import { readMoment } from './support/moment.ts'
 import { NodeHttp } from './support/node-http.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from './support/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from './support/print.ts'
 import { interruption } from './support/process-end.ts'
+import { restoreProgress } from './support/restore-progress.ts'
 import { printStartLine } from './support/start-line.ts'
 import { addTlsOptions, type TlsOptions } from './support/tls-options.ts'
 
@@ -41,14 +45,14 @@ export function snapshot(command: Command): void {
     .addArgument(new Argument('<action>', 'what to do').choices(Object.keys(actions)))
     .argument(
       '<place>',
-      "the backup file, '-' for standard output or input, or the URL of --copy-to for restore and list"
+      "the backup file, '-' for standard output or input, or the URL of --copy-to for verify, restore and list"
     )
     .option('--endpoints <list>', `save: nodes to connect to, host:port,... (default: ${defaultEndpoints})`)
     .option('--timeout <duration>', 'save: longest time without data from a node', '60s')
     .option('--id <id>', 'restore: id of this member (default: n1)')
     .option('--data-dir <dir>', 'restore: new data directory (default: ./stretto-data/ID)')
     .option('--cluster <list>', 'restore: all members of the new cluster, n1=host:port,... (default: only this one)')
-    .option('--at <time>', 'restore from a copy: a time such as 2026-12-23T10:15, or a revision (default: its end)')
+    .option('--at <time>', 'restore from a URL: a time such as 2026-12-23T10:15Z, or a revision (default: the newest)')
     .option('--without-users', 'restore: leave out users, roles and tokens, and allow every request')
   addTlsOptions(command)
   addLoginOptions(command)
@@ -60,8 +64,10 @@ To restore a cluster of several nodes, run restore on each machine with the same
 The new cluster gets a new cluster id, and its revisions start far above those of the old one.`
   )
   command.action((action: keyof typeof actions, place: string, options: SnapshotOptions) => {
-    if (isStoreUrl(place) && (action === 'save' || action === 'verify'))
-      throw new UsageError(`${action} needs a file: the URL of a copy is for restore and list`)
+    if (isStoreUrl(place) && action === 'save')
+      throw new UsageError('save needs a file: the URL of a continuous backup is for verify, restore and list')
+    if (options.at !== undefined && action !== 'restore') throw new UsageError(`--at is for restore, not for ${action}`)
+    if (isStoreUrl(place) && action === 'verify') return verifyUrl(place, options)
     if (!isStoreUrl(place)) readPath('the name of the file', place)
     return actions[action](place, options)
   })
@@ -169,38 +175,53 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
   const target = { id: order.id, directory: order.dataDir, cluster: order.cluster, withoutUsers }
   if (options.at !== undefined && !isStoreUrl(file))
     throw new UsageError('--at needs the URL of a copy: a backup file has one state only')
-  const restored = await runOffline(async () => {
+  const restored: NewCluster & { readonly restored?: RestoredMoment } = await runOffline(async () => {
     if (!isStoreUrl(file)) return withFile(file, copy => restoreBackup({ file: copy, ...target }))
     const { restoreCopy } = await import('../lib/offline/restore-copy.ts')
-    const limit = options.at === undefined ? {} : readLimit(options.at)
-    return restoreCopy({ store: openObjectStore(file, process.env), limit, ...target })
+    const limit = options.at === undefined ? {} : readMoment(options.at)
+    return restoreCopy({ store: openObjectStore(file, process.env), limit, progress: restoreProgress(), ...target })
   })
   if (outputOf(options) === 'json') return printJson(restored)
   printLine(
     formatText(`restored member ${restored.id} of the new cluster ${restored.clusterId} in ${restored.directory}`)
   )
+  if (restored.restored !== undefined) printLine(`it has ${momentText(restored.restored)}`)
   printStartLine(restored)
 }
 
-/** @throws UsageError */
-function readLimit(text: string): RestoreLimit {
-  if (/^\d+$/.test(text)) return { revision: Number(text) }
-  // A day alone would be one of UTC, and a time is local.
-  const time = Date.parse(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00` : text)
-  if (/^\d{4}-/.test(text) && !Number.isNaN(time)) return { time }
-  throw new UsageError(`'${text}' in --at is no time and no revision: write it as 2026-12-23T10:15, or as a number`)
+function momentText({ clusterId, time, index, revision }: RestoredMoment): string {
+  const position = revision === 0 ? `record ${index}` : `record ${index}, revision ${revision}`
+  return `the data of cluster ${clusterId} at ${new Date(time).toISOString()}, ${position}`
+}
+
+async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
+  const { verifyCopy } = await import('../lib/offline/verify-copy.ts')
+  const verified = await runOffline(() => verifyCopy(openObjectStore(url, process.env), restoreProgress()))
+  if (outputOf(options) === 'json') return printJson(verified)
+  const content =
+    verified.machine === 'key-value' ? `${verified.keys} keys` : "the state of an application's own machine"
+  printLine(`valid backup: it restores ${momentText(verified.restored)}: ${content}`)
+  await printRanges(verified.ranges)
 }
 
 async function list(url: string, options: SnapshotOptions): Promise<void> {
-  const { listCopies } = await import('../lib/offline/copied-cluster.ts')
-  const ranges = await runOffline(() => listCopies(openObjectStore(url, process.env)))
+  const { listCopies } = await import('../lib/offline/copy-ranges.ts')
+  const { readLineage } = await import('../lib/storage/backup/lineage.ts')
+  const store = openObjectStore(url, process.env)
+  const ranges = await runOffline(async () => listCopies(store, await readLineage(store)))
   if (outputOf(options) === 'json') return printJson(ranges)
-  const rows = ranges.map(({ clusterId, from, to, backups, lastIndex }) => [
+  if (ranges.length === 0) return printLine(formatText(`${url} has no backup that can be restored`))
+  await printRanges(ranges)
+}
+
+async function printRanges(ranges: readonly CopiedRange[]): Promise<void> {
+  const rows = ranges.map(({ clusterId, generation, from, to, backups, lastIndex }) => [
     clusterId,
     new Date(from).toISOString(),
     new Date(to).toISOString(),
     String(backups),
-    String(lastIndex)
+    String(lastIndex),
+    String(generation)
   ])
-  await printTable(['cluster', 'from', 'to', 'backups', 'last record'], rows)
+  await printTable(['cluster', 'from', 'to', 'backups', 'last record', 'generation'], rows)
 }

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { StrettoError } from '../lib/client/client.ts'
 import { isNearlyFull } from '../lib/node/health/disk-space.ts'
-import { type NodeStatus, redundancyText } from '../lib/server/http/status.ts'
+import { backupText, type NodeStatus, redundancyText } from '../lib/server/http/status.ts'
 import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
 import { formatSize } from '../lib/server/options/sizes.ts'
 import { addClientOptions, type ClientOptions } from './support/client-options.ts'
@@ -12,7 +12,7 @@ import { fetchHotKeys, formatHotKeys } from './support/hot-keys.ts'
 import { readLogin } from './support/login-options.ts'
 import { NodeHttp } from './support/node-http.ts'
 import { gatherReports, type NodeStatusReport } from './support/node-reports.ts'
-import { type Output, outputOf, printLine, tableText } from './support/print.ts'
+import { formatText, type Output, outputOf, printLine, tableText } from './support/print.ts'
 
 interface StatusOptions extends ClientOptions {
   readonly watch?: boolean
@@ -109,7 +109,9 @@ async function textOf(reports: readonly NodeStatusReport[], output: Output): Pro
     leader?.silentVoters === undefined
       ? ''
       : `: ${redundancyText(leader.members, leader.silentVoters, leader.differing)}`
-  return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${insecure}`
+  const backup = (leader ?? reports.find(({ status }) => status !== null)?.status)?.backup
+  const backupLine = backup == null ? '' : `\nbackup: ${formatText(backupText(backup))}`
+  return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${backupLine}${insecure}`
 }
 
 /** Whether a node is ready or why not, and what is left of a disk that fills up. */

@@ -115,3 +115,17 @@ tests:
         eval_time: 40m
         exp_samples:
           - { labels: '{alertname="StrettoCopyLate",instance="n2"}', value: 1 }
+  - name: a backup that stands still under changing leaders, and is then taken over
+    interval: 1m
+    input_series:
+      - { series: 'stretto_copy_restorable_timestamp_seconds{job="stretto",instance="n1"}', values: '0+60x20 1200x20' }
+      - { series: 'stretto_copy_refused{job="stretto",instance="n1"}', values: '0x35 1x5' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: []
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="StrettoCopyLate"}', value: 1 }
+          - { labels: '{alertname="StrettoCopyRefused"}', value: 1 }

@@ -98,12 +98,22 @@ groups:
           summary: 'No node of {{ $labels.job }} has served a complete backup for two days'
           runbook: docs/guides/troubleshooting.md#strettonobackup
       - alert: StrettoCopyLate
-        expr: stretto_copy_lag_seconds > 300
+        # All nodes report the second figure, so it also covers a cluster whose leader keeps changing.
+        expr: >-
+          stretto_copy_lag_seconds > 300
+          or on (job) time() - max by (job) (stretto_copy_restorable_timestamp_seconds > 0) > 300
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The copy outside the cluster lacks the writes of the last {{ $value | humanizeDuration }}'
+          summary: 'The continuous backup lacks the writes of the last {{ $value | humanizeDuration }}'
           runbook: docs/guides/troubleshooting.md#strettocopylate
+      - alert: StrettoCopyRefused
+        expr: max by (job) (stretto_copy_refused) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The continuous backup of {{ $labels.job }} belongs to another cluster'
+          runbook: docs/guides/troubleshooting.md#strettocopyrefused
       - alert: StrettoQuotaNearlyUsed
         expr: >-
           max by (job, prefix) (stretto_quota_used_bytes / stretto_quota_limit_bytes) > 0.9

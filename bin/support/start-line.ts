@@ -13,13 +13,13 @@ export interface CreatedMember {
 /** Where other machines reach the cluster, the command has the options that `start` then asks for. */
 export function printStartLine({ machine, id, directory, members }: CreatedMember): void {
   const list = members.map(member => `${member.id}=${member.address}`).join(',')
-  if (machine === 'application') {
-    const options = `id: '${id}', dataDir: '${directory}', cluster: '${list}'`
+  const options = `id: '${id}', dataDir: '${directory}', cluster: '${list}'`
+  if (machine === 'application')
     return printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
-  }
   const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
   const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt`
   printLine(formatText(`start it with: stretto start --id ${id} --data-dir ${directory} --cluster ${list}${tls}`))
+  printLine(formatText(`or in an application: startStore({ ${options}, ... })`))
   if (isLocal) return
   printLine(formatText(`certificates: stretto certs --cluster ${list}`))
   printLine('without TLS, on a trusted network: --peer-secret-file FILE --insecure instead of the --tls options')

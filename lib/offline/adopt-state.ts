@@ -3,9 +3,9 @@ import { StrettoError } from '../base/errors.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { writeMembership } from '../protocol/membership.ts'
 import type { LogId, Membership } from '../raft/types.ts'
+import { type ClusterOrigin, withClusterOrigin } from '../state/cluster-origin.ts'
 import { packOnlyRoot } from '../state/kv/auth/auth-row.ts'
 import { decodeSidecar, encodeSidecar, type Sidecar } from '../state/sidecar.ts'
-import { createStateFiles } from '../storage/files/state-files.ts'
 import { RowBatch } from '../storage/lsm/batch.ts'
 import {
   authKey,
@@ -16,7 +16,7 @@ import {
   writeHead,
   writePacked
 } from '../storage/rows/row-format.ts'
-import { type MachineKind, stateMachineOf } from './state-folder.ts'
+import { type MachineKind, type StateLocation, stateMachineOf } from './state-folder.ts'
 
 /**
  * The revision of the store rises by this: no revision and no fencing token that the old cluster has issued, or may
@@ -36,26 +36,30 @@ export interface AdoptionOptions {
   readonly membership: Membership
   /** `removed`: every request is allowed again; `lost`: only `root` can log in, with a client certificate. */
   readonly users: 'kept' | 'removed' | 'lost'
+  readonly origin: ClusterOrigin
+  /** The first revision of a key-value store, where `revisionOffset` above that of the state is not enough. */
+  readonly revision?: number | undefined
 }
 
-export function adoptState(folder: string, options: AdoptionOptions): Promise<AdoptedState> {
-  return options.kind === 'key-value' ? adoptStore(folder, options) : adoptApplication(folder, options)
+export function adoptState(location: StateLocation, options: AdoptionOptions): Promise<AdoptedState> {
+  return options.kind === 'key-value' ? adoptStore(location, options) : adoptApplication(location, options)
 }
 
 /** The rows stay as they are, but for the head: all history before the new revision is compacted. */
-async function adoptStore(folder: string, { last, membership, users }: AdoptionOptions): Promise<AdoptedState> {
-  const store = createStateFiles(folder)
+async function adoptStore(location: StateLocation, options: AdoptionOptions): Promise<AdoptedState> {
+  const { last, users } = options
+  const store = location.rows()
   await toPromise(done => store.open(done))
   try {
     const row = store.get(headKey)
     const head = row === undefined ? null : readHead(row)
     const sidecar = head === null ? null : decodeSidecar(head.sidecar)
     if (head === null || sidecar === null) throw incomplete()
-    const revision = head.revision + revisionOffset
+    const revision = Math.max(options.revision ?? 0, head.revision + revisionOffset)
     const flush = flushRowKey(revision)
     const batch = new RowBatch()
     batch.put(flush, writeFlushRow(flush, last))
-    const changed = { ...head, revision, compacted: revision, sidecar: withMembers(sidecar, last, membership) }
+    const changed = { ...head, revision, compacted: revision, sidecar: adoptSidecar(sidecar, options) }
     batch.put(headKey, writeHead(changed))
     if (users === 'removed') batch.del(authKey)
     if (users === 'lost') batch.put(authKey, writePacked(authKey, packOnlyRoot()))
@@ -66,13 +70,14 @@ async function adoptStore(folder: string, { last, membership, users }: AdoptionO
   }
 }
 
-async function adoptApplication(folder: string, { kind, last, membership }: AdoptionOptions): Promise<AdoptedState> {
-  const machine = stateMachineOf(folder, kind)
+async function adoptApplication(location: StateLocation, options: AdoptionOptions): Promise<AdoptedState> {
+  const { kind, last } = options
+  const machine = stateMachineOf(location, kind)
   try {
     const { sidecar: bytes } = await toPromise<{ readonly sidecar: Uint8Array | null }>(done => machine.open(done))
     const sidecar = bytes === null ? null : decodeSidecar(bytes)
     if (sidecar === null) throw incomplete()
-    await toPromise(done => machine.flush(last, withMembers(sidecar, last, membership), done))
+    await toPromise(done => machine.flush(last, adoptSidecar(sidecar, options), done))
     return { revision: 0, machineVersion: sidecar.machineVersion }
   } finally {
     await toPromise(done => machine.close(done))
@@ -80,9 +85,10 @@ async function adoptApplication(folder: string, { kind, last, membership }: Adop
 }
 
 /** All members begin with this state: it cannot differ from that of a majority, as it may have in the old cluster. */
-function withMembers(sidecar: Sidecar, last: LogId, membership: Membership): Uint8Array {
+function adoptSidecar(sidecar: Sidecar, { last, membership, origin }: AdoptionOptions): Uint8Array {
   const stored = { index: last.index, bytes: writeMembership(membership) }
-  return encodeSidecar({ ...sidecar, membership: stored, hash: { ...sidecar.hash, divergedAt: 0 } })
+  const settings = withClusterOrigin(sidecar.settings, origin)
+  return encodeSidecar({ ...sidecar, settings, membership: stored, hash: { ...sidecar.hash, divergedAt: 0 } })
 }
 
 function incomplete(): StrettoError {

@@ -1,174 +1,131 @@
-// Finds and reads what a copy of a cluster can restore (`--copy-to`).
-import { open } from 'node:fs/promises'
-import { readU32, readU64 } from '../base/bytes.ts'
-import { StrettoError } from '../base/errors.ts'
-import { UsageError } from '../base/usage-error.ts'
-import { blockHeaderBytes, readBlock } from '../protocol/block.ts'
-import { recordOffset } from '../protocol/record.ts'
-import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../raft/types.ts'
-import {
-  type CopiedLog,
-  type CopiedState,
-  logNameBefore,
-  logPrefix,
-  logsAfter,
-  readLogNames,
-  readStateNames,
-  statePrefix
-} from '../storage/backup/copy-names.ts'
+// Reads the objects of a restore plan from a continuous backup, and checks them on the way.
+import { concatBytes } from '../base/bytes.ts'
+import { type Block, lastIndexOf } from '../raft/types.ts'
+import { type BackupHeader, backupHeaderLength, readBackupHeader } from '../storage/backup/backup-format.ts'
+import { chainsDiffer, clusterTimeOf, readLogObject, readObject } from '../storage/backup/copy-catalog.ts'
+import type { CopiedState } from '../storage/backup/copy-names.ts'
+import { damagedObjectError } from '../storage/backup/lineage.ts'
 import type { ObjectStore } from '../storage/backup/object-store.ts'
+import { checkBackup } from './backup-file.ts'
+import type { RestorePlan } from './restore-plan.ts'
+import { type MachineKind, machineKindOf } from './state-folder.ts'
 
-const endless = Number.POSITIVE_INFINITY
-const readsAtOnce = 16
-const noBytes = Promise.resolve(new Uint8Array())
+/** Small objects are limited by their number, large ones by their size. */
+const readsAheadMax = 64
+const bytesAheadMax = 33_554_432
+/** Assumed for an object whose name does not say its size. */
+const usualObjectBytes = 4_194_304
+const pieceBytes = 1_048_576
 
-/** How far to restore. */
-export interface RestoreLimit {
-  /** Milliseconds since 1970. */
-  readonly time?: number | undefined
-  readonly index?: Index | undefined
-  /** Of the key-value store. */
-  readonly revision?: number | undefined
+/** Called after each object that has been read. */
+export type ObjectRead = () => void
+
+export interface OpenCopiedState {
+  readonly header: BackupHeader
+  readonly kind: MachineKind
+  /** Can be read once. It fails before its end if the checksum of the whole does not match. */
+  readonly snapshot: AsyncIterable<Uint8Array>
 }
 
-/** A backup and the log after it. */
-export interface CopiedPoint {
-  readonly state: CopiedState
-  readonly logs: readonly CopiedLog[]
-  readonly limit: RestoreLimit
-}
-
-/** What can be restored without a gap. Field names are a contract: `stretto snapshot list -o json`. */
-export interface CopiedRange {
-  readonly clusterId: string
-  /** Milliseconds since 1970. */
-  readonly from: number
-  readonly to: number
-  readonly firstIndex: Index
-  readonly lastIndex: Index
-  readonly backups: number
-}
-
-/** In the order of time. */
-export async function listCopies(store: ObjectStore): Promise<CopiedRange[]> {
-  const names = await store.list('')
-  const clusters = new Set(readStateNames(names).map(({ cluster }) => cluster))
-  const ranges = [...clusters].flatMap(clusterId => {
-    const states = readStateNames(names.filter(name => name.startsWith(statePrefix(clusterId))))
-    return rangesOf(states, readLogNames(names.filter(name => name.startsWith(logPrefix(clusterId)))))
-  })
-  return ranges.toSorted((a, b) => a.from - b.from)
-}
-
-/** A backup that the log before it reaches continues the range. */
-function rangesOf(states: readonly CopiedState[], logs: readonly CopiedLog[]): CopiedRange[] {
-  const ranges: CopiedRange[] = []
-  for (const { cluster: clusterId, index, time } of states) {
-    const end = logsAfter(logs, index).at(-1)
-    const reached = { to: Math.max(time, end?.time ?? 0), lastIndex: end?.last ?? index }
-    const range = ranges.at(-1)
-    if (range === undefined || index > range.lastIndex)
-      ranges.push({ clusterId, from: time, firstIndex: index, backups: 1, ...reached })
-    else ranges[ranges.length - 1] = { ...range, ...reached, backups: range.backups + 1 }
-  }
-  return ranges
-}
-
-/** Null if the cluster has no backup at the limit or before. `cluster`: absent for the one that was there at that time. */
-export async function findPoint(
+/** @throws StrettoError CORRUPT */
+export async function openCopiedState(
   store: ObjectStore,
-  limit: RestoreLimit,
-  cluster?: string
-): Promise<CopiedPoint | null> {
-  const { time = endless, index = endless, revision = endless } = limit
-  const states = readStateNames(await store.list(cluster === undefined ? '' : statePrefix(cluster)))
-  const state = states
-    .filter(each => each.time <= time && each.index <= index && each.revision <= revision)
-    .toSorted((a, b) => a.time - b.time || a.index - b.index)
-    .at(-1)
-  if (state === undefined) return null
-  const names = await store.list(logPrefix(state.cluster), logNameBefore(state.cluster, state.index))
-  return { state, logs: logsAfter(readLogNames(names), state.index), limit }
+  { generation, state }: Pick<RestorePlan, 'generation' | 'state'>,
+  objectRead: ObjectRead = () => {}
+): Promise<OpenCopiedState> {
+  const damaged = (): Error => damagedObjectError(store, state.parts[0]!.replace(/[^/]+$/, ''))
+  const file = checkBackup(partsOf(store, state, objectRead))
+  const nextPart = async (): Promise<Uint8Array | null> => {
+    const part = await file.next().catch((error: Error & { readonly code?: string }) => {
+      throw error.code === 'CORRUPT' ? damaged() : error
+    })
+    return part.done === true ? null : part.value
+  }
+  let first = (await nextPart()) ?? new Uint8Array()
+  const headerBytes = backupHeaderLength(first)
+  const header = readBackupHeader(first.subarray(0, headerBytes))
+  if (header.clusterId !== generation.cluster || header.last.index !== state.index) throw damaged()
+  if (first.length === headerBytes) first = concatBytes([first, (await nextPart()) ?? new Uint8Array()])
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    let left = header.size
+    for (let part: Uint8Array | null = first.subarray(headerBytes); part !== null; part = await nextPart()) {
+      for (let at = 0; at < part.length && left > 0; at += pieceBytes) {
+        const piece = part.subarray(at, at + Math.min(pieceBytes, left))
+        left -= piece.length
+        yield piece
+      }
+    }
+    if (left > 0) throw damaged()
+  }
+  return { header, kind: machineKindOf(first.subarray(headerBytes)), snapshot: snapshot() }
 }
 
-/** Writes the backup file. */
-export async function downloadState(store: ObjectStore, { parts }: CopiedState, file: string): Promise<void> {
-  const handle = await open(file, 'wx', 0o600)
-  try {
-    for (const name of parts) await handle.write(await read(store, name))
-  } finally {
-    await handle.close()
+async function* partsOf(
+  store: ObjectStore,
+  { parts, bytes }: CopiedState,
+  objectRead: ObjectRead
+): AsyncGenerator<Uint8Array> {
+  for await (const [, part] of readAhead(
+    parts,
+    () => bytes / parts.length,
+    name => readObject(store, name)
+  )) {
+    objectRead()
+    yield part
   }
+}
+
+/** The blocks of one object that a restore applies. */
+export interface CopiedBlocks {
+  readonly blocks: readonly Block[]
+  /** Added to the cluster time of a block, it gives the time of the wall clock. */
+  readonly timeOffset: number
 }
 
 /**
- * The blocks after the backup up to the limit, in order; those of one object at a time.
+ * The blocks after the full backup, in order and without a gap in their chain.
  * @throws StrettoError CORRUPT
  */
 export async function* copiedBlocks(
   store: ObjectStore,
-  { state, logs, limit }: CopiedPoint
-): AsyncGenerator<readonly Block[]> {
-  const { time = endless, index = endless } = limit
-  let end: Pick<ChainedLogId, 'index'> & { readonly chain: number | null } = { index: state.index, chain: null }
-  for await (const [log, bytes] of readAhead(store, logs)) {
-    const blocks = blocksIn(bytes, log)
-    const lastStamp = stampOf(blocks.at(-1)!)
-    const taken: Block[] = []
-    for (const block of blocks) {
-      const last = lastIndexOf(block)
-      if (last <= end.index) continue
-      if (last > index || log.time - (lastStamp - stampOf(block)) > time) return yield taken
-      if (end.chain !== null && (block.first !== end.index + 1 || block.previousChain !== end.chain)) throw damaged(log)
-      taken.push(block)
-      end = { index: last, chain: block.chain }
-    }
-    yield taken
+  { state, logs, index }: RestorePlan,
+  objectRead: ObjectRead = () => {}
+): AsyncGenerator<CopiedBlocks> {
+  let end = { index: state.index, chain: state.chain }
+  for await (const [log, all] of readAhead(
+    logs,
+    ({ bytes }) => bytes,
+    each => readLogObject(store, each)
+  )) {
+    objectRead()
+    const blocks = all.filter(block => lastIndexOf(block) > end.index && lastIndexOf(block) <= index)
+    const [first, last] = [blocks[0], blocks.at(-1)]
+    if (first === undefined || last === undefined) continue
+    if (first.first > end.index + 1 || chainsDiffer(first.previousChain, end.chain))
+      throw damagedObjectError(store, `${log.name} does not continue record ${end.index}`)
+    end = { index: lastIndexOf(last), chain: last.chain }
+    yield { blocks, timeOffset: log.time - clusterTimeOf(all.at(-1)!) }
   }
 }
 
-/** Several objects are on their way at the same time. */
-async function* readAhead(
-  store: ObjectStore,
-  logs: readonly CopiedLog[]
-): AsyncGenerator<readonly [CopiedLog, Uint8Array]> {
-  const reads: Promise<Uint8Array>[] = []
-  for (const [at, log] of logs.entries()) {
-    for (; reads.length < Math.min(logs.length, at + readsAtOnce); ) {
-      const reading = read(store, logs[reads.length]!.name)
-      // Whoever awaits it gets its error.
+/** Yields the items with their content in order, while the next ones are being read. */
+export async function* readAhead<Item, Content>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+  read: (item: Item) => Promise<Content>
+): AsyncGenerator<readonly [Item, Content]> {
+  const sizeOf = (item: Item): number => bytesOf(item) || usualObjectBytes
+  const reads: Promise<Content>[] = []
+  let [next, bytes] = [0, 0]
+  for (const item of items) {
+    for (; next < items.length && reads.length < readsAheadMax && bytes < bytesAheadMax; next++) {
+      const reading = read(items[next]!)
+      // The error is thrown when it is the turn of this item.
       reading.catch(() => {})
       reads.push(reading)
+      bytes += sizeOf(items[next]!)
     }
-    yield [log, await reads[at]!]
-    reads[at] = noBytes
+    yield [item, await reads.shift()!]
+    bytes = reads.length === 0 ? 0 : bytes - sizeOf(item)
   }
-}
-
-function blocksIn(bytes: Uint8Array, log: CopiedLog): Block[] {
-  const blocks: Block[] = []
-  for (let at = 0; at < bytes.length; ) {
-    const length = at + 4 <= bytes.length ? readU32(bytes, at) : 0
-    const block = length === 0 ? null : readBlock(bytes.subarray(at, at + length))
-    if (block === null) throw damaged(log)
-    blocks.push(block)
-    at += length
-  }
-  if (blocks[0]?.first !== log.first || lastIndexOf(blocks.at(-1)!) !== log.last) throw damaged(log)
-  return blocks
-}
-
-/** Cluster time of its records. */
-function stampOf(block: Block): number {
-  return readU64(block.bytes, blockHeaderBytes + recordOffset.time)
-}
-
-async function read(store: ObjectStore, name: string): Promise<Uint8Array> {
-  const bytes = await store.get(name)
-  if (bytes === null) throw new UsageError(`${name} in ${store.url} was removed meanwhile: try again`)
-  return bytes
-}
-
-function damaged({ name }: CopiedLog): StrettoError {
-  return new StrettoError('CORRUPT', `the copy is damaged: ${name}`)
 }

@@ -5,7 +5,7 @@ import { writeMembership } from '../protocol/membership.ts'
 import { encodeProposal, recordKind, recordOffset } from '../protocol/record.ts'
 import { type ChainedLogId, type LogStart, lastIndexOf } from '../raft/types.ts'
 import { writeBase } from '../storage/log/base-record.ts'
-import { baseKey } from '../storage/log/block-index.ts'
+import { baseKey, blockBound, blocksEnd } from '../storage/log/block-index.ts'
 import { type Level, synced } from '../storage/log/leveldb.ts'
 import { type TakeBlocks, writeBlocks } from './rewrite-log.ts'
 
@@ -26,7 +26,11 @@ export async function writeInitialLog(
   clusterId: string,
   earlier: EarlierLog | null
 ): Promise<ChainedLogId> {
-  await level.batch([{ type: 'put', key: baseKey(), value: writeBase({ base, clusterId, format: 2 }) }], synced)
+  // An interrupted attempt may have left blocks, perhaps of another history.
+  const left = await level.keys({ gte: blockBound(0), lt: blocksEnd() }).all()
+  const deletions = left.map(key => ({ type: 'del', key }) as const)
+  const value = writeBase({ base, clusterId, format: 2 })
+  await level.batch([...deletions, { type: 'put', key: baseKey(), value }], synced)
   const { index, term, chain } = base
   let tail: ChainedLogId = { index, term, chain }
   if (earlier === null) return tail

@@ -12,6 +12,7 @@ import { toPromise } from '../base/process/to-promise.ts'
 import { type BootstrappedCluster, clusterIdOf } from '../network/bootstrap.ts'
 import type { CommandOwner } from '../protocol/record.ts'
 import { type ChainedLogId, logOrigin, type Member, type Membership, memberKey, type NodeId } from '../raft/types.ts'
+import type { ClusterOrigin } from '../state/cluster-origin.ts'
 import { withLogDatabase } from '../storage/leveldb/create-database.ts'
 import { stateDirectoryName } from '../storage/log/base-record.ts'
 import { syncFolder } from '../storage/log/directory.ts'
@@ -23,7 +24,7 @@ import { isAbandoned, removeAbandoned } from './abandoned-files.ts'
 import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
-import { restoreState } from './state-folder.ts'
+import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-folder.ts'
 import { withPlace } from './temporary-folder.ts'
 
 /** A member of the new cluster. */
@@ -42,6 +43,9 @@ export interface InitialContent {
   readonly earlier?: EarlierLog | null
   /** `removed`: every request is allowed again; `lost`: only `root` can log in, with a client certificate. Default: `kept`. */
   readonly users?: 'kept' | 'removed' | 'lost'
+  readonly origin: ClusterOrigin
+  /** The first revision of a key-value store. Default: 2^32 above that of the state. */
+  readonly revision?: number
 }
 
 export interface NewClusterOptions extends InitialContent {
@@ -66,25 +70,30 @@ export interface NewCluster {
 }
 
 /** @throws OpenError if the directory is not empty; StrettoError CORRUPT if the snapshot is not complete */
-export async function createClusterFromState({
-  directory,
-  id,
-  initialMembers,
-  ...content
-}: NewClusterOptions): Promise<NewCluster> {
+export function createClusterFromState(options: NewClusterOptions): Promise<NewCluster> {
+  return createClusterWith(options.directory, () => Promise.resolve(options))
+}
+
+/** The same for content that has to be prepared first. `prepare` may keep states on the disk of the new directory. */
+export async function createClusterWith(
+  directory: string,
+  prepare: (disk: StateDisk) => Promise<Omit<NewClusterOptions, 'directory'>>
+): Promise<NewCluster> {
   const exists = await requireEmptyDirectory(directory)
   const target = resolve(directory)
   const partialStart = exists ? join(target, partialName) : `${target}.${partialName}`
   const partial = `${partialStart}${process.pid}`
-  const membership = membershipOf(initialMembers)
-  const clusterId = clusterIdOf(membership)
-  const { incarnation } = initialMembers.find(member => member.id === id)!
   await removeAbandoned(partialStart)
   await makeParents(dirname(target))
   try {
     await mkdir(partial, { mode: 0o700 })
+    const disk = stateDiskIn(partial)
+    const { id, initialMembers, ...content } = await prepare(disk)
+    const membership = membershipOf(initialMembers)
+    const clusterId = clusterIdOf(membership)
+    const { incarnation } = initialMembers.find(member => member.id === id)!
     const { machine, revision, tail } = await withLogDatabase(join(partial, 'log'), level =>
-      fillMember(partial, level, { membership, clusterId }, content)
+      fillMember(disk, level, { membership, clusterId }, content)
     )
     await writeInitialMetadata(join(partial, metadataName), { id, incarnation }, tail, clusterId)
     await giveToOwnerOf(exists ? target : dirname(target), partial)
@@ -102,18 +111,16 @@ export async function createClusterFromState({
 
 /** Writes the state and the log of a member. `level`: the open database of the log. Returns the end of the log. */
 export async function fillMember(
-  directory: string,
+  disk: StateDisk,
   level: Level,
   { membership, clusterId }: BootstrappedCluster,
-  { snapshot, earlier = null, users = 'kept' }: InitialContent
+  { snapshot, earlier = null, users = 'kept', origin, revision }: InitialContent
 ): Promise<Pick<NewCluster, 'machine' | 'revision'> & { readonly tail: ChainedLogId }> {
-  const state = join(directory, stateDirectoryName(stateNumber))
-  // An earlier attempt may have been interrupted.
-  await rm(state, { recursive: true, force: true })
-  await mkdir(state, { mode: 0o700 })
+  const state = await emptyStateOn(disk, stateDirectoryName(stateNumber))
   const restored = snapshot === null ? null : await restoreState(state, snapshot)
   const { last, kind } = restored ?? { last: logOrigin, kind: 'memory' }
-  const adopted = restored === null ? nothing : await adoptState(state, { ...restored, membership, users })
+  const adopted =
+    restored === null ? nothing : await adoptState(state, { ...restored, membership, users, origin, revision })
   const start = earlier?.start ?? { ...last, chain: crc32(clusterId), machineVersion: adopted.machineVersion }
   const tail = await writeInitialLog(level, { ...start, membership, state: stateNumber }, clusterId, earlier)
   return { machine: kind === 'key-value' ? kind : 'application', revision: adopted.revision, tail }

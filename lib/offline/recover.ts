@@ -26,7 +26,7 @@ import {
 import { piecesOf, replayLog } from './replay-log.ts'
 import { forEachBlockBatch, rescueIfNeeded, type TakeBlocks } from './rewrite-log.ts'
 import { isSingleKey, type LostRange, type Salvage, type StateLosses, salvageIfNeeded } from './salvage-state.ts'
-import { stateMachineOf } from './state-folder.ts'
+import { stateIn, stateMachineOf } from './state-folder.ts'
 import { asDataFault, exists } from './temporary-folder.ts'
 
 /** Field names are a contract: `stretto recover -o json`. */
@@ -279,7 +279,8 @@ export async function recoverCluster({ comparison, directory, id, address }: Rec
     }
     const seed = createHash('sha256').update(comparison.clusterId).update(randomBytes(32)).digest('hex')
     const initialMembers = [{ id, address, incarnation: seed.slice(0, 16) }]
-    const target = { directory, id, initialMembers }
+    const origin = { cluster: comparison.clusterId, index: reachOf(best).index, replaces: [comparison.clusterId] }
+    const target = { directory, id, initialMembers, origin }
     if (await isOfApplication(check)) return recoverApplication(target, best.directory, check, scratch)
     const machine = await applyAll(check, scratch)
     try {
@@ -300,7 +301,7 @@ export async function recoverCluster({ comparison, directory, id, address }: Rec
 
 /** The new directory has the state of the survivor, and the whole log after it for the program of the application. */
 async function recoverApplication(
-  target: Pick<NewClusterOptions, 'directory' | 'id' | 'initialMembers'>,
+  target: Pick<NewClusterOptions, 'directory' | 'id' | 'initialMembers' | 'origin'>,
   survivor: string,
   { log, state }: DirectoryCheck,
   scratch: string
@@ -314,8 +315,8 @@ async function recoverApplication(
   const name = state!.name
   const isInMemory = await exists(join(survivor, name, memoryStateName))
   const machine = isInMemory
-    ? stateMachineOf(join(survivor, name), 'memory')
-    : stateMachineOf(join(scratch, name), 'tables')
+    ? stateMachineOf(stateIn(join(survivor, name)), 'memory')
+    : stateMachineOf(stateIn(join(scratch, name)), 'tables')
   try {
     await toPromise(done => machine.open(error => done(error)))
     const source = await toPromise<SnapshotSource | null>(done => machine.snapshot(done))
@@ -332,5 +333,5 @@ async function applyAll({ log, state }: DirectoryCheck, scratch: string): Promis
     folder = join(scratch, 'rebuilt')
     await mkdir(folder)
   }
-  return replayLog(folder, take => forEachBlockBatch(log, take))
+  return replayLog(stateIn(folder), take => forEachBlockBatch(log, take))
 }

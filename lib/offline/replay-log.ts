@@ -1,25 +1,24 @@
 // Executes the records of a log on a key-value state, as a node does.
-import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { LogId } from '../raft/types.ts'
 import { KvMachine } from '../state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../state/replicated-machine.ts'
-import { createStateFiles } from '../storage/files/state-files.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import type { TakeBlocks } from './rewrite-log.ts'
+import type { StateLocation } from './state-folder.ts'
 
 const flushBytes = 33_554_432
 const pieceBytes = 1_048_576
 
 /**
- * Opens the state in `folder` and applies all blocks that `forEachBatch` gives; it can ask for the revision in between. Everything is
+ * Opens the state and applies all blocks that `forEachBatch` gives; it can ask for the revision in between. Everything is
  * flushed when this resolves. Close the machine.
  */
 export async function replayLog(
-  folder: string,
+  { rows, env }: StateLocation,
   forEachBatch: (take: TakeBlocks, revision: () => number) => Promise<void>
 ): Promise<ReplicatedMachine> {
-  const store = new KvMachine(createStateFiles(folder), realEnv())
+  const store = new KvMachine(rows(), env)
   const machine = new ReplicatedMachine(store)
   const flush = (): Promise<LogId> => toPromise<LogId>(done => machine.flush(done))
   const take: TakeBlocks = async blocks => {

@@ -12,7 +12,7 @@ import { readBackup } from './backup-file.ts'
 import { checkState } from './check-state.ts'
 import { type MemberFacts, membersOf } from './inspect.ts'
 import { createClusterFromState, type InitialMember, type NewCluster, requireEmptyDirectory } from './new-cluster.ts'
-import { restoreState, stateMachineOf } from './state-folder.ts'
+import { restoreState, stateIn, stateMachineOf } from './state-folder.ts'
 import { withTemporaryFolder } from './temporary-folder.ts'
 
 /** Field names are a contract: `stretto snapshot verify -o json`. */
@@ -44,8 +44,8 @@ export async function verifyBackup(file: string): Promise<VerifiedBackup> {
     const restored = join(scratch, 'restored')
     const folder = join(restored, name)
     await mkdir(folder, { recursive: true })
-    const { last, kind } = await restoreState(folder, snapshot())
-    const again = await measure(stateMachineOf(folder, kind))
+    const { last, kind } = await restoreState(stateIn(folder), snapshot())
+    const again = await measure(stateMachineOf(stateIn(folder), kind))
     if (last.index !== header.last.index || last.term !== header.last.term) throw differs('ends at another record')
     if (again.size !== header.size || again.hash !== header.hash) throw differs('is not what was saved')
     const state = await checkState(restored, name, scratch)
@@ -108,12 +108,13 @@ export async function restoreBackup({
   withoutUsers = false
 }: RestoreOptions): Promise<NewCluster> {
   await requireEmptyDirectory(directory)
-  const { fingerprint, snapshot } = await readBackup(file)
+  const { header, fingerprint, snapshot } = await readBackup(file)
   return createClusterFromState({
     directory,
     id,
     initialMembers: membersFrom(fingerprint, cluster, withoutUsers),
     snapshot: snapshot(),
+    origin: { cluster: header.clusterId, index: header.last.index, replaces: [header.clusterId] },
     users: withoutUsers ? 'removed' : 'kept'
   })
 }

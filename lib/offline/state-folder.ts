@@ -1,6 +1,7 @@
 // Opens the state in a folder as a state machine, without the program that it belongs to: that of an application can be copied, but
 // executes no commands.
 import { join } from 'node:path'
+import type { Env } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'
@@ -8,20 +9,51 @@ import type { LogId } from '../raft/types.ts'
 import { applicationVersionMax } from '../state/application/command-execution.ts'
 import { fromMemoryMachine, type StateContext } from '../state/application/in-memory-machine.ts'
 import { isMemorySnapshot } from '../state/application/in-memory-snapshot.ts'
-import { memoryStateName } from '../state/application/state-file.ts'
+import { memoryStateName, type StateFile } from '../state/application/state-file.ts'
 import { fromTableMachine } from '../state/application/table-machine-adapter.ts'
 import { KvMachine } from '../state/kv/kv-machine.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { AtomicStateFile } from '../storage/files/atomic-state-file.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
+import { type Directory, FileDirectory } from '../storage/log/directory.ts'
+import type { RowStore } from '../storage/rows/row-store.ts'
 import { isApplicationStream } from '../storage/rows/snapshot-stream.ts'
 
 /** `tables` and `memory`: those of an application. */
 export type MachineKind = 'key-value' | 'tables' | 'memory'
 
+/** The files of one state, in a real directory or on a simulated disk. */
+export interface StateLocation {
+  readonly env: Env
+  readonly rows: () => RowStore
+  /** For a machine in memory. */
+  readonly file: () => StateFile
+}
+
+/** A directory that holds states. */
+export interface StateDisk {
+  readonly directory: Pick<Directory, 'create' | 'remove'>
+  readonly state: (name: string) => StateLocation
+}
+
+export function stateIn(folder: string): StateLocation {
+  const file = (): StateFile => new AtomicStateFile(join(folder, memoryStateName))
+  return { env: realEnv(), rows: () => createStateFiles(folder), file }
+}
+
+export function stateDiskIn(path: string): StateDisk {
+  return { directory: new FileDirectory(path), state: name => stateIn(join(path, name)) }
+}
+
+/** Creates an empty state directory, in place of what an interrupted attempt may have left. */
+export async function emptyStateOn({ directory, state }: StateDisk, name: string): Promise<StateLocation> {
+  await toPromise(done => directory.remove(name, done))
+  await toPromise(done => directory.create(name, done))
+  return state(name)
+}
+
 /** Not open yet. */
-export function stateMachineOf(folder: string, kind: MachineKind): StateMachine {
-  const env = realEnv()
+export function stateMachineOf({ env, rows, file }: StateLocation, kind: MachineKind): StateMachine {
   if (kind === 'memory') {
     let state: Uint8Array = new Uint8Array()
     // It accepts the form of any version, and saves the state in the form in which it was loaded.
@@ -34,9 +66,9 @@ export function stateMachineOf(folder: string, kind: MachineKind): StateMachine 
         machine.version = context!.version
       }
     }
-    return fromMemoryMachine(machine, new AtomicStateFile(join(folder, memoryStateName)), env)
+    return fromMemoryMachine(machine, file(), env)
   }
-  const store = createStateFiles(folder)
+  const store = rows()
   return kind === 'tables' ? fromTableMachine(withoutProgram, store, env) : new KvMachine(store, env)
 }
 
@@ -52,11 +84,14 @@ export interface RestoredSnapshot {
 }
 
 /** Restores the snapshot to the empty folder. */
-export async function restoreState(folder: string, snapshot: AsyncIterable<Uint8Array>): Promise<RestoredSnapshot> {
+export async function restoreState(
+  location: StateLocation,
+  snapshot: AsyncIterable<Uint8Array>
+): Promise<RestoredSnapshot> {
   const pieces = snapshot[Symbol.asyncIterator]()
   let piece = await pieces.next()
-  const kind = piece.done === true ? 'key-value' : kindOf(piece.value)
-  const machine = stateMachineOf(folder, kind)
+  const kind = piece.done === true ? 'key-value' : machineKindOf(piece.value)
+  const machine = stateMachineOf(location, kind)
   try {
     const sink = machine.restore()
     for (; piece.done !== true; piece = await pieces.next()) {
@@ -71,7 +106,8 @@ export async function restoreState(folder: string, snapshot: AsyncIterable<Uint8
   }
 }
 
-function kindOf(snapshot: Uint8Array): MachineKind {
+/** `snapshot`: its first piece. */
+export function machineKindOf(snapshot: Uint8Array): MachineKind {
   if (isMemorySnapshot(snapshot)) return 'memory'
   return isApplicationStream(snapshot) ? 'tables' : 'key-value'
 }

@@ -154,6 +154,11 @@ export class ReplicatedMachine {
     return () => void (this.#snapshots = this.#snapshots.filter(other => other !== waiting))
   }
 
+  /** A call of `snapshot` waits for a flush. */
+  get isFlushAwaited(): boolean {
+    return this.#snapshots.length > 0
+  }
+
   /** Encodes the sidecar (layout: `sidecar.ts`): but for kept results, equal on all replicas that have applied the same log. */
   sidecar(): Uint8Array {
     assert(this.#done === null, 'the state is whole only between two applies')

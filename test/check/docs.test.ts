@@ -121,7 +121,8 @@ const stillStarting = await (async () => {
     stateBytes: 0,
     uptimeMs: 0,
     version: '0',
-    certificateExpiresAt: null
+    certificateExpiresAt: null,
+    backup: null
   })
 })()
 

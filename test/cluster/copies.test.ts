@@ -1,5 +1,5 @@
 // The copy of a cluster outside of it: written by the leader, listed, and restored at a time or revision.
-import { renameSync, rmSync } from 'node:fs'
+import { readdirSync, renameSync, rmSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/server/embed.ts'
@@ -53,7 +53,8 @@ t.test('each moment of a store can be restored from its copy', async t => {
   const { revision } = await store.db.put('a', 'second')
   const between = await copied(copyTo, store)
   for (let number = 0; number < 200; number++) await store.db.put('a', `bad ${number}`)
-  // An ordered stop sends the last records.
+  const [together] = await Promise.all([store.db.put('b', '1'), store.db.delete('b')])
+  // An orderly stop sends the last records.
   await store.stop()
 
   t.match(await listed(copyTo), [{ backups: 1 }])
@@ -61,6 +62,15 @@ t.test('each moment of a store can be restored from its copy', async t => {
   t.equal((await (await restored(t, copyTo, '--at', new Date(between).toISOString())).db.get('a'))?.value, 'second')
   t.equal((await (await restored(t, copyTo, '--at', `${revision}`)).db.get('a'))?.value, 'second')
   t.equal((await (await restored(t, copyTo, '--at', `${revision + 100}`)).db.get('a'))?.value, 'bad 99')
+  const restore = (at: string) =>
+    runCommand(['snapshot', 'restore', copyTo, '--at', at, '--data-dir', join(folder, 'new'), '-o', 'table'])
+  const nearest = `the nearest revisions are ${together.revision - 1} and ${together.revision + 1}`
+  t.match(await restore(`${together.revision}`), { code: 2, err: nearest })
+  t.match(await restore('2100-01-01T00:00Z'), { code: 2, err: /cannot restore 2100-\S+: the nearest moment is \d{4}-/ })
+  t.match(await restore(`${revision}`), {
+    code: 0,
+    out: new RegExp(`^it has the data of cluster \\w+ at \\S+Z, record \\d+, revision ${revision}$`, 'm')
+  })
 })
 
 for (const kind of ['memory', 'tables'] as const) {
@@ -119,20 +129,23 @@ class List {
   }
 }
 
-t.test('a second cluster does not write into the copy, and says so', async t => {
+t.test('a second cluster does not write into the backup, and says so', async t => {
   const folder = t.testdir({ copy: {} })
   const copyTo = `file://${folder}/copy`
-  const lines: string[] = []
-  const log = { info: () => {}, warn: (_: object, line: string) => lines.push(line), error: () => {} }
-  // Both are there before the copy has anything.
-  const stores = [1, 2].map(number => startStore({ ...options, dataDir: join(folder, `n${number}`), copyTo, log }))
-  for (const store of stores) t.teardown(async () => (await store).stop())
-  for (const store of stores) await (await store).db.put('a', '1')
-  await until('one cluster is refused', () =>
-    lines.some(line => /has the copy of cluster \w+: choose another/.test(line))
-  )
-  await until('the other one has a backup', async () => (await listed(copyTo)).length === 1)
-  t.equal((await listed(copyTo)).length, 1)
+  const start = (name: string, more: object) => startStore({ ...options, dataDir: join(folder, name), ...more })
+  await (await start('second', {})).stop()
+  const first = await start('first', { copyTo })
+  t.teardown(() => first.stop())
+  await copied(copyTo, first)
+  const second = await start('second', { copyTo })
+  t.teardown(() => second.stop())
+  await until('the second cluster is refused', () => second.status().backup!.refused)
+  t.match(second.status().backup, { restorableUpTo: null, problem: /has the copy of cluster \w+: choose another/ })
+  t.match(await (await fetch(`http://${second.address}/metrics`)).text(), /^stretto_copy_refused 1$/m)
+  await until('the first one reports its backup', () => first.status().backup!.restorableUpTo !== null)
+  const { out } = await runCommand(['status', '--endpoints', first.address, '-o', 'table'])
+  t.match(out, /^backup: restorable up to \d{4}-/m)
+  t.match(await listed(copyTo), [{ clusterId: first.status().clusterId }])
 })
 
 t.test('a copy that was away goes on, and nothing waits for it', async t => {
@@ -159,27 +172,58 @@ t.test('a copy that was away goes on, and nothing waits for it', async t => {
   t.equal((await (await restored(t, copyTo)).db.get('large/4'))?.value, `59${value}`)
 })
 
-t.test(
-  'a restored cluster that is lost before its first full backup is followed by one with the same data',
-  async t => {
-    const folder = t.testdir({ copy: {} })
-    const copyTo = `file://${folder}/copy`
-    const start = (name: string) =>
-      startStore({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
-    const first = await start('first')
-    await first.db.put('order', 'paid')
-    await copied(copyTo, first)
-    await first.stop()
-    const second = await start('second')
-    const { clusterId } = second.status()
-    await until('the second cluster owns the backup', async () => (await listed(copyTo)).length === 2)
-    await second.stop()
-    for (const part of ['state', 'log']) rmSync(join(folder, 'copy', clusterId, part), { recursive: true, force: true })
-    const third = await start('third')
-    t.teardown(() => third.stop())
-    t.equal((await third.db.get('order'))?.value, 'paid')
+t.test('a backup with a missing object is refused, with the moment that it can restore', async t => {
+  const folder = t.testdir({ copy: {} })
+  const copyTo = `file://${folder}/copy`
+  for (const step of ['1', '2', '3']) {
+    const store = await startStore({ ...options, dataDir: join(folder, 'n1'), copyTo })
+    await store.db.put('step', step)
+    await store.stop()
   }
-)
+  const verify = () => runCommand(['snapshot', 'verify', copyTo, '-o', 'table'])
+  t.match(await verify(), {
+    code: 0,
+    out: /^valid backup: it restores the data of cluster \w+ at \S+, record \d+, revision 4: 1 keys/
+  })
+  const names = readdirSync(join(folder, 'copy'), { recursive: true, encoding: 'utf8' }).toSorted()
+  const last = join(folder, 'copy', names.findLast(name => /\/log\/\d/.test(name))!)
+  truncateSync(last, 40)
+  t.match(await verify(), { code: 1, err: /is damaged: .*\/log\// })
+  rmSync(last)
+  t.match(await verify(), { code: 1, err: /is incomplete/ })
+  const refused = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(folder, 'n2')])
+  t.match(refused, { code: 1, err: /is incomplete: the log of cluster \w+ has a gap after record/ })
+  const accepted = await restored(t, copyTo, '--at', /--at (\S+)/.exec(refused.err)![1]!)
+  t.equal((await accepted.db.get('step'))?.value, '2')
+})
+
+t.test('a recovered cluster continues the backup, and no restore repeats its revisions', async t => {
+  const folder = t.testdir({ copy: {} })
+  const copyTo = `file://${folder}/copy`
+  const write = async (name: string, value: string): Promise<number> => {
+    const store = await startStore({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
+    const { revision } = await store.db.put('written', value)
+    await store.stop()
+    return revision
+  }
+  const first = await write('n1', 'before')
+  const recovered = await runCommand([
+    'recover',
+    join(folder, 'n1'),
+    '--data-dir',
+    join(folder, 'm1'),
+    '--yes',
+    '-o',
+    'table'
+  ])
+  t.match(recovered, { code: 0, out: /startStore\(\{ id: 'n1', dataDir: / })
+  const second = await write('m1', 'after')
+  const newest = await restored(t, copyTo)
+  t.equal((await newest.db.get('written'))?.value, 'after')
+  const earlier = await restored(t, copyTo, '--at', String(first))
+  t.equal((await earlier.db.get('written'))?.value, 'before')
+  t.ok((await earlier.db.put('a', '1')).revision > second + 2 ** 30)
+})
 
 t.test("an application's backup is restored when a new term begins right after the full backup", async t => {
   const folder = t.testdir({ copy: {} })

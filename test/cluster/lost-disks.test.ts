@@ -9,6 +9,8 @@ import { until } from '../help/time/awaited.ts'
 
 /** Between two uploads, and for one. */
 const lostMsMax = 2_000 + 1_000
+/** The new cluster first makes sure for 12 s that the old one has stopped. */
+const silenceMs = 12_000
 const answeredMsMax = 10_000
 /** How long nodes need to find that there is a copy, on a machine that does nothing else. */
 const usualRefusalMs = 1_500
@@ -29,66 +31,72 @@ async function write(client: Client, acknowledged: Written[], isOver: () => bool
   }
 }
 
-t.test('three nodes answer again within 10 s, and lack less than one interval', { skip: withoutS3 }, async t => {
-  const server = await S3Server.start(folderOf(t))
-  t.teardown(() => server.stop())
-  const before = { ...process.env }
-  Object.assign(process.env, server.variables)
-  t.teardown(() => {
-    process.env = before
-  })
-  const args = ['--copy-to', `s3://${bucket}/shop`]
-  const cluster = await RealCluster.start(t, { args })
-  const acknowledged: Written[] = []
-  let isOver = false
-  const writing = write(cluster.client(), acknowledged, () => isOver)
-  const metrics = async (): Promise<string> => {
-    const { id } = await cluster.leader()
-    return (await fetch(`http://${cluster.address(id)}/metrics`)).text()
+t.test(
+  'three nodes answer again within 10 s after the proof of the loss, and lack less than one interval',
+  { skip: withoutS3 },
+  async t => {
+    const server = await S3Server.start(folderOf(t))
+    t.teardown(() => server.stop())
+    const before = { ...process.env }
+    Object.assign(process.env, server.variables)
+    t.teardown(() => {
+      process.env = before
+    })
+    const args = ['--copy-to', `s3://${bucket}/shop`]
+    const cluster = await RealCluster.start(t, { args })
+    const acknowledged: Written[] = []
+    let isOver = false
+    const writing = write(cluster.client(), acknowledged, () => isOver)
+    const metrics = async (): Promise<string> => {
+      const { id } = await cluster.leader()
+      return (await fetch(`http://${cluster.address(id)}/metrics`)).text()
+    }
+    await until('a backup is complete', async () =>
+      /^stretto_last_backup_timestamp_seconds [1-9]/m.test(await metrics())
+    )
+    const enough = acknowledged.length + 2_000
+    await until('many writes after the backup', () => acknowledged.length >= enough)
+    const lostAt = performance.now()
+    await cluster.killAll()
+    isOver = true
+    await writing
+    for (const id of cluster.ids) rmSync(cluster.dataDir(id), { recursive: true })
+
+    const begunAt = performance.now()
+    const refused = await Promise.all(cluster.ids.map(id => cluster.start(id, { args }).ended))
+    const slowness = Math.max(1, (performance.now() - begunAt) / usualRefusalMs)
+    t.ok(refused.some(({ code }) => code !== 0 && code !== null))
+    t.match(
+      cluster.ids.map(id => cluster.node(id).err).join(''),
+      /^stretto start: s3:\/\/copies\/shop has a copy of \S+ of cluster \w+: add --restore-from-copy to begin with it.*$/m
+    )
+
+    const startedAt = performance.now()
+    for (const id of cluster.ids) cluster.start(id, { args: [...args, '--restore-from-copy'] })
+    const client = cluster.client()
+    await client.put('new', 'cluster', { timeout: '60s' })
+    const answeredMs = performance.now() - startedAt
+    const found = new Set<string>()
+    for await (const { key } of client.range({ prefix: 'key/' })) found.add(key)
+    const lost = acknowledged.filter(({ number }) => !found.has(`key/${number}`))
+    const lostMs = lost.length === 0 ? 0 : lostAt - lost[0]!.at
+    const figures = `answers after ${Math.round(answeredMs)} ms, lacks the last ${Math.round(lostMs)} ms, ${lost.length} writes`
+    t.comment(figures)
+    t.ok(answeredMs < silenceMs + answeredMsMax * slowness, figures)
+    t.ok(lostMs < lostMsMax * slowness, figures)
+    t.ok(
+      lost.every(({ number }, at) => number === lost[0]!.number + at),
+      'only the last writes are missing'
+    )
+    await Promise.all(cluster.ids.map(id => cluster.node(id).ready()))
+    t.equal((await cluster.status('n1')).members.filter(({ role }) => role === 'voter').length, 3)
+
+    await cluster.node('n3').kill()
+    await client.put('while', 'n3 is away')
+    rmSync(cluster.dataDir('n3'), { recursive: true })
+    await cluster.start('n3', { args: [...args, '--restore-from-copy'] }).ready()
+    const own = cluster.clientOf('n3')
+    t.equal((await own.get('while'))?.value, 'n3 is away', 'a single lost disk is filled by the other nodes')
+    t.equal((await cluster.status('n3')).clusterId, (await cluster.status('n1')).clusterId)
   }
-  await until('a backup is complete', async () => /^stretto_last_backup_timestamp_seconds [1-9]/m.test(await metrics()))
-  const enough = acknowledged.length + 2_000
-  await until('many writes after the backup', () => acknowledged.length >= enough)
-  const lostAt = performance.now()
-  await cluster.killAll()
-  isOver = true
-  await writing
-  for (const id of cluster.ids) rmSync(cluster.dataDir(id), { recursive: true })
-
-  const begunAt = performance.now()
-  const refused = await Promise.all(cluster.ids.map(id => cluster.start(id, { args }).ended))
-  const slowness = Math.max(1, (performance.now() - begunAt) / usualRefusalMs)
-  t.ok(refused.some(({ code }) => code !== 0 && code !== null))
-  t.match(
-    cluster.ids.map(id => cluster.node(id).err).join(''),
-    /^stretto start: s3:\/\/copies\/shop has a copy of \S+ of cluster \w+: add --restore-from-copy to begin with it.*$/m
-  )
-
-  const startedAt = performance.now()
-  for (const id of cluster.ids) cluster.start(id, { args: [...args, '--restore-from-copy'] })
-  const client = cluster.client()
-  await client.put('new', 'cluster', { timeout: '60s' })
-  const answeredMs = performance.now() - startedAt
-  const found = new Set<string>()
-  for await (const { key } of client.range({ prefix: 'key/' })) found.add(key)
-  const lost = acknowledged.filter(({ number }) => !found.has(`key/${number}`))
-  const lostMs = lost.length === 0 ? 0 : lostAt - lost[0]!.at
-  const figures = `answers after ${Math.round(answeredMs)} ms, lacks the last ${Math.round(lostMs)} ms, ${lost.length} writes`
-  t.comment(figures)
-  t.ok(answeredMs < answeredMsMax * slowness, figures)
-  t.ok(lostMs < lostMsMax * slowness, figures)
-  t.ok(
-    lost.every(({ number }, at) => number === lost[0]!.number + at),
-    'only the last writes are missing'
-  )
-  await Promise.all(cluster.ids.map(id => cluster.node(id).ready()))
-  t.equal((await cluster.status('n1')).members.filter(({ role }) => role === 'voter').length, 3)
-
-  await cluster.node('n3').kill()
-  await client.put('while', 'n3 is away')
-  rmSync(cluster.dataDir('n3'), { recursive: true })
-  await cluster.start('n3', { args: [...args, '--restore-from-copy'] }).ready()
-  const own = cluster.clientOf('n3')
-  t.equal((await own.get('while'))?.value, 'n3 is away', 'a single lost disk is filled by the other nodes')
-  t.equal((await cluster.status('n3')).clusterId, (await cluster.status('n1')).clusterId)
-})
+)

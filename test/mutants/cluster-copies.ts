@@ -1,91 +1,134 @@
-// Bugs in the copy of a cluster outside of it: missing records, records that were never committed, and states that do not fit their log.
-import type { Mutant } from './mutant.ts'
+// Bugs in the continuous backup: missing records, states that do not fit their log, and clusters that begin with the wrong data.
+import type { Mutant, Patch } from './mutant.ts'
 
-const by = { scenario: 'copy-restores-each-moment' }
 const uploader = 'lib/server/maintenance/copy-uploader.ts'
+const writer = 'lib/server/maintenance/generation-writer.ts'
+const claim = 'lib/server/maintenance/copy-claim.ts'
+const start = 'lib/server/maintenance/copy-start.ts'
+const restore = 'lib/offline/restore-copy.ts'
+
+/** A bug that one cluster shows while its leaders change. */
+function inOneCluster(name: string, ...patches: readonly Patch[]): Mutant {
+  return { name, invariant: 'ID7', also: [], patches, by: { scenario: 'copy-restores-each-moment' } }
+}
+
+/** A bug that shows when clusters follow each other. */
+function acrossClusters(name: string, ...patches: readonly Patch[]): Mutant {
+  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'lost-clusters-keep-their-backup' } }
+}
 
 export const clusterCopies: readonly Mutant[] = [
-  {
-    name: 'copies-records-before-they-are-committed',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: uploader,
-        find: 'const { applied, clusterTime } = runtime.node',
-        replace: 'const { clusterTime } = runtime.node\n    const applied = runtime.log.tail.index'
-      }
-    ],
-    by
-  },
-  {
-    name: 'continues-a-copy-behind-a-gap-of-the-log',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: uploader,
-        find: 'if (found === null) return void (copying.sent = null)',
-        replace: 'if (found === null) return void (copying.sent = log.base)'
-      },
-      {
-        file: uploader,
-        find: 'if (sent === null || sent < log.base) return true',
-        replace: 'if (sent === null) return true'
-      }
-    ],
-    by
-  },
-  {
-    name: 'continues-the-copy-of-another-leader-at-its-own-end',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: uploader,
-        find: 'copying.sent = logsAfter(logs, state.index).at(-1)?.last ?? state.index',
-        replace: 'copying.sent = logs.length === 0 ? state.index : runtime.node.applied'
-      }
-    ],
-    by
-  },
-  {
-    name: 'names-a-backup-by-the-end-of-the-log',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: uploader,
-        find: 'const { index } = backup.last',
-        replace: 'const index = copying.runtime.node.applied'
-      }
-    ],
-    by
-  },
-  {
-    name: 'removes-the-log-that-a-kept-backup-needs',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: 'lib/server/maintenance/old-copies.ts',
-        find: 'logs.filter(({ last }) => last <= oldest.index)',
-        replace: 'logs.filter(({ last }) => last <= newest.index)'
-      }
-    ],
-    by
-  },
-  {
-    name: 'takes-a-backup-without-its-last-part-for-complete',
-    invariant: 'ID7',
-    also: [],
-    patches: [
-      {
-        file: 'lib/storage/backup/copy-names.ts',
-        find: 'const isWhole = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))',
-        replace: 'const isWhole = parts.length > 0'
-      }
-    ],
-    by
-  }
+  inOneCluster(
+    'copies-records-before-they-are-committed',
+    {
+      file: uploader,
+      find: '    const applied = await appliedAfterReadIndex(runtime)\n',
+      replace: '    const applied = runtime.log.tail.index\n'
+    },
+    { file: uploader, find: 'term, applied: node.applied,', replace: 'term, applied: log.tail.index,' }
+  ),
+  inOneCluster(
+    'continues-a-copy-behind-a-gap-of-the-log',
+    {
+      file: writer,
+      find: 'if (found === null) return',
+      replace: 'if (found === null) return void (this.#sent = { ...sent, index: this.#log.base })'
+    },
+    { file: writer, find: 'this.#sent === null || this.#sent.index < this.#log.base', replace: 'this.#sent === null' },
+    { file: writer, find: 'end !== null && end.index >= this.#log.base', replace: 'end !== null' }
+  ),
+  inOneCluster('continues-the-copy-of-another-leader-at-its-own-end', {
+    file: writer,
+    find: 'this.#sent = canContinue ? end : null',
+    replace: 'this.#sent = end && { ...end, index: this.runtime.node.applied }'
+  }),
+  inOneCluster('names-a-backup-by-the-end-of-the-log', {
+    file: writer,
+    find: 'const { index } = backup.last',
+    replace: 'const index = this.runtime.node.applied'
+  }),
+  inOneCluster('removes-the-log-that-a-kept-backup-needs', {
+    file: 'lib/server/maintenance/old-copies.ts',
+    find: 'isComplete && time <= now - keepMs &&',
+    replace: 'isComplete && time <= now &&'
+  }),
+  inOneCluster('takes-a-backup-without-its-last-part-for-complete', {
+    file: 'lib/storage/backup/copy-names.ts',
+    find: 'const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))',
+    replace: 'const isComplete = parts.length > 0'
+  }),
+  acrossClusters(
+    'begins-empty-after-an-owner-without-a-full-backup',
+    {
+      file: start,
+      find: 'if (owner === undefined) {',
+      replace: 'if (owner === undefined || (await listGeneration(store, lineage, owner)).ranges.length === 0) {'
+    },
+    { file: start, find: 'claimGeneration(store, 1,', replace: 'claimGeneration(store, (owner?.number ?? 0) + 1,' }
+  ),
+  acrossClusters('takes-a-cut-listing-for-a-complete-one', {
+    file: 'lib/storage/backup/s3-store.ts',
+    find: "if (!text.trimEnd().endsWith('</ListBucketResult>')) return null",
+    replace: ''
+  }),
+  acrossClusters('takes-the-backup-from-a-running-cluster', {
+    file: 'lib/server/maintenance/owner-watch.ts',
+    find: 'const silentIntervals = 3',
+    replace: 'const silentIntervals = 0'
+  }),
+  acrossClusters('continues-the-backup-of-an-abandoned-history', {
+    file: claim,
+    find: 'return highest > (await commitLimit()) || contradicts(runtime, survey)',
+    replace: 'return false'
+  }),
+  acrossClusters('never-checks-the-objects-again', {
+    file: uploader,
+    find: 'env.now() + pages * pace.checkMs',
+    replace: 'Number.POSITIVE_INFINITY'
+  }),
+  acrossClusters('does-not-continue-the-backup-after-a-recovery', {
+    file: claim,
+    find: 'origin?.replaces.includes(owner.cluster) !== true',
+    replace: 'true'
+  }),
+  acrossClusters('restores-up-to-a-missing-object', {
+    file: 'lib/offline/restore-plan.ts',
+    find: 'if (highest > index) {',
+    replace: 'if (false) {'
+  }),
+  acrossClusters('dates-a-full-backup-before-its-flush', {
+    file: writer,
+    find: '...end, time: wallTime(),',
+    replace: '...end, time: wallTime() - 1_000,'
+  }),
+  acrossClusters('restores-a-whole-record-for-a-revision-within-it', {
+    file: restore,
+    find: 'revision === wanted) return',
+    replace: 'revision >= wanted) return'
+  }),
+  acrossClusters('begins-the-restored-log-in-the-term-of-its-first-block', {
+    file: restore,
+    find: 'first > last.index ? last.term : term',
+    replace: 'term'
+  }),
+  acrossClusters('uploads-at-a-stop-only-as-leader', {
+    file: uploader,
+    find: 'if (runtime.node.applied === 0) return',
+    replace: "if (runtime.node.raft.status.role !== 'leader') return"
+  }),
+  acrossClusters('repeats-revisions-after-a-second-restore', {
+    file: restore,
+    find: 'revision + steps * revisionOffset',
+    replace: 'revision + revisionOffset'
+  }),
+  acrossClusters('removes-nothing-from-a-full-bucket', {
+    file: uploader,
+    find: 'if (env.now() >= leadership.retentionAt)',
+    replace: 'if (env.now() >= leadership.retentionAt && this.#problem === null)'
+  }),
+  acrossClusters('refuses-members-that-restore-later', {
+    file: 'lib/node/run/node-runtime.ts',
+    find: '(index === 0 || clusterIdOf(membership) === clusterId)',
+    replace: 'index === 0'
+  })
 ]

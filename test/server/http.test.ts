@@ -64,7 +64,8 @@ const status: NodeStatus = {
   uptimeMs: 1_234,
   version: '0.1.0',
   insecure: false,
-  certificateExpiresAt: null
+  certificateExpiresAt: null,
+  backup: null
 }
 
 /** A store of one process with the conditions that plain HTTP can express. */

@@ -1,48 +1,149 @@
-// What is removed from the copy of a cluster, and what any moment since the limit still needs.
+// What is removed from a continuous backup, and what every moment since the limit still needs.
 import { t } from 'tap'
+import { realEnv } from '../../lib/base/process/real-env.ts'
 import { removeOldCopies } from '../../lib/server/maintenance/old-copies.ts'
-import { logName, originName, ownerName, partName, stateFolder } from '../../lib/storage/backup/copy-names.ts'
-import { openObjectStore } from '../../lib/storage/backup/open-store.ts'
+import { MemoryBucket } from '../../lib/sim/world/object-store.ts'
+import {
+  type GenerationId,
+  headName,
+  logName,
+  ownerName,
+  partName,
+  stateFolder
+} from '../../lib/storage/backup/copy-names.ts'
+import { type Branch, claimGeneration } from '../../lib/storage/backup/lineage.ts'
+import { S3Store } from '../../lib/storage/backup/s3-store.ts'
 
-const [own, earlier, young, restoring] = ['a', 'b', 'c', 'd'].map(digit => digit.repeat(32)) as [
-  string,
-  string,
-  string,
-  string
+const [first, second, third] = ['a', 'b', 'c'].map((digit, at) => ({ cluster: digit.repeat(32), number: at + 1 })) as [
+  GenerationId,
+  GenerationId,
+  GenerationId
 ]
 
-/** A backup up to the record `index`, made at the time 10 * `index`. */
-function backup(cluster: string, index: number, isWhole = true): string[] {
-  const folder = stateFolder({ cluster, index, time: 10 * index, revision: index }, 'n1')
-  return [folder + partName(0, false), ...(isWhole ? [folder + partName(1, true)] : [])]
+/** A full backup up to the record `index`, made at the time 10 * `index`. */
+function backup(generation: GenerationId, index: number, isComplete = true): string[] {
+  const folder = stateFolder(generation, { index, time: 10 * index, revision: index, chain: index, bytes: 1 }, 0)
+  return [folder + partName(0, false), ...(isComplete ? [folder + partName(1, true)] : [])]
 }
 
-const log = (cluster: string, first: number, last: number): string => logName(cluster, { first, last, time: 10 * last })
+function log(generation: GenerationId, from: number, index: number): string {
+  return logName(generation, {
+    first: from,
+    index,
+    time: 10 * index,
+    slackMs: 0,
+    previousChain: from - 1,
+    chain: index,
+    bytes: 1
+  })
+}
 
-t.test('the last backup before the limit stays, with the log after it', async t => {
-  const store = openObjectStore(`file://${t.testdir({})}`, {})
+const recordsOf = (generation: GenerationId): string[] => [ownerName(generation.number), headName(generation)]
+
+/** The names that are left after `owner` has removed what is older than `since`, and the number of listings. */
+async function leftOf(
+  generations: readonly (readonly [GenerationId, Branch | null])[],
+  names: readonly string[],
+  owner: GenerationId,
+  since: number
+): Promise<{ readonly left: string[]; readonly listings: number }> {
+  const bucket = new MemoryBucket()
+  let listings = 0
+  const store = new S3Store({
+    url: 's3://test',
+    prefix: '',
+    env: realEnv(),
+    signal: new AbortController().signal,
+    send: async request => {
+      if (request.query !== undefined) listings++
+      return bucket.answer(request)
+    }
+  })
+  for (const [{ cluster, number }, parent] of generations)
+    await claimGeneration(store, number, { cluster, parent, revision: 0, time: 1 })
+  for (const name of names) bucket.objects.set(name, new Uint8Array())
+  await removeOldCopies(store, { owner, now: since + 1_000, keepMs: 1_000 })
+  return { left: [...bucket.objects.keys()].toSorted(), listings }
+}
+
+const branch = (generation: GenerationId, index: number): Branch => ({
+  cluster: generation.cluster,
+  generation: generation.number,
+  index
+})
+
+t.test('the last full backup before the limit stays, with everything after it', async t => {
   const kept = [
-    ...backup(own, 200),
-    ...backup(own, 300),
-    ...backup(own, 400, false),
-    log(own, 150, 250),
-    log(own, 251, 350),
-    ownerName(1),
-    ownerName(2),
-    originName(own),
-    log(young, 1, 240),
-    ...backup(young, 1),
-    originName(restoring)
+    ...backup(second, 200),
+    ...backup(second, 300),
+    ...backup(second, 400, false),
+    log(second, 150, 250),
+    log(second, 251, 350),
+    'notes.txt'
   ]
   const removed = [
-    ...backup(own, 100),
-    ...backup(own, 250, false),
-    log(own, 101, 149),
-    ...backup(earlier, 10),
-    log(earlier, 11, 50),
-    originName(earlier)
+    ...backup(second, 100),
+    ...backup(second, 250, false),
+    log(second, 101, 149),
+    ...backup(first, 10),
+    log(first, 11, 50)
   ]
-  for (const name of [...kept, ...removed]) await store.put(name, Buffer.from(name))
-  await removeOldCopies(store, own, 2_300)
-  t.strictSame(await store.list(''), kept.toSorted())
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 50)]
+    ],
+    [...kept, ...removed],
+    second,
+    2_300
+  )
+  t.strictSame(left, [...kept, ...recordsOf(second)].toSorted())
+})
+
+t.test('an earlier generation stays while the limit lies within it', async t => {
+  const kept = [...backup(first, 20), log(first, 21, 50), ...backup(second, 100)]
+  const removed = [...backup(first, 10), log(first, 11, 20)]
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 50)]
+    ],
+    [...kept, ...removed],
+    second,
+    300
+  )
+  t.strictSame(left, [...kept, ...recordsOf(first), ...recordsOf(second)].toSorted())
+})
+
+t.test('what a generation without a full backup began with stays, however old it is', async t => {
+  const names = [...backup(first, 10), log(first, 11, 20), ...backup(first, 20), ...backup(second, 30)]
+  const lineage = [
+    [first, null],
+    [second, branch(first, 20)],
+    [third, branch(first, 15)]
+  ] as const
+  const { left } = await leftOf(lineage, names, third, 1_000_000)
+  t.strictSame(left, [...names, ...[first, second, third].flatMap(recordsOf)].toSorted())
+})
+
+t.test('a cluster that was replaced removes nothing', async t => {
+  const names = [...backup(first, 10), ...backup(first, 20)]
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 10)]
+    ],
+    names,
+    first,
+    1_000_000
+  )
+  t.strictSame(left, [...names, ...recordsOf(first), ...recordsOf(second)].toSorted())
+})
+
+t.test('the number of listings does not grow with the objects that are kept', async t => {
+  const listingsWith = async (count: number): Promise<number> => {
+    const logs = Array.from({ length: count }, (_, at) => log(first, at + 11, at + 11))
+    return (await leftOf([[first, null]], [...backup(first, 10), ...backup(first, 20), ...logs], first, 300)).listings
+  }
+  t.equal(await listingsWith(20_000), await listingsWith(100))
 })

@@ -131,7 +131,9 @@ export class Applier {
     const due =
       needsFlush ||
       this.#logBytesSinceFlush >= limits.flushLogBytes ||
-      ((unflushedBytes >= limits.flushStateBytes || now - this.#flushedAt >= limits.flushAfterMs) &&
+      ((unflushedBytes >= limits.flushStateBytes ||
+        now - this.#flushedAt >= limits.flushAfterMs ||
+        machine.isFlushAwaited) &&
         !this.#isPausing(now))
     if (!due) return
     this.#flushedAt = now

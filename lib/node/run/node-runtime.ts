@@ -2,6 +2,7 @@
 import { readU64 } from '../../base/bytes.ts'
 import { type Done, failCallback } from '../../base/env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
+import { clusterIdOf } from '../../network/bootstrap.ts'
 import { type LinkState, PeerTransport } from '../../network/peer-transport.ts'
 import { blockHeaderBytes, recordOffset } from '../../protocol/record.ts'
 import { defaultConfig, leaseMsDefault } from '../../raft/config.ts'
@@ -152,7 +153,7 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
       priority,
       secret: options.peerSecret ?? noSecret,
       oldSecret: options.oldPeerSecret ?? null,
-      bootstrapMembership: bootstrapMembership(openedLog.base),
+      bootstrapMembership: bootstrapMembership(openedLog.base, clusterId!),
       // All members may have moved at once: then there is no leader, and only the further addresses lead to them.
       addressesOf: member => {
         const others = raft.status.leader === null ? options.others : undefined
@@ -209,9 +210,12 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
   }
 }
 
-/** The membership of the bootstrap, while the log still begins with it; null on a node that joined later. */
-function bootstrapMembership({ index, membership }: LogStart): Membership | null {
-  return index === 0 && membership.members.length > 0 ? membership : null
+/**
+ * The membership of the bootstrap, while the log still begins with it; null on a node that joined later. The log of a restored
+ * cluster begins above index 0, and its other members may still be restoring.
+ */
+function bootstrapMembership({ index, membership }: LogStart, clusterId: string): Membership | null {
+  return membership.members.length > 0 && (index === 0 || clusterIdOf(membership) === clusterId) ? membership : null
 }
 
 /** Bytes that may be filled. While a snapshot arrives, the log is written, and the state is flushed and merged. */

@@ -23,6 +23,7 @@ export interface StatusParts {
   readonly uptimeMs: number
   readonly version: string
   readonly certificateExpiresAt: number | null
+  readonly backup: NodeStatus['backup']
 }
 
 /** A node whose applied index lags the commit index by more than this is not ready. */
@@ -48,6 +49,7 @@ export function buildStatus(parts: StatusParts): NodeStatus {
     priority: options.priority,
     insecure: options.insecure,
     certificateExpiresAt: parts.certificateExpiresAt,
+    backup: parts.backup,
     clusterId: metadataStore?.metadata.clusterId ?? '',
     incarnation: metadataStore?.metadata.incarnation ?? '',
     role: status?.role === 'pre-candidate' ? 'candidate' : (status?.role ?? 'follower'),

@@ -170,6 +170,16 @@ const statusGauges: readonly GaugeOf<NodeStatus>[] = [
     status => (status.certificateExpiresAt ?? 0) / 1_000
   ],
   [
+    'copy_restorable_timestamp_seconds',
+    'A restore from the continuous backup has every write before this time, in seconds since 1970; 0 for none.',
+    ({ backup }) => (backup?.restorableUpTo ?? 0) / 1_000
+  ],
+  [
+    'copy_refused',
+    '1 if this node leads and the continuous backup belongs to another cluster.',
+    ({ backup }) => (backup?.refused === true ? 1 : 0)
+  ],
+  [
     'fit',
     '0 if the disk or the event loop stalls, so that another node should lead.',
     ({ health }) => (health.unfit === null ? 1 : 0)

@@ -35,7 +35,7 @@ export interface NodeReportParts {
   readonly clientService: Pick<ClientService, 'count'>
   readonly lastBackup: Pick<LastBackup, 'at'>
   /** Null without a copy outside the cluster. */
-  readonly copy: Pick<CopyUploader, 'lagMs'> | null
+  readonly copy: Pick<CopyUploader, 'lagMs' | 'status'> | null
 }
 
 export class NodeReport {
@@ -84,6 +84,7 @@ export class NodeReport {
       stateBytes: stateMaintenance.stateBytes,
       uptimeMs: Math.round(env.now() - this.#startedAt),
       certificateExpiresAt: tls.expiresAt,
+      backup: this.#parts.copy?.status ?? null,
       version: packageVersion
     }
   }

@@ -56,6 +56,26 @@ export interface NodeStatus {
   readonly insecure: boolean
   /** When the TLS certificate of this node expires, in milliseconds since 1970; null without TLS. */
   readonly certificateExpiresAt: number | null
+  /** The continuous backup; null without `--copy-to`. */
+  readonly backup: BackupStatus | null
+}
+
+export interface BackupStatus {
+  /** A restore has every write that was acknowledged before this time, in milliseconds since 1970; null for none. */
+  readonly restorableUpTo: number | null
+  /** The last record of that restore; 0 for none. */
+  readonly restorableIndex: number
+  /** This node leads, and the backup belongs to another cluster. */
+  readonly refused: boolean
+  /** Why this node cannot write or read the backup; null if it can. */
+  readonly problem: string | null
+}
+
+/** `restorable up to 2026-12-23T10:15:02.000Z`, and the problem if there is one. */
+export function backupText({ restorableUpTo, problem }: BackupStatus): string {
+  const reach =
+    restorableUpTo === null ? 'nothing restorable' : `restorable up to ${new Date(restorableUpTo).toISOString()}`
+  return problem === null ? reach : `${reach}; ${problem}`
 }
 
 export interface StatusMember {

@@ -14,7 +14,7 @@ import type { SnapshotSource } from '../../storage/snapshot.ts'
 import type { ServerMachine } from '../server-machine.ts'
 
 const pieceBytes = 262_144
-/** The state is flushed every few seconds; after this time the disk must be stalled. */
+/** A waiting backup causes a flush; after this time the disk must be stalled. */
 const flushMsMax = 30_000
 
 export interface OpenBackup {
@@ -43,8 +43,18 @@ export async function openBackup(
   completed: () => void
 ): Promise<FrozenBackup> {
   if (hasOwnFiles) throw new StrettoError('BAD_REQUEST', 'the state machine of this node does not support backups')
+  await awaitReadIndex(runtime)
+  return freezeBackup(env, runtime, completed)
+}
+
+/** Resolves when the node has applied every write that was acknowledged before the call. */
+export function awaitReadIndex({ node }: NodeRuntime): Promise<void> {
   const terms = { consistency: 'linearizable', leastIndex: 0, timeoutMs: 0, until: null } as const
-  await toPromise(done => runtime.node.read(terms, error => done(error)))
+  return toPromise(done => node.read(terms, error => done(error)))
+}
+
+/** A backup of all that this node has applied, which needs no leader. */
+export async function freezeBackup(env: Env, runtime: NodeRuntime, completed: () => void): Promise<FrozenBackup> {
   const source = await readState<SnapshotSource | null>(runtime, done => freeze(env, runtime, done))
   if (source === null) {
     const text = 'this node has no state on disk yet'

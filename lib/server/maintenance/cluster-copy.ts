@@ -1,7 +1,10 @@
-// The copy of the cluster that the options of a node ask for (`--copy-to`): who writes it, and how a new cluster begins with it.
+// Assembles the continuous backup that the options of a node ask for (`--copy-to`): its uploader, and the start of a new
+// cluster from it.
 import type { BeginLog } from '../../node/run/node-runtime-parts.ts'
-import { openObjectStore } from '../../storage/backup/open-store.ts'
+import { stateDiskIn } from '../../offline/state-folder.ts'
+import { openObjectStore } from '../options/backup-url.ts'
 import type { ServerOptions } from '../options/options.ts'
+import { usualPace } from './copy-pace.ts'
 import { beginLogFromCopy, type CopyStartParts } from './copy-start.ts'
 import { CopyUploader, type CopyUploaderParts } from './copy-uploader.ts'
 import type { LastBackup } from './last-backup.ts'
@@ -11,19 +14,24 @@ export interface ClusterCopy {
   readonly beginLog: BeginLog
 }
 
-interface ClusterCopyParts extends CopyStartParts, Omit<CopyUploaderParts, 'store' | 'wallTime' | 'completed'> {
+interface ClusterCopyParts
+  extends Pick<CopyStartParts, 'env' | 'warn' | 'waits' | 'halt'>,
+    Pick<CopyUploaderParts, 'runtime' | 'machine'> {
   readonly options: ServerOptions
   readonly lastBackup: Pick<LastBackup, 'completed'>
 }
 
 /** Null without the option. */
 export function openClusterCopy(parts: ClusterCopyParts): ClusterCopy | null {
-  const { copyTo } = parts.options
+  const { copyTo, dataDir } = parts.options
   if (copyTo === null) return null
-  const store = openObjectStore(copyTo, process.env)
+  const common = { ...parts, pace: usualPace, wallTime: Date.now }
+  // The last upload follows `halt`, so the uploader has requests of its own.
+  const requests = new AbortController()
+  const open = (signal: AbortSignal) => openObjectStore(copyTo, process.env, signal)
   const completed = (): void => parts.lastBackup.completed()
   return {
-    uploader: new CopyUploader({ ...parts, store, wallTime: Date.now, completed }),
-    beginLog: beginLogFromCopy(parts, store)
+    uploader: new CopyUploader({ ...common, store: open(requests.signal), requests, completed }),
+    beginLog: beginLogFromCopy({ ...common, store: open(parts.halt), disk: stateDiskIn(dataDir) })
   }
 }

@@ -1,254 +1,365 @@
-// Keeps a copy of the cluster outside of it (`--copy-to`): the leader writes the committed blocks of its log there as they are, every few
-// seconds, and now and then a backup.
+// Keeps the continuous backup of a cluster up to date (`--copy-to`), and knows how far it can be restored.
 //
-// The log never waits for the copy. Where it no longer has the next blocks, because the store was away, a new backup begins the copy anew.
-import { concatBytes, readU64 } from '../../base/bytes.ts'
-import type { Cancel, Env } from '../../base/env.ts'
-import { toPromise } from '../../base/process/to-promise.ts'
+// The leader uploads the committed log every few seconds, and now and then a full backup. Beside that it writes the head,
+// checks the objects against its log, and removes old ones. The other nodes read the head, so all report the same figure.
+// A node that stops uploads what it has applied, whatever its role: its disk may be gone afterwards.
+import type { Cancel } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
-import { AppliedLogReader } from '../../node/apply/applied-log-reader.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
-import { blockHeaderBytes, recordOffset } from '../../protocol/record.ts'
-import { type Block, type Index, lastIndexOf, type NodeId } from '../../raft/types.ts'
+import type { Index, Term } from '../../raft/types.ts'
 import {
-  logName,
-  logNameBefore,
-  logPrefix,
-  logsAfter,
-  partName,
-  readLogNames,
-  readStateNames,
-  stateFolder,
-  statePrefix
-} from '../../storage/backup/copy-names.ts'
-import { claimCopy } from '../../storage/backup/copy-owner.ts'
-import type { ObjectStore } from '../../storage/backup/object-store.ts'
-import type { ServerMachine } from '../server-machine.ts'
-import { type OpenBackup, openBackup } from './backup.ts'
+  type Generation,
+  type Restorable,
+  readCopyHead,
+  readGeneration,
+  readLineage
+} from '../../storage/backup/lineage.ts'
+import type { BackupStatus } from '../http/status.ts'
+import { awaitReadIndex } from './backup.ts'
+import { claimCopy } from './copy-claim.ts'
+import { pauseAfterFaults } from './copy-pace.ts'
+import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
 import { removeOldCopies } from './old-copies.ts'
+import { OwnerWatch } from './owner-watch.ts'
+import { RecordTimes } from './record-times.ts'
 
-export interface CopyUploaderParts {
-  readonly env: Env
-  readonly store: ObjectStore
-  readonly options: { readonly id: NodeId; readonly keepMs: number }
+export interface CopyUploaderParts extends GenerationWriterParts {
+  readonly options: { readonly keepMs: number }
   /** Null while the node restarts, and before the cluster is created. */
   readonly runtime: () => NodeRuntime | null
-  readonly machine: () => Pick<ServerMachine, 'hasOwnFiles' | 'revision'> | null
-  /** Milliseconds since 1970. */
-  readonly wallTime: () => number
   readonly warn: (line: string) => void
-  /** A backup is complete in the store. */
-  readonly completed: () => void
-  /** Those of production by default. */
-  readonly pace?: CopyPace
+  /** Aborts the requests of `store`. The uploader does that when it has stopped. */
+  readonly requests: AbortController
 }
 
-export interface CopyPace {
-  readonly everyMs: number
-  /** A new backup follows after so many bytes of log, or as many as the last one had. */
-  readonly logBytesMin: number
-  readonly stateMsMax: number
-  /** Size of the parts of a backup. */
-  readonly partBytes: number
-}
-
-const usualPace: CopyPace = { everyMs: 2_000, logBytesMin: 67_108_864, stateMsMax: 86_400_000, partBytes: 8_388_608 }
-const logObjectBytes = 4_194_304
-/** The process has a few seconds to stop. */
-const lastTurnMsMax = 1_000
-/** To read a small object takes as long as to read so many bytes. */
-const objectCostBytes = 65_536
-/** Another cluster may have taken the copy over. */
-const claimEveryMs = 60_000
-
-/** What a leader knows of the copy. */
-interface Copying {
+/** The work of this node as the leader of one term. */
+interface Leadership {
   readonly runtime: NodeRuntime
-  readonly cluster: string
-  readonly log: AppliedLogReader
-  /** The copy has the log up to here; null if it needs a new backup first. */
-  sent: Index | null
-  /** Of the log since the last backup. */
-  bytes: number
-  stateBytes: number
-  /** Of the last complete backup; 0 for none. */
-  stateTime: number
-  claimedAt: number
+  readonly term: Term
+  /** Null until the cluster has a generation. */
+  writer: GenerationWriter | null
+  checkAt: number
+  retentionAt: number
 }
+
+/** The jobs that run beside the uploads of the log, each at most once at a time. */
+type Job = 'full backup' | 'removal of old objects'
+
+const namesPerPage = 1_000
 
 export class CopyUploader {
   readonly #parts: CopyUploaderParts
-  readonly #pace: CopyPace
-  #copying: Copying | null = null
-  #backup: Promise<void> | null = null
-  #cancel: Cancel = () => {}
-  #turn: Promise<void> = Promise.resolve()
-  #isStopped = false
-  /** When the copy had all records last. */
-  #levelAt: number
+  readonly #times = new RecordTimes()
+  readonly #watch: OwnerWatch
+  readonly #jobs = new Map<Job, Promise<void>>()
+  readonly #startedAt: number
+  #leadership: Leadership | null = null
+  /** The generation whose head a follower reads. */
+  #followed: Generation | null = null
+  /** What the head says. */
+  #reported: Restorable | null = null
+  #problem: string | null = null
+  #isRefused = false
+  #faults = 0
+  #stateFaults = 0
+  #stateAt = 0
+  #cancelTurn: Cancel | null = null
+  #cancelHead: Cancel | null = null
+  #headTurn: Promise<void> = Promise.resolve()
+  #isStopping = false
 
   constructor(parts: CopyUploaderParts) {
     this.#parts = parts
-    this.#pace = parts.pace ?? usualPace
-    this.#levelAt = parts.env.now()
+    this.#watch = new OwnerWatch(parts.store, parts.env, parts.pace)
+    this.#startedAt = parts.wallTime()
   }
 
-  /** Age of the oldest record that the copy may lack, in milliseconds; 0 if it has all, and on nodes that do not lead. */
+  get status(): BackupStatus {
+    const { time = 0, index = 0 } = this.#reported ?? {}
+    return {
+      restorableUpTo: time === 0 ? null : time,
+      restorableIndex: index,
+      refused: this.#isRefused,
+      problem: this.#problem
+    }
+  }
+
+  /** Age of the oldest record that the backup may lack, in milliseconds; 0 if it has all, and on nodes that do not lead. */
   get lagMs(): number {
-    const { env, runtime } = this.#parts
-    const node = runtime()?.node
-    if (node?.raft.status.role !== 'leader' || node.applied <= (this.#copying?.sent ?? -1)) return 0
-    return env.now() - this.#levelAt
+    const node = this.#parts.runtime()?.node
+    const restorable = this.#leadership?.writer?.restorable ?? this.#reported
+    if (node?.raft.status.role !== 'leader' || node.applied <= (restorable?.index ?? -1)) return 0
+    return Math.max(1, this.#parts.wallTime() - (restorable?.time || this.#startedAt))
   }
 
   start(): void {
-    if (this.#isStopped) return
-    this.#cancel = this.#parts.env.after(this.#pace.everyMs, () => {
-      this.#turn = this.#copy().finally(() => this.start())
-    })
+    this.#scheduleTurn(0)
+    this.#scheduleHead(0)
   }
 
-  /** If this node still leads, sends the last records before: its disk may be gone afterwards. */
+  /** Uploads what this node has applied and the backup lacks, within a time limit, and then aborts all requests. */
   async stop(): Promise<void> {
-    this.#cancel()
-    let endWait: Cancel = () => {}
-    const late = new Promise<void>(resolve => {
-      endWait = this.#parts.env.after(lastTurnMsMax, resolve)
-    })
-    await Promise.race([this.#turn.then(() => this.#copy()), late])
-    endWait()
-    this.#isStopped = true
-    this.#cancel()
-  }
-
-  async #copy(): Promise<void> {
-    const { env, runtime, warn } = this.#parts
+    const { env, pace, runtime, requests, warn } = this.#parts
+    if (this.#isStopping) return
+    this.#isStopping = true
+    this.#cancelTurn?.()
+    this.#cancelHead?.()
     const current = runtime()
-    if (current?.node.raft.status.role !== 'leader') {
-      this.#copying = null
-      this.#levelAt = env.now()
-      return
-    }
     try {
-      if (this.#copying?.runtime !== current) this.#copying = await this.#begin(current)
-      const copying = this.#copying
-      if (env.now() - copying.claimedAt >= claimEveryMs) await this.#claim(copying)
-      if (this.#isBackupDue(copying)) this.#backup ??= this.#sendBackup(copying).finally(() => (this.#backup = null))
-      await this.#sendLog(copying)
-    } catch (error) {
-      warn(`the copy of the cluster is not up to date: ${errorText(error)}`)
-      // What the store has shows how to go on.
-      if (this.#backup === null) this.#copying = null
-    }
-  }
-
-  /** Continues where the last leader has ended. */
-  async #begin(runtime: NodeRuntime): Promise<Copying> {
-    const { env, store } = this.#parts
-    const cluster = runtime.metadataStore.metadata.clusterId!
-    const log = new AppliedLogReader(runtime.log, env)
-    const copying: Copying = {
-      runtime,
-      cluster,
-      log,
-      sent: null,
-      bytes: 0,
-      stateBytes: 0,
-      stateTime: 0,
-      claimedAt: 0
-    }
-    await this.#claim(copying)
-    const state = readStateNames(await store.list(statePrefix(cluster))).at(-1)
-    if (state === undefined) return copying
-    const logs = readLogNames(await store.list(logPrefix(cluster), logNameBefore(cluster, state.index)))
-    copying.sent = logsAfter(logs, state.index).at(-1)?.last ?? state.index
-    copying.stateTime = state.time
-    return copying
-  }
-
-  async #claim(copying: Copying): Promise<void> {
-    await claimCopy(this.#parts.store, copying.cluster)
-    copying.claimedAt = this.#parts.env.now()
-  }
-
-  #isBackupDue({ sent, bytes, stateBytes, stateTime, log }: Copying): boolean {
-    if (sent === null || sent < log.base) return true
-    const { logBytesMin, stateMsMax } = this.#pace
-    const isOld = this.#parts.wallTime() - stateTime > stateMsMax
-    return bytes > Math.max(logBytesMin, stateBytes) || isOld
-  }
-
-  #isCurrent({ runtime }: Copying): boolean {
-    return !this.#isStopped && this.#parts.runtime() === runtime && runtime.node.raft.status.role === 'leader'
-  }
-
-  /** Sends what is applied now: later records are for the next time, so that a busy cluster does not write many small objects. */
-  async #sendLog(copying: Copying): Promise<void> {
-    const { env, store, wallTime } = this.#parts
-    const { runtime, cluster, log } = copying
-    const { applied, clusterTime } = runtime.node
-    const [wall, since] = [wallTime(), env.now()]
-    while (copying.sent !== null && copying.sent < applied && this.#isCurrent(copying)) {
-      const from = copying.sent + 1
-      const found = await toPromise<readonly Block[] | null>(done => log.read(from, logObjectBytes, done))
-      // The log no longer has them: the next backup begins anew.
-      if (found === null) return void (copying.sent = null)
-      const blocks = found.filter(block => lastIndexOf(block) <= applied)
-      const last = blocks.at(-1)
-      if (last === undefined) return
-      const stamp = readU64(last.bytes, blockHeaderBytes + recordOffset.time)
-      const range = { first: blocks[0]!.first, last: lastIndexOf(last), time: wall - Math.max(0, clusterTime - stamp) }
-      const bytes = concatBytes(blocks.map(block => block.bytes))
-      await store.put(logName(cluster, range), bytes)
-      copying.bytes += Math.max(bytes.length, objectCostBytes)
-      copying.sent = range.last
-    }
-    if (copying.sent !== null) this.#levelAt = since
-  }
-
-  /** The log goes on meanwhile. */
-  async #sendBackup(copying: Copying): Promise<void> {
-    const { env, machine, options, store, warn, completed, wallTime } = this.#parts
-    try {
-      // To freeze the state takes long, and would be in vain without the store.
-      await this.#claim(copying)
-      const time = wallTime()
-      const backup = await openBackup(env, copying.runtime, machine() ?? {}, completed)
-      try {
-        const { index } = backup.last
-        if (copying.sent === null || copying.sent < copying.log.base) copying.sent = index
-        copying.bytes = 0
-        const revision = machine()?.revision() ?? 0
-        await this.#sendParts(
-          copying,
-          backup,
-          stateFolder({ cluster: copying.cluster, index, time, revision }, options.id)
-        )
-        copying.stateBytes = backup.size
-        copying.stateTime = time
-      } finally {
-        backup.close()
+      const timeout = async (): Promise<never> => {
+        await sleep(env, pace.stopMs, requests.signal)
+        throw new Error(`the upload took longer than ${pace.stopMs / 1_000} s`)
       }
-      if (this.#isCurrent(copying)) await removeOldCopies(store, copying.cluster, time - options.keepMs)
+      if (current !== null && !current.node.run.hasEnded) await Promise.race([this.#sendLast(current), timeout()])
     } catch (error) {
-      this.#copying = null
-      if (this.#isCurrent(copying)) warn(`the copy of the cluster has no new backup: ${errorText(error)}`)
+      warn(`the backup may lack the last writes of this node: ${errorText(error)}`)
+    }
+    this.#endLeadership()
+    requests.abort(new Error('the node has stopped'))
+  }
+
+  #scheduleTurn(ms: number): void {
+    this.#cancelTurn?.()
+    if (this.#isStopping) return
+    this.#cancelTurn = this.#parts.env.after(ms, () => {
+      this.#cancelTurn = null
+      void this.#turn().then(pauseMs => this.#scheduleTurn(pauseMs))
+    })
+  }
+
+  /** Returns the pause before the next turn. */
+  async #turn(): Promise<number> {
+    const { env, pace, runtime } = this.#parts
+    const current = runtime()
+    const status = current?.node.raft.status
+    if (current !== this.#leadership?.runtime || status?.role !== 'leader' || status.term !== this.#leadership.term)
+      this.#endLeadership()
+    if (current === null || status?.role !== 'leader') {
+      // A follower learns cluster time from messages, so it is exact only right after a turn.
+      if (current !== null && status?.leader !== null) current.node.afterNextTurn(() => this.#sampleClock(current))
+      // A new leader must give its sign of life soon.
+      return pace.uploadMs / 8
+    }
+    const leadership = (this.#leadership ??= {
+      runtime: current,
+      term: status.term,
+      writer: null,
+      checkAt: 0,
+      retentionAt: 0
+    })
+    const begun = env.now()
+    try {
+      const pauseMs = await this.#lead(leadership)
+      this.#faults = 0
+      return Math.max(0, begun + pauseMs - env.now())
+    } catch (error) {
+      // The store shows how to go on. It may be full, and old objects may make room.
+      leadership.checkAt = leadership.retentionAt = 0
+      if (current.node.raft.status.role !== 'leader') return 0
+      this.#report(`the backup is not up to date: ${errorText(error)}`)
+      return pauseAfterFaults(pace, ++this.#faults)
     }
   }
 
-  async #sendParts(copying: Copying, backup: OpenBackup, folder: string): Promise<void> {
-    const { store } = this.#parts
-    let pieces: Uint8Array[] = []
-    let [length, left, part] = [0, backup.size, 0]
-    for await (const piece of backup.pieces()) {
-      if (!this.#isCurrent(copying)) throw new Error('another node leads now')
-      pieces.push(piece)
-      length += piece.length
-      left -= piece.length
-      if (length < this.#pace.partBytes && left > 0) continue
-      await store.put(folder + partName(part++, left === 0), concatBytes(pieces))
-      pieces = []
-      length = 0
+  /** Returns the time from the start of this turn to the next one. */
+  async #lead(leadership: Leadership): Promise<number> {
+    const { env, pace, wallTime } = this.#parts
+    const { runtime } = leadership
+    const time = wallTime()
+    const applied = await appliedAfterReadIndex(runtime)
+    this.#sampleClock(runtime)
+    if (env.now() >= leadership.checkAt) await this.#check(leadership)
+    const { writer } = leadership
+    if (writer === null) return this.#isRefused ? pace.checkMs : pace.headMs / 4
+    if (this.#isStopping) return 0
+    if (env.now() >= leadership.retentionAt) this.#removeOld(leadership, writer)
+    if (writer.isStateDue && env.now() >= this.#stateAt) this.#sendState(leadership, writer)
+    await writer.sendLog(applied, this.#times, time)
+    if (this.#stateFaults === 0) this.#problem = null
+    if (!this.#reported?.time && writer.restorable !== null) this.#scheduleHead(0)
+    return leadership.checkAt === 0 ? 0 : pace.uploadMs
+  }
+
+  /** Finds out from the objects whether this cluster still owns the backup, and where that ends. */
+  async #check(leadership: Leadership): Promise<void> {
+    const { env, pace, store, warn } = this.#parts
+    const { runtime, writer: previous } = leadership
+    const before = previous?.restorable ?? null
+    // A full backup that completes during the check sets this to 0 again.
+    leadership.checkAt = Number.POSITIVE_INFINITY
+    const commitLimit = (): Promise<Index> => appliedAfterReadIndex(runtime)
+    const claim = await claimCopy({ ...this.#parts, runtime, watch: this.#watch, commitLimit, isInHurry: false })
+    if (this.#isStopping) return
+    this.#isRefused = claim.kind === 'refused'
+    if (claim.kind !== 'granted' || claim.generation.number !== previous?.generation.number) {
+      previous?.close()
+      leadership.writer = null
+    }
+    if (claim.kind !== 'granted') {
+      leadership.checkAt = 0
+      this.#reported = null
+      return this.#report(claim.reason)
+    }
+    const { generation, survey } = claim
+    const promised = Math.max(survey.promised, before?.index ?? 0)
+    if ((survey.end?.index ?? 0) < promised) {
+      warn(`objects of the backup in ${store.url} are missing, and are replaced: nothing else may remove objects there`)
+      this.#reported = null
+    }
+    const isNew = leadership.writer === null
+    leadership.writer ??= new GenerationWriter(this.#parts, runtime, generation)
+    leadership.writer.adopt(survey)
+    if (isNew) this.#scheduleHead(0)
+    const pages = 1 + Math.floor(survey.objects / namesPerPage)
+    leadership.checkAt = Math.min(leadership.checkAt, env.now() + pages * pace.checkMs)
+  }
+
+  #sendState(leadership: Leadership, writer: GenerationWriter): void {
+    const { env, pace } = this.#parts
+    // A full backup that has just completed is not due again: the next check finds it.
+    if (leadership.checkAt === 0) return
+    this.#run('full backup', async () => {
+      try {
+        await writer.sendState()
+        this.#stateFaults = 0
+        this.#stateAt = env.now() + pace.uploadMs
+        if (this.#cancelTurn !== null) this.#scheduleTurn(0)
+      } catch (error) {
+        this.#stateAt = env.now() + pauseAfterFaults(pace, ++this.#stateFaults)
+        if (this.#leadership?.writer === writer) throw error
+      } finally {
+        leadership.checkAt = leadership.retentionAt = 0
+      }
+    })
+  }
+
+  #removeOld(leadership: Leadership, { generation }: GenerationWriter): void {
+    const { env, store, pace, options, wallTime } = this.#parts
+    this.#run('removal of old objects', () => {
+      leadership.retentionAt = env.now() + pace.retentionMs
+      return removeOldCopies(store, { owner: generation, now: wallTime(), keepMs: options.keepMs })
+    })
+  }
+
+  #run(job: Job, work: () => Promise<void>): void {
+    if (this.#jobs.has(job)) return
+    const running = work().catch((error: unknown) => this.#report(`the ${job} has failed: ${errorText(error)}`))
+    this.#jobs.set(
+      job,
+      running.finally(() => this.#jobs.delete(job))
+    )
+  }
+
+  /** The head has its own timer, since a long upload must not look like silence. */
+  #scheduleHead(ms: number): void {
+    const { env, pace } = this.#parts
+    this.#cancelHead?.()
+    if (this.#isStopping) return
+    this.#cancelHead = env.after(ms, () => {
+      // Heads are written in order, so that an older one never replaces a newer one.
+      this.#headTurn = this.#headTurn.then(async () => {
+        const begun = env.now()
+        await this.#exchangeHead()
+        this.#scheduleHead(Math.max(0, begun + pace.headMs - env.now()))
+      })
+    })
+  }
+
+  async #exchangeHead(): Promise<void> {
+    const current = this.#parts.runtime()
+    const leadership = this.#leadership
+    if (current === null || this.#isStopping) return
+    try {
+      if (current.node.raft.status.role !== 'leader') await this.#readHead(current)
+      else if (leadership?.writer != null) await this.#writeHead(leadership, leadership.writer)
+    } catch (error) {
+      if (leadership !== null) leadership.retentionAt = 0
+      this.#report(`the backup does not answer: ${errorText(error)}`)
     }
   }
+
+  async #writeHead(leadership: Leadership, writer: GenerationWriter): Promise<void> {
+    const restorable = await writer.sendHead(false)
+    // What is uploaded after another cluster has taken over is not part of the next restore.
+    const isReplaced = (await readGeneration(this.#parts.store, writer.generation.number + 1)) !== null
+    if (isReplaced) leadership.checkAt = 0
+    if (leadership.writer === writer) this.#reported = isReplaced ? null : restorable
+  }
+
+  async #readHead({ metadataStore }: NodeRuntime): Promise<void> {
+    const { store } = this.#parts
+    const owner = this.#followed ?? (await readLineage(store)).at(-1)
+    const head = owner?.cluster === metadataStore.metadata.clusterId ? await readCopyHead(store, owner) : null
+    const isNewest = owner !== undefined && (await readGeneration(store, owner.number + 1)) === null
+    this.#followed = isNewest && (head !== null || owner.cluster !== metadataStore.metadata.clusterId) ? owner : null
+    if (this.#leadership !== null) return
+    this.#reported = isNewest ? (head?.restorable ?? null) : null
+    this.#problem = null
+  }
+
+  async #sendLast(runtime: NodeRuntime): Promise<void> {
+    const { wallTime } = this.#parts
+    if (runtime.node.applied === 0) return
+    let writer = await this.#lastWriter(runtime)
+    if (writer !== null && (writer.restorable === null || writer.needsState)) {
+      await this.#jobs.get('full backup')
+      writer = await this.#lastWriter(runtime)
+      if (writer?.needsState === true) {
+        await writer.sendState()
+        writer = await this.#lastWriter(runtime)
+      }
+    }
+    if (writer === null) return
+    const { applied } = runtime.node
+    // Only a sole voter knows that the whole cluster stops, and that it has every write.
+    const isLast = isSoleVoter(runtime) && applied === runtime.log.tail.index
+    this.#sampleClock(runtime)
+    await writer.sendLog(applied, this.#times, isLast ? wallTime() : 0)
+    if ((writer.restorable?.index ?? 0) < applied) throw new Error('the log no longer continues the backup')
+    if (!isLast) return
+    await this.#headTurn
+    await writer.sendHead(true)
+  }
+
+  /** Null if the cluster may not write. */
+  async #lastWriter(runtime: NodeRuntime): Promise<GenerationWriter | null> {
+    const commitLimit = (): Promise<Index> =>
+      Promise.resolve(isSoleVoter(runtime) ? runtime.log.tail.index : Number.POSITIVE_INFINITY)
+    const claim = await claimCopy({ ...this.#parts, runtime, watch: this.#watch, commitLimit, isInHurry: true })
+    if (claim.kind === 'refused') return null
+    if (claim.kind !== 'granted') throw new Error(claim.reason)
+    const writer = new GenerationWriter(this.#parts, runtime, claim.generation)
+    writer.adopt(claim.survey)
+    return writer
+  }
+
+  #sampleClock({ node, log }: NodeRuntime): void {
+    const { term, knownCommit } = node.raft.status
+    // Both clocks are rounded down to milliseconds, and a time must not be too early.
+    const offset = this.#parts.wallTime() + 1 - Math.floor(node.sinceLeaderContactMs) - node.clusterTime
+    this.#times.add({ offset, term, applied: node.applied, last: Math.max(log.tail.index, knownCommit) })
+  }
+
+  #endLeadership(): void {
+    this.#leadership?.writer?.close()
+    this.#leadership = null
+    this.#isRefused = false
+  }
+
+  #report(problem: string): void {
+    if (this.#isStopping) return
+    this.#problem = problem
+    this.#parts.warn(problem)
+  }
+}
+
+async function appliedAfterReadIndex(runtime: NodeRuntime): Promise<Index> {
+  await awaitReadIndex(runtime)
+  return runtime.node.applied
+}
+
+function isSoleVoter({ node }: NodeRuntime): boolean {
+  const { self, role, membership } = node.raft.status
+  return role === 'leader' && membership.outgoing === null && membership.voters.every(key => key === self)
 }

@@ -1,46 +1,118 @@
-// Removes what the copy of a cluster no longer needs to restore any time since a limit (`--keep`).
-import { logPrefix, ownerPrefix, readLogNames, readStateNames, statePrefix } from '../../storage/backup/copy-names.ts'
+// Removes what a continuous backup no longer needs to restore every moment since a limit (`--keep`).
+//
+// The anchor is the last complete full backup before the limit. It stays with everything after it, and the rest goes.
+// Listings begin at the oldest objects and end at the anchor, so their cost does not grow with what is kept.
+import { planNewest } from '../../offline/restore-plan.ts'
+import { byPosition, layoutsOf, pagesOf } from '../../storage/backup/copy-catalog.ts'
+import {
+  type CopiedState,
+  firstLayoutOf,
+  headName,
+  ownerName,
+  readLogNames,
+  readStateNames
+} from '../../storage/backup/copy-names.ts'
+import { type Generation, type Lineage, readLineage } from '../../storage/backup/lineage.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
 
-/** `since`: milliseconds since 1970. */
-export async function removeOldCopies(store: ObjectStore, cluster: string, since: number): Promise<void> {
-  for (const name of await unneededNames(store, cluster, since)) await store.remove(name)
+const removalsAtOnce = 16
+/** An incomplete full backup may still be in progress on another node until it is this old. */
+const uploadMsMax = 86_400_000
+
+export interface RetentionTerms {
+  /** The generation of the caller. Nothing is removed unless it is the newest one. */
+  readonly owner: Pick<Generation, 'cluster' | 'number'>
+  /** Milliseconds since 1970. */
+  readonly now: number
+  readonly keepMs: number
 }
 
-async function unneededNames(store: ObjectStore, cluster: string, since: number): Promise<string[]> {
-  const stateNames = await store.list(statePrefix(cluster))
-  const states = readStateNames(stateNames)
-  const newest = states.at(-1)
-  if (newest === undefined) return []
-  // The time at the limit is restored from the last backup before it.
-  const oldest = states.findLast(({ time }) => time <= since) ?? states[0]!
-  const needed = new Set(states.filter(({ index }) => index >= oldest.index).flatMap(({ parts }) => parts))
-  // A backup that is on its way is newer than all that are complete.
-  const isPast = (name: string): boolean => name < newest.parts[0]!
-  const logs = readLogNames(await store.list(logPrefix(cluster)))
-  return [
-    ...stateNames.filter(name => !needed.has(name) && isPast(name)),
-    ...logs.filter(({ last }) => last <= oldest.index).map(({ name }) => name),
-    ...(await namesOfEarlierClusters(store, cluster, since))
-  ]
+export async function removeOldCopies(store: ObjectStore, { owner, now, keepMs }: RetentionTerms): Promise<void> {
+  const lineage = await readLineage(store)
+  const newest = lineage.at(-1)
+  if (newest?.cluster !== owner.cluster || newest.number !== owner.number) return
+  const own = await oldestStates(store, newest, now - keepMs)
+  const latest = own.findLast(({ isComplete }) => isComplete)
+  const isAbandoned = ({ isComplete, index, time }: CopiedState): boolean =>
+    !isComplete && (index < (latest?.index ?? 0) || time < now - uploadMsMax)
+  await removeAll(
+    store,
+    own.filter(isAbandoned).flatMap(({ parts }) => parts)
+  )
+  // Until the owner has a full backup of its own, the newest state is restored from an earlier generation.
+  const needed = latest === undefined ? await planNewest(store, lineage, newest).catch(() => null) : undefined
+  if (needed === null) return
+  const candidates = needed === undefined ? lineage : lineage.slice(0, lineage.indexOf(needed.generation) + 1)
+  for (const generation of candidates.toReversed()) {
+    const states = generation === newest ? own : await oldestStates(store, generation, now - keepMs)
+    const indexMax = generation === needed?.generation ? needed.state.index : Number.POSITIVE_INFINITY
+    const anchor = states.findLast(
+      ({ isComplete, time, index }) => isComplete && time <= now - keepMs && index <= indexMax
+    )
+    if (anchor === undefined) continue
+    await removeBefore(store, generation, states, anchor)
+    return removeGenerationsBefore(store, lineage, generation)
+  }
 }
 
-/** The copy of a cluster from which this one was restored, once all of it is too old. */
-async function namesOfEarlierClusters(store: ObjectStore, cluster: string, since: number): Promise<string[]> {
-  const folders = new Map<string, string[]>()
-  for (const name of await store.list('')) {
-    const [folder = ''] = name.split('/')
-    if (folder === cluster || name.startsWith(ownerPrefix)) continue
-    const names = folders.get(folder)
-    if (names === undefined) folders.set(folder, [name])
-    else names.push(name)
+/** The full backups up to the first complete one after `time`, and perhaps more. */
+async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<CopiedState[]> {
+  const states: CopiedState[] = []
+  for (const { statePrefix } of layoutsOf(generation)) {
+    const names: string[] = []
+    for await (const page of pagesOf(store, statePrefix)) {
+      names.push(...page)
+      if (readStateNames(page).some(state => state.isComplete && state.time > time)) break
+    }
+    states.push(...readStateNames(names))
   }
-  // A cluster that is just being restored has only its origin.
-  const isOld = (names: readonly string[]): boolean => {
-    const dated = [...readStateNames(names), ...readLogNames(names)]
-    return dated.length > 0 && dated.every(({ time }) => time < since)
+  return states.toSorted(byPosition)
+}
+
+async function removeBefore(
+  store: ObjectStore,
+  generation: Generation,
+  states: readonly CopiedState[],
+  anchor: CopiedState
+): Promise<void> {
+  // The full backups go first: one that is left without its log would show as a range of its own.
+  await removeAll(
+    store,
+    states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
+  )
+  for (const { logPrefix } of layoutsOf(generation)) {
+    for await (const page of pagesOf(store, logPrefix)) {
+      const logs = readLogNames(page)
+      await removeAll(
+        store,
+        logs.filter(({ index }) => index <= anchor.index).map(({ name }) => name)
+      )
+      if (logs.some(({ first }) => first > anchor.index)) break
+    }
   }
-  return [...folders]
-    .filter(([folder, names]) => /^[0-9a-f]{32}$/.test(folder) && isOld(names))
-    .flatMap(([, names]) => names)
+}
+
+/** The record goes last, so that an interrupted removal is continued. */
+async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
+  for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
+    for (const { statePrefix, logPrefix } of layoutsOf(generation)) {
+      for await (const page of pagesOf(store, logPrefix))
+        await removeAll(
+          store,
+          readLogNames(page).map(({ name }) => name)
+        )
+      await removeAll(
+        store,
+        readStateNames(await store.list(statePrefix)).flatMap(({ parts }) => parts)
+      )
+    }
+    if (generation.hasFirstLayout) await store.remove(firstLayoutOf(generation.cluster).originName)
+    await store.remove(headName(generation))
+    if (generation.record !== 'missing') await store.remove(ownerName(generation.number))
+  }
+}
+
+async function removeAll(store: ObjectStore, names: readonly string[]): Promise<void> {
+  for (let at = 0; at < names.length; at += removalsAtOnce)
+    await Promise.all(names.slice(at, at + removalsAtOnce).map(name => store.remove(name)))
 }

@@ -31,6 +31,11 @@ const backslashFault = 'has a backslash, which separates folders only on Windows
 export function readPath(source: TextPart, text: string, directory = process.cwd()): string {
   checkWord(source, text)
   if (text === '' || existsSync(resolve(directory, text))) return text
+  return checkPathText(source, text)
+}
+
+/** Returns a path that cannot be looked up, such as the prefix in a bucket. @throws UsageError */
+export function checkPathText(source: TextPart, text: string): string {
   checkVisible(source, text)
   const fault = faults.find(([pattern]) => pattern.test(text))?.[1]
   if (fault !== undefined) throw usageError`${source} ${fault}`

@@ -1,111 +1,183 @@
-// The names of the objects in a copy of a cluster. They say which records an object has, so that no object lists the others:
+// The names of the objects in a continuous backup. A name says which records its object has, so a listing shows what can
+// be restored:
 //
-//    owner/NUMBER                                   the id of the cluster that writes; the highest number counts
-//    CLUSTER/origin                                 the copy that a restored cluster has begun with
-//    CLUSTER/state/INDEX-TIME-REVISION-NODE/PART    a backup file in parts; the name of the last one ends with `-end`
-//    CLUSTER/log/FIRST-LAST-TIME                    committed blocks, as in the log
+//    owner/GENERATION                                                   the record of lineage (`lineage.ts`)
+//    CLUSTER/GENERATION/head                                            the owner's sign of life
+//    CLUSTER/GENERATION/state/INDEX-TIME-REVISION-CHAIN-BYTES-RANDOM/PART    a full backup; the last part ends with `-end`
+//    CLUSTER/GENERATION/HIGH/LOW/log/FIRST-LAST-TIME-SLACK-PREVIOUS-CHAIN-BYTES    committed blocks, as in the log
 //
-// Numbers have leading zeros, so that the names are in order. Times are of the last record, in milliseconds since 1970.
-import type { Index, NodeId } from '../../raft/types.ts'
+// Numbers have leading zeros, so that names sort in the order of the log. HIGH and LOW are the digits of LAST / 10,000:
+// no directory grows with the age of the backup, and a listing can begin at any index.
+//
+// The first layout, which is still read, has no generation in its names and no chain values:
+//
+//    CLUSTER/origin    CLUSTER/state/INDEX-TIME-REVISION-NODE/PART    CLUSTER/log/FIRST-LAST-TIME
+import type { Index } from '../../raft/types.ts'
 
-/** No object of the log has more records. */
-export const objectRecordsMax = 131_072
-export const ownerPrefix = 'owner/'
+export const ownerFolder = 'owner'
 
-const digits = 16
-
-/** A complete backup file. */
-export interface CopiedState {
+/** Where the objects of a generation are. */
+export interface GenerationId {
   readonly cluster: string
-  /** The last record that it contains. */
-  readonly index: Index
-  readonly time: number
-  /** That of its state is not higher; 0 for a state machine of an application. */
-  readonly revision: number
-  /** The names of its parts, in order. */
-  readonly parts: readonly string[]
+  readonly number: number
 }
 
-export interface CopiedLog {
+/** The end of a record in the log. */
+export interface CopiedPosition {
+  readonly index: Index
+  /** The chain value of the log at this record; null if it is unknown. */
+  readonly chain: number | null
+  /** Milliseconds since 1970. In a name it is the latest time at which the record can have been written. */
+  readonly time: number
+}
+
+/** A full backup, at its last record. */
+export interface CopiedState extends CopiedPosition {
+  /** The revision of its state is not higher; 0 for a state machine of an application. */
+  readonly revision: number
+  /** 0 in the first layout. */
+  readonly bytes: number
+  /** The names of its parts, in order. */
+  readonly parts: readonly string[]
+  readonly isComplete: boolean
+}
+
+/** An object of the log, at its last record. */
+export interface CopiedLog extends CopiedPosition {
   readonly name: string
   readonly first: Index
-  readonly last: Index
-  readonly time: number
+  /** Each of its records may have been written up to this many milliseconds before its calculated time. */
+  readonly slackMs: number
+  /** The chain value before `first`; null in the first layout. */
+  readonly previousChain: number | null
+  /** 0 in the first layout. */
+  readonly bytes: number
+}
+
+const digits = 16
+const recordsPerFolder = 10_000
+/** No object of the log in the first layout has more records. */
+const firstLayoutRecordsMax = 131_072
+
+function padded(number: number): string {
+  return String(Math.round(number)).padStart(digits, '0')
+}
+
+/** The number in the name of a record of lineage or of a generation's folder; null for any other name. */
+export function readGenerationNumber(name: string): number | null {
+  return /^\d{16}$/.test(name) && Number.isSafeInteger(Number(name)) ? Number(name) : null
+}
+
+export function isClusterId(name: unknown): name is string {
+  return typeof name === 'string' && /^[0-9a-f]{32}$/.test(name)
 }
 
 export function ownerName(number: number): string {
-  return ownerPrefix + padded(number)
+  return `${ownerFolder}/${padded(number)}`
 }
 
-export function originName(cluster: string): string {
-  return `${cluster}/origin`
+export function generationPrefix({ cluster, number }: GenerationId): string {
+  return `${cluster}/${padded(number)}/`
 }
 
-export function statePrefix(cluster: string): string {
-  return `${cluster}/state/`
+export function headName(generation: GenerationId): string {
+  return `${generationPrefix(generation)}head`
 }
 
-export function stateFolder({ cluster, index, time, revision }: Omit<CopiedState, 'parts'>, node: NodeId): string {
-  return `${statePrefix(cluster)}${padded(index)}-${padded(time)}-${padded(revision)}-${node}/`
+/** `random` keeps the parts of two uploads of the same state apart. */
+export function stateFolder(
+  generation: GenerationId,
+  { index, time, revision, chain, bytes }: Omit<CopiedState, 'parts' | 'isComplete'>,
+  random: number
+): string {
+  const facts = [padded(index), padded(time), padded(revision), chain ?? 'x', bytes, random]
+  return `${generationPrefix(generation)}state/${facts.join('-')}/`
 }
 
 export function partName(number: number, isLast: boolean): string {
   return `${String(number).padStart(6, '0')}${isLast ? '-end' : ''}`
 }
 
-export function logPrefix(cluster: string): string {
-  return `${cluster}/log/`
+export function logName(generation: GenerationId, log: Omit<CopiedLog, 'name'>): string {
+  const { first, index, time, slackMs, previousChain, chain, bytes } = log
+  const facts = [padded(first), padded(index), padded(time), Math.ceil(slackMs), previousChain, chain, bytes]
+  return `${logFolder(generation, index)}log/${facts.join('-')}`
 }
 
-export function logName(cluster: string, { first, last, time }: Omit<CopiedLog, 'name'>): string {
-  return `${logPrefix(cluster)}${padded(first)}-${padded(last)}-${padded(time)}`
+function logFolder(generation: GenerationId, index: Index): string {
+  const number = padded(Math.floor(index / recordsPerFolder))
+  return `${generationPrefix(generation)}${number.slice(0, -4)}/${number.slice(-4)}/`
 }
 
-/** Comes before the names of all objects that have records after `index`. */
-export function logNameBefore(cluster: string, index: Index): string {
-  return logPrefix(cluster) + padded(Math.max(0, index + 1 - objectRecordsMax))
+/** Where one layout keeps the objects of a generation. */
+export interface Layout {
+  readonly statePrefix: string
+  readonly logPrefix: string
+  /** Sorts before all full backups at this index or later. */
+  readonly statesFrom: (index: Index) => string
+  /** Sorts before all objects of the log that have records after this index. */
+  readonly logsAfter: (index: Index) => string
 }
 
-function padded(number: number): string {
-  return String(Math.round(number)).padStart(digits, '0')
+export function layoutOf(generation: GenerationId): Layout {
+  const prefix = generationPrefix(generation)
+  return {
+    statePrefix: `${prefix}state/`,
+    // HIGH always begins with a zero.
+    logPrefix: `${prefix}0`,
+    statesFrom: index => `${prefix}state/${padded(index)}`,
+    logsAfter: index => logFolder(generation, index + 1)
+  }
 }
 
-/** The complete ones among the names, in their order. */
+export function firstLayoutOf(cluster: string): Layout & { readonly originName: string } {
+  return {
+    originName: `${cluster}/origin`,
+    statePrefix: `${cluster}/state/`,
+    logPrefix: `${cluster}/log/`,
+    statesFrom: index => `${cluster}/state/${padded(index)}`,
+    logsAfter: index => `${cluster}/log/${padded(Math.max(0, index + 1 - firstLayoutRecordsMax))}`
+  }
+}
+
+const statePatterns = [
+  /^[0-9a-f]{32}\/\d{16}\/state\/(\d{16})-(\d{16})-(\d{16})-(\d{1,10}|x)-(\d{1,15})-\d+\/$/,
+  /^[0-9a-f]{32}\/state\/(\d{16})-(\d{16})-(\d{16})-[a-z0-9-]+\/$/
+] as const
+
+/** The full backups among sorted names, complete or not. Other names are ignored. */
 export function readStateNames(names: readonly string[]): CopiedState[] {
   const folders = new Map<string, string[]>()
   for (const name of names) {
-    const folder = name.slice(0, name.lastIndexOf('/') + 1)
+    const folder = /^(.*\/)\d{6}(?:-end)?$/.exec(name)?.[1]
+    if (folder === undefined) continue
     const parts = folders.get(folder)
     if (parts === undefined) folders.set(folder, [name])
     else parts.push(name)
   }
   return [...folders].flatMap(([folder, parts]) => {
-    const found = /^([0-9a-f]+)\/state\/(\d{16})-(\d{16})-(\d{16})-[a-z0-9-]+\/$/.exec(folder)
-    const isWhole = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))
-    if (found === null || !isWhole) return []
-    const [index, time, revision] = found.slice(2).map(Number) as [number, number, number]
-    return [{ cluster: found[1]!, index, time, revision, parts }]
+    const found = statePatterns[0].exec(folder) ?? statePatterns[1].exec(folder)
+    if (found === null) return []
+    const [index, time, revision] = found.slice(1, 4).map(Number) as [number, number, number]
+    const [chain = 'x', bytes = 0] = found.slice(4)
+    const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))
+    return [
+      { index, time, revision, chain: chain === 'x' ? null : Number(chain), bytes: Number(bytes), parts, isComplete }
+    ]
   })
 }
 
+const logPattern = /\/log\/(\d{16})-(\d{16})-(\d{16})(?:-(\d{1,15})-(\d{1,10})-(\d{1,10})-(\d{1,15}))?$/
+
+/** The objects of the log among the names. Other names are ignored. */
 export function readLogNames(names: readonly string[]): CopiedLog[] {
   return names.flatMap(name => {
-    const found = /\/log\/(\d{16})-(\d{16})-(\d{16})$/.exec(name)
+    const found = logPattern.exec(name)
     if (found === null) return []
-    const [first, last, time] = found.slice(1).map(Number) as [number, number, number]
-    return [{ name, first, last, time }]
+    const [first, index, time] = found.slice(1, 4).map(Number) as [number, number, number]
+    const [slackMs, previousChain = null, chain = null, bytes] =
+      found[4] === undefined ? [] : found.slice(4).map(Number)
+    if (first > index) return []
+    return [{ name, first, index, time, slackMs: slackMs ?? 0, previousChain, chain, bytes: bytes ?? 0 }]
   })
-}
-
-/** Those that continue `index` without a gap. Two leaders may have written the same records. */
-export function logsAfter(logs: readonly CopiedLog[], index: Index): CopiedLog[] {
-  const following: CopiedLog[] = []
-  let end = index
-  for (const log of logs) {
-    if (log.first > end + 1) break
-    if (log.last <= end) continue
-    following.push(log)
-    end = log.last
-  }
-  return following
 }

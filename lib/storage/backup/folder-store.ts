@@ -1,13 +1,15 @@
-// Keeps the copies of a cluster in a folder, such as a mounted disk of another machine.
-import { link, mkdir, open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
-import { dirname, join, relative } from 'node:path'
+// Keeps a continuous backup in a directory, such as a mounted disk of another machine.
+import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
-import { syncFolder } from '../log/directory.ts'
-import type { ObjectStore } from './object-store.ts'
+import { makeFolder, syncFolder } from '../log/directory.ts'
+import type { ListRange, ObjectStore } from './object-store.ts'
 
 /** Ends the names of files that are not complete. */
 const partial = '.part'
+/** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
+const entriesPerRead = 1_024
 let written = 0
 
 export class FolderStore implements ObjectStore {
@@ -16,47 +18,83 @@ export class FolderStore implements ObjectStore {
 
   constructor(url: string, folder: string) {
     this.url = url
-    this.#folder = folder
+    this.#folder = resolve(folder)
   }
 
   async put(name: string, bytes: Uint8Array): Promise<void> {
     await this.#write(name, bytes, rename)
   }
 
-  async create(name: string, bytes: Uint8Array): Promise<void> {
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    let isNew = true
     await this.#write(name, bytes, async (part, file) => {
       await link(part, file).catch((error: unknown) => {
         if (systemErrorCode(error) !== 'EEXIST') throw error
+        isNew = false
       })
       await rm(part)
     })
+    return isNew
   }
 
   async get(name: string): Promise<Uint8Array | null> {
-    await this.#requireFolder()
-    return nullIfAbsent(readFile(join(this.#folder, name)))
+    const bytes = await nullIfAbsent(readFile(join(this.#folder, name)))
+    if (bytes === null) await this.#requireFolder()
+    return bytes
   }
 
-  async list(prefix: string, after = ''): Promise<string[]> {
+  async list(prefix: string, { after = '', limit = Number.POSITIVE_INFINITY }: ListRange = {}): Promise<string[]> {
+    const names: string[] = []
+    // A directory is skipped unless it can hold a wanted name.
+    const isWanted = (name: string): boolean =>
+      name.startsWith(prefix) && (name > after || (name.endsWith('/') && after.startsWith(name)))
+    const visit = async (folder: string): Promise<void> => {
+      for (const name of await this.#entries(folder, isWanted)) {
+        if (names.length >= limit) return
+        if (name.endsWith('/')) await visit(name)
+        else names.push(name)
+      }
+    }
+    await visit(prefix.slice(0, prefix.lastIndexOf('/') + 1))
     await this.#requireFolder()
-    const folder = join(this.#folder, prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    const entries = (await nullIfAbsent(readdir(folder, { recursive: true, withFileTypes: true }))) ?? []
-    return entries
-      .filter(entry => entry.isFile() && !entry.name.endsWith(partial))
-      .map(entry => relative(this.#folder, join(entry.parentPath, entry.name)))
-      .filter(name => name.startsWith(prefix) && name > after)
-      .toSorted()
+    return names
+  }
+
+  async folders(prefix: string): Promise<string[]> {
+    const names = await this.#entries(prefix, name => name.endsWith('/'))
+    await this.#requireFolder()
+    return names.map(name => name.slice(prefix.length, -1))
   }
 
   async remove(name: string): Promise<void> {
-    await rm(join(this.#folder, name), { force: true })
+    const file = join(this.#folder, name)
+    await rm(file, { force: true })
+    // As in a bucket, a directory disappears with its last object.
+    for (let folder = dirname(file); folder !== this.#folder; folder = dirname(folder)) {
+      try {
+        await rmdir(folder)
+      } catch {
+        return
+      }
+    }
+  }
+
+  /** The wanted names in one directory, in order. Those of directories end with `/`. */
+  async #entries(folder: string, isWanted: (name: string) => boolean): Promise<string[]> {
+    const directory = await nullIfAbsent(opendir(join(this.#folder, folder), { bufferSize: entriesPerRead }))
+    const names: string[] = []
+    for await (const entry of directory ?? []) {
+      const name = `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`
+      if (!name.endsWith(partial) && isWanted(name)) names.push(name)
+    }
+    return names.toSorted()
   }
 
   async #write(name: string, bytes: Uint8Array, publish: (part: string, file: string) => Promise<void>): Promise<void> {
     await this.#requireFolder()
     const file = join(this.#folder, name)
     const folder = dirname(file)
-    await mkdir(folder, { recursive: true, mode: 0o700 })
+    await toPromise(done => makeFolder(folder, done))
     const part = `${file}-${process.pid}-${++written}${partial}`
     try {
       const handle = await open(part, 'wx', 0o600)

@@ -1,20 +1,32 @@
-// Where copies of a cluster are kept outside of it: objects with names, which are written whole.
+// The place of a continuous backup: named objects that are written whole, in a bucket or a directory.
 
-/** A fault of the store rejects; the caller may repeat every call. Names consist of letters, digits, `-`, `.` and `/`. */
+export interface ListRange {
+  /** Only names that sort after this one are listed. */
+  readonly after?: string
+  /** At most this many names are listed. */
+  readonly limit?: number
+}
+
+/**
+ * A fault of the store rejects, and the caller may retry every call. A listing is complete, or it rejects. Names consist
+ * of letters, digits, `-`, `.` and `/`.
+ */
 export interface ObjectStore {
   /** As the operator has written it. */
   readonly url: string
   /** Creates or replaces the object. */
   put(name: string, bytes: Uint8Array): Promise<void>
   /**
-   * Creates the object unless there is one: of several callers only one succeeds. Where an answer was lost, a repeated call finds the object
-   * of the first one: read it to see whose it is.
+   * Creates the object unless it exists, so that only one of several callers succeeds. Resolves with false if it existed.
+   * That may be the caller's own object, if an answer was lost: read it to see whose it is.
    */
-  create(name: string, bytes: Uint8Array): Promise<void>
+  create(name: string, bytes: Uint8Array): Promise<boolean>
   /** Null if there is no such object. */
   get(name: string): Promise<Uint8Array | null>
-  /** The names that begin with `prefix` and come after `after`, in order. */
-  list(prefix: string, after?: string): Promise<string[]>
+  /** The names that begin with `prefix`, in order. */
+  list(prefix: string, range?: ListRange): Promise<string[]>
+  /** The names of the folders directly below `prefix`, which is empty or ends with `/`. A folder may be empty. */
+  folders(prefix: string): Promise<string[]>
   /** Does nothing if there is no such object. */
   remove(name: string): Promise<void>
 }

@@ -1,126 +1,186 @@
-// Keeps the copies of a cluster in a bucket of S3, or of a service with the same interface.
-import { AwsV4Signer } from 'aws4fetch'
-import { UsageError } from '../../base/usage-error.ts'
-import type { ObjectStore } from './object-store.ts'
+// Keeps a continuous backup in a bucket of S3 or of a compatible service: the requests, their answers, and retries.
+//
+// Signatures and the network are in `s3-endpoint.ts`, so that the simulator can run this file against its own bucket.
+import { createHash } from 'node:crypto'
+import type { Env } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { errorText, UsageError } from '../../base/usage-error.ts'
+import type { ListRange, ObjectStore } from './object-store.ts'
 
-export interface S3Place {
-  readonly url: string
-  readonly bucket: string
-  /** Empty, or ends with `/`. */
-  readonly prefix: string
+export interface S3Request {
+  readonly method: 'GET' | 'PUT' | 'DELETE'
+  /** Empty for a listing. */
+  readonly key: string
+  readonly query?: Readonly<Record<string, string>>
+  readonly headers?: Readonly<Record<string, string>>
+  readonly body?: Uint8Array
 }
 
-/** The usual variables of programs that use S3. */
-export type S3Variables = Readonly<Record<string, string | undefined>>
+export interface S3Answer {
+  readonly status: number
+  readonly bytes: Uint8Array
+  /** The region of the bucket, if the service names one that differs from the configured one. */
+  readonly otherRegion?: string
+}
 
-type SigningOptions = Omit<ConstructorParameters<typeof AwsV4Signer>[0], 'method' | 'url' | 'headers' | 'body'>
+/** Sends one request. Rejects if no complete answer arrives. */
+export type SendS3Request = (request: S3Request, signal: AbortSignal) => Promise<S3Answer>
 
-const attemptsMax = 3
-const requestMsMax = 60_000
-/** What a service answers when the object exists, or when another caller creates it at the same time. */
-const existsStatuses: readonly number[] = [409, 412]
+export interface S3StoreParts {
+  readonly url: string
+  /** Empty, or ends with `/`. */
+  readonly prefix: string
+  readonly send: SendS3Request
+  readonly env: Pick<Env, 'after' | 'random'>
+  /** Aborts all requests and pauses. */
+  readonly signal: AbortSignal
+}
+
+/** The pauses between them double from `firstPauseMs` on, and add up to between 1.5 and 3 seconds. */
+const attemptsMax = 6
+const firstPauseMs = 100
+const pageKeysMax = 1_000
+
+/** One page of a listing. */
+export interface ListPage {
+  /** Keys of objects, and common prefixes, which end with `/`. */
+  readonly keys: readonly string[]
+  /** Continues the listing; null on its last page. */
+  readonly token: string | null
+}
 
 export class S3Store implements ObjectStore {
   readonly url: string
-  readonly #prefix: string
-  /** Of the bucket, with a slash at its end. */
-  readonly #endpoint: string
-  readonly #signing: SigningOptions
+  readonly #parts: S3StoreParts
 
-  /** @throws UsageError if the credentials are missing */
-  constructor({ url, bucket, prefix }: S3Place, variables: S3Variables) {
-    const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey } = variables
-    if (!accessKeyId || !secretAccessKey)
-      throw new UsageError(`${url} needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`)
-    const region = variables['AWS_REGION'] || variables['AWS_DEFAULT_REGION'] || 'us-east-1'
-    const endpoint = variables['AWS_ENDPOINT_URL_S3'] || variables['AWS_ENDPOINT_URL']
-    if (endpoint && !URL.canParse(endpoint))
-      throw new UsageError(`AWS_ENDPOINT_URL is '${endpoint}': write a URL, such as https://s3.example.org`)
-    const sessionToken = variables['AWS_SESSION_TOKEN']
-    this.url = url
-    this.#prefix = prefix
-    // Services other than that of Amazon need no DNS name for each bucket.
-    this.#endpoint = endpoint
-      ? `${endpoint.replace(/\/+$/, '')}/${bucket}/`
-      : `https://${bucket}.s3.${region}.amazonaws.com/`
-    const session = sessionToken ? { sessionToken } : {}
-    this.#signing = { accessKeyId, secretAccessKey, region, service: 's3', ...session }
+  constructor(parts: S3StoreParts) {
+    this.url = parts.url
+    this.#parts = parts
   }
 
   async put(name: string, bytes: Uint8Array): Promise<void> {
-    await this.#request('PUT', this.#prefix + name, { body: bytes })
+    await this.#request(this.#putRequest(name, bytes), ({ status }) => (status === 200 ? true : undefined))
   }
 
-  async create(name: string, bytes: Uint8Array): Promise<void> {
-    const headers = { 'if-none-match': '*' }
-    await this.#request('PUT', this.#prefix + name, { body: bytes, headers, accepted: existsStatuses })
+  create(name: string, bytes: Uint8Array): Promise<boolean> {
+    const request = this.#putRequest(name, bytes, { 'if-none-match': '*' })
+    return this.#request(request, ({ status }) => (status === 200 || status === 412 ? status === 200 : undefined))
   }
 
-  async get(name: string): Promise<Uint8Array | null> {
-    const answer = await this.#request('GET', this.#prefix + name, { accepted: [404] })
-    return answer.status === 404 ? null : answer.bytes
+  get(name: string): Promise<Uint8Array | null> {
+    return this.#request({ method: 'GET', key: this.#parts.prefix + name }, ({ status, bytes }) => {
+      if (status === 200) return bytes
+      // A missing bucket, or a proxy in front of it, also answers 404.
+      return status === 404 && fieldOf(bytes, 'Code') === 'NoSuchKey' ? null : undefined
+    })
   }
 
-  async list(prefix: string, after = ''): Promise<string[]> {
-    const names: string[] = []
-    const query = new URLSearchParams({ 'list-type': '2', 'encoding-type': 'url', prefix: this.#prefix + prefix })
-    if (after !== '') query.set('start-after', this.#prefix + after)
-    for (let token: string | undefined = ''; token !== undefined; ) {
-      if (token !== '') query.set('continuation-token', token)
-      const { bytes } = await this.#request('GET', '', { query })
-      const text = Buffer.from(bytes).toString()
-      for (const [, key] of text.matchAll(/<Key>([^<]*)<\/Key>/g))
-        names.push(decodeURIComponent(key!.replaceAll('+', ' ')).slice(this.#prefix.length))
-      token = /<NextContinuationToken>([^<]*)</.exec(text)?.[1]
-      token = token?.replaceAll('&#34;', '"').replaceAll('&quot;', '"').replaceAll('&amp;', '&')
-    }
-    return names
+  list(prefix: string, { after = '', limit = Number.POSITIVE_INFINITY }: ListRange = {}): Promise<string[]> {
+    return this.#list(prefix, after === '' ? {} : { 'start-after': this.#parts.prefix + after }, limit)
+  }
+
+  async folders(prefix: string): Promise<string[]> {
+    const names = await this.#list(prefix, { delimiter: '/' }, Number.POSITIVE_INFINITY)
+    return [...new Set(names.flatMap(name => /^[^/]+(?=\/)/.exec(name.slice(prefix.length)) ?? []))].toSorted()
   }
 
   async remove(name: string): Promise<void> {
-    await this.#request('DELETE', this.#prefix + name, { accepted: [404] })
+    const request = { method: 'DELETE', key: this.#parts.prefix + name } as const
+    await this.#request(request, ({ status }) => (status < 300 || status === 404 ? true : undefined))
   }
 
-  /** Repeats what a fault of the network or of the service has ended. */
-  async #request(method: string, key: string, details: RequestDetails): Promise<Answer> {
-    for (let attempt = 1; ; attempt++) {
-      const answer = await this.#send(method, key, details).catch((error: Error) => error)
-      const isAnswer = 'status' in answer
-      if (isAnswer && (answer.status < 300 || details.accepted?.includes(answer.status) === true)) return answer
-      const isTemporary = !isAnswer || answer.status >= 500 || answer.status === 429
-      if (isTemporary && attempt < attemptsMax) continue
-      if (isAnswer) throw new Error(`${this.url} has refused ${method}: ${answer.status} ${reasonIn(answer.bytes)}`)
-      const { cause } = answer as { readonly cause?: Error }
-      throw new Error(`${this.url} cannot be reached: ${cause?.message || answer.message}`, { cause: answer })
+  /** A bucket with Object Lock refuses an object without a checksum. */
+  #putRequest(name: string, body: Uint8Array, conditions: S3Request['headers'] = {}): S3Request {
+    const headers = { ...conditions, 'content-md5': createHash('md5').update(body).digest('base64') }
+    return { method: 'PUT', key: this.#parts.prefix + name, headers, body }
+  }
+
+  async #list(prefix: string, terms: Readonly<Record<string, string>>, limit: number): Promise<string[]> {
+    const root = this.#parts.prefix
+    const names: string[] = []
+    const query: Record<string, string> = { 'list-type': '2', 'encoding-type': 'url', prefix: root + prefix, ...terms }
+    if (limit < pageKeysMax) query['max-keys'] = String(limit)
+    for (;;) {
+      const { keys, token } = await this.#request({ method: 'GET', key: '', query }, ({ status, bytes }) =>
+        status === 200 ? (readListPage(Buffer.from(bytes).toString()) ?? undefined) : undefined
+      )
+      for (const key of keys) {
+        if (!key.startsWith(root + prefix)) throw new Error(`${this.url} has listed an object outside of the prefix`)
+        names.push(key.slice(root.length))
+      }
+      if (token === null || names.length >= limit) return names.slice(0, limit)
+      if (token === query['continuation-token']) throw new Error(`${this.url} repeats one page of its listing`)
+      query['continuation-token'] = token
     }
   }
 
-  async #send(method: string, key: string, { body, headers = {}, query }: RequestDetails): Promise<Answer> {
-    const url = `${this.#endpoint}${key.split('/').map(encodeURIComponent).join('/')}${query ? `?${query.toString()}` : ''}`
-    // Each block and each backup has its own checksum, so the signature does not need another one.
-    const signed = await new AwsV4Signer({ ...this.#signing, method, url, headers }).sign()
-    const signal = AbortSignal.timeout(requestMsMax)
-    const request = { method, headers: signed.headers, signal, ...(body && { body: body as Uint8Array<ArrayBuffer> }) }
-    const response = await fetch(signed.url, request)
-    return { status: response.status, bytes: new Uint8Array(await response.arrayBuffer()) }
+  /** Retries temporary faults with growing pauses. `read` returns undefined for an answer that is not a result. */
+  async #request<T>(request: S3Request, read: (answer: S3Answer) => T | undefined): Promise<T> {
+    const { send, env, signal } = this.#parts
+    for (let attempt = 1; ; attempt++) {
+      let answer: S3Answer | null = null
+      try {
+        answer = await send(request, signal)
+      } catch (error) {
+        signal.throwIfAborted()
+        if (error instanceof UsageError) throw error
+        if (attempt === attemptsMax) throw this.#unreachable(error as Error)
+      }
+      if (answer !== null) {
+        const result = read(answer)
+        if (result !== undefined) return result
+        if (attempt === attemptsMax || !isTemporary(answer)) throw this.#refusal(request, answer)
+      }
+      // The random half keeps nodes that were refused together from retrying together.
+      const halfMs = (firstPauseMs / 2) * 2 ** (attempt - 1)
+      await sleep(env, halfMs + env.random(halfMs), signal)
+    }
+  }
+
+  #unreachable(error: Error): Error {
+    const reason = errorText(error.cause ?? '') || errorText(error)
+    return new Error(`${this.url} cannot be reached: ${reason}`, { cause: error })
+  }
+
+  #refusal({ method }: S3Request, { status, bytes, otherRegion }: S3Answer): Error {
+    if (status === 200) return new Error(`${this.url} has answered with an incomplete listing`)
+    const region = otherRegion ?? (status === 400 ? fieldOf(bytes, 'Region') : null)
+    if (region !== null) return new Error(`${this.url} is in the region ${region}: set AWS_REGION=${region}`)
+    const reason = ['Code', 'Message'].flatMap(field => fieldOf(bytes, field) ?? []).join(': ')
+    return new Error(`${this.url} has refused ${method}: ${status} ${reason}`)
   }
 }
 
-interface RequestDetails {
-  readonly body?: Uint8Array
-  readonly headers?: Readonly<Record<string, string>>
-  readonly query?: URLSearchParams
-  /** Statuses that are no error, besides those below 300. */
-  readonly accepted?: readonly number[]
+/** 200: the listing was cut short. 409: another conditional write of the object is in progress, and may yet fail. */
+function isTemporary({ status, bytes }: S3Answer): boolean {
+  if (status === 400) return fieldOf(bytes, 'Code') === 'RequestTimeout'
+  return [200, 408, 409, 429].includes(status) || (status >= 500 && status !== 501)
 }
 
-interface Answer {
-  readonly status: number
-  readonly bytes: Uint8Array
+/** Reads the answer to ListObjectsV2. Null unless it is complete: a page that was cut short would hide objects. */
+export function readListPage(text: string): ListPage | null {
+  if (!text.trimEnd().endsWith('</ListBucketResult>')) return null
+  const token = /<NextContinuationToken>([^<]+)</.exec(text)?.[1]
+  if (token === undefined && text.includes('<IsTruncated>true<')) return null
+  const found = text.matchAll(/<(?:Key|CommonPrefixes>\s*<Prefix)>([^<]*)</g)
+  try {
+    const keys = Array.from(found, ([, key]) => decodeURIComponent(unescaped(key!).replaceAll('+', ' ')))
+    return { keys, token: token === undefined ? null : unescaped(token) }
+  } catch {
+    return null
+  }
 }
 
-/** The code and the sentence in an answer of S3, which is XML. */
-function reasonIn(bytes: Uint8Array): string {
-  const text = Buffer.from(bytes).toString()
-  return [/<Code>([^<]*)</, /<Message>([^<]*)</].flatMap(pattern => pattern.exec(text)?.[1] ?? []).join(': ')
+const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }
+
+function unescaped(text: string): string {
+  return text.replaceAll(
+    /&(?:#(\d{1,4})|(amp|lt|gt|quot|apos));/g,
+    (_, code: string | undefined, name: string) => entities[name] ?? String.fromCharCode(Number(code))
+  )
+}
+
+/** The text of an element in the XML of an error. */
+function fieldOf(bytes: Uint8Array, name: string): string | null {
+  return new RegExp(`<${name}>([^<]*)<`).exec(Buffer.from(bytes).toString())?.[1] ?? null
 }

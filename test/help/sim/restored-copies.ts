@@ -1,14 +1,17 @@
 // A simulated cluster that keeps a copy of itself in an unreliable store, and the check of what can be restored from it.
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { readBackup } from '../../../lib/offline/backup-file.ts'
-import { type CopiedPoint, copiedBlocks, downloadState, findPoint } from '../../../lib/offline/copied-cluster.ts'
-import { replayLog } from '../../../lib/offline/replay-log.ts'
-import { restoreState } from '../../../lib/offline/state-folder.ts'
+import { openCopiedState } from '../../../lib/offline/copied-cluster.ts'
+import { listCopies } from '../../../lib/offline/copy-ranges.ts'
+import { replayPlan } from '../../../lib/offline/restore-copy.ts'
+import { planBranch, type RestorePlan } from '../../../lib/offline/restore-plan.ts'
+import { restoreState, stateIn } from '../../../lib/offline/state-folder.ts'
 import { readPageContent } from '../../../lib/protocol/kv/read-page.ts'
 import type { Index } from '../../../lib/raft/types.ts'
+import { usualPace } from '../../../lib/server/maintenance/copy-pace.ts'
 import { CopyUploader } from '../../../lib/server/maintenance/copy-uploader.ts'
 import { type Contents, compareContents, everything } from '../../../lib/sim/checks/replica-contents.ts'
 import { SimCluster } from '../../../lib/sim/cluster.ts'
@@ -17,17 +20,18 @@ import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check, Violation } from '../../../lib/sim/oracle/violation.ts'
 import { callKinds, KvWorkload } from '../../../lib/sim/workload/kv.ts'
-import { SimObjectStore } from '../../../lib/sim/world/object-store.ts'
+import { SimBucket } from '../../../lib/sim/world/object-store.ts'
 import type { ProcessRun } from '../../../lib/sim/world/scheduler.ts'
 import type { ScanPage } from '../../../lib/state/state-machine.ts'
+import { readLineage } from '../../../lib/storage/backup/lineage.ts'
 import type { ObjectStore } from '../../../lib/storage/backup/object-store.ts'
 
-const pace = { everyMs: 300, logBytesMin: 200_000, stateMsMax: 3_600_000, partBytes: 1 }
+const pace = { ...usualPace, uploadMs: 300, headMs: 600, logBytesMin: 20_000, partBytes: 1 }
 const pageBytes = 1_048_576
 
 export class CopiedSimCluster {
   readonly cluster: SimCluster
-  readonly store: SimObjectStore
+  readonly store: SimBucket
   readonly workload: KvWorkload
   readonly #copying = new Map<SimNode, ProcessRun>()
 
@@ -39,7 +43,7 @@ export class CopiedSimCluster {
       observer: { runStarted: node => this.#runStarted(node) }
     })
     for (const node of this.cluster.nodes) Object.assign(node.limits, { flushAfterMs: 200, logBytesMax: 10_000 })
-    this.store = new SimObjectStore(this.cluster.world)
+    this.store = new SimBucket(this.cluster.world)
     // The whole history is needed to check each state.
     const kinds = callKinds.filter(kind => kind !== 'compact')
     this.workload = new KvWorkload({ cluster: this.cluster, clients: 1, listener: null }, { kinds })
@@ -53,13 +57,15 @@ export class CopiedSimCluster {
     if (this.#copying.get(node) === processRun) return
     this.#copying.set(node, processRun)
     const { world } = this.cluster
+    const requests = new AbortController()
     new CopyUploader({
       env,
-      store: this.store,
-      options: { id: node.id, keepMs: 3_600_000 },
+      store: this.store.connect(env, requests.signal),
+      requests,
+      options: { keepMs: 3_600_000 },
       runtime: () => (node.processRun === processRun ? node.runtime : null),
       machine: () => node.machine,
-      wallTime: () => world.now,
+      wallTime: () => Math.floor(world.now),
       warn: () => {},
       completed: () => {},
       pace
@@ -68,8 +74,8 @@ export class CopiedSimCluster {
 
   /** The last record that can be restored at this moment; 0 for none. */
   async end(): Promise<Index> {
-    const point = await findPoint(atRest(this.store), {})
-    return point === null ? 0 : (point.logs.at(-1)?.last ?? point.state.index)
+    const store = this.store.reader(realEnv())
+    return (await listCopies(store, await readLineage(store))).at(-1)?.lastIndex ?? 0
   }
 
   /** Without further calls, the copy soon has all records. */
@@ -89,11 +95,11 @@ export class CopiedSimCluster {
 
   /** Restores the copy up to this record, which it has had once, and compares all entries with those that the cluster had then. */
   async checkRestored(index: Index): Promise<void> {
-    const store = atRest(this.store)
+    const store = this.store.reader(realEnv())
     try {
-      const point = await findPoint(store, { index })
-      check(point !== null, 'ID7', () => `the copy has no backup before ${index} any more`)
-      const { applied, contents } = await restoredContents(store, point!)
+      const lineage = await readLineage(store)
+      const plan = await planBranch(store, lineage, { cluster: lineage[0]!.cluster, generation: 1, index })
+      const { applied, contents } = await restoredContents(store, plan)
       check(applied === index, 'ID7', () => `the copy restores ${applied} and not ${index}, which it had`)
       compareContents(`the copy up to ${index}`, contents, this.cluster.checks.store!)
     } catch (error) {
@@ -107,40 +113,14 @@ function damageOf(error: Error): Error {
   return code === 'CORRUPT' ? new Violation('ID7', error.message) : error
 }
 
-/** What the store has at this moment, without its faults. */
-function atRest({ url, objects }: SimObjectStore): ObjectStore {
-  const refuse = (): never => {
-    throw new Error('the copy is only read')
-  }
-  return {
-    url,
-    get: async name => objects.get(name) ?? null,
-    list: async (prefix, after = '') =>
-      [...objects.keys()].filter(name => name.startsWith(prefix) && name > after).toSorted((a, b) => (a < b ? -1 : 1)),
-    put: refuse,
-    create: refuse,
-    remove: refuse
-  }
-}
-
 async function restoredContents(
   store: ObjectStore,
-  point: CopiedPoint
+  plan: RestorePlan
 ): Promise<{ readonly applied: Index; readonly contents: Contents }> {
   const folder = mkdtempSync(join(tmpdir(), 'stretto-copy-'))
   try {
-    const [file, state] = [join(folder, 'backup'), join(folder, 'state')]
-    await downloadState(store, point.state, file)
-    mkdirSync(state)
-    const { last } = await restoreState(state, (await readBackup(file)).snapshot())
-    check(
-      last.index === point.state.index,
-      'ID7',
-      () => `a backup ends at ${last.index} and not at ${point.state.index}`
-    )
-    const machine = await replayLog(state, async take => {
-      for await (const blocks of copiedBlocks(store, point)) await take(blocks)
-    })
+    await restoreState(stateIn(folder), (await openCopiedState(store, plan)).snapshot)
+    const { machine } = await replayPlan(store, plan, stateIn(folder), () => {})
     const source = machine.inner.scan(everything)
     const { bytes } = await toPromise<ScanPage>(done => source.page(64 * pageBytes, done))
     source.close()

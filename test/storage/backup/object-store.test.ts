@@ -2,8 +2,8 @@
 import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
+import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
 import type { ObjectStore } from '../../../lib/storage/backup/object-store.ts'
-import { openObjectStore } from '../../../lib/storage/backup/open-store.ts'
 import { bucket, S3Server, withoutS3 } from '../../help/cluster/s3-server.ts'
 
 const bytesOf = (text: string): Uint8Array => Buffer.from(text)
@@ -17,13 +17,19 @@ async function checkStore(t: Test, store: ObjectStore, other: ObjectStore): Prom
   await Promise.all(Array.from({ length: 8 }, (_, number) => store.create('owner/1', bytesOf(`writer ${number}`))))
   const winner = Buffer.from((await store.get('owner/1'))!).toString()
   t.match(winner, /^writer \d$/)
-  await store.create('owner/1', bytesOf('too late'))
+  t.equal(await store.create('owner/1', bytesOf('too late')), false)
   t.equal(Buffer.from((await store.get('owner/1'))!).toString(), winner, 'only one creates the object')
   const names = Array.from({ length: 30 }, (_, number) => `b/${String(number).padStart(4, '0')}-end`)
   await Promise.all(names.map(name => store.put(name, new Uint8Array(0))))
   t.strictSame(await store.list('b/'), names)
-  t.strictSame(await store.list('b/', names[9]), names.slice(10))
-  t.strictSame(await store.list('b/00', 'b/0028'), names.slice(28))
+  t.strictSame(await store.list('b/', { after: names[9]! }), names.slice(10))
+  t.strictSame(await store.list('b/00', { after: 'b/0028' }), names.slice(28))
+  t.strictSame(await store.list('', { after: 'a/1', limit: 2 }), names.slice(0, 2))
+  t.strictSame(await store.folders(''), ['a', 'b', 'owner'])
+  await store.put('a/x/y/1', bytesOf('deep'))
+  t.strictSame(await store.folders('a/'), ['x'])
+  await store.remove('a/x/y/1')
+  t.strictSame(await store.folders('a/'), [], 'a folder disappears with its last object')
   t.equal((await store.get(names[0]!))!.length, 0)
   await store.remove(names[0]!)
   await store.remove(names[0]!)
@@ -56,11 +62,45 @@ t.test('a bucket', { skip: withoutS3 }, async t => {
   await t.rejects(open('').get('a'), { message: /^s3:\/\/copies cannot be reached: .*ECONNREFUSED/ })
 })
 
-t.test('bad places are refused in one line', async t => {
-  const refused = { name: 'UsageError' }
-  for (const url of ['s3://', 's3:bucket', 's3://UPPER/x', '/mnt/backup', 'file://mnt/backup', 'https://example.org'])
-    t.throws(() => openObjectStore(url, { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' }), refused, url)
-  t.throws(() => openObjectStore('s3://bucket', {}), { message: /needs the variables AWS_ACCESS_KEY_ID/ })
-  const variables = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b', AWS_ENDPOINT_URL: 'localhost' }
-  t.throws(() => openObjectStore('s3://bucket', variables), { message: /AWS_ENDPOINT_URL is 'localhost'/ })
+t.test('bad places and variables are refused in one line, without a secret', async t => {
+  const usual = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' }
+  const refuses = (url: string, variables: object, message: RegExp): void => {
+    const error = t.throws(() => openObjectStore(url, { ...usual, ...variables }), { name: 'UsageError', message }, url)
+    t.notMatch(String(error), /hunter2/)
+  }
+  for (const url of [
+    's3://',
+    's3:bucket',
+    's3://UPPER/x',
+    'S3://bucket',
+    '/mnt/backup',
+    'file://mnt/backup',
+    'https://example.org',
+    's3://a:hunter2@bucket/x'
+  ])
+    refuses(url, {}, /write s3:\/\/BUCKET/)
+  for (const end of [
+    ' ',
+    ' # live',
+    '\u200b',
+    '//x',
+    '/../x',
+    '/$ENV',
+    '/undefined',
+    '?secret=hunter2',
+    ',file:///mnt/backup'
+  ])
+    refuses(`s3://bucket/shop${end}`, {}, /^the URL of the backup /)
+  for (const end of [' # live', '/undefined', '\r']) refuses(`file:///mnt/backup${end}`, {}, /^the URL of the backup /)
+  for (const [name, value] of [
+    ['AWS_ACCESS_KEY_ID', '"a"'],
+    ['AWS_SECRET_ACCESS_KEY', 'hunter2\r'],
+    ['AWS_SECRET_ACCESS_KEY', ''],
+    ['AWS_SESSION_TOKEN', 'hunter2 # expires'],
+    ['AWS_REGION', 'EU (Ireland)'],
+    ['AWS_ENDPOINT_URL', 'localhost:9000'],
+    ['AWS_ENDPOINT_URL', 'http://a:hunter2@localhost'],
+    ['AWS_S3_ADDRESSING_STYLE', 'host']
+  ] as const)
+    refuses('s3://bucket', { [name]: value }, new RegExp(name))
 })

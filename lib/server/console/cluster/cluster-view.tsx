@@ -72,7 +72,7 @@ export function ClusterView({ session }: ViewProps) {
 }
 
 function Summary({ cluster }: { readonly cluster: ClusterState }) {
-  const { leader, redundancy } = cluster
+  const { leader, redundancy, backup } = cluster
   const { level, text } = resilienceOf(cluster)
   return (
     <section class={`card summary ${level}`} role="status">
@@ -80,6 +80,7 @@ function Summary({ cluster }: { readonly cluster: ClusterState }) {
       <span class="quiet">
         {redundancy ?? `Your browser does not reach the leader: the console of ${leader} shows all members`}
       </span>
+      {backup !== null && <span class="quiet">Backup: {backup}</span>}
     </section>
   )
 }

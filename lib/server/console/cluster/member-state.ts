@@ -2,7 +2,7 @@
 
 import type { Client } from '../../../client/client.ts'
 import type { MemberStatus } from '../../../protocol/admin.ts'
-import { differenceText, type NodeStatus, redundancyText } from '../../http/status.ts'
+import { backupText, differenceText, type NodeStatus, redundancyText } from '../../http/status.ts'
 import { formatDuration } from '../../options/durations.ts'
 import { formatSize } from '../../options/sizes.ts'
 import { formatNumber } from '../elements/format.ts'
@@ -38,6 +38,8 @@ export interface ClusterState {
   readonly tolerates: number | null
   /** The voters whose states differ. */
   readonly differing: readonly string[]
+  /** How far the continuous backup can be restored; null without one. */
+  readonly backup: string | null
 }
 
 /** What the cluster survives, in a few words. Only a cluster that survives a failure is `good`. */
@@ -76,6 +78,8 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
   )
   const voters = members.filter(({ member }) => member.role === 'voter')
   const gone = voters.filter(({ isReachable }) => isReachable === false).map(({ member }) => member)
+  // The leader also knows why the backup is late.
+  const backup = members.find(({ member }) => member.leader)?.status?.backup ?? own.backup
   const isComplete = voters.every(({ isReachable }) => isReachable !== null)
   return {
     members,
@@ -85,6 +89,7 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
     version: own.version,
     voters: voters.length,
     differing: own.differing,
+    backup: backup == null ? null : backupText(backup),
     redundancy: isComplete
       ? redundancyText(
           voters.map(({ member }) => member),

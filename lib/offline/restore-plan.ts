@@ -1,0 +1,186 @@
+// Decides which objects of a continuous backup restore a moment.
+//
+// A plan gives exactly the moment that was asked for. Where objects are missing, or times are too uncertain, planning fails
+// and names the nearest moments that can be restored.
+import { StrettoError } from '../base/errors.ts'
+import { UsageError } from '../base/usage-error.ts'
+import { type Index, lastIndexOf } from '../raft/types.ts'
+import { advanceMsMax } from '../state/cluster-time.ts'
+import { clusterTimeOf, followLog, listLogs, listStates, readLogObject } from '../storage/backup/copy-catalog.ts'
+import type { CopiedLog, CopiedState } from '../storage/backup/copy-names.ts'
+import { type Branch, type Generation, generationOf, type Lineage, readCopyHead } from '../storage/backup/lineage.ts'
+import type { ObjectStore } from '../storage/backup/object-store.ts'
+import { revisionOffset } from './adopt-state.ts'
+import { formatMoment, type GenerationContent, listCopies, listGeneration } from './copy-ranges.ts'
+
+/** The moment to restore; with neither field, the newest one. */
+export interface RestoreLimit {
+  /** Milliseconds since 1970. */
+  readonly time?: number | undefined
+  /** Of the key-value store. */
+  readonly revision?: number | undefined
+}
+
+/** A full backup and the log after it. */
+export interface RestorePlan {
+  readonly generation: Generation
+  readonly state: CopiedState
+  readonly logs: readonly CopiedLog[]
+  /** No block that ends after this record is applied. */
+  readonly index: Index
+  /** The restore ends earlier, with the change that has this revision. */
+  readonly revision?: number
+}
+
+/**
+ * @throws UsageError if the backup does not have that moment; StrettoError CORRUPT if it lacks a part of the newest state
+ */
+export function planRestore(
+  store: ObjectStore,
+  lineage: Lineage,
+  { time, revision }: RestoreLimit
+): Promise<RestorePlan> {
+  const newest = lineage.at(-1)
+  if (newest === undefined) throw new UsageError(`${store.url} has no backup: check the URL`)
+  if (time !== undefined) return planTime(store, lineage, time)
+  return revision === undefined ? planNewest(store, lineage, newest) : planRevision(store, lineage, revision)
+}
+
+/** Plans everything that the generation has, or what it began with if it has never had a full backup. */
+export async function planNewest(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<RestorePlan> {
+  const { cluster, parent, hasFirstLayout } = generation
+  const head = await readCopyHead(store, generation)
+  const promised = head?.promised ?? 0
+  if (head === null && !hasFirstLayout)
+    throw await incomplete(store, lineage, `the head of cluster ${cluster} is missing, so its last record is unknown`)
+  const state = (await listStates(store, generation)).at(-1)
+  if (state === undefined) {
+    if (promised === 0 && parent !== null) return planBranch(store, lineage, parent)
+    const fault = promised === 0 ? 'has not completed a full backup' : 'had a full backup, which is missing'
+    throw await incomplete(store, lineage, `cluster ${cluster} ${fault}`)
+  }
+  const listed = await listLogs(store, generation, state.index)
+  const logs = followLog(listed, state)
+  const { index } = logs.at(-1) ?? state
+  const highest = listed.reduce((most, log) => Math.max(most, log.index), promised)
+  if (highest > index) {
+    const fault = `the log of cluster ${cluster} has a gap after record ${index}, and had reached record ${highest}`
+    throw await incomplete(store, lineage, fault)
+  }
+  return { generation, state, logs, index }
+}
+
+/** Plans what a generation began with. */
+export async function planBranch(store: ObjectStore, lineage: Lineage, branch: Branch): Promise<RestorePlan> {
+  const { cluster, index } = branch
+  const generation = generationOf(lineage, branch)
+  // In the first layout, index 0 says that the parent had no full backup either.
+  if (index === 0 && generation?.parent != null) {
+    const earlier = lineage.slice(0, lineage.indexOf(generation))
+    return planBranch(store, earlier, generation.parent)
+  }
+  const state = generation && (await listStates(store, generation)).findLast(each => each.index <= index)
+  if (generation !== null && state != null) {
+    const logs = followLog(await listLogs(store, generation, state.index), state).filter(log => log.first <= index)
+    if ((logs.at(-1) ?? state).index >= index) return { generation, state, logs, index }
+  }
+  throw await incomplete(
+    store,
+    lineage,
+    `record ${index} of cluster ${cluster}, with which the next cluster began, is missing`
+  )
+}
+
+async function incomplete(store: ObjectStore, lineage: Lineage, fault: string): Promise<StrettoError> {
+  const last = (await listCopies(store, lineage)).at(-1)
+  const advice =
+    last === undefined
+      ? 'nothing can be restored from it; to begin without its data, empty it or choose another place'
+      : `to accept the loss of later writes, run stretto snapshot restore ${store.url} --at ${formatMoment(last.to)}`
+  return new StrettoError('CORRUPT', `the backup in ${store.url} is incomplete: ${fault}; ${advice}`)
+}
+
+async function planTime(store: ObjectStore, lineage: Lineage, time: number): Promise<RestorePlan> {
+  // The newest cluster of that time comes first: one that was replaced may have run on for a while.
+  for (const generation of lineage.toReversed()) {
+    if (generation.time > time) continue
+    const content = await listGeneration(store, lineage, generation)
+    const range = content.ranges.findLast(({ from, to }) => from <= time && time <= to)
+    if (range !== undefined) {
+      const state = content.states.findLast(each => each.time <= time && each.index <= range.lastIndex)!
+      return cutAtTime(store, content, state, time)
+    }
+  }
+  const ends = (await listCopies(store, lineage)).flatMap(({ from, to }) => [from, to]).toSorted((a, b) => a - b)
+  throw noSuchMoment(store, time, [ends.findLast(end => end < time), ends.find(end => end > time)])
+}
+
+/** Ends the plan before the first block that was written after `time`. */
+async function cutAtTime(
+  store: ObjectStore,
+  content: GenerationContent,
+  state: CopiedState,
+  time: number
+): Promise<RestorePlan> {
+  const { generation } = content
+  const logs = followLog(content.logs, state)
+  const at = logs.findIndex(log => log.time > time)
+  const log = logs[at]
+  if (log === undefined) return { generation, state, logs, index: (logs.at(-1) ?? state).index }
+  let { index, time: before } = logs[at - 1] ?? state
+  const blocks = await readLogObject(store, log)
+  const offset = log.time - clusterTimeOf(blocks.at(-1)!)
+  for (const block of blocks.filter(each => lastIndexOf(each) > index)) {
+    const latest = offset + clusterTimeOf(block)
+    if (latest > time) {
+      const earliest = latest - log.slackMs
+      // Cluster time itself is no more exact than this.
+      const isUncertain = log.slackMs > advanceMsMax && earliest <= time
+      if (isUncertain) throw noSuchMoment(store, time, [earliest > before ? earliest - 1 : undefined, log.time])
+      break
+    }
+    index = lastIndexOf(block)
+    before = latest
+  }
+  return { generation, state, logs: logs.slice(0, at + 1), index }
+}
+
+function noSuchMoment({ url }: ObjectStore, time: number, nearest: readonly (number | undefined)[]): UsageError {
+  const moments = nearest.filter(moment => moment !== undefined).map(formatMoment)
+  const advice =
+    moments.length === 0
+      ? 'it has no complete full backup'
+      : `the nearest ${moments.length === 1 ? 'moment is' : 'moments are'} ${moments.join(' and ')}`
+  return new UsageError(`${url} cannot restore ${formatMoment(time)}: ${advice}`)
+}
+
+/** Only the replay of the log finds the record with this revision. */
+async function planRevision(store: ObjectStore, lineage: Lineage, revision: number): Promise<RestorePlan> {
+  let lowest = Number.POSITIVE_INFINITY
+  for (const generation of lineage.toReversed()) {
+    const states = await listStates(store, generation)
+    const state = states.findLast(each => each.revision <= revision)
+    lowest = Math.min(lowest, states[0]?.revision ?? lowest)
+    if (state === undefined) continue
+    const logs = followLog(await listLogs(store, generation, state.index), state)
+    return { generation, state, logs, index: (logs.at(-1) ?? state).index, revision }
+  }
+  const advice = Number.isFinite(lowest) ? `the nearest revision is ${lowest}` : 'it has no complete full backup'
+  throw new UsageError(`${store.url} cannot restore revision ${revision}: ${advice}`)
+}
+
+/** The highest revision that the clusters of this backup are known to have issued. It may lag by their last writes. */
+export async function highestRevision(store: ObjectStore, lineage: Lineage): Promise<number> {
+  let highest = 0
+  // A complete record accounts for all generations before it.
+  const from = Math.max(
+    0,
+    lineage.findLastIndex(({ record }) => record === 'complete')
+  )
+  for (const generation of lineage.slice(from)) {
+    const head = await readCopyHead(store, generation)
+    const known = head?.revision ?? (await listStates(store, generation)).at(-1)?.revision
+    highest = Math.max(generation.revision, known ?? highest + revisionOffset, highest)
+  }
+  return highest
+}

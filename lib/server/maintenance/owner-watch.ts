@@ -1,0 +1,75 @@
+// Decides whether the owner of a continuous backup has stopped, so that another cluster may take the backup over.
+//
+// There are two proofs: the owner has closed its generation, or its sign of life stays unchanged for several intervals.
+// Those are measured on the clock of the observer, and only while the store answers it: a store that is down silences
+// the owner as well.
+import type { Env } from '../../base/env.ts'
+import { listLogs, listStates } from '../../storage/backup/copy-catalog.ts'
+import { generationPrefix } from '../../storage/backup/copy-names.ts'
+import { type Generation, readCopyHead } from '../../storage/backup/lineage.ts'
+import type { ObjectStore } from '../../storage/backup/object-store.ts'
+import type { CopyPace } from './copy-pace.ts'
+
+/** `running`: it has written since the watch began, and has not been silent for long. */
+export type OwnerState = 'stopped' | 'running' | 'unknown'
+
+const silentIntervals = 3
+/** An observer that waits for weeks beside a running owner would otherwise take over during its first short outage. */
+const silentIntervalsOnceSeen = 15
+
+export class OwnerWatch {
+  readonly #store: ObjectStore
+  readonly #env: Pick<Env, 'now'>
+  readonly #pace: CopyPace
+  #owner = ''
+  #sign = ''
+  #silentSince = 0
+  #seenAt = 0
+  #hasSeenLife = false
+
+  constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: CopyPace) {
+    this.#store = store
+    this.#env = env
+    this.#pace = pace
+  }
+
+  /** The owner has written since this watch began. */
+  get hasSeenLife(): boolean {
+    return this.#hasSeenLife
+  }
+
+  /** Reads the sign of life once. Call it at least once in each interval. */
+  async observe(generation: Generation): Promise<OwnerState> {
+    const { headMs } = this.#pace
+    const askedAt = this.#env.now()
+    const { sign, isClosed } = await this.#read(generation)
+    const now = this.#env.now()
+    const owner = generationPrefix(generation)
+    const isNew = owner !== this.#owner
+    const hasChanged = sign !== this.#sign
+    this.#hasSeenLife = !isNew && (this.#hasSeenLife || hasChanged)
+    // Time without answers, or with slow ones, does not count as silence.
+    if (isNew || hasChanged || now - this.#seenAt > headMs) this.#silentSince = now
+    this.#owner = owner
+    this.#sign = sign
+    this.#seenAt = now
+    const intervals = this.#hasSeenLife ? silentIntervalsOnceSeen : silentIntervals
+    if (isClosed || askedAt - this.#silentSince >= intervals * headMs) return 'stopped'
+    return this.#hasSeenLife ? 'running' : 'unknown'
+  }
+
+  /** Whether the owner has not written since the last call of `observe`. */
+  async isUnchanged(generation: Generation): Promise<boolean> {
+    return (await this.#read(generation)).sign === this.#sign
+  }
+
+  async #read(generation: Generation): Promise<{ readonly sign: string; readonly isClosed: boolean }> {
+    const head = await readCopyHead(this.#store, generation)
+    if (head !== null || !generation.hasFirstLayout)
+      return { sign: JSON.stringify(head), isClosed: head?.isClosed === true }
+    // A release that writes the first layout has no sign of life but its uploads.
+    const state = (await listStates(this.#store, generation)).at(-1)
+    const log = (await listLogs(this.#store, generation, state?.index ?? 0)).at(-1)
+    return { sign: `${state?.parts[0]} ${log?.name}`, isClosed: false }
+  }
+}

@@ -1,0 +1,236 @@
+// The lineage of a continuous backup: which clusters have written into it, and where each one branched off.
+//
+// A generation is one unbroken history of one cluster. Its record, `owner/GENERATION`, is created by a conditional write
+// and never changes, so of several clusters that claim the next generation exactly one gets it. Only the owner of the
+// newest generation writes.
+//
+// The head of a generation is rewritten every few seconds. It is the owner's sign of life, and says how far the backup
+// must reach, so that the loss of the newest objects is detected. It is created before the record: a record without a
+// head has lost it.
+import { StrettoError } from '../../base/errors.ts'
+import { UsageError } from '../../base/usage-error.ts'
+import type { Index } from '../../raft/types.ts'
+import {
+  type CopiedPosition,
+  firstLayoutOf,
+  type GenerationId,
+  generationPrefix,
+  headName,
+  isClusterId,
+  ownerFolder,
+  ownerName,
+  readGenerationNumber,
+  readStateNames
+} from './copy-names.ts'
+import type { ObjectStore } from './object-store.ts'
+
+/** The record of an earlier generation with which a generation began. */
+export interface Branch {
+  readonly cluster: string
+  /** 0 stands for the first generation of that cluster. */
+  readonly generation: number
+  readonly index: Index
+}
+
+export interface GenerationRecord {
+  readonly cluster: string
+  /** Null if the generation began empty, or with data that this backup does not have. */
+  readonly parent: Branch | null
+  /** No earlier generation has issued a higher revision. A cluster that restores itself begins with this one. */
+  readonly revision: number
+  /** When the generation began, in milliseconds since 1970; 0 if that is unknown. */
+  readonly time: number
+}
+
+export interface Generation extends GenerationId, GenerationRecord {
+  /** `first-layout`: it names only the cluster. `missing`: only the objects of the generation are left. */
+  readonly record: 'complete' | 'first-layout' | 'missing'
+  /** It also has objects in the first layout, which has no head. */
+  readonly hasFirstLayout: boolean
+}
+
+/** Oldest first. Empty only if a complete listing shows no generation. */
+export type Lineage = readonly Generation[]
+
+/** A restore reaches `index`, and has every write that was acknowledged before `time`. */
+export interface Restorable extends CopiedPosition {
+  /** The index of the full backup with which that restore begins. */
+  readonly stateIndex: Index
+}
+
+export interface Head {
+  /** Differs in each write. */
+  readonly nonce: number
+  /** The whole cluster has stopped in order. */
+  readonly isClosed: boolean
+  /** The highest revision that the owner has seen. */
+  readonly revision: number
+  /** The highest index that was ever reported as restorable; 0 for none. */
+  readonly promised: Index
+  readonly restorable: Restorable | null
+}
+
+const format = 2
+
+export async function readLineage(store: ObjectStore): Promise<Lineage> {
+  const folders = await store.folders('')
+  const generations: Generation[] = []
+  for (const name of folders.includes(ownerFolder) ? await store.list(`${ownerFolder}/`) : []) {
+    const number = readGenerationNumber(name.slice(ownerFolder.length + 1))
+    if (number === null) continue
+    const generation = await readGeneration(store, number)
+    if (generation === null) throw new Error(`${name} in ${store.url} is listed, but cannot be read: try again`)
+    generations.push(generation)
+  }
+  for (const cluster of folders.filter(isClusterId)) await addObjectsOf(store, cluster, generations)
+  const hasRecord = ({ record }: Generation): number => Number(record !== 'missing')
+  return generations.toSorted((a, b) => a.number - b.number || hasRecord(a) - hasRecord(b) || a.time - b.time)
+}
+
+/** Adds the generations whose records are lost, for example to a lifecycle rule, and marks objects in the first layout. */
+async function addObjectsOf(store: ObjectStore, cluster: string, generations: Generation[]): Promise<void> {
+  const folders = await store.folders(`${cluster}/`)
+  const found = { cluster, parent: null, revision: 0, time: 0, record: 'missing', hasFirstLayout: false } as const
+  for (const number of folders.flatMap(name => readGenerationNumber(name) ?? [])) {
+    const isKnown = generations.some(each => each.cluster === cluster && each.number === number)
+    if (!isKnown && (await wasWritten(store, { cluster, number }))) generations.push({ ...found, number })
+  }
+  const own = generations.filter(each => each.cluster === cluster).toSorted((a, b) => a.number - b.number)[0]
+  if (own?.hasFirstLayout === true) return
+  const { statePrefix, logPrefix } = firstLayoutOf(cluster)
+  const [state] = folders.includes('state') ? readStateNames(await store.list(statePrefix)) : []
+  if (own !== undefined) {
+    if (state !== undefined) generations[generations.indexOf(own)] = { ...own, hasFirstLayout: true }
+  } else if (
+    state !== undefined ||
+    (folders.includes('log') && (await store.list(logPrefix, { limit: 1 })).length > 0)
+  ) {
+    generations.push({ ...found, number: 0, time: state?.time ?? 0, hasFirstLayout: true })
+  }
+}
+
+/** A claim that has failed leaves only a head that promises nothing. */
+async function wasWritten(store: ObjectStore, generation: GenerationId): Promise<boolean> {
+  const names = await store.list(generationPrefix(generation), { limit: 2 })
+  if (names.some(name => name !== headName(generation))) return true
+  return ((await readCopyHead(store, generation))?.promised ?? 0) > 0
+}
+
+/** Null if there is no record with this number. */
+export async function readGeneration(store: ObjectStore, number: number): Promise<Generation | null> {
+  const name = ownerName(number)
+  const bytes = await store.get(name)
+  if (bytes === null) return null
+  const cluster = Buffer.from(bytes).toString()
+  if (isClusterId(cluster)) {
+    const parent = await readFirstLayoutOrigin(store, cluster)
+    return { number, cluster, parent, revision: 0, time: 0, record: 'first-layout', hasFirstLayout: true }
+  }
+  const record = decode(store, name, bytes, isRecord)
+  const { parent, revision, time } = record
+  return { number, cluster: record.cluster, parent, revision, time, record: 'complete', hasFirstLayout: false }
+}
+
+async function readFirstLayoutOrigin(store: ObjectStore, cluster: string): Promise<Branch | null> {
+  const { originName } = firstLayoutOf(cluster)
+  const bytes = await store.get(originName)
+  if (bytes === null) return null
+  const branch = { ...fieldsOf(bytes), generation: 0 }
+  if (!isBranch(branch)) throw damagedObjectError(store, originName)
+  return branch
+}
+
+/**
+ * Claims this generation for the cluster of the record. Returns the generation as it is stored, which belongs to another
+ * cluster if that one was first.
+ * @throws UsageError if the service ignores conditional writes
+ */
+export async function claimGeneration(
+  store: ObjectStore,
+  number: number,
+  record: GenerationRecord
+): Promise<Generation> {
+  const name = headName({ cluster: record.cluster, number })
+  const head = encode({ nonce: 0, isClosed: false, revision: record.revision, promised: 0, restorable: null })
+  // The second write tests the service: one that ignores the condition would let two clusters own a generation.
+  if ((await store.create(name, head)) && (await store.create(name, head))) {
+    await store.remove(name)
+    const effect = 'so it cannot keep two clusters from overwriting each other: use another service'
+    throw new UsageError(`${store.url} ignores If-None-Match, ${effect}`)
+  }
+  const { cluster, parent, revision, time } = record
+  await store.create(ownerName(number), encode({ cluster, parent, revision, time }))
+  const stored = await readGeneration(store, number)
+  if (stored === null) throw new Error(`${ownerName(number)} in ${store.url} was written, but cannot be read`)
+  return stored
+}
+
+/** Null if there is none. */
+export async function readCopyHead(store: ObjectStore, generation: GenerationId): Promise<Head | null> {
+  const name = headName(generation)
+  const bytes = await store.get(name)
+  return bytes === null ? null : decode(store, name, bytes, isHead)
+}
+
+export function writeCopyHead(store: ObjectStore, generation: GenerationId, head: Head): Promise<void> {
+  return store.put(headName(generation), encode(head))
+}
+
+/** The generation that the branch leaves; null if it has been removed. */
+export function generationOf(lineage: Lineage, { cluster, generation }: Branch): Generation | null {
+  return lineage.find(each => each.cluster === cluster && (generation === 0 || each.number === generation)) ?? null
+}
+
+export function damagedObjectError({ url }: ObjectStore, name: string): StrettoError {
+  return new StrettoError('CORRUPT', `the backup in ${url} is damaged: ${name}`)
+}
+
+type Fields = Readonly<Record<string, unknown>>
+
+function encode(content: GenerationRecord | Head): Uint8Array {
+  return Buffer.from(JSON.stringify({ format, ...content }))
+}
+
+function decode<T>(
+  store: ObjectStore,
+  name: string,
+  bytes: Uint8Array,
+  isValid: (fields: Fields) => fields is Fields & T
+): T {
+  const fields = fieldsOf(bytes)
+  if (isCount(fields['format']) && fields['format'] > format)
+    throw new UsageError(`the backup in ${store.url} was written by a newer version of stretto: use that version`)
+  if (fields['format'] !== format || !isValid(fields)) throw damagedObjectError(store, name)
+  return fields
+}
+
+function fieldsOf(bytes: Uint8Array): Fields {
+  try {
+    return Object(JSON.parse(Buffer.from(bytes).toString())) as Fields
+  } catch {
+    return {}
+  }
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}
+
+function isBranch(value: unknown): value is Branch {
+  const { cluster, generation, index } = Object(value) as Fields
+  return isClusterId(cluster) && isCount(generation) && isCount(index)
+}
+
+function isRecord(fields: Fields): fields is Fields & GenerationRecord {
+  const { cluster, parent, revision, time } = fields
+  return isClusterId(cluster) && (parent === null || isBranch(parent)) && isCount(revision) && isCount(time)
+}
+
+function isHead(fields: Fields): fields is Fields & Head {
+  const { nonce, isClosed, revision, promised, restorable } = fields
+  const { index, chain, time, stateIndex } = Object(restorable) as Fields
+  const isPosition = [index, time, stateIndex].every(isCount) && (chain === null || isCount(chain))
+  return (
+    [nonce, revision, promised].every(isCount) && typeof isClosed === 'boolean' && (restorable === null || isPosition)
+  )
+}

@@ -1,0 +1,95 @@
+// Signs the requests to a bucket and sends them over the network.
+import { AwsV4Signer } from 'aws4fetch'
+import { errorText, UsageError } from '../../base/usage-error.ts'
+import type { SendS3Request } from './s3-store.ts'
+
+export interface S3Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly sessionToken?: string
+}
+
+export interface S3Endpoint {
+  readonly bucket: string
+  readonly region: string
+  /** The URL of a service other than Amazon's; null for Amazon's. */
+  readonly service: string | null
+  /** Whether the bucket is named in the host or in the path; null chooses what the service usually needs. */
+  readonly addressStyle: 'virtual' | 'path' | null
+  /** Called for each request, since temporary credentials expire. */
+  readonly credentials: () => Promise<S3Credentials>
+}
+
+const requestMsMax = 60_000
+
+/** The URL of the bucket, with a slash at its end. */
+export function bucketUrl({ bucket, region, service, addressStyle }: Omit<S3Endpoint, 'credentials'>): string {
+  const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
+  const { protocol, host, pathname } = new URL(service ?? `https://s3.${region}.${domain}`)
+  const path = pathname.replace(/\/*$/, '/')
+  // Amazon's certificate covers one label before its own name. Other services often have no DNS name for a bucket.
+  const style = addressStyle ?? (service === null && !bucket.includes('.') ? 'virtual' : 'path')
+  return style === 'virtual' ? `${protocol}//${bucket}.${host}${path}` : `${protocol}//${host}${path}${bucket}/`
+}
+
+export function connectS3(endpoint: S3Endpoint): SendS3Request {
+  const base = bucketUrl(endpoint)
+  const { region } = endpoint
+  const cache = new Map<string, ArrayBuffer>()
+  return async ({ method, key, query, headers = {}, body }, signal) => {
+    const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
+    const url = `${base}${key.split('/').map(encodeURIComponent).join('/')}${query ? `?${search.join('&')}` : ''}`
+    const credentials = await endpoint.credentials()
+    // The signing key changes each day, and with the credentials.
+    if (cache.size > 1) cache.clear()
+    const signed = await new AwsV4Signer({ ...credentials, service: 's3', region, cache, method, url, headers }).sign()
+    signal.throwIfAborted()
+    const request = new AbortController()
+    const abort = (): void => request.abort(signal.aborted ? signal.reason : new Error('no answer within 60 s'))
+    const ends = [signal, AbortSignal.timeout(requestMsMax)]
+    for (const end of ends) end.addEventListener('abort', abort)
+    try {
+      const content = body && { body: body as Uint8Array<ArrayBuffer> }
+      const terms = { method, headers: signed.headers, signal: request.signal, redirect: 'manual' } as const
+      const response = await fetch(signed.url, { ...terms, ...content })
+      const otherRegion = response.headers.get('x-amz-bucket-region') ?? region
+      const isMisdirected = [301, 307, 400].includes(response.status) && otherRegion !== region
+      const bytes = new Uint8Array(await response.arrayBuffer())
+      return { status: response.status, bytes, ...(isMisdirected && { otherRegion }) }
+    } finally {
+      for (const end of ends) end.removeEventListener('abort', abort)
+    }
+  }
+}
+
+const providerPackage = '@aws-sdk/credential-provider-node'
+
+interface ProviderPackage {
+  readonly defaultProvider: () => S3Endpoint['credentials']
+}
+
+/**
+ * The credentials that the platform provides: profiles, and the roles of ECS, EKS and EC2. The AWS SDK finds and renews
+ * them, and nothing is requested before the first call. It is an optional peer, which bundlers must not look for, so it
+ * is loaded by Node's own `require`: from beside the running script, or from the working directory.
+ * @throws UsageError if the package is not installed
+ */
+export function platformCredentials(url: string): S3Endpoint['credentials'] {
+  const { createRequire } = process.getBuiltinModule('node:module')
+  const { realpathSync } = process.getBuiltinModule('node:fs')
+  for (const place of [() => realpathSync(process.argv[1]!), () => `${process.cwd()}/`]) {
+    let provide: S3Endpoint['credentials']
+    try {
+      provide = (createRequire(place())(providerPackage) as ProviderPackage).defaultProvider()
+    } catch {
+      continue
+    }
+    return () =>
+      provide().catch((error: unknown) => {
+        const advice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give this machine a role'
+        throw new Error(`there are no credentials (${errorText(error)}): ${advice}`)
+      })
+  }
+  const forRoles = `for roles and profiles, install the package ${providerPackage}`
+  throw new UsageError(`${url} needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; ${forRoles}`)
+}

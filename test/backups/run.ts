@@ -1,0 +1,41 @@
+// Simulates losses, restores and recoveries of clusters on an unreliable bucket, for as many seeds as wanted.
+import { parseArgs } from 'node:util'
+import { Violation } from '../../lib/sim/oracle/violation.ts'
+import { drawHistory, playEpisodes } from '../help/sim/backups/episodes.ts'
+
+const usage = `npm run backups -- [options]
+  --seeds N   how many (100)
+  --seed N    the first one (1)
+  --log       prints the log of a seed that fails`
+
+const { values } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '100' },
+    seed: { type: 'string', default: '1' },
+    log: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false }
+  }
+})
+
+async function run(first: number, seeds: number): Promise<void> {
+  let [violations, clusters, moments] = [0, 0, 0]
+  for (let seed = first; seed < first + seeds; seed++) {
+    const { history, names } = drawHistory(seed)
+    try {
+      await playEpisodes(history, names)
+    } catch (error) {
+      if (values.log) console.log(history.lines.join('\n'))
+      console.log(
+        `seed ${seed} (${names.join(', ')}): ${error instanceof Violation ? error.message : (error as Error).stack}`
+      )
+      violations++
+    }
+    clusters += history.clusters.length
+    moments += history.momentsChecked
+  }
+  console.log(`${seeds} seeds, ${clusters} clusters, ${moments} restored moments, ${violations} violations`)
+  if (violations > 0) process.exitCode = 1
+}
+
+if (values.help) console.log(usage)
+else await run(Number(values.seed), Number(values.seeds))

@@ -1,0 +1,65 @@
+// The continuous backup of the release that wrote its first layout is restored, and continued after an upgrade.
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { t } from 'tap'
+import { startStore } from '../../lib/server/embed.ts'
+import { runCommand } from '../help/cluster/run-command.ts'
+import { until } from '../help/time/awaited.ts'
+import { releasedProgram, releases } from './released-program.ts'
+
+const release = releases.find(commit => commit.startsWith('43e806fe'))
+const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0' }
+
+t.test('a backup of 43e806fe', { skip: release === undefined && 'another release is tried today' }, async t => {
+  const { directory } = await releasedProgram(release!)
+  const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
+  const released = (await import(entry)) as { readonly startStore: typeof startStore }
+  const folder = t.testdir({ copy: {} })
+  const copyTo = `file://${folder}/copy`
+  const names = (): string[] => readdirSync(join(folder, 'copy'), { recursive: true, encoding: 'utf8' })
+  const fullBackups = (): number => names().filter(name => name.endsWith('-end')).length
+  const terms = (name: string) => ({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
+  let restores = 0
+  const restoredValue = async (...args: string[]): Promise<unknown> => {
+    const dataDir = join(folder, `restored-${++restores}`)
+    t.match(await runCommand(['snapshot', 'restore', copyTo, '--data-dir', dataDir, ...args]), { code: 0 })
+    const store = await startStore({ ...options, dataDir })
+    const entry = await store.db.get('step')
+    await store.stop()
+    return entry?.value
+  }
+  /** Runs the release until it has made a full backup, if it needs one, and has uploaded one write. */
+  const writeWithRelease = async (name: string, step: string, backups: number): Promise<number> => {
+    const store = await released.startStore(terms(name))
+    await until('the release has a full backup', () => fullBackups() >= backups)
+    const { revision } = await store.db.put('step', step)
+    await store.stop()
+    return revision
+  }
+
+  const first = await writeWithRelease('first', 'first cluster', 1)
+  await writeWithRelease('second', 'second cluster', 2)
+  t.equal(await restoredValue(), 'second cluster')
+  t.equal(await restoredValue('--at', String(first)), 'first cluster')
+
+  const upgraded = await startStore(terms('second'))
+  await upgraded.db.put('step', 'upgraded')
+  await until(
+    'the backup is restorable',
+    () => upgraded.status().backup!.restorableIndex >= upgraded.status().appliedIndex
+  )
+  await upgraded.stop()
+  t.equal(await restoredValue(), 'upgraded')
+  t.equal(fullBackups(), 2, 'the upgraded cluster continues the log of the release')
+
+  // During a rolling upgrade, nodes of both releases lead in turn.
+  const last = await writeWithRelease('second', 'release again', 2)
+  t.equal(await restoredValue(), 'release again')
+  t.match(await runCommand(['snapshot', 'verify', copyTo]), { code: 0 })
+
+  const next = await startStore(terms('third'))
+  t.teardown(() => next.stop())
+  t.equal((await next.db.get('step'))?.value, 'release again')
+  t.ok((await next.db.put('a', '1')).revision > last + 2 ** 31)
+})

@@ -1,0 +1,179 @@
+// A simulated node with a continuous backup: the production runtime, uploader and restore on a simulated disk.
+
+import type { Env } from '../../../../lib/base/env.ts'
+import { toPromise } from '../../../../lib/base/process/to-promise.ts'
+import { MemoryNet, type MemoryNetwork } from '../../../../lib/network/memory-net.ts'
+import { nodeLimits } from '../../../../lib/node/limits.ts'
+import { type NodeRuntime, openNodeRuntime } from '../../../../lib/node/run/node-runtime.ts'
+import type { BeginLog } from '../../../../lib/node/run/node-runtime-parts.ts'
+import type { StateDisk } from '../../../../lib/offline/state-folder.ts'
+import { readPageContent } from '../../../../lib/protocol/kv/read-page.ts'
+import type { CommandOwner } from '../../../../lib/protocol/record.ts'
+import type { CopyPace } from '../../../../lib/server/maintenance/copy-pace.ts'
+import { beginLogFromCopy } from '../../../../lib/server/maintenance/copy-start.ts'
+import { CopyUploader } from '../../../../lib/server/maintenance/copy-uploader.ts'
+import { everything } from '../../../../lib/sim/checks/replica-contents.ts'
+import { type MountedDisk, SimDisk } from '../../../../lib/sim/disk/disk.ts'
+import { latinTextOf } from '../../../../lib/sim/latin-text.ts'
+import { keyValueMachines, type SimMachine } from '../../../../lib/sim/node/machines.ts'
+import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
+import { ProcessRun, type Scheduler } from '../../../../lib/sim/world/scheduler.ts'
+import type { ScanPage } from '../../../../lib/state/state-machine.ts'
+import { Tally } from '../../machine/counting-machine.ts'
+import { memoryMachines } from '../memory-machines.ts'
+
+/** What all clusters of a run share. */
+export interface BackupWorld {
+  readonly world: Scheduler
+  readonly network: MemoryNetwork
+  readonly bucket: SimBucket
+  readonly machine: CommandOwner
+  readonly pace: CopyPace
+  readonly keepMs: number
+  readonly wallTime: () => number
+  readonly log: (line: string) => void
+}
+
+/** Creates the data directory as an operator would, in place of `restoreFromCopy`. */
+export type ManualStart = (disk: StateDisk) => BeginLog
+
+export interface BackedUpNodeParts {
+  readonly id: string
+  readonly host: string
+  readonly cluster: ReadonlyMap<string, string>
+  readonly manualStart: ManualStart | null
+}
+
+export function newDisk({ world }: BackupWorld, name: string): SimDisk {
+  return new SimDisk({ random: part => world.random(`disk ${name} ${part}`), now: () => world.now })
+}
+
+export function stateDiskOf(mounted: MountedDisk, env: Env): StateDisk {
+  const state = (name: string) => ({ env, rows: () => mounted.state(name), file: () => mounted.stateFile(name) })
+  return { directory: mounted.directory, state }
+}
+
+export class BackedUpNode {
+  readonly parts: BackedUpNodeParts
+  readonly disk: SimDisk
+  runtime: NodeRuntime | null = null
+  uploader: CopyUploader | null = null
+  /** Why the node does not serve yet. */
+  waitReason = ''
+  /** The error that has ended the node. */
+  failure: Error | null = null
+  readonly warnings: string[] = []
+  readonly #shared: BackupWorld
+  #process: ProcessRun | null = null
+  #machine: SimMachine | null = null
+  #tally = new Tally()
+  #starts = 0
+
+  constructor(shared: BackupWorld, parts: BackedUpNodeParts) {
+    this.#shared = shared
+    this.parts = parts
+    this.disk = newDisk(shared, parts.host)
+  }
+
+  start(): void {
+    if (this.#process !== null) return
+    const { world, bucket, pace, keepMs, wallTime } = this.#shared
+    this.#process = new ProcessRun(this.parts.host)
+    const env = world.env(this.#process, world.random(`${this.parts.host} ${++this.#starts}`))
+    const requests = new AbortController()
+    this.uploader = new CopyUploader({
+      env,
+      store: bucket.connect(env, requests.signal),
+      requests,
+      pace,
+      wallTime,
+      options: { keepMs },
+      runtime: () => this.runtime,
+      machine: () => this.#machine,
+      warn: line => this.#warn(line),
+      completed: () => {}
+    })
+    this.uploader.start()
+    this.#open(env)
+  }
+
+  crash(): void {
+    if (this.#process === null) return
+    this.#process.over = true
+    this.#shared.network.kill(this.parts.host)
+    this.disk.crash(() => 0)
+    this.#process = this.runtime = this.uploader = null
+    this.waitReason = ''
+  }
+
+  /** Stops in order, but without handing over leadership, which the caller may do before. */
+  async stop(): Promise<void> {
+    await this.uploader?.stop()
+    this.crash()
+  }
+
+  /** The names of the writes that the state has. */
+  async content(): Promise<Set<string>> {
+    if (this.#shared.machine === 'application')
+      return new Set(JSON.parse(Buffer.from(this.#tally.query()).toString()) as string[])
+    const source = this.runtime!.machine.scan(everything)
+    const { bytes } = await toPromise<ScanPage>(done => source.page(67_108_864, done))
+    source.close()
+    return new Set(readPageContent(bytes).entries.map(({ key }) => latinTextOf(key)))
+  }
+
+  #warn(line: string): void {
+    if (this.warnings.at(-1) !== line) this.#shared.log(`${this.parts.host}: ${line}`)
+    this.warnings.push(line)
+  }
+
+  #open(env: Env): void {
+    const { network, bucket, pace, wallTime } = this.#shared
+    const { id, host, cluster, manualStart } = this.parts
+    const mounted = this.disk.mount(env)
+    const halt = new AbortController().signal
+    const warn = (line: string): void => this.#warn(line)
+    const [store, disk] = [bucket.connect(env, halt), stateDiskOf(mounted, env)]
+    const waits = (reason: string): void => void (this.waitReason = reason)
+    const options = { restoreFromCopy: true }
+    const reopen = (): void =>
+      void opening.then(async runtime => {
+        this.runtime = null
+        await runtime.close()
+        this.#open(env)
+      })
+    const opening = openNodeRuntime({
+      env,
+      net: new MemoryNet(network, env, host),
+      options: { id, cluster, advertise: cluster.get(id)!, peerSecret: null },
+      dataDirectory: mounted,
+      beginLog:
+        manualStart?.(disk) ?? beginLogFromCopy({ env, store, disk, options, pace, wallTime, warn, waits, halt }),
+      createMachine: (name, use) => {
+        const tally = new Tally()
+        const make = this.#shared.machine === 'key-value' ? keyValueMachines : memoryMachines(() => tally)
+        const made = make({
+          node: id,
+          env,
+          store: mounted.state(name),
+          stateFile: mounted.stateFile(name),
+          hasAmpleSpace: () => true
+        })
+        if (use === 'serve') [this.#machine, this.#tally] = [made, tally]
+        return made.machine
+      },
+      limits: { ...nodeLimits, flushAfterMs: 1_000, logBytesMax: 6_000, hashRecords: 20 },
+      bootstrapProgress: () => {},
+      changed: () => {},
+      failed: error => void (this.failure = error),
+      stateReplaced: reopen,
+      directoryOutdated: reopen,
+      warn,
+      halt
+    })
+    opening.then(
+      runtime => void (this.runtime = runtime),
+      (error: Error) => void (this.failure = error)
+    )
+  }
+}

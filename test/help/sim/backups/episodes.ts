@@ -1,0 +1,318 @@
+// What happens to a cluster with a continuous backup: losses, restores, recoveries, and faults of its bucket.
+import { toPromise } from '../../../../lib/base/process/to-promise.ts'
+import { Random } from '../../../../lib/base/random.ts'
+import { listCopies } from '../../../../lib/offline/copy-ranges.ts'
+import { fillMember, type InitialContent } from '../../../../lib/offline/new-cluster.ts'
+import { piecesOf } from '../../../../lib/offline/replay-log.ts'
+import { prepareRestore } from '../../../../lib/offline/restore-copy.ts'
+import type { StateDisk } from '../../../../lib/offline/state-folder.ts'
+import { check } from '../../../../lib/sim/oracle/violation.ts'
+import { readCopyHead, readLineage } from '../../../../lib/storage/backup/lineage.ts'
+import type { SnapshotSource } from '../../../../lib/storage/snapshot.ts'
+import type { BackedUpCluster } from './backed-up-cluster.ts'
+import { newDisk } from './backed-up-node.ts'
+import { BackupHistory, type HistoryOptions, invariant } from './backup-history.ts'
+
+export type Episode = keyof typeof episodes
+
+/** Resolves with false if the run cannot go on, because no backup is left. */
+type Play = (history: BackupHistory) => Promise<unknown>
+
+const episodes = {
+  /** All disks are lost. Nodes of the next cluster crash while it starts. */
+  async loss(history) {
+    history.lose()
+    return await restoreByItself(history, { crashes: history.random.below(3) })
+  },
+
+  /** The restored cluster is lost after it has claimed the backup, before or while it restores. */
+  async secondLoss(history) {
+    const { bucket } = history.shared
+    const owners = (): number => [...bucket.objects.keys()].filter(name => name.startsWith('owner/')).length
+    history.lose()
+    const [before, second] = [owners(), history.create(history.options.nodes)]
+    await history.pass(10_000, () => owners() > before)
+    await history.pass(history.random.below(300))
+    history.lose(second)
+    return await restoreByItself(history)
+  },
+
+  /** One node restores long before the others. */
+  async interruptedRestore(history) {
+    history.lose()
+    const next = history.create(3)
+    const [first, ...others] = next.nodes
+    await history.pass(10_000, () => others.every(({ waitReason }) => waitReason !== ''))
+    for (const node of others) node.crash()
+    await history.pass(10_000, () => first!.runtime !== null)
+    next.start()
+    return await restoreByItself(history, { next })
+  },
+
+  /** An object is lost too. The next cluster has everything nevertheless, or waits for the operator. */
+  async lossOfAnObject(history) {
+    const { reader, random, current, shared } = history
+    await history.awaitRestorable()
+    history.lose()
+    await history.pass(1_000)
+    // A request that arrives twice may have brought an older head back, which cannot reveal the loss of the newest object.
+    const head = await readCopyHead(reader, (await readLineage(reader)).at(-1)!)
+    const names = [...shared.bucket.objects.keys()]
+    const name = names[names.length - 1 - random.below(random.chance(0.7) ? Math.min(5, names.length) : names.length)]!
+    const isLost = head!.promised >= current.reported!.index
+    if (isLost) shared.bucket.objects.delete(name)
+    shared.log(`${name} is lost: ${isLost}`)
+    return await restoreByItself(history, { mayLack: true })
+  },
+
+  /** All nodes stop in order, one shortly after the other. Nothing is lost. */
+  async orderlyStop(history) {
+    const { current, random, shared } = history
+    const { faultChance } = shared.bucket
+    await history.until('the cluster owns the backup', () => current.reported !== null || !current.isManual)
+    shared.bucket.faultChance = 0
+    await history.pass(random.below(400))
+    history.isWriting = false
+    const { leader } = current
+    const order = current.nodes.toSorted((a, b) => Number(a === leader) - Number(b === leader))
+    const stops: Promise<void>[] = []
+    if (random.chance(0.5)) order.reverse()
+    // The leader may have stepped down by the time of its own stop.
+    const gapMs = random.chance(0.5) ? 0 : 700
+    for (const node of order) {
+      if (node === leader) current.write(1)
+      await history.pass(10)
+      if (node === leader) node.runtime?.node.transferLeadership(null)
+      await history.pass(10)
+      stops.push(node.stop())
+      await history.pass(gapMs)
+    }
+    await history.finish(Promise.all(stops))
+    history.lose()
+    for (const { names } of current.acknowledged) for (const name of names) history.required.add(name)
+    shared.bucket.faultChance = faultChance
+    return await restoreByItself(history)
+  },
+
+  restart: restartLeader,
+
+  /** The cluster is idle after a full backup, so that the first record after it is that of a new term. */
+  async electionAfterFullBackup(history) {
+    history.isWriting = false
+    await history.pass(500)
+    // Without its full backups the leader makes a new one, of everything.
+    await removeAndHeal(history, name => name.includes('/state/') && name.startsWith(history.current.id))
+    await restartLeader(history)
+    history.lose()
+    return await restoreByItself(history)
+  },
+
+  /** The bucket is away until the log may no longer have the next records. */
+  async outage(history) {
+    const { bucket } = history.shared
+    bucket.isAway = true
+    await history.pass(1_000 + history.random.below(7_000))
+    bucket.isAway = false
+    if (history.random.chance(0.7)) await history.awaitRestorable()
+  },
+
+  /** Somebody removes all objects, or some, while the cluster runs. */
+  async emptiedBucket(history) {
+    const share = history.random.chance(0.5) ? 1 : 0.2
+    await removeAndHeal(history, () => history.random.chance(share))
+  },
+
+  /** The bucket is full, and only the removal of old objects makes room. */
+  async fullBucket(history) {
+    const { bucket, keepMs } = history.shared
+    if (keepMs > 10_000) return
+    await history.pass(keepMs + 3_000)
+    await history.awaitRestorable()
+    const lineage = await readLineage(history.reader)
+    if ((await listCopies(history.reader, lineage)).reduce((sum, { backups }) => sum + backups, 0) < 3) return
+    const before = bucket.bytes
+    bucket.bytesMax = 0
+    await history.until('old objects are removed from a full bucket', () => bucket.bytes < before)
+    bucket.bytesMax = Number.POSITIVE_INFINITY
+    await history.awaitRestorable()
+  },
+
+  /** A second cluster starts with the same options. It waits, and the first one keeps its backup. */
+  async staging(history) {
+    await history.awaitRestorable()
+    history.isWriting = history.random.chance(0.5)
+    const staging = history.create(1)
+    await history.pass(6_000)
+    const owner = (await readLineage(history.reader)).at(-1)!
+    check(
+      owner.cluster === history.current.id,
+      invariant,
+      () => 'a second cluster has taken the backup from a running one'
+    )
+    history.lose(staging)
+    history.isWriting = true
+  },
+
+  /** The majority is lost, and the operator creates a cluster from the state of a survivor. */
+  async recovery(history) {
+    const { current, random } = history
+    await history.awaitRestorable()
+    await history.pass(random.below(1_000))
+    const { runtime } = current.nodes[random.below(current.nodes.length)]!
+    if (runtime === null) return
+    const pieces: Uint8Array[] = []
+    const index = await history.finish(
+      toPromise<SnapshotSource | null>(done => runtime.replicatedMachine.snapshot(done, runtime.node.applied)).then(
+        async source => {
+          for await (const piece of piecesOf(source!)) pieces.push(piece)
+          source!.close()
+          return source!.last.index
+        }
+      )
+    )
+    history.lose()
+    async function* snapshot(): AsyncGenerator<Uint8Array> {
+      yield* pieces
+    }
+    const origin = { cluster: current.id, index, replaces: [current.id] }
+    await startByHand(history, () => Promise.resolve({ snapshot: snapshot(), origin }))
+  },
+
+  /** The operator goes back to an earlier moment, perhaps of an earlier cluster. */
+  async restoreOfAMoment(history) {
+    await history.awaitRestorable()
+    history.lose()
+    await history.pass(1_000)
+    const ranges = await listCopies(history.reader, await readLineage(history.reader))
+    await restoreByHand(history, ranges[history.random.below(ranges.length)]!.to)
+  },
+
+  /** A sole node continues from an earlier snapshot of its disk. */
+  async diskSnapshot(history) {
+    const { current, shared, random } = history
+    const [node] = current.nodes
+    if (current.nodes.length > 1) return
+    await history.awaitRestorable()
+    const snapshot = newDisk(shared, `snapshot ${shared.world.now}`)
+    snapshot.copyFrom(node!.disk)
+    await history.pass(1_000 + random.below(2_000))
+    await history.awaitRestorable()
+    history.lose()
+    node!.disk.copyFrom(snapshot)
+    // Without its bucket the node gets ahead of the backup, so that only the chain values differ.
+    shared.bucket.isAway = random.chance(0.5)
+    const fork = history.create([node!])
+    await history.admit(fork, true)
+    await history.pass(5_000, () => !shared.bucket.isAway || node!.runtime!.node.applied > current.reported!.index + 10)
+    shared.bucket.isAway = false
+    await history.awaitRestorable()
+    history.momentsFrom = shared.wallTime()
+    history.lose()
+    return await restoreByItself(history)
+  }
+} satisfies Record<string, Play>
+
+/** The leader crashes and returns, so that cluster time stands still for a while. */
+async function restartLeader(history: BackupHistory): Promise<void> {
+  const node = history.current.leader ?? history.current.nodes[0]!
+  node.crash()
+  await history.pass(history.random.below(2_000))
+  node.start()
+  await history.awaitRestorable()
+}
+
+interface RestoreTerms {
+  /** A cluster that is starting already. */
+  readonly next?: BackedUpCluster
+  readonly crashes?: number
+  /** An object was lost, so the cluster may wait for the operator. */
+  readonly mayLack?: boolean
+}
+
+async function restoreByItself(history: BackupHistory, terms: RestoreTerms = {}): Promise<boolean> {
+  const { random, reader, current } = history
+  const { next = history.create(history.options.nodes), crashes = 0, mayLack = false } = terms
+  for (let crash = 0; crash < crashes; crash++) {
+    const node = next.nodes[random.below(next.nodes.length)]!
+    const begins = random.chance(0.7) ? 'begins with' : 'makes sure'
+    await history.pass(4_000, () => node.waitReason.includes(begins))
+    await history.pass(random.below(200))
+    node.crash()
+    await history.pass(random.below(1_000))
+    node.start()
+  }
+  const isRefused = (): boolean => next.nodes.some(({ waitReason }) => waitReason.includes('is incomplete'))
+  await history.until('the new cluster serves, or says why not', () => next.isReady || isRefused())
+  if (!isRefused()) {
+    await history.admit(next)
+    return true
+  }
+  history.lose(next)
+  await history.pass(1_000)
+  const ranges = await listCopies(reader, await readLineage(reader))
+  // Without a lost object, only a gap after everything that was reported can be the reason.
+  const hasAll = current.reported === null || (ranges.at(-1)?.lastIndex ?? 0) >= current.reported.index
+  check(
+    mayLack || hasAll,
+    invariant,
+    () => `the backup has lost what was restorable: ${next.nodes[0]!.warnings.at(-1)}`
+  )
+  if (ranges.length > 0) await restoreByHand(history, ranges.at(-1)!.to)
+  return ranges.length > 0
+}
+
+function restoreByHand(history: BackupHistory, time: number): Promise<void> {
+  return startByHand(history, disk => prepareRestore(history.reader, { time }, disk, () => {}))
+}
+
+/** The new cluster continues the backup. */
+async function startByHand(
+  history: BackupHistory,
+  prepare: (disk: StateDisk) => Promise<InitialContent>
+): Promise<void> {
+  const next = history.create(
+    1,
+    disk => async (cluster, level) => (await fillMember(disk, level, cluster, await prepare(disk))).tail
+  )
+  await history.admit(next, true)
+  if (history.random.chance(0.8)) await history.awaitRestorable()
+}
+
+/** The leader notices the loss, and makes everything restorable again. */
+async function removeAndHeal(history: BackupHistory, isRemoved: (name: string) => boolean): Promise<void> {
+  const { bucket, pace } = history.shared
+  await history.awaitRestorable()
+  for (const name of bucket.objects.keys()) if (isRemoved(name)) bucket.objects.delete(name)
+  await history.pass(2 * pace.checkMs)
+  await history.awaitRestorable()
+}
+
+export const allEpisodes = Object.keys(episodes) as readonly Episode[]
+
+/** @throws Violation */
+export async function playEpisodes(history: BackupHistory, names: readonly Episode[]): Promise<void> {
+  const { random, shared } = history
+  await history.admit(history.create(history.options.nodes))
+  await history.awaitRestorable()
+  for (const name of [...names, 'loss'] as const) {
+    await history.pass(random.below(3_000))
+    shared.log(`episode: ${name}`)
+    const play: Play = episodes[name]
+    if ((await play(history)) === false) return
+    history.isWriting = true
+    for (let count = 0; count < 3; count++) await history.checkMoment()
+  }
+}
+
+/** The options and episodes of a seed. */
+export function drawHistory(seed: number): { readonly history: BackupHistory; readonly names: readonly Episode[] } {
+  const random = new Random(seed, 'episodes')
+  const options: HistoryOptions = {
+    machine: random.chance(0.7) ? 'key-value' : 'application',
+    nodes: random.chance(0.5) ? 1 : 3,
+    keepMs: random.chance(0.5) ? 4_000 : 3_600_000,
+    faultChance: random.chance(0.2) ? 0 : 0.1
+  }
+  const names = Array.from({ length: 3 }, () => allEpisodes[random.below(allEpisodes.length)]!)
+  return { history: new BackupHistory(seed, options), names }
+}

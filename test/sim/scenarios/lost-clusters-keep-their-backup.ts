@@ -1,0 +1,27 @@
+// Clusters are lost, restored and recovered on an unreliable bucket. `npm run backups` plays the same episodes at random.
+import { check } from '../../../lib/sim/oracle/violation.ts'
+import { BackupHistory, type HistoryOptions, invariant } from '../../help/sim/backups/backup-history.ts'
+import { type Episode, playEpisodes } from '../../help/sim/backups/episodes.ts'
+
+const usual: HistoryOptions = { machine: 'key-value', nodes: 1, keepMs: 3_600_000, faultChance: 0.1 }
+
+const runs: readonly (readonly [Partial<HistoryOptions>, readonly Episode[]])[] = [
+  [{ faultChance: 0.3 }, ['secondLoss', 'secondLoss', 'loss']],
+  [{}, ['staging', 'diskSnapshot', 'emptiedBucket']],
+  [{}, ['loss', 'restoreOfAMoment', 'restoreOfAMoment', 'recovery', 'restart']],
+  [{ machine: 'application' }, ['electionAfterFullBackup', 'lossOfAnObject', 'lossOfAnObject', 'outage']],
+  [{ nodes: 3 }, ['orderlyStop', 'interruptedRestore']],
+  [{ keepMs: 4_000 }, ['fullBucket', 'fullBucket']]
+]
+
+export async function scenario(): Promise<void> {
+  for (const [at, [options, episodes]] of runs.entries()) {
+    const history = new BackupHistory(at + 1, { ...usual, ...options })
+    await playEpisodes(history, episodes)
+    check(
+      history.momentsChecked > 0 || history.options.keepMs < usual.keepMs,
+      invariant,
+      () => 'every moment was refused'
+    )
+  }
+}

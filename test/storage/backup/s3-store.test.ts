@@ -1,0 +1,156 @@
+// What the store of a bucket does with the answers that S3 documents, and where it gets its credentials.
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { type Test, t } from 'tap'
+import type { Env } from '../../../lib/base/env.ts'
+import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
+import { MemoryBucket, s3Fault } from '../../../lib/sim/world/object-store.ts'
+import { claimGeneration, readLineage } from '../../../lib/storage/backup/lineage.ts'
+import { bucketUrl } from '../../../lib/storage/backup/s3-endpoint.ts'
+import { type S3Answer, type S3Request, S3Store } from '../../../lib/storage/backup/s3-store.ts'
+import { LoopbackBucket } from '../../help/cluster/loopback-bucket.ts'
+import { until } from '../../help/time/awaited.ts'
+
+const bytes = Buffer.from('content')
+
+/** A store whose first requests get these answers, and whose pauses take no time. */
+function scripted(...answers: readonly (S3Answer | ((request: S3Request) => S3Answer))[]) {
+  const bucket = new MemoryBucket()
+  const pauses: number[] = []
+  const env: Pick<Env, 'after' | 'random'> = {
+    random: () => 0,
+    after: (ms, wake) => {
+      pauses.push(ms)
+      setImmediate(wake)
+      return () => {}
+    }
+  }
+  const left = [...answers]
+  const send = async (request: S3Request): Promise<S3Answer> => {
+    const next = left.shift() ?? bucket.answer(request)
+    return typeof next === 'function' ? next(request) : next
+  }
+  return {
+    bucket,
+    pauses,
+    store: new S3Store({ url: 's3://test', prefix: '', send, env, signal: new AbortController().signal })
+  }
+}
+
+t.test('503 is retried with growing pauses, and then reported', async t => {
+  const busy = s3Fault(503, 'SlowDown')
+  const { store, pauses } = scripted(...Array.from({ length: 6 }, () => busy))
+  await t.rejects(store.get('a'), { message: 's3://test has refused GET: 503 SlowDown' })
+  t.strictSame(pauses, [50, 100, 200, 400, 800])
+})
+
+t.test('a conditional write is retried after 409, which has stored nothing', async t => {
+  const { store, bucket } = scripted(s3Fault(409, 'ConditionalRequestConflict'))
+  t.equal(await store.create('a', bytes), true)
+  t.equal(bucket.objects.get('a'), bytes)
+  t.equal(await store.create('a', bytes), false)
+})
+
+t.test('only NoSuchKey proves that an object is absent', async t => {
+  await t.rejects(scripted(s3Fault(404, 'NoSuchBucket')).store.get('a'), { message: /404 NoSuchBucket/ })
+  await t.rejects(scripted({ status: 404, bytes: Buffer.from('<html>') }).store.get('a'), { message: /404/ })
+  t.equal(await scripted().store.get('a'), null)
+})
+
+t.test('a listing that is cut short is never taken for a complete one', async t => {
+  for (const text of [
+    '',
+    '<html></html>',
+    '<ListBucketResult><Contents><Key>a',
+    '<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>'
+  ]) {
+    const { store } = scripted(...Array.from({ length: 6 }, () => ({ status: 200, bytes: Buffer.from(text) })))
+    await t.rejects(readLineage(store), { message: 's3://test has answered with an incomplete listing' })
+  }
+})
+
+t.test('a service that ignores If-None-Match gets no generation', async t => {
+  const { bucket } = scripted()
+  const unconditional = (request: S3Request): S3Answer => bucket.answer({ ...request, headers: {} })
+  const { store } = scripted(...Array.from({ length: 9 }, () => unconditional))
+  const record = { cluster: 'a'.repeat(32), parent: null, revision: 0, time: 1 }
+  await t.rejects(claimGeneration(store, 1, record), { name: 'UsageError', message: /ignores If-None-Match/ })
+  t.equal(bucket.objects.size, 0)
+})
+
+t.test('the bucket is in the host or in the path', async t => {
+  const amazon = { bucket: 'backups', region: 'eu-west-1', service: null, addressStyle: null }
+  t.equal(bucketUrl(amazon), 'https://backups.s3.eu-west-1.amazonaws.com/')
+  t.equal(
+    bucketUrl({ ...amazon, bucket: 'backups.example.org' }),
+    'https://s3.eu-west-1.amazonaws.com/backups.example.org/'
+  )
+  t.equal(bucketUrl({ ...amazon, region: 'cn-north-1' }), 'https://backups.s3.cn-north-1.amazonaws.com.cn/')
+  const other = { ...amazon, service: 'https://s3.example.org:9000/' }
+  t.equal(bucketUrl(other), 'https://s3.example.org:9000/backups/')
+  t.equal(bucketUrl({ ...other, addressStyle: 'virtual' }), 'https://backups.s3.example.org:9000/')
+})
+
+t.test('over HTTP', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  const requests = new AbortController()
+  const store = openObjectStore('s3://bucket/shop', bucket.variables, requests.signal)
+  await store.put('a', bytes)
+  t.equal(
+    bucket.requests[0]!.headers!['content-md5'],
+    createHash('md5').update(bytes).digest('base64'),
+    'Object Lock needs a checksum'
+  )
+  bucket.intercept = () => ({ ...s3Fault(301, 'PermanentRedirect'), headers: { 'x-amz-bucket-region': 'eu-west-1' } })
+  await t.rejects(store.get('a'), { message: 's3://bucket/shop is in the region eu-west-1: set AWS_REGION=eu-west-1' })
+  bucket.intercept = () => new Promise(() => {})
+  const unanswered = t.rejects(store.get('b'), { message: 'stopped' })
+  await until('the request arrives', () => bucket.requests.at(-1)!.key === 'shop/b')
+  requests.abort(new Error('stopped'))
+  await unanswered
+})
+
+/** The AWS SDK reads the variables of the process. It sees only these, and never the metadata address of a real machine. */
+function withPlatform(t: Test, variables: Readonly<Record<string, string>>): void {
+  const before = process.env
+  const folder = t.testdir({ credentials: '[backups]\naws_access_key_id = PROFILE\naws_secret_access_key = secret\n' })
+  const files = { AWS_SHARED_CREDENTIALS_FILE: join(folder, 'credentials'), AWS_CONFIG_FILE: join(folder, 'config') }
+  const others = Object.entries(before).filter(([name]) => !name.startsWith('AWS_'))
+  process.env = { ...Object.fromEntries(others), ...files, AWS_EC2_METADATA_DISABLED: 'true', ...variables }
+  t.teardown(() => {
+    process.env = before
+  })
+}
+
+const keyOf = ({ headers }: S3Request): string => /Credential=(\w+)/.exec(headers!['authorization']!)![1]!
+
+t.test('credentials of a profile', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  withPlatform(t, { AWS_PROFILE: 'backups' })
+  await openObjectStore('s3://bucket', { AWS_ENDPOINT_URL: bucket.variables['AWS_ENDPOINT_URL'] }).list('')
+  t.equal(keyOf(bucket.requests[0]!), 'PROFILE')
+})
+
+t.test('credentials of a container role are renewed when they expire', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  let issued = 0
+  const agent = createServer((_, response) => {
+    const lifeMs = ++issued === 1 ? 1_000 : 3_600_000
+    const Expiration = new Date(Date.now() + lifeMs).toISOString()
+    response.end(
+      JSON.stringify({ AccessKeyId: `ROLE${issued}`, SecretAccessKey: 'secret', Token: `token${issued}`, Expiration })
+    )
+  })
+  await once(agent.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => agent.close().closeAllConnections())
+  withPlatform(t, { AWS_CONTAINER_CREDENTIALS_FULL_URI: `http://127.0.0.1:${(agent.address() as AddressInfo).port}/` })
+  const store = openObjectStore('s3://bucket', { AWS_ENDPOINT_URL: bucket.variables['AWS_ENDPOINT_URL'] })
+  await until('a request has the second key', async () => {
+    await store.list('')
+    return keyOf(bucket.requests.at(-1)!) === 'ROLE2'
+  })
+  t.equal(bucket.requests.at(-1)!.headers!['x-amz-security-token'], 'token2')
+})
