@@ -56,6 +56,12 @@ export const commands: readonly CommandEntry[] = [
     load: async () => (await import('./del.ts')).del
   },
   {
+    name: 'undo',
+    summary: 'put deleted keys back, from history or from the backup',
+    writes: true,
+    load: async () => (await import('./undo.ts')).undo
+  },
+  {
     name: 'edit',
     summary: 'edit the value of a key in an editor',
     writes: true,
@@ -132,7 +138,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'snapshot',
-    summary: 'save, verify and restore backups, and list what a continuous backup has',
+    summary: 'save, verify, restore and list backups',
     load: async () => (await import('./snapshot.ts')).snapshot
   },
   {

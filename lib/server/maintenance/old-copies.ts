@@ -3,7 +3,7 @@
 // The anchor is the last complete full backup before the limit. It stays with everything after it, and the rest goes.
 // Listings begin at the oldest objects and end at the anchor, so their cost does not grow with what is kept.
 import { planNewest } from '../../offline/restore-plan.ts'
-import { byPosition, layoutsOf, pagesOf } from '../../storage/backup/copy-catalog.ts'
+import { byPosition, layoutsOf, listPages } from '../../storage/backup/copy-catalog.ts'
 import {
   type CopiedState,
   firstLayoutOf,
@@ -60,7 +60,7 @@ async function oldestStates(store: ObjectStore, generation: Generation, time: nu
   const states: CopiedState[] = []
   for (const { statePrefix } of layoutsOf(generation)) {
     const names: string[] = []
-    for await (const page of pagesOf(store, statePrefix)) {
+    for await (const page of listPages(store, statePrefix)) {
       names.push(...page)
       if (readStateNames(page).some(state => state.isComplete && state.time > time)) break
     }
@@ -81,7 +81,7 @@ async function removeBefore(
     states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
   )
   for (const { logPrefix } of layoutsOf(generation)) {
-    for await (const page of pagesOf(store, logPrefix)) {
+    for await (const page of listPages(store, logPrefix)) {
       const logs = readLogNames(page)
       await removeAll(
         store,
@@ -96,7 +96,7 @@ async function removeBefore(
 async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
   for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
     for (const { statePrefix, logPrefix } of layoutsOf(generation)) {
-      for await (const page of pagesOf(store, logPrefix))
+      for await (const page of listPages(store, logPrefix))
         await removeAll(
           store,
           readLogNames(page).map(({ name }) => name)

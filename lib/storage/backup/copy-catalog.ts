@@ -7,9 +7,9 @@ import {
   type CopiedLog,
   type CopiedPosition,
   type CopiedState,
+  type CopyLayout,
+  copyLayoutOf,
   firstLayoutOf,
-  type Layout,
-  layoutOf,
   readLogNames,
   readStateNames
 } from './copy-names.ts'
@@ -18,12 +18,12 @@ import type { ObjectStore } from './object-store.ts'
 
 const pageNames = 1_000
 
-export function layoutsOf(generation: Generation): Layout[] {
-  return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), layoutOf(generation)]
+export function layoutsOf(generation: Generation): CopyLayout[] {
+  return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), copyLayoutOf(generation)]
 }
 
 /** Lists page by page, so that the caller can stop early, and so that no single step of the event loop is long. */
-export async function* pagesOf(store: ObjectStore, prefix: string, after = ''): AsyncGenerator<readonly string[]> {
+export async function* listPages(store: ObjectStore, prefix: string, after = ''): AsyncGenerator<readonly string[]> {
   for (let last = after; ; ) {
     const names = await store.list(prefix, { after: last, limit: pageNames })
     yield names
@@ -50,7 +50,7 @@ export function byPosition(a: CopiedPosition, b: CopiedPosition): number {
 export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<CopiedLog[]> {
   const logs: CopiedLog[] = []
   for (const { logPrefix, logsAfter } of layoutsOf(generation)) {
-    for await (const names of pagesOf(store, logPrefix, logsAfter(index)))
+    for await (const names of listPages(store, logPrefix, logsAfter(index)))
       logs.push(...readLogNames(names).filter(log => log.index > index))
   }
   return logs.toSorted((a, b) => a.first - b.first)

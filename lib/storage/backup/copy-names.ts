@@ -110,7 +110,7 @@ function logFolder(generation: GenerationId, index: Index): string {
 }
 
 /** Where one layout keeps the objects of a generation. */
-export interface Layout {
+export interface CopyLayout {
   readonly statePrefix: string
   readonly logPrefix: string
   /** Sorts before all full backups at this index or later. */
@@ -119,7 +119,7 @@ export interface Layout {
   readonly logsAfter: (index: Index) => string
 }
 
-export function layoutOf(generation: GenerationId): Layout {
+export function copyLayoutOf(generation: GenerationId): CopyLayout {
   const prefix = generationPrefix(generation)
   return {
     statePrefix: `${prefix}state/`,
@@ -130,7 +130,7 @@ export function layoutOf(generation: GenerationId): Layout {
   }
 }
 
-export function firstLayoutOf(cluster: string): Layout & { readonly originName: string } {
+export function firstLayoutOf(cluster: string): CopyLayout & { readonly originName: string } {
   return {
     originName: `${cluster}/origin`,
     statePrefix: `${cluster}/state/`,

@@ -6,8 +6,8 @@ import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { UsageError } from '../../../lib/base/usage-error.ts'
 import { MemoryBucket } from '../../../lib/sim/world/object-store.ts'
 import {
+  copyLayoutOf,
   headName,
-  layoutOf,
   logName,
   ownerName,
   partName,
@@ -43,7 +43,7 @@ t.test('the name of an object of the log is read back, and a listing from any ea
   fc.assert(
     fc.property(logArb, count, (log, from) => {
       const name = logName(generation, log)
-      const { logPrefix, logsAfter } = layoutOf(generation)
+      const { logPrefix, logsAfter } = copyLayoutOf(generation)
       const [read] = readLogNames([name])
       const isSame = Object.entries({ ...log, name }).every(
         ([field, value]) => read![field as keyof typeof read] === value

@@ -1,0 +1,131 @@
+// `stretto undo KEY`: puts deleted keys back into the running cluster, from its history or from its continuous backup.
+import type { Command } from 'commander'
+import { StrettoError } from '../lib/base/errors.ts'
+import { UsageError } from '../lib/base/usage-error.ts'
+import type { Client } from '../lib/client/client.ts'
+import { endOfPrefix, type Key } from '../lib/client/encoding.ts'
+import type { ReadEarlierEntries } from '../lib/offline/copied-entries.ts'
+import type { RestoreLimit } from '../lib/offline/restore-plan.ts'
+import type { KeyRange } from '../lib/protocol/kv/fields.ts'
+import { keyAfter } from '../lib/protocol/kv/watches.ts'
+import { jsonOfBytes } from '../lib/server/json-entry.ts'
+import { parseDuration } from '../lib/server/options/durations.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
+import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
+import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
+import { readMoment } from './support/moment.ts'
+import { runOffline } from './support/offline-options.ts'
+import { formatBytes, outputOf, printJson, printLine, printValue } from './support/print.ts'
+import { type Outcome, putBack } from './support/put-back.ts'
+import { restoreProgress } from './support/restore-progress.ts'
+
+interface UndoOptions extends ClientOptions, RangeOptions {
+  readonly revision?: string
+  readonly at?: string
+  readonly from?: string
+  readonly ttl?: string
+  readonly yes?: boolean
+}
+
+const keysShown = 20
+const ttlMsMin = 1_000
+
+export function undo(command: Command): void {
+  command
+    .argument('<key>', 'the key, or the start of the range')
+    .option('--revision <n>', 'the revision of the deletion, as del has printed it')
+    .option('--at <time>', 'instead of --revision: a revision at which the keys existed, or with --from a time')
+    .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
+    .option('--ttl <duration>', 'for keys whose ttl the history no longer has (default: leave them out)')
+    .option('--yes', 'write the keys (default: only show what would be written)')
+  addRangeOptions(command)
+  addClientOptions(command, '1m')
+  command.addHelpText('after', '\nKeys that exist are never changed, so the command can be repeated.')
+  command.action(runUndo)
+}
+
+async function runUndo(text: string, options: UndoOptions): Promise<void> {
+  const range = keyRangeOf(keyOf(text, options), options)
+  const limit = limitOf(options)
+  const ttlMs = parseDuration(options.ttl)
+  if (ttlMs !== undefined && ttlMs < ttlMsMin) throw new UsageError('--ttl must be at least 1s')
+  const { from } = options
+  await useClient(options, async db => {
+    const run = (read: ReadEarlierEntries, revision: number) =>
+      putRangeBack(db, read(range), { ...options, ttlMs, revision })
+    if (from === undefined) return run(historyOf(db, limit.revision!), limit.revision!)
+    const { openObjectStore } = await import('../lib/server/options/backup-url.ts')
+    const { withCopiedEntries } = await import('../lib/offline/copied-entries.ts')
+    const store = openObjectStore(from, process.env)
+    await runOffline(() =>
+      withCopiedEntries(store, limit, restoreProgress(), (read, { revision }) => run(read, revision))
+    )
+  })
+}
+
+function keyRangeOf(key: Key, options: RangeOptions): KeyRange {
+  const bounds = rangeOf(key, options)
+  const from = Buffer.from(key)
+  if (bounds === null) return { from, to: keyAfter(from) }
+  return { from, to: 'prefix' in bounds ? endOfPrefix(from) : Buffer.from(bounds.to) }
+}
+
+/** The moment at which the keys existed. */
+function limitOf({ revision, at, from }: UndoOptions): RestoreLimit {
+  if ((revision === undefined) === (at === undefined))
+    throw new UsageError("give either --revision or --at: 'stretto history KEY' shows the revision of a deletion")
+  const limit = at === undefined ? { revision: parseWholeNumber('--revision', revision, 2)! - 1 } : readMoment(at)
+  if (limit.revision === 0) throw new UsageError('--at needs a revision of at least 1')
+  if (limit.time !== undefined && from === undefined)
+    throw new UsageError('a time in --at requires --from: the history has only revisions')
+  return limit
+}
+
+function historyOf(db: Client<Uint8Array>, atRevision: number): ReadEarlierEntries {
+  return async function* ({ from, to }) {
+    try {
+      for await (const { key, keyBytes, value, leaseId, leaseIdText } of db.range({
+        from,
+        to: to ?? undefined,
+        atRevision
+      }))
+        yield { key: keyBytes ?? Buffer.from(key), value, leaseId: leaseIdText ?? leaseId, expiresAt: null }
+    } catch (error) {
+      if (!(error instanceof StrettoError) || error.code !== 'COMPACTED') throw error
+      throw new CommandError(exitCodeOf(error), `${errorLine(error)}; add --from with the URL of the continuous backup`)
+    }
+  }
+}
+
+async function putRangeBack(
+  db: Client<Uint8Array>,
+  entries: ReturnType<ReadEarlierEntries>,
+  options: Omit<UndoOptions, 'revision'> & { readonly ttlMs: number | undefined; readonly revision: number }
+): Promise<void> {
+  const { yes: writes = false, ttlMs, revision } = options
+  const counts: Record<Outcome, number> = { restored: 0, kept: 0, expired: 0, unknownTtl: 0 }
+  const first: Uint8Array[] = []
+  for await (const [{ key }, outcome] of putBack(db, entries, { writes, ttlMs })) {
+    if (++counts[outcome] <= keysShown && outcome === 'restored') first.push(key)
+  }
+  const { restored, kept, expired, unknownTtl } = counts
+  if (restored + kept + expired + unknownTtl === 0)
+    throw new CommandError(exitCode.notFound, `no such key existed at revision ${revision}`)
+  const output = outputOf(options)
+  if (output === 'json')
+    printJson({ written: writes, revision, ...counts, first: first.map(key => jsonOfBytes('key', key)) })
+  else if (output === 'value') printValue(restored)
+  else {
+    for (const key of first) printLine(formatBytes(key))
+    if (restored > first.length) printLine(`and ${restored - first.length} more`)
+    const others = `${kept} exist and are kept, ${expired} have expired since`
+    printLine(
+      `${restored} ${restored === 1 ? 'key' : 'keys'} of revision ${revision} ${writes ? 'put back' : 'would be put back'}; ${others}`
+    )
+  }
+  if (!writes) process.stderr.write('nothing was changed: add --yes to write the keys\n')
+  if (unknownTtl === 0) return
+  const line = `${unknownTtl} keys are left out, since the history does not have their ttl: add --from URL, or --ttl`
+  if (writes) throw new CommandError(exitCode.failed, line)
+  process.stderr.write(`${line}\n`)
+}
