@@ -27,9 +27,9 @@ export function installedPackage(name: 'msgpackr' | 'ws', copy: () => unknown): 
 }
 
 /**
- * Evaluates a package anew, without leaving it in the module cache. msgpackr keeps its output buffer and its extensions
- * in the module: if the application shared it, each side could change what the other one encodes. Null where the package
- * resolves to ES modules, whose files would still be shared.
+ * Evaluates a package anew, and files it in the module cache under a key that `require` never asks for. msgpackr keeps its
+ * output buffer and its extensions in the module: if the application shared it, each side could change what the other one
+ * encodes. Null where the package resolves to ES modules, whose files would still be shared.
  */
 function privateInstance(load: NodeJS.Require, name: string): unknown {
   const path = load.resolve(name)
@@ -37,7 +37,10 @@ function privateInstance(load: NodeJS.Require, name: string): unknown {
   const shared = load.cache[path]
   delete load.cache[path]
   try {
-    return load(path)
+    const instance: unknown = load(path)
+    // Tools that list the loaded packages of a process read the cache.
+    load.cache[`${path}#stretto`] = load.cache[path]
+    return instance
   } finally {
     if (shared === undefined) delete load.cache[path]
     else load.cache[path] = shared
