@@ -350,9 +350,14 @@ export class PeerLink implements LinkHandler {
   }
 }
 
-/** Members before version 3 refuse an append that tells for how long no quorum has answered. */
+/** Removes the fields that a member of an earlier version would refuse. */
 function forProtocol(envelope: Envelope, version: number): Envelope {
+  if (version >= 4) return envelope
   const { message } = envelope
+  if (message.kind === 'append-reply') {
+    const { isStopping: _, ...known } = message
+    return { ...envelope, message: known }
+  }
   if (version >= 3 || message.kind !== 'append') return envelope
   const { quorumSilentMs: _, ...known } = message
   return { ...envelope, message: known }

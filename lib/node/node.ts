@@ -115,7 +115,8 @@ export class Node {
     this.voters = new VoterPolicy({
       ...context,
       wantedVoters: parts.wantedVoters ?? null,
-      changeMembership: (target, done) => this.changeMembership(target, done)
+      changeMembership: (target, done) => this.changeMembership(target, done),
+      transferLeadership: () => this.transferLeadership(null)
     })
     const persisted = (writeId: number): void => step({ kind: 'persisted', writeId })
     this.#writes = new LogWriter({ ...context, stallDetector, writeTimeline: this.writeTimeline, persisted })

@@ -11,7 +11,7 @@
 //   1 vote              pre, force, round, last.term, last.index
 //   2 vote-reply        pre, round, granted, reason (0 none, 1 self, 2 log, 3 leader, 4 voted)
 //   3 append            prev.term, prev.index, commit, round, time, number of blocks, since protocol 3 ms without a quorum
-//   4 append-reply      match, round, lease in ms or 0, null or [probed index, hint.term, hint.index]
+//   4 append-reply      match, round, lease in ms or 0, null or [probed index, hint.term, hint.index], since protocol 4 true if stopping
 //   5 timeout-now
 //   6 read-index        number
 //   7 read-index-reply  number, index or null
@@ -90,7 +90,8 @@ function fieldsOf(message: Message): MsgpackValue[] {
     case 'append-reply': {
       const { reject } = message
       const packed = reject === null ? null : [reject.index, reject.hint.term, reject.hint.index]
-      return [4, message.match, message.round, message.leaseMs, packed]
+      const fields = [4, message.match, message.round, message.leaseMs, packed]
+      return message.isStopping === true ? [...fields, true] : fields
     }
     case 'timeout-now':
       return [5]
@@ -141,7 +142,8 @@ function readMessage(fields: FieldReader, blocks: Uint8Array): Message {
       const match = fields.integer()
       const round = fields.integer()
       const leaseMs = fields.integer(u32Max)
-      return { kind: 'append-reply', match, reject: readReject(fields.next()), round, leaseMs }
+      const reply = { kind: 'append-reply', match, reject: readReject(fields.next()), round, leaseMs } as const
+      return fields.left > 0 && fields.boolean() ? { ...reply, isStopping: true } : reply
     }
     case 5:
       return { kind: 'timeout-now' }

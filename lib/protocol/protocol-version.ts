@@ -3,9 +3,12 @@
 /** Lowest and highest version, both included. */
 export type VersionRange = readonly [number, number]
 
-/** The versions of the protocol between nodes that this code speaks. 2: questions of members have a frame of their own.
- * 3: leaders give votes to members, and take them back. */
-export const protocolRange: VersionRange = [1, 3]
+/**
+ * The versions of the protocol between nodes that this code speaks. 2: questions of members have a frame of their own.
+ * 3: leaders give votes to members, and take them back. 4: replies say that a node stops, and every node without a cluster
+ * reports to all others.
+ */
+export const protocolRange: VersionRange = [1, 4]
 
 /** Largest version number: it fits in 16 bits. */
 export const versionMax = 65_535

@@ -130,6 +130,9 @@ export class RaftCore implements Raft {
         state.requestsSnapshot = input.requestsSnapshot
         if (!input.usable) state.awaitsSnapshot = true
         return
+      case 'stop':
+        onStop(state, input.member ?? state.self)
+        return
       case 'resign':
         stepDownIfReplaceable(state)
     }
@@ -351,6 +354,14 @@ function compacted(state: RaftState, base: LogId): void {
 function onVersionUnsupported(state: RaftState): void {
   state.supportsVersion = false
   if (state.candidateState !== null || state.leaderState !== null) state.becomeFollower(state.term, null)
+}
+
+function onStop(state: RaftState, member: MemberKey): void {
+  const progress = state.leaderState?.progress.get(member)
+  if (progress !== undefined) progress.isStopping = true
+  if (member !== state.self) return
+  state.isStopping = true
+  if (state.leaderState === null && state.leader !== null) state.owesReply = true
 }
 
 /** The owner of the core reports whether its disk and event loop keep up. */

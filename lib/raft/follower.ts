@@ -94,7 +94,8 @@ export function finishFollowerTurn(state: RaftState): void {
     if (leaseMs > 0) state.boundUntil = Math.max(state.boundUntil, state.now + leaseMs)
     if (state.requestsSnapshot) requestSnapshot(state, leader)
     const reject = state.reject ?? (state.isOutdated && !state.logIntact ? outdatedReject : null)
-    state.send(leader, { kind: 'append-reply', match, reject, round: state.round, leaseMs })
+    const reply = { kind: 'append-reply', match, reject, round: state.round, leaseMs } as const
+    state.send(leader, state.isStopping ? { ...reply, isStopping: true } : reply)
     state.matchSent = match
     state.repliedAt = state.now
     state.owesReply = false

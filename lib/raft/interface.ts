@@ -1,4 +1,5 @@
 // The interface of the Raft core: inputs, output and status. The core uses no clock, disk, network or random source.
+import type { MemberHealth } from './member-health.ts'
 import type { Envelope } from './message.ts'
 import type { Block, HardState, Index, LogId, MemberKey, Membership, Role, SnapshotMeta, Term } from './types.ts'
 
@@ -83,6 +84,8 @@ export type Input =
    * replicate, until another one takes over. `requestsSnapshot`: this node requests a snapshot from the leader.
    */
   | { readonly kind: 'state-damaged'; readonly usable: boolean; readonly requestsSnapshot: boolean }
+  /** This node is stopping, which each reply to a leader says from now on. With `member`: that peer has announced its stop. */
+  | { readonly kind: 'stop'; readonly member?: MemberKey }
   /** Steps down if a quorum of the other voters has more of the log on disk than this node. */
   | { readonly kind: 'resign' }
 
@@ -184,6 +187,8 @@ export interface Status {
   bootNumber(peer: MemberKey): number
   /** When the leader last received a reply from this peer, by its own clock; -Infinity for other members. */
   lastContactAt(peer: MemberKey): number
+  /** The health of the members at this time, on a leader. */
+  memberHealth(now: number): MemberHealth
   /** The peer lacks entries that are compacted here, or has no state that belongs to its log. */
   needsSnapshot(peer: MemberKey): boolean
   /** The replication mode of the peer on the leader. */

@@ -61,6 +61,7 @@ export function onAppendReply(state: RaftState, from: MemberKey, reply: AppendRe
   if (lead === null || progress === undefined) return
   if (reply.match > state.log.last.index) return
   progress.lastContactAt = state.now
+  if (reply.isStopping === true) progress.isStopping = true
   lead.readRounds.answered(from, reply.round, reply.leaseMs)
   progress.isTrusted = reply.reject === null
   progress.isOutdated = isOutdatedReject(reply.reject)
@@ -145,7 +146,8 @@ export function transferLeadership(state: RaftState, wanted: MemberKey | null): 
     to === null ||
     to === state.self ||
     !isVoter(state.memberships.current, to) ||
-    !canTakeOver(state, leaderState, to)
+    !canTakeOver(state, leaderState, to) ||
+    leaderState.progress.get(to)!.isStopping
   )
     return
   leaderState.transfer = { to, giveUpAt: now + config.electionTimeoutMsMin, sentAt: Number.NEGATIVE_INFINITY }
@@ -163,7 +165,8 @@ function updatePeers(state: RaftState, lead: LeaderState, lastContactAt: number)
   trackRemovedPeers(state, lead, peers)
   lead.peers = [...peers, ...lead.removedPeers.keys()]
   for (const key of peers) {
-    if (!lead.progress.has(key)) lead.progress.set(key, new Progress(state.log.last.index + 1, lastContactAt))
+    if (!lead.progress.has(key))
+      lead.progress.set(key, new Progress(state.log.last.index + 1, lastContactAt, state.now))
   }
 }
 
@@ -223,14 +226,17 @@ function sendTimeoutNow(state: RaftState, lead: LeaderState): void {
   state.send(transfer.to, { kind: 'timeout-now' })
 }
 
+/** The voter with the longest log among those that can take over; a stopping one only if there is no other. */
 function furthestVoter(state: RaftState, lead: LeaderState): MemberKey | null {
   let best: MemberKey | null = null
-  let match = -1
+  let bestRank = -1
   for (const key of votersOf(state.memberships.current)) {
     const progress = lead.progress.get(key)
-    if (progress === undefined || progress.match <= match || !canTakeOver(state, lead, key)) continue
+    if (progress === undefined || !canTakeOver(state, lead, key)) continue
+    const rank = progress.match + (progress.isStopping ? 0 : state.log.last.index + 1)
+    if (rank <= bestRank) continue
     best = key
-    match = progress.match
+    bestRank = rank
   }
   return best
 }

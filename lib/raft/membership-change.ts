@@ -1,5 +1,6 @@
 // Configuration changes on the leader, by joint consensus and only to a configuration with a healthy quorum (thesis 4.3).
 import { assert } from '../base/assert.ts'
+import { type MemberHealth, memberHealth } from './member-health.ts'
 import { hasQuorum } from './membership.ts'
 import type { LeaderState, PendingMembershipChange, RaftState } from './state.ts'
 import { type Member, type MemberKey, type Membership, nodeIdOf } from './types.ts'
@@ -16,7 +17,7 @@ export function beginChange(state: RaftState, ticket: number, target: Membership
   const { current } = state.memberships
   const fault =
     validateMembership(current, target) ??
-    validateQuorumAfterChange(current, target, healthOf(state, leaderState), {
+    validateQuorumAfterChange(current, target, memberHealth(state, state.now), {
       silentMsMax: state.config.electionTimeoutMsMax,
       lacksMax: state.config.promotionLackMax
     })
@@ -122,20 +123,6 @@ export function finishMembershipChange(state: RaftState, lead: LeaderState): voi
   state.changeResults.push({ ticket: change.ticket, kind: 'settled', index: memberships.index })
 }
 
-/** Member health for the membership rules, from the progress of the peers. */
-function healthOf(state: RaftState, lead: LeaderState): MemberHealth {
-  const { self, now, log } = state
-  return {
-    silentMs: (key: MemberKey) =>
-      key === self ? 0 : now - (lead.progress.get(key)?.lastContactAt ?? Number.NEGATIVE_INFINITY),
-    lacks: (key: MemberKey) => {
-      if (key === self) return 0
-      const progress = lead.progress.get(key)
-      return progress === undefined ? Number.POSITIVE_INFINITY : Math.max(0, log.commit - progress.match)
-    }
-  }
-}
-
 /** Continues replication to removed members for a limited time, so that they receive the configuration without them. */
 export function trackRemovedPeers(state: RaftState, lead: LeaderState, peers: readonly MemberKey[]): void {
   for (const key of lead.progress.keys()) {
@@ -156,14 +143,6 @@ export function removedPeersToDrop(state: RaftState, lead: LeaderState): MemberK
     if (isInformed || state.now >= until) dropped.push(key)
   }
   return dropped
-}
-
-/** Member health as the leader sees it, checked before a change begins. */
-export interface MemberHealth {
-  /** Milliseconds since the last contact with this member; 0 for the leader itself, Infinity for an unknown member. */
-  silentMs(key: MemberKey): number
-  /** Committed records that this member's disk lacks; 0 for the leader itself, Infinity for an unknown member. */
-  lacks(key: MemberKey): number
 }
 
 export interface MembershipChangeLimits {
@@ -238,8 +217,11 @@ export function validateQuorumAfterChange(
   for (const key of target.voters) {
     if (now.voters.includes(key)) continue
     const lacks = health.lacks(key)
-    if (lacks > lacksMax) return `${nodeIdOf(key)} has not caught up: it lacks ${lacks} records`
     if (health.silentMs(key) > silentMsMax) return `${nodeIdOf(key)} is not reachable`
+    if (lacks === Number.POSITIVE_INFINITY)
+      return `${nodeIdOf(key)} has not caught up: it has acknowledged no record yet`
+    if (lacks > lacksMax) return `${nodeIdOf(key)} has not caught up: it lacks ${lacks} records`
+    if (health.isStopping(key)) return `${nodeIdOf(key)} is stopping`
   }
   const isHealthy = (key: MemberKey): boolean => health.silentMs(key) <= silentMsMax
   if (hasQuorum(target, isHealthy)) return null

@@ -72,6 +72,8 @@ export interface AppendReply {
   readonly round: number
   /** The sender grants no vote for so long, unless this leader has requested the campaign. 0: it promises nothing. */
   readonly leaseMs: number
+  /** The sender is stopping, so it should get neither a vote nor the leadership. New in protocol 4. */
+  readonly isStopping?: true
 }
 
 /**

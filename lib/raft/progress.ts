@@ -18,6 +18,10 @@ export class Progress {
   next: Index
   /** When the peer last replied in this term. */
   lastContactAt: number
+  /** When this leader began to replicate to the peer. */
+  readonly trackedSince: number
+  /** This run of the peer has announced that it stops. */
+  isStopping = false
   /** When part of a larger message last arrived from the peer: its replies wait behind that. */
   lastPartAt = Number.NEGATIVE_INFINITY
   /** When the last append was sent. */
@@ -34,9 +38,10 @@ export class Progress {
   roundSent = 0
   commitSent: Index = 0
 
-  constructor(next: Index, now: number) {
+  constructor(next: Index, lastContactAt: number, now = lastContactAt) {
     this.next = next
-    this.lastContactAt = now
+    this.lastContactAt = lastContactAt
+    this.trackedSince = now
   }
 
   /** Records a sent append: `next` advances before the reply arrives. */
@@ -94,6 +99,7 @@ export class Progress {
     this.match = 0
     this.round = 0
     this.isTrusted = false
+    this.isStopping = false
     this.requestedSnapshot = false
     this.next = next
     this.appendDueAt = Number.NEGATIVE_INFINITY

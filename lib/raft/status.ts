@@ -1,6 +1,7 @@
 // Status of the core: a live view for its owner.
 import type { Status } from './interface.ts'
 import { quorumContactAt } from './leader.ts'
+import { type MemberHealth, memberHealth } from './member-health.ts'
 import { membershipToPropose } from './membership-change.ts'
 import type { Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
@@ -103,6 +104,10 @@ export class StatusView implements Status {
 
   lastContactAt(peer: MemberKey): number {
     return this.#state.leaderState?.progress.get(peer)?.lastContactAt ?? Number.NEGATIVE_INFINITY
+  }
+
+  memberHealth(now: number): MemberHealth {
+    return memberHealth(this.#state, now)
   }
 
   get awaitsSnapshot(): boolean {

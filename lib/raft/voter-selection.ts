@@ -1,6 +1,7 @@
-// Selects the voters of a cluster whose machines come and go: a leader gives votes to learners that are level, and takes them from
-// voters that are away. The number of voters never falls below the wanted one, so a wrong suspicion costs one change.
-import type { MemberHealth, MembershipChangeLimits } from './membership-change.ts'
+// Selects the voters of a cluster whose machines come and go: a leader gives votes to learners that have caught up, and takes
+// them from voters that are away or stopping. The number of voters never falls below the wanted one, so a wrong suspicion costs one change.
+import type { MemberHealth } from './member-health.ts'
+import type { MembershipChangeLimits } from './membership-change.ts'
 import type { MemberKey, Membership } from './types.ts'
 
 export interface VoterSelectionView {
@@ -11,8 +12,6 @@ export interface VoterSelectionView {
     /** A member that is silent for longer is gone. */
     readonly goneMs: number
   }
-  /** The member has said that it stops, and has not started again. */
-  readonly stops: (key: MemberKey) => boolean
 }
 
 /** As many voters a cluster has at most that follows its members. */
@@ -29,7 +28,7 @@ export function withWantedVoters(
   return { ...now, wantedVoters }
 }
 
-/** How many voters the leader sees to. */
+/** The number of voters that the leader keeps. */
 export function wantedVoterCount(now: Membership, view: VoterSelectionView): number {
   const { voters, wantedVoters = 0 } = now
   if (wantedVoters > 0) return wantedVoters
@@ -54,21 +53,21 @@ export function selectVoters(now: Membership, view: VoterSelectionView): Members
 }
 
 function votersToChoose(now: Membership, view: VoterSelectionView): MemberKey[] {
-  const { health, stops, limits } = view
-  const isAway = (key: MemberKey): boolean => stops(key) || health.silentMs(key) > limits.awayMs
+  const { health, limits } = view
+  const isAway = (key: MemberKey): boolean => health.isStopping(key) || health.silentMs(key) > limits.awayMs
   const present = now.voters.filter(key => !isAway(key))
   const absent = now.voters.filter(isAway).toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
   const wanted = wantedVoterCount(now, view)
-  const level = levelLearners(now, view)
+  const caughtUp = caughtUpLearners(now, view)
   // A learner with the id or address of a voter that is away takes its place before others do.
   const isSuccessor = (key: MemberKey): boolean => absent.some(voter => sharesPlace(now, key, voter))
-  const candidates = [...level.filter(isSuccessor), ...level.filter(key => !isSuccessor(key))]
+  const candidates = [...caughtUp.filter(isSuccessor), ...caughtUp.filter(key => !isSuccessor(key))]
   const joining = candidates.slice(0, Math.max(0, wanted - present.length))
   const replaced = (voter: MemberKey): boolean => joining.some(key => sharesPlace(now, key, voter))
   const staying = absent
     .filter(voter => !replaced(voter))
     .slice(0, Math.max(0, wanted - present.length - joining.length))
-  // Voters in excess are those that lack most.
+  // The voters furthest behind are demoted first.
   const useful = present.toSorted((a, b) => health.lacks(a) - health.lacks(b)).slice(0, wanted)
   const count = useful.length + joining.length + staying.length
   // An even number survives no more failures than the odd one below it, so it is no step on the way.
@@ -77,9 +76,9 @@ function votersToChoose(now: Membership, view: VoterSelectionView): MemberKey[] 
 }
 
 /** Learners that have answered within an election timeout and lack little, the most up to date first. */
-export function levelLearners(now: Membership, { health, limits, stops }: VoterSelectionView): MemberKey[] {
+export function caughtUpLearners(now: Membership, { health, limits }: VoterSelectionView): MemberKey[] {
   return now.members
-    .filter(({ key, staysLearner }) => now.learners.includes(key) && staysLearner !== true && !stops(key))
+    .filter(({ key, staysLearner }) => now.learners.includes(key) && staysLearner !== true && !health.isStopping(key))
     .map(({ key }) => key)
     .filter(key => health.silentMs(key) <= limits.silentMsMax && health.lacks(key) <= limits.lacksMax)
     .toSorted((a, b) => health.lacks(a) - health.lacks(b))

@@ -12,9 +12,9 @@ import type { Link } from '../network/net.ts'
 import type { WsNet } from '../network/ws-net.ts'
 import { Counters } from '../node/counters.ts'
 import { CrashMarker } from '../node/run/crash-marker.ts'
+import { depart } from '../node/run/departure.ts'
 import { FileDataDirectory } from '../node/run/file-data-directory.ts'
 import { checkFilesInPlace, refuseVanished, vanishedError } from '../node/run/files-in-place.ts'
-import { stopGracefully } from '../node/run/graceful-stop.ts'
 import { type NodeLog, OperatorWarnings } from '../node/run/log.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import { type NodeRuntimeHooks, NodeSupervisor } from '../node/run/node-supervisor.ts'
@@ -379,7 +379,7 @@ export class NodeServer {
     this.#tls.stop()
     await this.#diskMonitor.stop()
     const runtime = this.runtime
-    if (runtime !== null) await stopGracefully(this.#env, runtime.node)
+    if (runtime !== null) await new Promise<void>(resolve => depart(this.#env, runtime.node, resolve))
     await this.#copy?.uploader.stop()
     // Disconnects the clients before the databases close, so that they switch to another node.
     this.#clientService.close()

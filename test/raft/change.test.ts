@@ -14,7 +14,7 @@ import { CoreCluster, keyOf, type Member, membershipOf } from '../help/raft/raft
 import { SingleCore } from '../help/raft/single-core.ts'
 
 const limits = { silentMsMax: 1000, lacksMax: 100 }
-const healthy = { silentMs: () => 0, lacks: () => 0 }
+const healthy = { silentMs: () => 0, lacks: () => 0, isStopping: () => false }
 
 const numbers = fc.subarray([1, 2, 3, 4, 5], { minLength: 1 })
 /** A configuration that is not joint. */

@@ -39,10 +39,10 @@ function clusterOf(seen: readonly Seen[], wanted?: number): [Membership, VoterSe
   const view = {
     health: {
       silentMs: (key: MemberKey) => found.get(key)!.silentMs ?? 20,
-      lacks: (key: MemberKey) => found.get(key)!.lacks ?? 0
+      lacks: (key: MemberKey) => found.get(key)!.lacks ?? 0,
+      isStopping: (key: MemberKey) => found.get(key)!.stops === true
     },
-    limits,
-    stops: (key: MemberKey) => found.get(key)!.stops === true
+    limits
   }
   return [wanted === undefined ? now : { ...now, wantedVoters: wanted }, view]
 }
@@ -147,7 +147,8 @@ t.test('in any cluster, the change is valid, never takes the majority away, and 
       const next = selectVoters(now, view)
       if (next === null) return
       t.equal(validateMembership(now, next), null)
-      const isPresent = (key: MemberKey): boolean => !view.stops(key) && view.health.silentMs(key) <= limits.awayMs
+      const isPresent = (key: MemberKey): boolean =>
+        !view.health.isStopping(key) && view.health.silentMs(key) <= limits.awayMs
       const present = (keys: readonly MemberKey[]): number => keys.filter(isPresent).length
       t.ok(
         next.voters.length >= Math.min(now.voters.length, wanted === 0 ? 3 : wanted),

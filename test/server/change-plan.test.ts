@@ -24,7 +24,11 @@ function view(voters: number, learners = 0, { silent = [] as string[], lacks = 0
   return {
     membership: now,
     leader: keys[0]!,
-    health: { silentMs: key => (isSilent(key) ? 60_000 : 20), lacks: key => (key === keys[0] ? 0 : lacks) },
+    health: {
+      silentMs: key => (isSilent(key) ? 60_000 : 20),
+      lacks: key => (key === keys[0] ? 0 : lacks),
+      isStopping: () => false
+    },
     limits,
     isAway: isSilent,
     knowsReturnedMembers: true,

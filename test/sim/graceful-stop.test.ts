@@ -1,13 +1,12 @@
-// A voter that stops while another one has just vanished: the cluster needs its vote until a learner has it.
+// Nodes that stop in order leave a cluster that works, also if several stop at once or another one has just vanished.
 import { t } from 'tap'
-import { stopGracefully } from '../../lib/node/run/graceful-stop.ts'
+import { depart } from '../../lib/node/run/departure.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { Scenario } from '../help/sim/scenario.ts'
 
 async function stop(scene: Scenario, node: SimNode): Promise<void> {
   let hasStopped = false
-  node.processRun!.awaits = true
-  void stopGracefully(node.env!, node.node!).then(() => {
+  depart(node.env!, node.node!, () => {
     hasStopped = true
   })
   await scene.until('IL5', 'it has stopped', () => hasStopped)
@@ -53,4 +52,63 @@ t.test('a node does not wait for a leader that nobody can elect', async t => {
   const { now } = scene
   await stop(scene, third!)
   t.ok(scene.now - now < 100, `after ${Math.round(scene.now - now)} ms`)
+})
+
+/** Three voters and `learners` learners that have caught up, on slow disks. */
+async function withLearners(seed: number, learners: number) {
+  const scene = new Scenario({ seed, nodes: 3 + learners, syncMsMax: 40, delayMsMax: 10 })
+  const leader = await scene.elect()
+  const others = scene.others(leader)
+  const voters = [leader, ...others.slice(0, 2)]
+  const { membership } = leader.node!.raft.status
+  const keysOf = (nodes: SimNode[]) => nodes.map(({ key }) => key)
+  await scene.write(leader)
+  await scene.pass(500)
+  const target = { ...membership, voters: keysOf(voters), learners: keysOf(others.slice(2)), wantedVoters: 3 }
+  leader.node!.changeMembership(target, () => {})
+  await scene.pass(1_000)
+  await scene.awaitConvergence()
+  return { scene, voters, learners: others.slice(2) }
+}
+
+/** Stops each node after its delay, and resolves with the number of terms that this has taken. */
+async function stopAll(scene: Scenario, nodes: readonly SimNode[], delayOf: (at: number) => number): Promise<number> {
+  const { world, checks } = scene.cluster
+  const { term } = checks
+  for (const [at, node] of nodes.entries()) {
+    world.after(delayOf(at), node.processRun, () => depart(node.env!, node.node!, () => node.crash('killed')))
+  }
+  await scene.until('IL5', 'they have stopped', () => nodes.every(node => node.processRun === null), 3_000)
+  return checks.term - term
+}
+
+t.test('all voters stop at once: the learners get their votes before the leadership moves', async t => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const { scene, voters, learners } = await withLearners(seed, 3)
+    t.ok((await stopAll(scene, voters, at => at * seed)) <= 2, 'the leadership does not move in a circle')
+    const leader = await scene.elect(learners)
+    t.same(leader.node!.raft.status.membership.voters.toSorted(), learners.map(({ key }) => key).toSorted())
+    await scene.write(leader)
+  }
+})
+
+t.test('learners that stop just after the leader has chosen them pass their votes on', async t => {
+  for (let seed = 1; seed <= 12; seed++) {
+    const { scene, voters, learners } = await withLearners(seed, 6)
+    await stopAll(scene, [...voters, ...learners.slice(0, 3)], at => (at < 3 ? 0 : 20 * seed))
+    const staying = learners.slice(3)
+    const leader = await scene.elect(staying)
+    t.same(leader.node!.raft.status.membership.voters.toSorted(), staying.map(({ key }) => key).toSorted())
+  }
+})
+
+t.test('a whole cluster stops quickly, and two of its voters can start it again', async t => {
+  for (let seed = 1; seed <= 6; seed++) {
+    const { scene, voters, learners } = await withLearners(seed, 2)
+    const { now } = scene
+    await stopAll(scene, [...voters, ...learners], () => 0)
+    t.ok(scene.now - now < 500, `after ${Math.round(scene.now - now)} ms`)
+    for (const node of voters.slice(1)) node.start()
+    await scene.write(await scene.elect(voters.slice(1)))
+  }
 })

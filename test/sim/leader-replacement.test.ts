@@ -1,7 +1,7 @@
 // Leaders with a hung or slow disk, and leaders that stop: another node takes over at once, and no call fails.
 
 import { t } from 'tap'
-import { stopGracefully } from '../../lib/node/run/graceful-stop.ts'
+import { depart } from '../../lib/node/run/departure.ts'
 import { SimCluster } from '../../lib/sim/cluster.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
@@ -119,7 +119,7 @@ t.test(`a leader that transfers leadership and stops interrupts writes for less 
     const { term } = former.node!.raft.status
     harness.watchGap()
     let gone = false
-    void stopGracefully(former.env!, former.node!).then(() => {
+    depart(former.env!, former.node!, () => {
       gone = true
     })
     await harness.until('it has stopped gracefully', () => gone)

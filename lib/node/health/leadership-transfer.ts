@@ -154,9 +154,11 @@ export class LeadershipTransferPolicy {
     const { status } = raft
     // A voter that has stored the entries on which this disk hangs has a faster disk.
     const hangs = stallDetector.diskStallMs(now) > limits.diskStallMs
+    const health = status.memberHealth(now)
     const able = status.membership.voters.filter(
       key =>
         key !== status.self &&
+        !health.isStopping(key) &&
         supportsVersion(key) &&
         !status.needsSnapshot(key) &&
         status.mode(key) === 'replicate' &&

@@ -1,8 +1,8 @@
 // Previews a membership change: computes its effect on fault tolerance without applying it.
 
 import type { MembershipChange, Plan } from '../../protocol/admin.ts'
+import type { MemberHealth } from '../../raft/member-health.ts'
 import {
-  type MemberHealth,
   type MembershipChangeLimits,
   validateMembership,
   validateQuorumAfterChange
@@ -109,7 +109,8 @@ function risksOf(
     )
   }
   if (change.op === 'promote' && member !== undefined && health.lacks(member.key) > 0) {
-    risks.push(`${change.id} still lacks ${health.lacks(member.key)} records`)
+    const lacks = health.lacks(member.key)
+    risks.push(`${change.id} still lacks ${Number.isFinite(lacks) ? lacks : 'all'} records`)
   }
   const silent = after.filter(voter => !voter.reachable).map(voter => voter.id)
   if (silent.length > 0) {

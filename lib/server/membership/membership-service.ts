@@ -20,7 +20,6 @@ import {
 } from '../../protocol/admin.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import { defaultConfig } from '../../raft/config.ts'
-import type { MemberHealth } from '../../raft/membership-change.ts'
 import { type Membership, memberKey, nodeIdOf } from '../../raft/types.ts'
 import { planChange } from './change-plan.ts'
 import { type JoinEvidence, requestOfNode } from './join-proof.ts'
@@ -177,7 +176,7 @@ export class MembershipService {
       ...this.#viewFor(change, node),
       membership: { ...node.voters.membership, outgoing: null },
       leader: node.raft.status.self,
-      health: healthOf(node, this.#parts.env),
+      health: node.raft.status.memberHealth(this.#parts.env.now()),
       limits
     })
     answer(null, packPlan(plan))
@@ -211,10 +210,10 @@ export class MembershipService {
   }
 
   #viewFor({ id }: { readonly id: string }, node: Node): MembershipRequestView {
-    const now = this.#parts.env.now()
+    const health = node.raft.status.memberHealth(this.#parts.env.now())
     return {
       joinRequest: this.#joinRequests.of(id),
-      isAway: key => node.voters.silentMs(key, now) > limits.silentMsMax,
+      isAway: key => health.silentMs(key) > limits.silentMsMax,
       knowsReturnedMembers: node.voters.knowsReturnedMembers
     }
   }
@@ -334,11 +333,11 @@ export class MembershipService {
   }
 
   #members(node: Node): MsgpackValue {
-    const { membership, self } = node.raft.status
-    const health = healthOf(node, this.#parts.env)
+    const { membership, self, commit } = node.raft.status
+    const health = node.raft.status.memberHealth(this.#parts.env.now())
     const members = membership.members.map(({ key, id, incarnation, address, staysLearner = false }): MemberStatus => {
       const role = membership.learners.includes(key) ? 'learner' : 'voter'
-      const [silentMs, lacks] = [finite(health.silentMs(key)), finite(health.lacks(key))]
+      const [silentMs, lacks] = [finite(health.silentMs(key)), Math.min(health.lacks(key), commit)]
       return { id, incarnation, address, role, leader: key === self, silentMs, lacks, staysLearner }
     })
     const waiting = this.#joinRequests.all
@@ -347,17 +346,6 @@ export class MembershipService {
         return { id, incarnation, address, role: 'waiting', leader: false, silentMs: Math.round(ageMs), lacks: null }
       })
     return packMembers([...members, ...waiting])
-  }
-}
-
-function healthOf(node: Node, env: Env): MemberHealth {
-  const { status } = node.raft
-  return {
-    silentMs: key => (key === status.self ? 0 : env.now() - status.lastContactAt(key)),
-    lacks: key => {
-      if (key === status.self) return 0
-      return status.peers.includes(key) ? Math.max(0, status.commit - status.match(key)) : Number.POSITIVE_INFINITY
-    }
   }
 }
 

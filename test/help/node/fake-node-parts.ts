@@ -60,6 +60,7 @@ export class FakeRaft implements Raft {
     match: () => 0,
     bootNumber: () => 1,
     lastContactAt: () => 0,
+    memberHealth: () => ({ silentMs: () => 0, lacks: () => 0, isStopping: () => false }),
     needsSnapshot: () => false,
     mode: () => 'replicate'
   }

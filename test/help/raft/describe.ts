@@ -36,6 +36,7 @@ export function describeInput(input: Input): string {
       return input.healthy ? 'healthy' : 'stalled'
     case 'resign':
     case 'slept':
+    case 'stop':
       return input.kind
     default:
       return unreachable(input)

@@ -2,7 +2,7 @@
 // finds, joins and keeps its cluster is that of a real process.
 import { StrettoError } from '../../../../lib/base/errors.ts'
 import { MemoryNet } from '../../../../lib/network/memory-net.ts'
-import { stopGracefully } from '../../../../lib/node/run/graceful-stop.ts'
+import { depart } from '../../../../lib/node/run/departure.ts'
 import type { NodeRuntime } from '../../../../lib/node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../../../../lib/node/run/node-runtime-parts.ts'
 import { buildReadiness } from '../../../../lib/server/http/build-status.ts'
@@ -77,7 +77,7 @@ export class Instance {
     this.#halt.abort(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
     this.#joiner?.close()
     const { env, node } = this.node
-    if (env !== null && node !== null) await stopGracefully(env, node)
+    if (env !== null && node !== null) await new Promise<void>(resolve => depart(env, node, resolve))
     this.node.crash('killed')
     this.#cluster.memoryNetwork.kill(this.#clientHost)
   }

@@ -1,0 +1,86 @@
+// The orderly stop of a node: it announces the stop, waits until the cluster no longer needs it, and answers the requests
+// that it has accepted.
+//
+// The announcement is a flag in every reply to the leader, so each new leader learns of it with the first reply. The leader
+// does the rest (`health/voter-policy.ts`): it replaces the stopping voters, hands over its own leadership last, and releases
+// a node once the committed configuration is the best one that it can reach without that node. A learner waits for its
+// release too, because the leader may have chosen it for a vote just before the flag arrived.
+import type { Cancel, Env } from '../../base/env.ts'
+import { hasQuorum } from '../../raft/membership.ts'
+import type { MemberKey } from '../../raft/types.ts'
+import type { Node } from '../node.ts'
+
+/** A node leaves after this time in any case. It allows for an election and a change of voters after that. */
+const releaseMsMax = 3_500
+/** A released node forwards requests until it has been idle for `idleMs`, but not for longer than `drainMsMax`. */
+const idleMs = 25
+const drainMsMax = 500
+
+/** Calls `done` when the run may be closed, or has ended by itself. */
+export function depart(env: Env, node: Node, done: () => void): void {
+  node.voters.announceStop()
+  awaitRelease(env, node, () => drain(env, node, done))
+}
+
+function awaitRelease(env: Env, node: Node, done: () => void): void {
+  const { status } = node.raft
+  let hasLed = false
+  /** The leader whose answer is pending. */
+  let asked: MemberKey | null = null
+  const end = afterEachTurn(env, node, releaseMsMax, done, () => {
+    const { self, leader, membership } = status
+    hasLed ||= leader === self
+    const hasNoHeirs =
+      membership.voters.includes(self) && membership.learners.length === 0 && membership.outgoing === null
+    if (hasNoHeirs && (!hasLed || membership.voters.length === 1 || (leader !== null && leader !== self))) return true
+    if (leader === null) return !hasQuorum(membership, key => key === self || node.voters.isConnected(key))
+    if (asked === leader) return false
+    asked = leader
+    node.voters.askForRelease(isReleased => {
+      if (asked !== leader) return
+      asked = null
+      if (isReleased) end()
+    })
+    return false
+  })
+}
+
+/** Clients move to the new leader meanwhile. Without another leader, nobody can answer their requests. */
+function drain(env: Env, node: Node, done: () => void): void {
+  const { self, leader } = node.raft.status
+  if (leader === null || leader === self) return done()
+  let idleTimer: Cancel | null = null
+  const drained = (): void => {
+    idleTimer?.()
+    done()
+  }
+  const end = afterEachTurn(env, node, drainMsMax, drained, () => {
+    if (node.pendingBytes > 0 || node.waitingReads > 0) {
+      idleTimer?.()
+      idleTimer = null
+    } else idleTimer ??= env.after(idleMs, () => end())
+    return false
+  })
+}
+
+/**
+ * Calls `isOver` now and after each turn, since leader, members and requests change only then. Calls `done` once: when
+ * `isOver` returns true, the run has ended, `ms` have passed, or the returned function is called.
+ */
+function afterEachTurn(env: Env, node: Node, ms: number, done: () => void, isOver: () => boolean): () => void {
+  let hasEnded = false
+  const end = (): void => {
+    if (hasEnded) return
+    hasEnded = true
+    cancelDeadline()
+    env.defer(done)
+  }
+  const cancelDeadline = env.after(ms, end)
+  const look = (): void => {
+    if (hasEnded) return
+    if (node.run.hasEnded || isOver()) end()
+    else node.afterNextTurn(look)
+  }
+  look()
+  return end
+}
