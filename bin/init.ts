@@ -1,8 +1,9 @@
-// `stretto init`: creates the cluster of nodes that were started with --wait-for-init.
+// `stretto init`: creates the cluster of nodes that wait for this command, or for addresses that are gone for good.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { StrettoError } from '../lib/base/errors.ts'
 import { errorText } from '../lib/base/usage-error.ts'
+import { goneAfterMs } from '../lib/network/bootstrap-contacts.ts'
 import type { NodeStatus } from '../lib/server/http/status.ts'
 import { parseDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, type ClientOptions } from './support/client-options.ts'
@@ -17,7 +18,8 @@ export function init(command: Command): void {
   command.addHelpText(
     'after',
     `
-Run it once, for any of the nodes that --cluster lists, or DNS has first. It is refused if there is a cluster already.`
+Run it once, for any of the nodes that wait. It is refused if there is a cluster already.
+It also overrules every address that has not answered for ${goneAfterMs / 1_000} seconds: be sure that no cluster runs there.`
   )
   command.action(runInit)
 }
@@ -28,6 +30,8 @@ async function runInit(options: ClientOptions): Promise<void> {
   const endpoint = await callInit(http, deadline)
   for (;;) {
     const leftMs = deadline - performance.now()
+    // Each call overrules the addresses that have been silent for long enough by then. It is refused once there is a cluster.
+    await http.getJson(endpoint, '/init', Math.max(leftMs, pollMs), 'POST')
     const status = await askStatus(http, endpoint, Math.max(leftMs, pollMs))
     if (status.clusterId !== '' && status.members.length > 0) {
       const { clusterId, members } = status

@@ -106,17 +106,19 @@ async function textOf(reports: readonly NodeStatusReport[], output: Output): Pro
   const leader = reports.find(({ status }) => status?.role === 'leader')?.status
   // Nodes of earlier releases do not report silent voters.
   const voters =
-    leader?.silentVoters === undefined
-      ? ''
-      : `: ${redundancyText(leader.members, leader.silentVoters, leader.differing)}`
+    leader?.silentVoters === undefined ? '' : `: ${redundancyText(leader.members, leader.silentVoters, leader)}`
   const backup = (leader ?? reports.find(({ status }) => status !== null)?.status)?.backup
   const backupLine = backup == null ? '' : `\nbackup: ${formatText(backupText(backup))}`
   return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${backupLine}${insecure}`
 }
 
 /** Whether a node is ready or why not, and what is left of a disk that fills up. */
-export function stateText({ ready, reasons, space, freeBytes }: NodeStatus): string {
-  const text = ready ? 'ready' : reasons.join('; ') || 'not ready'
+export function stateText({ ready, reasons, space, freeBytes, otherClusters }: NodeStatus): string {
+  // Nodes of earlier releases do not look for other clusters.
+  const others = (otherClusters ?? []).map(
+    ({ clusterId, address }) => `; cluster ${clusterId} at ${address} has the same name`
+  )
+  const text = (ready ? 'ready' : reasons.join('; ') || 'not ready') + others.join('')
   if (space !== 'low' && !isNearlyFull(space)) return text
   const effect = space === 'low' ? '' : ', writes that need space are refused'
   return `${text}; ${space === 'none' ? 'disk full' : 'disk space low'}: ${formatSize(freeBytes)} free${effect}`

@@ -44,6 +44,7 @@ tests:
       - { series: 'stretto_snapshots_installed_total{job="stretto",instance="n1"}', values: '0+1x180' }
       - { series: 'stretto_space_level{job="stretto",instance="n1"}', values: '2x180' }
       - { series: 'stretto_diverged{job="stretto",instance="n1"}', values: '1x180' }
+      - { series: 'stretto_other_clusters{job="stretto",instance="n1"}', values: '1x180' }
       - { series: 'stretto_certificate_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '300000x180' }
       - { series: 'stretto_quota_used_bytes{job="stretto",instance="n1",prefix="a/"}', values: '95x180' }
       - { series: 'stretto_quota_limit_bytes{job="stretto",instance="n1",prefix="a/"}', values: '100x180' }
@@ -62,6 +63,7 @@ tests:
           - { labels: '{alertname="StrettoRepeatedSnapshots"}', value: 1 }
           - { labels: '{alertname="StrettoDiskSpace"}', value: 1 }
           - { labels: '{alertname="StrettoStatesDiffer"}', value: 1 }
+          - { labels: '{alertname="StrettoTwoClusters"}', value: 1 }
           - { labels: '{alertname="StrettoCertificateExpires"}', value: 1 }
           - { labels: '{alertname="StrettoQuotaNearlyUsed"}', value: 1 }
   - name: damage that the start of n1 has found, and n2 long ago

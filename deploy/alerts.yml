@@ -73,6 +73,12 @@ groups:
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full: writes are refused, or will be soon'
           runbook: docs/guides/troubleshooting.md#strettodiskspace
+      - alert: StrettoTwoClusters
+        expr: stretto_other_clusters > 0
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.instance }} finds another cluster under the name of its own'
+          runbook: docs/guides/troubleshooting.md#strettotwoclusters
       - alert: StrettoStatesDiffer
         # The next comparison, after seconds, no longer counts a state that was replaced.
         expr: stretto_diverged > 0 or increase(stretto_divergences_total[1h]) > 0

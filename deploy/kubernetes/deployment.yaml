@@ -1,6 +1,6 @@
 # Three nodes without volumes: each pod begins with an empty disk and gets the data from the others. First create the secret:
 # kubectl create secret generic stretto-peer --from-literal=secret=$(openssl rand -hex 32)
-# Pods are replaced one after the other, as fast as they become ready. If all are lost at once, so are the data: keep backups. The new pods then begin an
+# Pods are replaced as fast as they become ready. If all are lost at once, so are the data: keep backups. The new pods then begin an
 # empty cluster. To decide that yourself, add --wait-for-init to the args, and run kubectl exec deploy/stretto -- stretto init once.
 # Clients in the cluster use ws://stretto-client:7001. Set the image, and the namespace in --cluster and --allow-host.
 apiVersion: v1

@@ -1,13 +1,16 @@
-// Bootstrap of a cluster: every node hears from all others in the configured list before any of them votes.
+// What a node without a cluster says to the other nodes: it looks for a cluster at every address that it knows, and creates
+// one with the other founders only on positive proof that there is none.
 //
-// Each node reports to all others which incarnations it has heard from. It is done when it has heard from all nodes,
-// and the last report of each was equal to its own. So no two nodes can finish with different memberships, since each
-// would have needed a report equal to its own from the other. For that, a node that replaces an incarnation in its view
-// must not count reports that were sent before: it opens all links anew. A finished view is frozen, also while the caller
-// makes the result durable. A node that is already bootstrapped sends no reports: it sends its membership to the nodes in
-// it and refuses all others.
+// Every such node reports its list of founders to all others. A founder is cleared when each other address has reported that
+// it creates no cluster without this founder; silence, a timeout or a refused handshake is no such report. A node that gets
+// the report of a founder asks that founder in turn from then on, so two groups with different views of DNS find each other.
 //
-// A node that waits for `stretto init` sends no report until `stretto init` or the report of another node reaches it.
+// A cleared founder adds its view to the report: the incarnations of the founders that it has heard from. It is done when
+// the last report of each founder equals its own. So no two nodes can finish with different memberships, since each would
+// have needed a report equal to its own from the other. For that, a node that replaces an incarnation in its view, or its
+// list, must not count reports that were sent before: it opens all links anew. A finished view is frozen, also while the
+// caller makes the result durable. A member of a cluster sends no reports: it sends its first membership to the nodes in
+// it, and refuses all others.
 import { createHash } from 'node:crypto'
 import type { Cancel, Done } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -15,13 +18,23 @@ import { writeMembership } from '../protocol/membership.ts'
 import {
   type BootstrapStatus,
   type Hello,
+  type InitCall,
   type LinkRefusal,
   type PeerFrame,
   readPeerFrame,
   writePeerFrame
 } from '../protocol/peer.ts'
-import { type Member, type MemberKey, type Membership, memberKey, type NodeId, nodeIdOf } from '../raft/types.ts'
-import { Dialler } from './dialler.ts'
+import { type Member, type Membership, memberKey, type NodeId, nodeIdOf } from '../raft/types.ts'
+import { type Contact, Contacts, clustersAt } from './bootstrap-contacts.ts'
+import {
+  type AwaitedNode,
+  type BootstrapPlan,
+  type BootstrapSurvey,
+  byNodeId,
+  foundersOf,
+  laterInit,
+  listDifference
+} from './bootstrap-plan.ts'
 import { Handshake, type Identity } from './handshake.ts'
 import type { Link, LinkHandler, Listener, Net } from './net.ts'
 import { peerPath } from './peer-transport.ts'
@@ -33,22 +46,10 @@ export interface BootstrapOptions extends Pick<Identity, 'env' | 'boot' | 'machi
   readonly id: NodeId
   /** 16 hexadecimal digits, durable before the bootstrap begins. */
   readonly incarnation: string
-  /** Addresses of all nodes of the cluster, including this one: the same list on every node. */
-  readonly cluster: ReadonlyMap<NodeId, string>
-  /** Addresses of further nodes. If one of them belongs to a cluster already, there is none to create. */
-  readonly others?: readonly string[]
-  /** Called with the function that lets this node take part; without that, it waits until another one does. Absent: it takes part at once. */
-  readonly awaitInit?: (begin: () => void) => void
   /** Called with the port as soon as the node listens. */
   readonly listening?: (port: number) => void
-  /** Called when the nodes that this one waits for change, or the reasons. */
-  readonly progress?: (waiting: readonly AwaitedNode[]) => void
-}
-
-export interface AwaitedNode {
-  /** Or the address of a further node, or the command that begins the cluster. */
-  readonly id: NodeId
-  readonly reason: string
+  /** Called whenever the survey has changed. */
+  readonly surveyed: (survey: BootstrapSurvey) => void
 }
 
 export interface BootstrappedCluster {
@@ -56,11 +57,10 @@ export interface BootstrappedCluster {
   readonly clusterId: string
 }
 
-/** Interval at which reports are repeated, in case one was lost. */
+/** Reports are repeated at this interval. It is also how long a cluster that has answered waits for the other first answers. */
 const reportEveryMs = 500
-const awaitedInit: AwaitedNode = { id: 'stretto init', reason: 'run it once to create the cluster' }
-/** A further node that cannot be reached for so long does not run. */
-const otherMsMax = 3_000
+/** Before this protocol version, only founders send and expect reports. */
+const reportsOfAllVersion = 4
 
 /** The first 32 hexadecimal digits of the SHA-256 of the bootstrap membership. */
 export function clusterIdOf(membership: Membership): string {
@@ -70,48 +70,45 @@ export function clusterIdOf(membership: Membership): string {
 export class Bootstrap {
   readonly #options: BootstrapOptions
   readonly #identity: Identity
-  readonly #list: BootstrapStatus['list']
-  readonly #diallers = new Map<NodeId, Dialler>()
-  readonly #links = new Map<Link, MemberKey>()
+  readonly #contacts: Contacts
+  readonly #links = new Map<Link, Hello>()
+  /** Accepted links on which no report has arrived yet. */
+  readonly #unheard = new WeakSet<Link>()
   readonly #view = new Map<NodeId, string>()
-  /** The last report of each other node, as text. */
-  readonly #reportedViews = new Map<NodeId, string>()
-  readonly #obstacles = new Map<NodeId, string>()
-  /** Further nodes that have not answered yet. */
-  readonly #unasked: Set<string>
+  /** The last report of each other founder. */
+  readonly #reports = new Map<NodeId, BootstrapStatus>()
+  #plan: BootstrapPlan
+  #heardInit: InitCall | null = null
   #listener: Listener | null = null
   #timer: Cancel | null = null
   #done: Done<BootstrappedCluster> | null = null
-  #progress = ''
-  #takesPart: boolean
+  /** The report of this node, and the last survey as text. Neither changes once the node is done. */
+  #report: BootstrapStatus = { list: [], view: [] }
+  #surveyText = ''
+  #hasFirstAnswers = false
   #closed = false
 
-  constructor(options: BootstrapOptions) {
-    const { env, id, incarnation, boot, machine, secret, oldSecret = null, cluster, others = [] } = options
+  constructor(options: BootstrapOptions, plan: BootstrapPlan) {
+    const { env, net, id, incarnation, boot, machine, secret, oldSecret = null } = options
     this.#options = options
-    this.#unasked = new Set(others)
-    this.#takesPart = options.awaitInit === undefined
+    this.#plan = plan
     this.#identity = { env, self: memberKey(id, incarnation), clusterId: '', boot, machine, secret, oldSecret }
-    this.#list = [...cluster].map(([id, address]) => ({ id, address })).toSorted(byId)
     this.#view.set(id, incarnation)
+    this.#contacts = new Contacts(net, this.#identity, {
+      admit: (hello, contact) => this.#checkAddress(hello, contact),
+      checkProven: hello => this.#checkOnlyIncarnation(hello),
+      proven: (link, hello, contact) => this.#add(link, hello, contact),
+      changed: () => this.#update()
+    })
   }
 
   /**
-   * Calls `done` once: with the membership and cluster id, which the caller makes durable before it calls `close` and
-   * starts as a member; or with an error, if the cluster was bootstrapped without this node.
+   * Calls `done` at most once: with the membership and cluster id, which the caller makes durable before it calls `close` and
+   * starts as a member; or with an error if the node cannot listen. The caller joins a cluster that a survey has found.
    */
   start(done: Done<BootstrappedCluster>): void {
-    const { env, net, listen, cluster, id } = this.#options
+    const { net, listen, listening } = this.#options
     this.#done = done
-    if (!cluster.has(id)) {
-      env.defer(() =>
-        this.#finish(
-          new StrettoError('BAD_REQUEST', `the cluster list does not name ${id} itself: add this node to it`),
-          null
-        )
-      )
-      return
-    }
     net.listen(
       listen + peerPath,
       link => this.#accept(link),
@@ -119,245 +116,255 @@ export class Bootstrap {
         if (error !== null) return this.#finish(error, null)
         this.#listener = listener
         if (this.#closed) return listener.close(() => {})
-        this.#options.listening?.(listener.port)
-        this.#options.awaitInit?.(() => this.#takePart())
-        this.#dialAll()
+        listening?.(listener.port)
+        this.follow(this.#plan)
         this.#scheduleReports()
-        this.#checkProgress()
       }
     )
+  }
+
+  follow(plan: BootstrapPlan): void {
+    if (this.#done === null) return
+    const hasOtherFounders = listDifference('', foundersOf(this.#plan), '', foundersOf(plan)) !== null
+    this.#plan = plan
+    if (this.#listener === null) return
+    if (hasOtherFounders) {
+      for (const id of this.#view.keys()) if (id !== this.#options.id) this.#view.delete(id)
+      this.#renewLinks()
+    }
+    const founders = foundersOf(plan).filter(({ id }) => id !== this.#options.id)
+    this.#contacts.name([...founders.map(({ address }) => address), ...plan.others])
+    this.#update()
   }
 
   close(done: Done): void {
     this.#closed = true
     this.#done = null
     this.#timer?.()
-    for (const dialler of this.#diallers.values()) dialler.stop()
+    this.#contacts.stop()
     for (const link of this.#links.keys()) link.close()
     if (this.#listener === null) this.#options.env.defer(() => done(null))
     else this.#listener.close(done)
   }
 
-  #takePart(): void {
-    if (this.#takesPart) return
-    this.#takesPart = true
-    for (const link of this.#links.keys()) this.#sendReport(link)
-    this.#checkProgress()
-  }
-
-  #dialAll(): void {
-    for (const { id, address } of this.#list) if (id !== this.#options.id) this.#dial(id, address)
-    for (const address of this.#unasked) this.#askOther(address)
-  }
-
-  #askOther(address: string): void {
-    const { env, net } = this.#options
-    const since = env.now()
-    const answered = (): void => {
-      this.#unasked.delete(address)
-      this.#checkProgress()
-    }
-    const dialler = new Dialler(net, this.#identity, null, [address + peerPath], {
-      isWanted: () => this.#unasked.has(address),
-      admit: () => null,
-      checkProven: () => null,
-      proven: (link, { clusterId }) => {
-        if (clusterId === '') answered()
-        else this.#finish(new StrettoError('BAD_REQUEST', `${address} belongs to a cluster already`), null)
-        link.close()
-        return { open: () => {}, message: () => {}, closed: () => {} }
-      },
-      failed: (_, refusal) => {
-        if (refusal !== null || env.now() - since >= otherMsMax) answered()
-      }
-    })
-    this.#diallers.set(address, dialler)
-    dialler.dial()
-  }
-
-  #dial(id: NodeId, address: string): void {
-    const dialler = new Dialler(this.#options.net, this.#identity, null, [address + peerPath], {
-      isWanted: () => !this.#isLinked(id),
-      admit: hello => {
-        const is = nodeIdOf(hello.from)
-        return is === id ? null : { code: 'other-member', text: `${address} is the address of ${is}, not of ${id}` }
-      },
-      checkProven: hello => this.#checkOnlyIncarnation(hello),
-      proven: (link, hello) => this.#add(link, hello),
-      failed: (reason, refusal) => {
-        this.#obstacles.set(id, refusal?.text ?? `cannot reach ${address}: ${reason}`)
-        this.#checkProgress()
-      }
-    })
-    this.#diallers.set(id, dialler)
-    dialler.dial()
-  }
-
   #accept(link: Link): LinkHandler {
+    const { id } = this.#options
     return Handshake.accept(this.#identity, link, {
-      admit: hello => this.#admit(hello),
+      admit: ({ clusterId, from }) => {
+        if (clusterId !== '') return { code: 'not-bootstrapped', text: `${id} is not bootstrapped yet` }
+        if (nodeIdOf(from) !== id) return null
+        return { code: 'cluster-differs', text: `two nodes have the id ${id}: give each node its own id` }
+      },
       checkProven: hello => this.#checkOnlyIncarnation(hello),
-      proven: (proven, hello) => this.#add(proven, hello),
+      proven: (proven, hello) => this.#add(proven, hello, null),
       failed: () => {}
     })
   }
 
-  #admit(hello: Hello): LinkRefusal | null {
-    const { id, cluster } = this.#options
-    const from = nodeIdOf(hello.from)
-    if (hello.clusterId !== '') return { code: 'not-bootstrapped', text: `${id} is not bootstrapped yet` }
-    if (from === id) return { code: 'cluster-differs', text: `two nodes have the id ${id}: give each node its own id` }
-    if (!cluster.has(from)) return { code: 'cluster-differs', text: `the cluster list of ${id} does not name ${from}` }
-    return null
+  #checkAddress({ from, clusterId }: Hello, { address }: Contact): LinkRefusal | null {
+    const [is, expected] = [nodeIdOf(from), this.#founderAt(address)]
+    if (expected === undefined || is === expected || (clusterId !== '' && !this.#plan.hasFixedIds)) return null
+    return { code: 'other-member', text: `${address} is the address of ${is}, not of ${expected}` }
   }
 
   /** Two machines with one id would replace each other in the view for ever. After a crash the old link closes soon. */
   #checkOnlyIncarnation({ from }: Hello): LinkRefusal | null {
     const id = nodeIdOf(from)
     for (const linked of this.#links.values()) {
-      if (linked === from || nodeIdOf(linked) !== id) continue
+      if (linked.from === from || nodeIdOf(linked.from) !== id) continue
       const text = `another node with the id ${id} is connected to ${this.#options.id}: give each node its own id`
       return { code: 'cluster-differs', text }
     }
     return null
   }
 
-  #isLinked(id: NodeId): boolean {
-    for (const linked of this.#links.values()) if (nodeIdOf(linked) === id) return true
-    return false
-  }
-
-  #add(link: Link, hello: Hello): LinkHandler {
-    const id = nodeIdOf(hello.from)
-    this.#links.set(link, hello.from)
-    if (hello.clusterId === '') this.#sendReport(link)
+  /** `contact`: null for a link that the other node has dialled. */
+  #add(link: Link, hello: Hello, contact: Contact | null): LinkHandler {
+    this.#links.set(link, hello)
+    // The dialler takes a report for consent, so this node must have read the dialler's report before it sends its own.
+    if (contact === null && hello.protocol[1] >= reportsOfAllVersion) this.#unheard.add(link)
+    if (hello.clusterId === '') this.#sendReport(link, hello)
+    if (contact !== null && hello.clusterId === '') {
+      Object.assign(contact, { silentSince: null, fault: null, clusterId: null })
+      this.#options.env.defer(() => this.#update())
+    } else if (contact !== null) contact.consents = false
     return {
       open: () => {},
-      message: bytes => this.#message(link, hello, bytes),
-      closed: by => {
+      message: bytes => this.#message(link, hello, contact, bytes),
+      closed: () => {
         this.#links.delete(link)
-        this.#obstacles.set(id, `lost: ${by.reason}`)
-        this.#diallers.get(id)?.dialLater()
-        this.#checkProgress()
+        this.#update()
       }
     }
   }
 
-  #message(link: Link, hello: Hello, bytes: Uint8Array): void {
-    const id = nodeIdOf(hello.from)
+  #message(link: Link, hello: Hello, contact: Contact | null, bytes: Uint8Array): void {
+    if (!this.#links.has(link)) return
     let frame: PeerFrame
     try {
       frame = readPeerFrame(bytes)
     } catch (error) {
       if (!(error instanceof StrettoError)) throw error
-      return this.#refuse(link, { code: 'bad-frame', text: error.message })
+      return this.#refuse(link, error.message)
     }
-    if (frame.kind === 'report') {
-      this.#onReport(link, hello.from, frame.report)
-    } else if (frame.kind === 'bootstrapped') {
-      this.#adopt(link, frame.membership)
-    } else if (frame.kind === 'refusal') {
-      if (frame.refusal.code === 'bootstrapped')
-        return this.#finish(new StrettoError('BAD_REQUEST', frame.refusal.text), null)
-      this.#obstacles.set(id, frame.refusal.text)
-      this.#reportedViews.delete(id)
-      this.#checkProgress()
-    } else {
-      this.#refuse(link, { code: 'bad-frame', text: 'unexpected frame during the bootstrap' })
-    }
+    if (frame.kind === 'report') this.#onReport(hello, contact, frame.report)
+    else if (frame.kind === 'bootstrapped') this.#adopt(link, frame.membership)
+    else if (frame.kind !== 'refusal') this.#refuse(link, 'unexpected frame during the bootstrap')
+    else if (contact !== null && hello.clusterId !== '') {
+      Object.assign(contact, { silentSince: null, fault: null, clusterId: hello.clusterId })
+    } else if (contact !== null) contact.fault = frame.refusal.text
+    this.#update()
+    if (this.#unheard.delete(link)) this.#sendReport(link, hello)
   }
 
-  #onReport(link: Link, from: MemberKey, report: BootstrapStatus): void {
+  #onReport({ from }: Hello, contact: Contact | null, report: BootstrapStatus): void {
+    if (this.#done === null) return
     const id = nodeIdOf(from)
-    const difference = differenceOf(this.#options.id, this.#list, id, report.list)
-    if (difference !== null) {
-      this.#obstacles.set(id, difference)
-      this.#reportedViews.delete(id)
-      this.#refuse(link, { code: 'cluster-differs', text: difference })
-      return this.#checkProgress()
+    const founder = report.list.find(node => node.id === id)
+    const excludesThisNode = founder !== undefined && !report.list.some(node => node.id === this.#options.id)
+    if (excludesThisNode) this.#contacts.add(founder.address)
+    if (contact !== null) {
+      contact.consents = !excludesThisNode
+      contact.fault = excludesThisNode
+        ? `it is creating a cluster of ${report.list.map(node => node.id).join(', ')}`
+        : null
     }
-    this.#takePart()
-    this.#reportedViews.set(id, JSON.stringify(report.view))
-    const incarnation = from.slice(id.length + 1)
-    const known = this.#view.get(id)
-    const frozen = this.#done === null
-    if (!frozen && known !== incarnation) {
-      this.#view.set(id, incarnation)
-      if (known !== undefined) this.#renewLinks()
-      for (const [other, node] of this.#links) if (node !== from || other === link) this.#sendReport(other)
-    }
-    this.#checkProgress()
+    const isSameList = listDifference('', foundersOf(this.#plan), '', report.list) === null
+    // A founder that does not wait for `stretto init`, or runs an earlier release, begins without saying so.
+    const implied = isSameList && founder !== undefined && this.#plan.awaitsInit ? { number: 0, overruled: [] } : null
+    this.#heardInit = laterInit(this.#heardInit, report.init ?? implied)
+    if (!this.#plan.founders.has(id)) return
+    this.#reports.set(id, report)
+    const [known, incarnation] = [this.#view.get(id), from.slice(id.length + 1)]
+    if (!isSameList || known === incarnation) return
+    this.#view.set(id, incarnation)
+    if (known !== undefined) this.#renewLinks()
   }
 
   /** Discards the reports of all nodes, also those on their way. Each node sends another one on its new link. */
   #renewLinks(): void {
-    this.#reportedViews.clear()
-    // An attempt may be so far that the other side has already sent its report.
-    for (const dialler of this.#diallers.values()) dialler.stop()
+    this.#reports.clear()
     for (const link of this.#links.keys()) link.close()
     this.#links.clear()
-    this.#dialAll()
+    this.#contacts.renew()
   }
 
   #adopt(link: Link, membership: Membership): void {
     const own = membership.members.some(member => member.key === this.#identity.self)
-    if (own) return this.#finish(null, { membership, clusterId: clusterIdOf(membership) })
-    this.#refuse(link, { code: 'bad-frame', text: 'the membership does not contain its receiver' })
+    if (own) this.#finish(null, { membership, clusterId: clusterIdOf(membership) })
+    else this.#refuse(link, 'the membership does not contain its receiver')
   }
 
-  #refuse(link: Link, refusal: LinkRefusal): void {
-    link.send(writePeerFrame({ kind: 'refusal', refusal }))
+  #refuse(link: Link, text: string): void {
+    link.send(writePeerFrame({ kind: 'refusal', refusal: { code: 'bad-frame', text } }))
     link.close()
   }
 
-  #sendReport(link: Link): void {
-    if (!this.#takesPart) return
-    link.send(writePeerFrame({ kind: 'report', report: { list: this.#list, view: this.#sortedView() } }))
+  #sendReport(link: Link, { protocol }: Hello): void {
+    const { awaitsInit, founders } = this.#plan
+    const { list, view } = this.#report
+    const isCurrent = protocol[1] >= reportsOfAllVersion
+    if (awaitsInit || this.#unheard.has(link) || !(isCurrent || founders.has(this.#options.id))) return
+    link.send(writePeerFrame({ kind: 'report', report: isCurrent ? this.#report : { list, view } }))
+  }
+
+  #sendReports(): void {
+    for (const [link, hello] of this.#links) if (hello.clusterId === '') this.#sendReport(link, hello)
   }
 
   #scheduleReports(): void {
     this.#timer = this.#options.env.after(reportEveryMs, () => {
-      for (const link of this.#links.keys()) this.#sendReport(link)
+      this.#hasFirstAnswers = true
+      this.#sendReports()
       this.#scheduleReports()
+      this.#update()
     })
   }
 
-  #sortedView(): BootstrapStatus['view'] {
-    return [...this.#view].map(([id, incarnation]) => ({ id, incarnation })).toSorted(byId)
-  }
-
-  /** Finishes if all reports agree; otherwise reports the nodes that are missing. */
-  #checkProgress(): void {
+  /** Derives the report and the survey from the answers, and finishes if all reports agree. */
+  #update(): void {
     if (this.#done === null) return
-    const waiting = this.#takesPart ? this.#awaitedNodes() : [awaitedInit]
-    if (waiting.length === 0) return this.#finish(null, this.#buildCluster())
-    const progress = JSON.stringify(waiting)
-    if (progress === this.#progress) return
-    this.#progress = progress
-    this.#options.progress?.(waiting)
+    const { founders, awaitsInit, init } = this.#plan
+    const contacts = this.#contacts.all
+    const clusters = clustersAt(contacts)
+    const others = this.#awaitedOthers(contacts)
+    const isCleared = founders.has(this.#options.id) && !awaitsInit && clusters.length + others.length === 0
+    const view = [...this.#view].map(([id, incarnation]) => ({ id, incarnation })).toSorted(byNodeId)
+    const report = { list: foundersOf(this.#plan), view: isCleared ? view : [], ...(init !== null && { init }) }
+    const isNews = JSON.stringify(report) !== JSON.stringify(this.#report)
+    this.#report = report
+    if (isNews) this.#sendReports()
+    const waiting = [...this.#awaitedFounders(isCleared), ...others]
+    if (isCleared && waiting.length === 0) return this.#finish(null, this.#buildCluster())
+    // A second cluster should have had its chance to answer before the first one is joined.
+    this.#hasFirstAnswers ||=
+      contacts.length > 0 && contacts.every(each => each.silentSince === null || each.fault !== null)
+    const silent = contacts.flatMap(({ address, silentSince: since }) => (since === null ? [] : [{ address, since }]))
+    const survey = { clusters: this.#hasFirstAnswers ? clusters : [], silent, waiting, init: this.#heardInit }
+    const text = JSON.stringify(survey)
+    if (text === this.#surveyText) return
+    this.#surveyText = text
+    this.#options.surveyed(survey)
   }
 
-  #awaitedNodes(): AwaitedNode[] {
-    const view = JSON.stringify(this.#sortedView())
-    const waiting: AwaitedNode[] = []
-    for (const { id } of this.#list) {
-      if (id === this.#options.id) continue
-      const reason = this.#obstacles.get(id) ?? 'not reached yet'
-      if (!this.#reportedViews.has(id)) waiting.push({ id, reason })
-      else if (this.#reportedViews.get(id) !== view)
-        waiting.push({ id, reason: this.#isLinked(id) ? 'it has not reported the same nodes yet' : reason })
-    }
-    for (const address of this.#unasked) waiting.push({ id: address, reason: 'it may belong to a cluster already' })
-    return waiting
+  /** Only a node that sends reports can expect any, so the others name just the addresses that do not answer. */
+  get #expectsReports(): boolean {
+    return !this.#plan.awaitsInit && this.#plan.founders.has(this.#options.id)
+  }
+
+  #awaitedOthers(contacts: readonly Contact[]): AwaitedNode[] {
+    const overruled = this.#plan.init?.overruled ?? []
+    return contacts
+      .filter(({ address, clusterId }) => this.#founderAt(address) === undefined || clusterId !== null)
+      .filter(({ address, silentSince }) => silentSince === null || !overruled.includes(address))
+      .filter(({ consents, silentSince }) => !consents && (this.#expectsReports || silentSince !== null))
+      .map(({ address, clusterId, fault, silentSince }) => {
+        const doubt = clusterId === null ? 'it may belong to a cluster' : `it has belonged to cluster ${clusterId}`
+        if (fault === null) return { id: address, reason: doubt }
+        return { id: address, reason: silentSince === null ? fault : `${doubt}, and does not say so (${fault})` }
+      })
+  }
+
+  #awaitedFounders(isCleared: boolean): AwaitedNode[] {
+    const { list, view } = this.#report
+    const self = this.#options.id
+    return list.flatMap(({ id, address }) => {
+      if (id === self) return []
+      const contact = this.#contacts.at(address)
+      const isLinked = [...this.#links.values()].some(({ from }) => nodeIdOf(from) === id)
+      const fault = contact?.fault ?? null
+      if (!this.#expectsReports)
+        return isLinked || contact?.silentSince === null ? [] : [{ id, reason: fault ?? 'not reached yet' }]
+      const report = this.#reports.get(id)
+      if (report === undefined) return [{ id, reason: fault ?? 'not reached yet' }]
+      const difference = listDifference(self, list, id, report.list)
+      if (difference === null && (!isCleared || JSON.stringify(report.view) === JSON.stringify(view))) return []
+      const reason =
+        difference ??
+        (report.view.length === 0 ? 'it waits for other addresses' : 'it has not reported the same nodes yet')
+      return [{ id, reason: isLinked ? reason : (fault ?? reason) }]
+    })
+  }
+
+  #founderAt(address: string): NodeId | undefined {
+    for (const [id, listed] of this.#plan.founders) if (listed === address) return id
+    return undefined
   }
 
   #buildCluster(): BootstrappedCluster {
-    const members: Member[] = this.#list.map(({ id, address }) => {
+    const { wantedVoters } = this.#plan
+    const members: Member[] = this.#report.list.map(({ id, address }) => {
       const incarnation = this.#view.get(id)!
       return { key: memberKey(id, incarnation), id, incarnation, address }
     })
     const voters = members.map(member => member.key)
-    const membership = { voters, outgoing: null, learners: [], members }
+    const membership = {
+      voters,
+      outgoing: null,
+      learners: [],
+      members,
+      ...(wantedVoters !== undefined && { wantedVoters })
+    }
     return { membership, clusterId: clusterIdOf(membership) }
   }
 
@@ -366,25 +373,4 @@ export class Bootstrap {
     this.#done = null
     done?.(error, cluster as BootstrappedCluster)
   }
-}
-
-function byId(a: { readonly id: NodeId }, b: { readonly id: NodeId }): number {
-  return a.id < b.id ? -1 : a.id > b.id ? 1 : 0
-}
-
-/** Describes the first difference of two cluster lists; null if they are equal. */
-function differenceOf(
-  id: NodeId,
-  list: BootstrapStatus['list'],
-  otherId: NodeId,
-  other: BootstrapStatus['list']
-): string | null {
-  const mine = new Map(list.map(node => [node.id, node.address]))
-  const theirs = new Map(other.map(node => [node.id, node.address]))
-  for (const node of new Set([...mine.keys(), ...theirs.keys()])) {
-    const here = mine.get(node) ?? 'nothing'
-    const there = theirs.get(node) ?? 'nothing'
-    if (here !== there) return `the cluster lists differ: ${node} is ${here} at ${id} and ${there} at ${otherId}`
-  }
-  return null
 }

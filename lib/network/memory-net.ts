@@ -57,8 +57,13 @@ export class MemoryNetwork {
     for (const end of this.#forget(host)) end.vanish()
   }
 
-  #forget(host: string): readonly MemoryLink[] {
+  /** This host accepts no further links. */
+  unlisten(host: string): void {
     for (const [address, listener] of this.listeners) if (listener.host === host) this.listeners.delete(address)
+  }
+
+  #forget(host: string): readonly MemoryLink[] {
+    this.unlisten(host)
     return [...this.links].filter(end => end.host === host)
   }
 }

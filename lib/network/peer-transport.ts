@@ -58,6 +58,8 @@ const stableLinkMs = 1000
 const passing: ReadonlySet<LinkRefusal['code']> = new Set(['not-bootstrapped', 'duplicate'])
 
 export class PeerTransport implements Transport, PeerLinkOwner {
+  /** Addresses at which unknown members may run, for `addressesOf`. */
+  furtherAddresses: readonly string[] = []
   readonly #options: PeerTransportOptions
   readonly #linkOptions: { env: Env; self: MemberKey; queueBytesMax: number; requestsMax: number }
   readonly #diallers = new Map<MemberKey, Dialler>()

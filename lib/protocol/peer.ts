@@ -13,7 +13,8 @@
 //   5 request   u32 number, then the bytes of a forwarded client request
 //   6 answer    u32 number of the request or chunk, u8 status, then the answer. Status 0: done; else an error code of
 //               base/errors.ts, and the answer is its text in UTF-8.
-//   7 report    msgpack [list, view]: list [[id, address], ...] as configured, view [[id, incarnation], ...] known so far
+//   7 report    msgpack [list, view]: list [[id, address], ...] as configured, view [[id, incarnation], ...] known so far;
+//               since protocol 4 perhaps also the number of a `stretto init`, and [address, ...] that it overrules
 //   8 bootstrapped  msgpack membership of the new cluster, layout in record/membership.ts
 //   9 chunk     u32 number, u32 length of the header, header, then bytes of a snapshot.
 //               Header: msgpack [last.term, last.index, offset, whether it is the last]
@@ -46,6 +47,7 @@ const startIdsMax = 64
 const startIdMax = 0xffff_ffff
 /** Largest number of nodes at bootstrap. */
 const bootstrapNodesMax = 64
+const overruledMax = 4_096
 
 export const peerFrameKind = {
   hello: 1,
@@ -112,11 +114,20 @@ export interface Hello {
   readonly committed?: LogId
 }
 
+/** A call of `stretto init`, which the nodes pass on to each other. */
+export interface InitCall {
+  /** A later call has a higher number. */
+  readonly number: number
+  /** The addresses that need not answer, sorted. */
+  readonly overruled: readonly string[]
+}
+
 /** The bootstrap state that a node reports. */
 export interface BootstrapStatus {
   /** The configured cluster, sorted by id. */
   readonly list: readonly { readonly id: NodeId; readonly address: string }[]
-  /** The incarnations known so far, including its own, sorted by id. */
+  readonly init?: InitCall
+  /** The incarnations known so far, including its own, sorted by id; empty until the sender may create the cluster. */
   readonly view: readonly { readonly id: NodeId; readonly incarnation: string }[]
 }
 
@@ -189,7 +200,9 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
     }
     case 'report': {
       const list = frame.report.list.map(node => [node.id, node.address])
-      return packed(peerFrameKind.report, [list, frame.report.view.map(node => [node.id, node.incarnation])])
+      const view = frame.report.view.map(node => [node.id, node.incarnation])
+      const { init } = frame.report
+      return packed(peerFrameKind.report, init === undefined ? [list, view] : [list, view, init.number, init.overruled])
     }
     case 'bootstrapped':
       return concatBytes([Uint8Array.of(peerFrameKind.bootstrapped), writeMembership(frame.membership)])
@@ -315,8 +328,11 @@ function readBootstrapStatus(bytes: Uint8Array): BootstrapStatus {
     node.end()
     return read
   })
+  if (fields.left === 0) return { list, view }
+  const number = fields.integer()
+  const overruled = fields.list(overruledMax).map(value => new FieldReader([value]).text(addressPattern))
   fields.end()
-  return { list, view }
+  return { list, view, init: { number, overruled } }
 }
 
 function readChunk(bytes: Uint8Array): Chunk {

@@ -1,5 +1,4 @@
 // The interface of the Raft core: inputs, output and status. The core uses no clock, disk, network or random source.
-import type { MemberHealth } from './member-health.ts'
 import type { Envelope } from './message.ts'
 import type { Block, HardState, Index, LogId, MemberKey, Membership, Role, SnapshotMeta, Term } from './types.ts'
 
@@ -141,6 +140,22 @@ export interface PendingAppend {
   readonly canSendEntries: boolean
   /** The append must be sent now even if it is empty: heartbeat, probe, read round or new commit index. */
   readonly sendEvenIfEmpty: boolean
+}
+
+/** The members as their leader sees them. */
+export interface MemberHealth {
+  /**
+   * Milliseconds since the last reply of the member, or since this leader began to replicate to it. 0 for the leader
+   * itself, Infinity for a node that is no member.
+   */
+  silentMs(key: MemberKey): number
+  /**
+   * Committed records that are missing on the member's disk. 0 for the leader itself. Infinity until the member has
+   * acknowledged a record to this leader: a new leader does not know yet which members are gone.
+   */
+  lacks(key: MemberKey): number
+  /** The member has announced that it stops, and has not started again. */
+  isStopping(key: MemberKey): boolean
 }
 
 /** A live view: fields change with each step, so copy what is kept. */

@@ -1,6 +1,7 @@
 // Configuration changes on the leader, by joint consensus and only to a configuration with a healthy quorum (thesis 4.3).
 import { assert } from '../base/assert.ts'
-import { type MemberHealth, memberHealth } from './member-health.ts'
+import type { MemberHealth } from './interface.ts'
+import { memberHealth } from './member-health.ts'
 import { hasQuorum } from './membership.ts'
 import type { LeaderState, PendingMembershipChange, RaftState } from './state.ts'
 import { type Member, type MemberKey, type Membership, nodeIdOf } from './types.ts'

@@ -1,7 +1,7 @@
 // Status of the core: a live view for its owner.
-import type { Status } from './interface.ts'
+import type { MemberHealth, Status } from './interface.ts'
 import { quorumContactAt } from './leader.ts'
-import { type MemberHealth, memberHealth } from './member-health.ts'
+import { memberHealth } from './member-health.ts'
 import { membershipToPropose } from './membership-change.ts'
 import type { Progress } from './progress.ts'
 import type { RaftState } from './state.ts'

@@ -1,6 +1,6 @@
 // Selects the voters of a cluster whose machines come and go: a leader gives votes to learners that have caught up, and takes
 // them from voters that are away or stopping. The number of voters never falls below the wanted one, so a wrong suspicion costs one change.
-import type { MemberHealth } from './member-health.ts'
+import type { MemberHealth } from './interface.ts'
 import type { MembershipChangeLimits } from './membership-change.ts'
 import type { MemberKey, Membership } from './types.ts'
 

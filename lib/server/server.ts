@@ -10,15 +10,12 @@ import { RequestMemory } from '../base/request-memory.ts'
 import { errorText } from '../base/usage-error.ts'
 import type { Link } from '../network/net.ts'
 import type { WsNet } from '../network/ws-net.ts'
-import { Counters } from '../node/counters.ts'
 import { CrashMarker } from '../node/run/crash-marker.ts'
-import { depart } from '../node/run/departure.ts'
 import { FileDataDirectory } from '../node/run/file-data-directory.ts'
-import { checkFilesInPlace, refuseVanished, vanishedError } from '../node/run/files-in-place.ts'
+import { checkFilesInPlace, refuseVanished } from '../node/run/files-in-place.ts'
 import { type NodeLog, OperatorWarnings } from '../node/run/log.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
-import { type NodeRuntimeHooks, NodeSupervisor } from '../node/run/node-supervisor.ts'
-import { errorAtEnd } from '../node/run/removed-member.ts'
+import { errorAtEnd, markRemoved } from '../node/run/removed-member.ts'
 import type { NodeId } from '../raft/types.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { canConvert } from '../storage/files/convert-state.ts'
@@ -34,6 +31,7 @@ import { NodeBackend } from './http/node-backend.ts'
 import { NodeReport } from './http/node-report.ts'
 import type { NodeStatus, Readiness } from './http/status.ts'
 import { createKvMachine } from './kv-server-machine.ts'
+import { type RunParts, Supervisor } from './life-cycle/supervisor.ts'
 import { AutoCompaction } from './maintenance/auto-compaction.ts'
 import { Ballast, ballastBytesFor } from './maintenance/ballast.ts'
 import { type ClusterCopy, openClusterCopy } from './maintenance/cluster-copy.ts'
@@ -41,14 +39,9 @@ import { DiskMonitor } from './maintenance/disk-monitor.ts'
 import { LastBackup } from './maintenance/last-backup.ts'
 import { LimitsInForce } from './maintenance/limits-in-force.ts'
 import { StateMaintenance } from './maintenance/state-maintenance.ts'
-import { AwaitedInit } from './membership/awaited-init.ts'
-import { findAddresses, type PlacedOptions } from './membership/dns-place.ts'
 import { isProvenJoin, needsProofOfMoves, refuseOpenCluster } from './membership/join-proof.ts'
-import { ClusterJoiner } from './membership/joiner.ts'
-import { openMember } from './membership/open-member.ts'
 import { NodePort } from './node-port.ts'
 import { NodeTls } from './node-tls.ts'
-import { heldId } from './options/dns-cluster.ts'
 import { memoryShare, type ServerOptions } from './options/options.ts'
 import type { ReloadableOptions } from './options/reload.ts'
 import type { ServerMachine } from './server-machine.ts'
@@ -93,34 +86,25 @@ export class NodeServer {
   readonly ended: Promise<Error>
   /** Resolves when the node serves for the first time. */
   readonly ready: Promise<void>
-  readonly #options: PlacedOptions
+  readonly #options: ServerOptions
   readonly #log: NodeLog
   readonly #machineFactory: (folder: string) => ServerMachine
   readonly #env = realEnv()
-  readonly #counters = new Counters()
   readonly #events = new EventEmitter()
   readonly #tls: NodeTls
   readonly #port: NodePort
   readonly #clientService: ClientService
   readonly #observers: RequestObservers
-  readonly #joiner: ClusterJoiner
-  readonly #awaitedInit = new AwaitedInit(() => this.status())
   readonly #report: NodeReport
   readonly #limits: LimitsInForce
   readonly #diskMonitor: DiskMonitor
   readonly #stateMaintenance = new StateMaintenance(this.#env)
   readonly #autoCompaction: AutoCompaction
   readonly #copy: ClusterCopy | null
-  readonly #supervisor: NodeSupervisor
+  readonly #supervisor: Supervisor
   readonly #healthLog: HealthLog
   #stopActivityLog: Cancel = () => {}
   #machine: ServerMachine | null = null
-  readonly #warnings: OperatorWarnings
-  #waitReasons: readonly string[] = []
-  #obstacle = ''
-  #isLive = true
-  /** True from the first run on: the data directory then belongs to a cluster. */
-  #hasData = false
   readonly #backend: NodeBackend
   #leader: NodeId | null = null
   /** Aborts when the node stops or has ended by itself. */
@@ -129,19 +113,18 @@ export class NodeServer {
 
   constructor(options: ServerOptions, log: NodeLog, make: (folder: string) => ServerMachine) {
     this.ended = once(this.#events, 'ended').then(([error]) => error as Error)
-    // Where the node belongs may change while it waits for its cluster.
-    this.#options = { ...options, others: [], wantedVoters: options.dnsCluster?.members ?? null }
+    this.#options = options
     this.#log = log
     this.#machineFactory = make
     this.#limits = new LimitsInForce(options)
-    this.#warnings = new OperatorWarnings(this.#env, log)
+    const warnings = new OperatorWarnings(this.#env, log)
     const common = {
       env: this.#env,
       log,
-      options: this.#options,
+      options,
       runtime: () => this.runtime,
       machine: () => this.#machine,
-      warn: (line: string) => this.#warnings.warn(line),
+      warn: (line: string) => warnings.warn(line),
       halt: this.#halt.signal
     }
     const { dataDir, ballastBytes } = options
@@ -156,6 +139,20 @@ export class NodeServer {
       reclaim: () => this.#stateMaintenance.reclaim()
     })
     this.#tls = new NodeTls(common)
+    this.#supervisor = new Supervisor({
+      ...common,
+      clientNet: () => this.dialNet(),
+      ownAddress: () => this.ownAddress,
+      prepareRun: hasCluster => this.#prepareRun(hasCluster),
+      checkFounder: () => {
+        refuseVanished(dataDir)
+        refuseOpenCluster(options)
+      },
+      markRemoved: () => markRemoved(dataDir),
+      waitForSpace: () => this.#diskMonitor.waitForSpace(),
+      changed: () => this.#phaseChanged(),
+      ended: error => this.#events.emit('ended', errorAtEnd(dataDir, error))
+    })
     this.#autoCompaction = new AutoCompaction({ ...common, node: () => this.runtime?.node ?? null }, options.history)
     this.#observers = new RequestObservers(common)
     const memory = new RequestMemory(this.#env, memoryShare(options, Number.POSITIVE_INFINITY))
@@ -164,7 +161,8 @@ export class NodeServer {
       memory,
       observers: this.#observers,
       welcome: () => welcomeOf(options.id, this.runtime),
-      waitReasons: () => (this.#obstacle === '' ? this.readiness().reasons : this.#waitReasons),
+      waitReasons: () =>
+        this.#diskMonitor.reason === null ? this.#supervisor.reasonsForClients : [this.#diskMonitor.reason],
       reportCorruption: fault => {
         common.warn(fault.message)
         this.runtime?.node.reportStateDamage(fault)
@@ -175,7 +173,7 @@ export class NodeServer {
       needsProofOfMoves: needsProofOfMoves(options)
     })
     const lastBackup = new LastBackup(dataDir, log)
-    this.#copy = openClusterCopy({ ...common, lastBackup, waits: reason => this.#waits([reason]) })
+    this.#copy = openClusterCopy({ ...common, lastBackup, waits: reason => this.#supervisor.restores(reason) })
     const reported = {
       ...common,
       observers: this.#observers,
@@ -184,9 +182,8 @@ export class NodeServer {
     }
     this.#report = new NodeReport({
       ...reported,
-      counters: this.#counters,
-      waitReasons: () => this.#waitReasons.map(reason => reason + this.#obstacle),
-      placeReason: () => this.#joiner.placeReason,
+      counters: this.#supervisor.counters,
+      supervisor: this.#supervisor,
       diskMonitor: this.#diskMonitor,
       stateMaintenance: this.#stateMaintenance,
       copy: this.#copy?.uploader ?? null,
@@ -197,31 +194,11 @@ export class NodeServer {
       memory,
       node: this,
       report: this.#report,
-      awaitedInit: this.#awaitedInit,
-      isLive: () => this.#isLive
+      init: () => this.#supervisor.init(),
+      isLive: () => this.endReason === null
     })
     this.#port = new NodePort({ ...common, tls: this.#tls, backend: this.#backend })
     this.applyOptions(options)
-    this.#joiner = new ClusterJoiner({
-      ...common,
-      net: this.dialNet(),
-      findAddresses: findAddresses(common, this.#options, () => this.runtime),
-      ownAddress: () => this.ownAddress,
-      waitReasonChanged: (reason, obstacle) => this.#waits(reason === null ? [] : [reason], obstacle),
-      ended: error => this.#end(error)
-    })
-    this.#supervisor = new NodeSupervisor({
-      ...common,
-      open: hooks => this.#openRuntime(hooks),
-      opened: () => {
-        this.#hasData = true
-        this.#joiner.startMaintenance()
-        this.#changed()
-      },
-      waitReasonsChanged: reasons => this.#waits(reasons),
-      waitForSpace: () => this.#diskMonitor.waitForSpace(),
-      ended: error => this.#end(errorAtEnd(dataDir, error))
-    })
     this.#healthLog = new HealthLog({
       ...common,
       readiness: () => this.readiness(),
@@ -231,68 +208,33 @@ export class NodeServer {
     this.ready = this.#healthLog.ready
   }
 
-  #end(error: Error): void {
-    this.#isLive = false
-    // The run of a member that was removed would go on, and answer with its last state.
-    this.#halt.abort(error)
-    void this.#supervisor.close()
-    this.#waits([errorText(error)])
-    this.#events.emit('ended', error)
-  }
-
   /** Null while the node restarts, before the cluster is created and after the end. */
   get runtime(): NodeRuntime | null {
-    return this.#supervisor.current
+    return this.#supervisor.runtime
   }
 
-  async #openRuntime({ waitingForCluster, ...hooks }: NodeRuntimeHooks): Promise<NodeRuntime> {
+  async #prepareRun(hasCluster: boolean): Promise<RunParts> {
     const { dataDir } = this.#options
-    if (this.#hasData) await checkFilesInPlace(dataDir)
-    const refuseAgain = (): void => {
-      if (this.#hasData) throw vanishedError(dataDir)
-    }
-    const crashMarker = new CrashMarker(this.#env, dataDir)
-    const runtime = await openMember({
+    if (hasCluster) await checkFilesInPlace(dataDir)
+    return {
       env: this.#env,
-      options: this.#options,
-      joiner: this.#joiner,
-      hasCluster: async () => this.#hasData || (await heldId(dataDir)) !== undefined,
-      waits: reason => this.#waits([reason]),
-      waitingForCluster: () => {
-        refuseAgain()
-        waitingForCluster()
-      },
-      run: () => ({
-        ...hooks,
-        ...(this.#options.waitForInit && { awaitInit: this.#awaitedInit.waits }),
-        env: this.#env,
-        net: this.#port.peerNet,
-        dataDirectory: new FileDataDirectory(dataDir, { hotBytesMax: memoryShare(this.#options, hotBytesMaxDefault) }),
-        crashMarker,
-        limits: this.#limits.limits,
-        counters: this.#counters,
-        diskSpace: () => this.#diskMonitor.space,
-        ...(this.#copy && { beginLog: this.#copy.beginLog }),
-        createMachine: (state, use) => this.#makeMachine(join(dataDir, state), use),
-        changed: () => this.#changed(),
-        warn: line => this.#warnings.warn(line),
-        creatingCluster: () => {
-          refuseAgain()
-          refuseVanished(dataDir)
-          refuseOpenCluster(this.#options)
-        }
-      }),
-      halt: this.#halt.signal
-    })
-    crashMarker.opened()
-    return runtime
+      net: this.#port.peerNet,
+      dataDirectory: new FileDataDirectory(dataDir, { hotBytesMax: memoryShare(this.#options, hotBytesMaxDefault) }),
+      crashMarker: new CrashMarker(this.#env, dataDir),
+      limits: this.#limits.limits,
+      diskSpace: () => this.#diskMonitor.space,
+      ...(this.#copy && { beginLog: this.#copy.beginLog }),
+      createMachine: (state, use) => this.#makeMachine(join(dataDir, state), use),
+      changed: () => this.#roleChanged()
+    }
   }
 
-  /** `obstacle`: of the only reason. Other nodes that wait do not hear it: theirs would contain it, and so on. */
-  #waits(reasons: readonly string[], obstacle?: string): void {
-    ;[this.#waitReasons, this.#obstacle] = [reasons, obstacle === undefined ? '' : `: ${obstacle}`]
-    // Clients that wait for this node report it when their time is over.
-    if (this.runtime === null) this.#clientService.broadcastWelcome()
+  #phaseChanged(): void {
+    const { phase } = this.#supervisor
+    if (phase.name === 'ended' && phase.error !== null) this.#halt.abort(phase.error)
+    if (phase.name === 'serving') this.#roleChanged()
+    // Clients that wait for this node report its reasons when their time is over.
+    else if (this.runtime === null) this.#clientService.broadcastWelcome()
   }
 
   /** Called each second. The next run then reports why it cannot begin, or converts a state for which there was no space. */
@@ -302,7 +244,8 @@ export class NodeServer {
     const { dataDir } = this.#options
     await checkFilesInPlace(dataDir).catch((error: Error) => runtime.node.fail(error))
     const { unconverted } = runtime
-    if (unconverted !== null && (await canConvert(join(dataDir, unconverted)))) this.#supervisor.convertStateOf(runtime)
+    if (unconverted !== null && (await canConvert(join(dataDir, unconverted))))
+      this.#supervisor.restart(runtime, 'conversion')
   }
 
   /** `host:port` it listens at. */
@@ -345,7 +288,7 @@ export class NodeServer {
       signal.throwIfAborted()
       await this.#diskMonitor.start()
       signal.throwIfAborted()
-      await this.#supervisor.begin()
+      await this.#supervisor.start()
       signal.throwIfAborted()
       await this.#port.acceptClients(link => this.#clientService.accept(link))
       signal.throwIfAborted()
@@ -368,23 +311,19 @@ export class NodeServer {
 
   async #stop(): Promise<void> {
     this.#halt.abort(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
-    // The reason of a node that has ended by itself stays.
-    if (this.#isLive) this.#waitReasons = ['the node stops']
     this.#healthLog.stop()
     this.#stopActivityLog()
     this.#observers.traffic.stop()
     this.#port.close()
-    this.#joiner.close()
     this.#autoCompaction.stop()
     this.#tls.stop()
-    await this.#diskMonitor.stop()
-    const runtime = this.runtime
-    if (runtime !== null) await new Promise<void>(resolve => depart(this.#env, runtime.node, resolve))
-    await this.#copy?.uploader.stop()
-    // Disconnects the clients before the databases close, so that they switch to another node.
-    this.#clientService.close()
-    await this.#backend.close()
-    await this.#supervisor.close()
+    await this.#supervisor.stop(async () => {
+      await this.#diskMonitor.stop()
+      await this.#copy?.uploader.stop()
+      // Disconnects the clients before the databases close, so that they switch to another node.
+      this.#clientService.close()
+      await this.#backend.close()
+    })
     this.#stateMaintenance.stop()
     this.#clientService.close()
     await this.#port.disconnect()
@@ -407,7 +346,7 @@ export class NodeServer {
     this.#events.on(event, listener)
   }
 
-  #changed(): void {
+  #roleChanged(): void {
     const { runtime } = this
     if (runtime === null) return
     const leader = leaderId(runtime)
@@ -421,13 +360,13 @@ export class NodeServer {
 
   /** See `OwnNode`. */
   get endReason(): string | null {
-    return this.#isLive ? null : `this node has ended: ${this.#waitReasons.join('; ')}`
+    const { phase } = this.#supervisor
+    return phase.name === 'ended' && phase.error !== null ? `this node has ended: ${errorText(phase.error)}` : null
   }
 
   /** See `OwnNode`. */
   get otherAddresses(): readonly string[] {
-    const { advertise, cluster, join, others } = this.#options
-    return [...cluster.values(), ...join, ...others].filter(address => address !== advertise)
+    return this.#supervisor.addresses.all
   }
 
   /** See `OwnNode`. */

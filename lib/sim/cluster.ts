@@ -79,9 +79,9 @@ export class SimCluster {
 
   /** Another node, which does not run yet. `parts`: in which it differs from the first ones. */
   add(id: NodeId, address: string, parts: Partial<SimNodeParts>): SimNode {
-    const node = new SimNode({ ...this.#parts(id, address, new Map()), ...parts })
+    const node = new SimNode({ ...this.#parts(parts.host ?? id, address, new Map()), id, ...parts })
     this.nodes.push(node)
-    this.#byName.set(id, node)
+    this.#byName.set(node.host, node)
     return node
   }
 
@@ -89,7 +89,7 @@ export class SimCluster {
   remove(node: SimNode): void {
     node.diskLost = true
     this.nodes.splice(this.nodes.indexOf(node), 1)
-    this.#byName.delete(node.id)
+    this.#byName.delete(node.host)
     this.checks.remove(node)
     this.world.forgetEnded()
   }
@@ -179,7 +179,6 @@ export class SimCluster {
       address,
       cluster,
       secret,
-      clusterId: () => this.running[0]?.runtime?.metadataStore.metadata.clusterId ?? '',
       world,
       memoryNetwork,
       disk,

@@ -18,6 +18,7 @@ import { recordKind } from '../../lib/protocol/record.ts'
 import { SlowLog } from '../../lib/server/clients/slow-log.ts'
 import { buildStatus } from '../../lib/server/http/build-status.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
+import { restartTexts } from '../../lib/server/life-cycle/phases.ts'
 import { readServerOptions } from '../../lib/server/options/options.ts'
 import { packageVersion } from '../../lib/server/package-version.ts'
 import { faultClasses } from '../../lib/sim/faults/schedule.ts'
@@ -115,6 +116,9 @@ const stillStarting = await (async () => {
     runtime: null,
     reasons: [],
     placeReason: null,
+    phase: 'opening',
+    founders: options.cluster,
+    otherClusters: [],
     revision: 1,
     compactedRevision: 0,
     space,
@@ -169,7 +173,7 @@ t.test('the changelog begins with the version that the program prints', async t 
 })
 
 t.test('every log event is documented', async t => {
-  const inCode = new Set<string>()
+  const inCode = new Set(Object.keys(restartTexts))
   for (const path of [
     'bin/start.ts',
     'lib/server/server.ts',
@@ -179,7 +183,7 @@ t.test('every log event is documented', async t => {
     'lib/server/http/listen.ts',
     'lib/server/maintenance/last-backup.ts',
     'lib/server/kv-server-machine.ts',
-    'lib/node/run/node-supervisor.ts',
+    'lib/server/life-cycle/supervisor.ts',
     'lib/server/node-tls.ts',
     'lib/node/run/log.ts'
   ]) {

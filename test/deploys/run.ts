@@ -1,42 +1,66 @@
-// Replaces all instances of a simulated cluster, as often as wanted, and checks after each deploy what operators expect.
+// Lets a simulated platform deploy, scale and disturb clusters, one for each seed, and shrinks the first case that fails.
 import { parseArgs } from 'node:util'
-import { Violation } from '../../lib/sim/oracle/violation.ts'
-import { RollingDeploys } from '../help/sim/deploys/rolling-deploys.ts'
+import { runPlatform, shrinkPlatformCase } from '../help/sim/deploys/platform.ts'
+import { drawCase, type PlatformCase } from '../help/sim/deploys/steps.ts'
 
 const usage = `npm run deploys -- [options]
-  --deploys N   how many in a row (1000)
-  --seed N      selects what happens (1)
-  --nodes N     number of instances (3)`
+  --seeds N    how many clusters (1000)
+  --seed N     the first seed (1)
+  --steps N    steps of the platform for each seed (3)
+  --case JSON  runs this case, as a failure has printed it, and prints all that happens`
 
 const { values } = parseArgs({
   options: {
-    deploys: { type: 'string', default: '1000' },
+    seeds: { type: 'string', default: '1000' },
     seed: { type: 'string', default: '1' },
-    nodes: { type: 'string', default: '3' },
+    steps: { type: 'string', default: '3' },
+    case: { type: 'string' },
     help: { type: 'boolean', default: false }
   }
 })
 
-const linesShown = 100
+const linesShown = 60
 
-async function run(deploys: number, seed: number, nodes: number): Promise<void> {
-  const platform = new RollingDeploys(seed, nodes)
-  try {
-    await platform.begin()
-    for (let number = 1; number <= deploys; number++) {
-      const { ways, ms, gap } = await platform.deploy()
-      console.log(
-        `${number}: ${ways.join(', ')}; ${Math.round(ms / 1_000)} s, ${Math.round(gap.ms)} ms without a write`
-      )
-    }
-    console.log(`${deploys} deploys, ${platform.writes} acknowledged writes, and none is lost`)
-  } catch (error) {
-    console.log(platform.lines.slice(-linesShown).join('\n'))
-    if (!(error instanceof Violation)) throw error
-    console.log(`${Math.round(platform.cluster.world.now)} ${error.message}`)
-    process.exitCode = 1
-  }
+async function replay(platformCase: PlatformCase, linesMax: number): Promise<boolean> {
+  const { violation, lines } = await runPlatform(platformCase)
+  console.log([...lines.slice(-linesMax), violation?.message ?? 'no violation'].join('\n'))
+  return violation === null
 }
 
+async function runSeeds(first: number, count: number, steps: number): Promise<boolean> {
+  let writes = 0
+  const gaps: number[] = []
+  for (let seed = first; seed < first + count; seed++) {
+    const drawn = drawCase(seed, steps)
+    const report = await runPlatform(drawn).catch((cause: unknown) => {
+      throw new Error(`seed ${seed} has crashed`, { cause })
+    })
+    if (report.violation !== null) {
+      const smallest = await shrinkPlatformCase(drawn, report.violation.invariant)
+      await replay(smallest, linesShown)
+      console.log(
+        `seed ${seed} violates ${report.violation.invariant}: npm run deploys -- --case '${JSON.stringify(smallest)}'`
+      )
+      return false
+    }
+    writes += report.writes
+    if (report.orderlyGapMs > 0) gaps.push(Math.round(report.orderlyGapMs))
+    if ((seed - first + 1) % 100 === 0) console.log(`seeds ${first} to ${seed} have passed`)
+  }
+  gaps.sort((a, b) => a - b)
+  const pauses = `the longest pause of orderly steps is ${gaps[gaps.length >> 1] ?? 0} ms in the median, at most ${gaps.at(-1) ?? 0} ms`
+  console.log(`${count} seeds, ${writes} acknowledged writes, no violation; ${pauses}`)
+  return true
+}
+
+const [first, count, steps] = [values.seed, values.seeds, values.steps].map(Number) as [number, number, number]
 if (values.help) console.log(usage)
-else await run(Number(values.deploys), Number(values.seed), Number(values.nodes))
+else if (![first, count, steps].every(each => Number.isSafeInteger(each) && each >= 0)) {
+  console.error('--seed, --seeds and --steps take whole numbers')
+  process.exitCode = 2
+} else {
+  const passed = await (values.case === undefined
+    ? runSeeds(first, count, steps)
+    : replay(JSON.parse(values.case), Number.POSITIVE_INFINITY))
+  process.exitCode = passed ? 0 : 1
+}

@@ -7,6 +7,7 @@ import { divergence } from './divergence.ts'
 import { elections } from './elections.ts'
 import { history } from './history.ts'
 import { leases } from './leases.ts'
+import { lifeCycle } from './life-cycle.ts'
 import { liveness } from './liveness.ts'
 import { locks } from './locks.ts'
 import { membership } from './membership.ts'
@@ -41,6 +42,7 @@ export const planted: readonly Mutant[] = [
   ...divergence,
   ...membership,
   ...snapshots,
+  ...lifeCycle,
   ...watches,
   ...history,
   ...transactions,

@@ -2,13 +2,8 @@
 // cluster.
 import fc from 'fast-check'
 import { t } from 'tap'
-import {
-  type AwaitedNode,
-  Bootstrap,
-  type BootstrapOptions,
-  type BootstrappedCluster,
-  clusterIdOf
-} from '../../lib/network/bootstrap.ts'
+import { Bootstrap, type BootstrapOptions, type BootstrappedCluster, clusterIdOf } from '../../lib/network/bootstrap.ts'
+import type { AwaitedNode, BootstrapPlan, BootstrapSurvey } from '../../lib/network/bootstrap-plan.ts'
 import { PeerTransport } from '../../lib/network/peer-transport.ts'
 import { type Membership, memberKey } from '../../lib/raft/types.ts'
 import { type MemoryRig, memoryRig, socketRig } from '../help/node/transport-harness.ts'
@@ -22,7 +17,10 @@ class Founder {
   incarnation: string
   /** The content of its data directory; null while it is empty. */
   founded: BootstrappedCluster | null = null
-  error: Error | null = null
+  /** It has found a cluster that was created without it. */
+  isLeftOut = false
+  survey: BootstrapSurvey | null = null
+  plan: BootstrapPlan
   waiting: readonly AwaitedNode[] = []
   /** Log lines of its transport as a member. */
   readonly lines: string[] = []
@@ -34,13 +32,19 @@ class Founder {
   serving = false
   readonly #rig: TransportRig
   readonly #options: Partial<BootstrapOptions>
-  readonly #cluster: ReadonlyMap<string, string>
 
-  constructor(rig: TransportRig, host: string, hosts: readonly string[], options: Partial<BootstrapOptions> = {}) {
+  constructor(
+    rig: TransportRig,
+    host: string,
+    hosts: readonly string[],
+    options: Partial<BootstrapOptions> = {},
+    plan: Partial<BootstrapPlan> = {}
+  ) {
     this.#rig = rig
     this.host = host
     this.#options = options
-    this.#cluster = new Map(hosts.map(host => [host, rig.dialAt(host)]))
+    const founders = new Map(hosts.map(host => [host, rig.dialAt(host)]))
+    this.plan = { founders, others: [], hasFixedIds: true, awaitsInit: false, init: null, ...plan }
     this.incarnation = host.slice(1).padStart(16, '0')
   }
 
@@ -57,33 +61,41 @@ class Founder {
     running?.close(() => {})
   }
 
+  follow(plan: Partial<BootstrapPlan>): void {
+    this.plan = { ...this.plan, ...plan }
+    if (this.running instanceof Bootstrap) this.running.follow(this.plan)
+  }
+
   wipe(incarnation: string): void {
     this.founded = null
     this.incarnation = incarnation
   }
 
   #found(): void {
-    const founding = new Bootstrap({
-      env: this.#rig.env(this.host),
-      net: this.#rig.net(this.host),
-      listen: this.#rig.listenAt(this.host),
-      id: this.host,
-      incarnation: this.incarnation,
-      cluster: this.#cluster,
-      boot: this.boot,
-      machine: [1, 1],
-      secret,
-      listening: port => this.#rig.listens(this.host, port),
-      progress: waiting => {
-        this.waiting = waiting
+    const founding = new Bootstrap(
+      {
+        env: this.#rig.env(this.host),
+        net: this.#rig.net(this.host),
+        listen: this.#rig.listenAt(this.host),
+        id: this.host,
+        incarnation: this.incarnation,
+        boot: this.boot,
+        machine: [1, 1],
+        secret,
+        listening: port => this.#rig.listens(this.host, port),
+        surveyed: survey => {
+          this.survey = survey
+          this.waiting = survey.waiting
+          this.isLeftOut = survey.clusters.length > 0
+        },
+        ...this.#options
       },
-      ...this.#options
-    })
+      this.plan
+    )
     this.running = founding
     founding.start((error, founded) => {
       if (this.running !== founding) return
-      this.error = error
-      if (error !== null) return this.stop()
+      if (error !== null) throw error
       // While the disk writes, other nodes still get answers.
       this.#rig.env(this.host).after(this.diskMs, () => {
         if (this.running !== founding) return
@@ -126,9 +138,9 @@ class Founder {
   }
 }
 
-function founders(rig: TransportRig, count: number, options: Partial<BootstrapOptions> = {}): Founder[] {
+function founders(rig: TransportRig, count: number, plan: Partial<BootstrapPlan> = {}): Founder[] {
   const hosts = Array.from({ length: count }, (_, at) => `n${at + 1}`)
-  return hosts.map(host => new Founder(rig, host, hosts, options))
+  return hosts.map(host => new Founder(rig, host, hosts, {}, plan))
 }
 
 function agreed(nodes: readonly Founder[]): boolean {
@@ -199,27 +211,97 @@ t.test('a node reports which nodes it waits for, and why', async t => {
   t.ok(await rig.until(() => agreed(nodes)))
 })
 
-t.test('nodes that wait for init form a cluster only when one of them is told to begin', async t => {
+t.test('nodes that wait for init form no cluster, and learn of a call at another node', async t => {
   const rig = memoryRig()
-  const begins: (() => void)[] = []
-  const nodes = founders(rig, 3, { awaitInit: begin => void begins.push(begin) })
+  const nodes = founders(rig, 3, { awaitsInit: true })
   for (const node of nodes) node.start()
   rig.time.run(60_000)
-  const waits = [{ id: 'stretto init', reason: 'run it once to create the cluster' }]
-  for (const node of nodes) t.same([node.founded, node.waiting], [null, waits])
-  nodes[2]!.stop()
-  begins[0]!()
+  for (const node of nodes) t.same([node.founded, node.waiting, node.survey!.init], [null, [], null])
+  const init = { number: 1, overruled: ['n9:7000'] }
+  nodes[0]!.follow({ awaitsInit: false, init })
   rig.time.run(1_000)
-  t.match(nodes[1]!.waiting, [{ id: 'n3', reason: /^cannot reach|^lost/ }], 'the report of n1 lets n2 begin')
-  nodes[2]!.start()
+  for (const node of nodes.slice(1)) {
+    t.same([node.founded, node.survey!.init], [null, init])
+    node.follow({ awaitsInit: false, init })
+  }
   t.ok(await rig.until(() => agreed(nodes)))
-  const another = memoryRig()
-  const [alone] = founders(another, 1, { awaitInit: begin => void begins.push(begin) })
-  alone!.start()
-  another.time.run(1_000)
-  t.equal(alone!.founded, null)
-  begins.at(-1)!()
-  t.ok(await another.until(() => alone!.founded !== null))
+})
+
+t.test('an address that is silent or refuses the handshake keeps every founder waiting, until it answers', async t => {
+  const rig = memoryRig()
+  const nodes = founders(rig, 3)
+  nodes[2]!.follow({ others: ['n4:7000'] })
+  for (const node of nodes) node.start()
+  rig.time.run(60_000)
+  t.match(nodes[2]!.waiting, [{ id: 'n4:7000', reason: /^it may belong to a cluster.*cannot reach/ }])
+  t.same(nodes[0]!.waiting, [{ id: 'n3', reason: 'it waits for other addresses' }])
+  const stranger = new Founder(rig, 'n4', [], { secret: new Uint8Array(1) })
+  stranger.start()
+  rig.time.run(60_000)
+  t.match(nodes[2]!.waiting, [{ id: 'n4:7000', reason: /secrets of the two nodes differ/ }])
+  t.ok(nodes.every(node => node.founded === null))
+  stranger.stop()
+  const fourth = new Founder(rig, 'n4', [])
+  fourth.start()
+  t.ok(await rig.until(() => agreed(nodes)))
+  fourth.follow({ others: ['n1:7000'] })
+  t.ok(await rig.until(() => fourth.isLeftOut))
+})
+
+t.test('an overruled address is not waited for, unless a cluster answers there', async t => {
+  const rig = memoryRig()
+  const plan = { others: ['n4:7000'], init: { number: 1, overruled: ['n4:7000'] } }
+  const nodes = founders(rig, 3, plan)
+  for (const node of nodes) node.start()
+  t.ok(await rig.until(() => nodes.every(node => node.serving)))
+  const late = new Founder(
+    rig,
+    'n5',
+    ['n5', 'n6'],
+    {},
+    { others: ['n1:7000'], init: { number: 1, overruled: ['n1:7000'] } }
+  )
+  late.start()
+  t.ok(await rig.until(() => late.isLeftOut))
+})
+
+t.test('an address at which a cluster has answered is waited for, even when nothing names it any more', async t => {
+  const rig = memoryRig()
+  const [member] = founders(rig, 1) as [Founder]
+  const late = new Founder(rig, 'n2', ['n2'], {}, { others: ['n1:7000'] })
+  member.start()
+  await rig.until(() => member.serving)
+  late.start()
+  await rig.until(() => late.isLeftOut)
+  member.stop()
+  late.follow({ others: [] })
+  rig.time.run(60_000)
+  t.equal(late.founded, null)
+  t.match(late.waiting, [{ id: 'n1:7000', reason: /^it has belonged to cluster \w+, and does not say so/ }])
+})
+
+t.test('two groups create one cluster, if one of them knows the other at any time', async t => {
+  const [first, second] = [
+    ['n1', 'n2', 'n3'],
+    ['n4', 'n5', 'n6']
+  ] as const
+  for (let seed = 1; seed <= numRuns; seed++) {
+    const rig = memoryRig(seed)
+    const listOf = (hosts: readonly string[]) => new Map(hosts.map(host => [host, rig.dialAt(host)]))
+    const informed = first.map(host => new Founder(rig, host, first, {}, { others: [...listOf(second).values()] }))
+    const ignorant = second.map(host => new Founder(rig, host, []))
+    for (const node of [...informed, ...ignorant]) node.start()
+    // DNS tells the second group of itself alone, at some point of the first group's bootstrap.
+    rig.time.run(seed / 3)
+    for (const node of ignorant) node.follow({ founders: listOf(second) })
+    rig.time.run(1_000)
+    const clusters = new Set([...informed, ...ignorant].flatMap(({ founded }) => founded?.clusterId ?? []))
+    if (clusters.size > 1) return t.fail(`seed ${seed} has two clusters`)
+    for (const node of ignorant) node.follow({ founders: listOf(first) })
+    if (!rig.time.until(() => agreed(informed) || agreed(ignorant), 10_000))
+      return t.fail(`seed ${seed} has no cluster`)
+  }
+  t.pass()
 })
 
 interface Step {
@@ -250,8 +332,8 @@ function play(rig: MemoryRig, nodes: readonly Founder[], steps: readonly Step[])
   rig.time.until(noted, 20_000)
   if (ever.size > 1) return false
   const lost = nodes.filter(node => node.founded === null)
-  // Only nodes whose disks were wiped after the bootstrap are not members, and their error says what to do.
-  return lost.every(node => node.error?.message.includes(`members replace ${node.host}`)) && ever.size === 1
+  // Only nodes whose disks were wiped after the bootstrap are not members, and they have found the cluster.
+  return lost.every(node => node.isLeftOut) && ever.size === 1
 }
 
 const stepArb: fc.Arbitrary<Step> = fc.record({
@@ -298,7 +380,7 @@ t.test('a node keeps its decision while its disk is slow', async t => {
   for (const node of nodes.slice(1)) node.stop()
   nodes[2]!.wipe('ffffffffffffffff')
   for (const node of nodes.slice(1)) node.start()
-  t.ok(await rig.until(() => agreed(nodes.slice(0, 2)) && nodes[2]!.error !== null))
+  t.ok(await rig.until(() => agreed(nodes.slice(0, 2)) && nodes[2]!.isLeftOut))
   t.equal(nodes[2]!.founded, null)
 })
 
@@ -317,7 +399,7 @@ t.test('two machines with the same id do not lead to two clusters', async t => {
       for (const [at, node] of [three, second].entries()) {
         node.stop()
         if (node.founded === null) node.wipe(`${at}${round}`.padStart(16, 'a'))
-        if (node.error === null) node.start()
+        if (!node.isLeftOut) node.start()
       }
     }
     second.stop()
@@ -340,7 +422,7 @@ t.test('a second machine with the id of a connected one is told so', async t => 
   t.ok(await rig.until(said))
 })
 
-t.test('a wiped node is refused with one line that says what to do', async t => {
+t.test('a wiped node finds the cluster instead of creating one', async t => {
   const rig = memoryRig()
   const nodes = founders(rig, 3)
   for (const node of nodes) node.start()
@@ -348,8 +430,9 @@ t.test('a wiped node is refused with one line that says what to do', async t => 
   nodes[1]!.stop()
   nodes[1]!.wipe('ffffffffffffffff')
   nodes[1]!.start()
-  t.ok(await rig.until(() => nodes[1]!.error !== null))
-  t.match(nodes[1]!.error, { code: 'BAD_REQUEST', message: /^[^\n]*members replace n2[^\n]*$/ })
+  t.ok(await rig.until(() => nodes[1]!.isLeftOut))
+  t.same(nodes[1]!.survey!.clusters, [{ clusterId: nodes[0]!.founded!.clusterId, addresses: ['n1:7000', 'n3:7000'] }])
+  t.equal(nodes[1]!.founded, null)
 })
 
 t.test('nodes with different cluster lists report the difference, and continue when it is corrected', async t => {
@@ -360,7 +443,7 @@ t.test('nodes with different cluster lists report the difference, and continue w
     ['n1', 'n1:7000'],
     ['n2', '10.0.0.2:7000']
   ])
-  const two = new Founder(rig, 'n2', hosts, { cluster: other })
+  const two = new Founder(rig, 'n2', hosts, {}, { founders: other })
   one.start()
   two.start()
   const says = (node: Founder) => node.waiting.some(({ reason }) => reason.includes('the cluster lists differ: n2 is'))
@@ -381,12 +464,8 @@ t.test('a cluster list without a node, or another secret, is reported and preven
   for (const node of [one, two, three]) node.start()
   rig.time.run(3000)
   t.match(one.waiting[0]!.reason, /secrets of the two nodes differ/)
-  t.match(three.waiting[0]!.reason, /the cluster list of n1 does not name n3/)
-  t.ok([one, two, three].every(node => node.founded === null && node.error === null))
-  const stray = new Founder(rig, 'n4', ['n1', 'n2'])
-  stray.start()
-  t.ok(await rig.until(() => stray.error !== null))
-  t.match(stray.error, { code: 'BAD_REQUEST', message: /does not name n4 itself/ })
+  t.match(three.waiting[0]!.reason, /n3 is n3:7000 at n3 and nothing at n1/)
+  t.ok([one, two, three].every(node => node.founded === null && !node.isLeftOut))
 })
 
 t.test('bootstrap over real sockets', async t => {

@@ -30,6 +30,7 @@ function view(voters: number, learners = 0, { silent = [] as string[], lacks = 0
       isStopping: () => false
     },
     limits,
+    reportedAddress: () => null,
     isAway: isSilent,
     knowsReturnedMembers: true,
     joinRequest:

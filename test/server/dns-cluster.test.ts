@@ -6,7 +6,6 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pass } from 'node:timers/promises'
 import { type Test, t } from 'tap'
-import { placeOf } from '../../lib/server/membership/dns-place.ts'
 import { DnsMembers } from '../../lib/server/options/dns-cluster.ts'
 import { readServerOptions } from '../../lib/server/options/options.ts'
 import { compareOptions } from '../../lib/server/options/reload.ts'
@@ -73,16 +72,6 @@ t.test('addresses are members, too: all nodes have the same options but for --li
   const read = readServerOptions({ flags, env: {}, directory: '/', resolver, pollMs: 20 })
   setTimeout(() => records.a.push('127.0.0.2'), 100)
   t.match(await read, { id: '127-0-0-2', advertise: '127.0.0.2:7100', dnsCluster: { port: 7100, members: 2 } })
-})
-
-t.test('the first members create the cluster, and ask all others whether they belong to one', async t => {
-  const members = [1, 2, 3, 4].map(number => ({ id: `n${number}`, address: `10.0.0.${number}:7001` }))
-  const place = (number: number, found = members) =>
-    placeOf(found, { host: 'db', port: 7001, members: 3 }, members[number - 1]!)
-  t.match(place(1), { others: ['10.0.0.4:7001'], join: [] })
-  t.same([...place(1).cluster.keys()], ['n1', 'n2', 'n3'])
-  t.match(place(4), { others: [], join: ['10.0.0.1:7001', '10.0.0.2:7001', '10.0.0.3:7001'] })
-  t.match(place(1, members.slice(0, 2)), { join: ['10.0.0.2:7001'] }, 'nobody creates a cluster of two')
 })
 
 t.test('a query that fails does not mean that there are no records', async t => {

@@ -26,7 +26,6 @@ import { type NodeStatus, redundancyText } from '../../lib/server/http/status.ts
 import type { PlainEntry } from '../../lib/server/json-entry.ts'
 import type { OpenBackup } from '../../lib/server/maintenance/backup.ts'
 import { OpenBackups } from '../../lib/server/maintenance/open-backups.ts'
-import { AwaitedInit } from '../../lib/server/membership/awaited-init.ts'
 import { AuthTable } from '../../lib/state/kv/auth/auth-table.ts'
 import { until } from '../help/time/awaited.ts'
 
@@ -56,6 +55,9 @@ const status: NodeStatus = {
     { id: 'n2', address: '127.0.0.1:7002', role: 'learner', incarnation: 'fedcba9876543210' }
   ],
   silentVoters: [],
+  jointVoters: null,
+  otherClusters: [],
+  phase: 'serving',
   space: 'ample',
   freeBytes: 1_000_000_000,
   logBytes: 4_096,
@@ -136,7 +138,9 @@ const openAccess = new HttpAccess(
 const view: HttpBackend = {
   memory: new RequestMemory(realEnv()),
   isLive: () => isLive,
-  awaitedInit: new AwaitedInit(() => status),
+  init: () => {
+    throw new StrettoError('CONDITION_FAILED', 'n1 belongs to cluster c0ffee: there is none to create')
+  },
   report: {
     status: () => status,
     readiness: () => readiness,
@@ -302,6 +306,20 @@ t.test('a cluster that exists is not created again', async t => {
     json: { error: /^n1 belongs to cluster \w+: there is none to create$/ }
   })
   t.match(await ask('GET', '/init'), { status: 405, json: { error: 'method not allowed: use POST' } })
+})
+
+t.test('during a change of voters, the weaker half says what the cluster survives', async t => {
+  const members = Array.from({ length: 5 }, () => ({ role: 'voter' }))
+  const joint = [
+    ['n1', 'n2', 'n3'],
+    ['n3', 'n4', 'n5']
+  ]
+  const gone = (...ids: string[]) => ids.map(id => ({ id, silentMs: null }))
+  t.equal(redundancyText(members, [], { jointVoters: joint }), '5 voters, 5 alive, survives 1 failure')
+  t.equal(
+    redundancyText(members, gone('n1', 'n2'), { jointVoters: joint }),
+    '5 voters, 3 alive, has no majority: n1 gone, n2 gone'
+  )
 })
 
 t.test('the voters in one line say what the cluster survives, and who is gone for how long', t => {
@@ -686,7 +704,7 @@ t.test('a node knows the name by which DNS has its cluster', t => {
 
 t.test('a cluster whose states differ does not claim to survive a failure', async t => {
   const voters = [{ role: 'voter' }, { role: 'voter' }, { role: 'voter' }]
-  t.equal(redundancyText(voters, [], ['n2', 'n3']), '3 voters, 3 alive, the states of n2, n3 differ')
+  t.equal(redundancyText(voters, [], { differing: ['n2', 'n3'] }), '3 voters, 3 alive, the states of n2, n3 differ')
 })
 
 t.test('the console of a member is known by the origin that a browser makes of its address', async t => {

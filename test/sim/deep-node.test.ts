@@ -3,10 +3,13 @@ import { t } from 'tap'
 import type { StrettoError } from '../../lib/base/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { MemoryNet, MemoryNetwork } from '../../lib/network/memory-net.ts'
-import { type NodeRuntime, openNodeRuntime } from '../../lib/node/run/node-runtime.ts'
+import { silentLog } from '../../lib/node/run/log.ts'
+import type { NodeRuntime } from '../../lib/node/run/node-runtime.ts'
 import { ClientService } from '../../lib/server/clients/client-service.ts'
 import { leaderId } from '../../lib/server/http/build-status.ts'
+import { Supervisor } from '../../lib/server/life-cycle/supervisor.ts'
 import { SimDisk } from '../../lib/sim/disk/disk.ts'
+import { usualNodeOptions } from '../../lib/sim/node/sim-node.ts'
 import { ProcessRun, Scheduler } from '../../lib/sim/world/scheduler.ts'
 import { KvMachine } from '../../lib/state/kv/kv-machine.ts'
 
@@ -56,28 +59,36 @@ class DeepNode {
     const env = world.env(run, world.random(`${this.id} run ${this.#runs++}`))
     const net = new MemoryNet(fabric, env, this.id)
     const disk = this.disk.mount(env)
-    const opening = openNodeRuntime({
+    const advertise = addresses.get(this.id)!
+    const supervisor = new Supervisor({
       env,
-      net,
-      options: { id: this.id, cluster: addresses, advertise: addresses.get(this.id)!, peerSecret: secret },
-      dataDirectory: disk,
-      createMachine: name => new KvMachine(disk.state(name), env),
-      bootstrapProgress: () => {},
-      changed: () => {},
-      failed: error => this.#failed(run, error),
-      stateReplaced: () => {},
-      directoryOutdated: () => {},
+      options: { ...usualNodeOptions, id: this.id, cluster: addresses, advertise, peerSecret: secret },
+      log: { ...silentLog, error: facts => this.#failed(run, (facts as { err: Error }).err) },
       warn: line => this.said.push(line),
-      halt: new AbortController().signal
-    })
-    opening.then(
-      opened => {
-        if (run.over) return
-        this.opened = opened
-        this.#serve(net, opened)
+      clientNet: () => net,
+      ownAddress: () => advertise,
+      // The process ends with its first run.
+      prepareRun: hasCluster =>
+        hasCluster
+          ? new Promise(() => {})
+          : Promise.resolve({
+              env,
+              net,
+              dataDirectory: disk,
+              createMachine: name => new KvMachine(disk.state(name), env),
+              changed: () => {}
+            }),
+      checkFounder: () => {},
+      markRemoved: () => {},
+      waitForSpace: () => new Promise(() => {}),
+      changed: phase => {
+        if (phase.name !== 'serving' || run.over) return
+        this.opened = phase.run
+        this.#serve(net, phase.run)
       },
-      (error: Error) => this.#failed(run, error)
-    )
+      ended: error => this.#failed(run, error)
+    })
+    env.defer(() => void supervisor.start().catch((error: Error) => this.#failed(run, error)))
   }
 
   #serve(net: MemoryNet, opened: NodeRuntime): void {

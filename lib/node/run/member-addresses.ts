@@ -7,7 +7,7 @@ import type { NodeRuntimeOptions } from './node-runtime-parts.ts'
 type ListOptions = Pick<NodeRuntimeOptions, 'id' | 'cluster'>
 
 /** The entries of --cluster without this node. */
-export function otherListedNodes({ id, cluster }: ListOptions): [NodeId, string][] {
+function otherListedNodes({ id, cluster }: ListOptions): [NodeId, string][] {
   return [...cluster].filter(([other]) => other !== id)
 }
 
@@ -45,7 +45,7 @@ export function memberAddresses(
 /**
  * Why the directory belongs to another cluster, in one line; null if nothing indicates that. Members are compared by
  * id, since they may have moved: the clusters differ if the log has none of the other listed ids. Another cluster with
- * the same ids is detected once one of its nodes answers (`membership/joiner.ts`). A list of this node alone proves
+ * the same ids is detected once one of its nodes answers (`membership/upkeep.ts`). A list of this node alone proves
  * nothing, and neither does a log without members.
  */
 export function clusterMismatch(options: ListOptions, { members }: Pick<Membership, 'members'>): OptionText | null {

@@ -1,6 +1,6 @@
 // What a run of a node is assembled from.
 import type { Env } from '../../base/env.ts'
-import type { AwaitedNode, BootstrappedCluster } from '../../network/bootstrap.ts'
+import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { Net } from '../../network/net.ts'
 import type { RaftCore } from '../../raft/core.ts'
 import type { ChainedLogId, NodeId } from '../../raft/types.ts'
@@ -17,8 +17,6 @@ export interface NodeRuntimeOptions {
   readonly id: NodeId
   /** Node id -> `host:port`, this node included. */
   readonly cluster: ReadonlyMap<NodeId, string>
-  /** Addresses of further nodes, which may belong to a cluster that this node joins instead of creating one. */
-  readonly others?: readonly string[]
   /** `host:port` at which the other nodes reach this one. */
   readonly advertise: string
   readonly peerSecret: Uint8Array | null
@@ -26,14 +24,24 @@ export interface NodeRuntimeOptions {
   readonly oldPeerSecret?: Uint8Array | null
   /** Leader priority: leadership moves to a voter with the highest one. */
   readonly priority?: number
-  /** The number of voters that a new cluster keeps; null or absent: as many as create it. */
-  readonly wantedVoters?: number | null
   /** Leaders answer reads with the consistency `lease` without a message round, if the voters have this option too. */
   readonly leaseReads?: boolean
 }
 
 /** Writes the state and the log with which a new cluster begins. Returns the end of the log; null for an empty one. */
 export type BeginLog = (cluster: BootstrappedCluster, level: Level) => Promise<ChainedLogId | null>
+
+/** An open data directory that belongs to no cluster yet. One of the two functions gives it one, durably. */
+export interface ClusterEntry {
+  readonly incarnation: string
+  readonly boot: number
+  /** For a cluster that this node has created with the other founders. */
+  readonly create: (cluster: BootstrappedCluster) => Promise<void>
+  /** For a cluster that has admitted this node. */
+  readonly join: (cluster: BootstrappedCluster) => Promise<void>
+}
+
+export const noSecret = new Uint8Array(0)
 
 export interface NodeRuntimeParts {
   readonly env: Env
@@ -48,22 +56,14 @@ export interface NodeRuntimeParts {
    * requests, or only receives a snapshot.
    */
   readonly createMachine: (state: string, use: 'serve' | 'restore') => StateMachine
-  /** Asks a running cluster to admit this incarnation; absent for a node that bootstraps a cluster. */
-  readonly join?: (incarnation: string) => Promise<BootstrappedCluster>
-  /** The same for a node whose list turns out to be that of a running cluster; absent: such a node ends. */
-  readonly joinListed?: (incarnation: string) => Promise<BootstrappedCluster>
-  /** Whether one of the listed nodes belongs to another cluster than this one; absent: a list of strangers is enough to say so. */
-  readonly listsOtherCluster?: (clusterId: string) => Promise<boolean>
+  /** Called if the directory belongs to no cluster. The opening continues when the promise resolves. */
+  readonly enterCluster: (entry: ClusterEntry) => Promise<void>
+  /** Whether one of the listed nodes belongs to another cluster than this one. */
+  readonly listsOtherCluster: (clusterId: string) => Promise<boolean>
   /** Absent: a new cluster begins empty. */
   readonly beginLog?: BeginLog
-  /** This node is about to take part in the bootstrap of a cluster; throws if it must not. */
-  readonly creatingCluster?: () => void
-  /**
-   * The bootstrap waits for `stretto init`: called with the function that begins it, and with null once it is over. Absent: it begins by itself.
-   */
-  readonly awaitInit?: (begin: (() => void) | null) => void
-  /** The nodes that the bootstrap waits for; empty once it is over. */
-  readonly bootstrapProgress: (waiting: readonly AwaitedNode[]) => void
+  /** The number of voters that a new cluster keeps; null: as many as create it. */
+  readonly wantedVoters: number | null
   /** Role, term, leader or membership have changed. */
   readonly changed: () => void
   /** The consensus core was created, and has not stepped yet. */
@@ -80,6 +80,4 @@ export interface NodeRuntimeParts {
   readonly counters?: Counters
   /** Free disk space; absent: unlimited. */
   readonly diskSpace?: () => DiskSpaceReading
-  /** Aborts the bootstrap, which otherwise may wait for ever. */
-  readonly halt: AbortSignal
 }

@@ -30,8 +30,8 @@ import { Node } from '../node.ts'
 import type { SnapshotTarget } from '../replication/snapshot-receiver.ts'
 import type { CrashMarker } from './crash-marker.ts'
 import { memberAddresses } from './member-addresses.ts'
-import type { NodeRuntimeParts } from './node-runtime-parts.ts'
-import { createEmptyState, noSecret, type OpenedDirectory, openDirectory } from './open-directory.ts'
+import { type NodeRuntimeParts, noSecret } from './node-runtime-parts.ts'
+import { createEmptyState, type OpenedDirectory, openDirectory } from './open-directory.ts'
 import { dependsOn, RefusedDirectory, returnsWith } from './refused-directory.ts'
 import { Scrubber } from './scrubber.ts'
 import { encodeForwardedResult } from './write-outcome.ts'
@@ -76,9 +76,10 @@ export class NodeRuntime {
     this.unconverted = damage?.code === 'NO_SPACE' ? stateDirectoryName(openedLog.base.state) : null
   }
 
-  /** Dials the members at their present addresses, and at the further ones in the options. */
-  dialAgain(): void {
-    this.#peers.connect(this.node.raft.status.membership.members)
+  /** While there is no leader, members are dialled at these addresses too: all of them may have moved at once. */
+  dialAlso(addresses: readonly string[]): void {
+    this.#peers.furtherAddresses = addresses
+    if (!this.node.run.hasEnded) this.#peers.connect(this.node.raft.status.membership.members)
   }
 
   linkState(peer: MemberKey): LinkState {
@@ -115,7 +116,7 @@ export class NodeRuntime {
 }
 
 /**
- * Opens the data directory, bootstraps or joins the cluster if the directory is new, and starts the node.
+ * Opens the data directory, waits for a cluster if the directory is new, and starts the node.
  * @throws OpenError, StrettoError
  */
 export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRuntime> {
@@ -135,7 +136,7 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
       warn(error.message)
       refused.onLogOutdated(error)
     }
-    const peers = new PeerTransport({
+    const peers: PeerTransport = new PeerTransport({
       env,
       net,
       listen: options.advertise,
@@ -154,11 +155,7 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
       secret: options.peerSecret ?? noSecret,
       oldSecret: options.oldPeerSecret ?? null,
       bootstrapMembership: bootstrapMembership(openedLog.base, clusterId!),
-      // All members may have moved at once: then there is no leader, and only the further addresses lead to them.
-      addressesOf: member => {
-        const others = raft.status.leader === null ? options.others : undefined
-        return [...addressesOf(member), ...(others ?? [])]
-      },
+      addressesOf: member => [...addressesOf(member), ...(raft.status.leader === null ? peers.furtherAddresses : [])],
       log: warn
     })
     const seed = env.random(0x1_0000_0000)
@@ -191,7 +188,7 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
       stateReplaced,
       failed: ended,
       priority,
-      wantedVoters: options.wantedVoters ?? null,
+      wantedVoters: parts.wantedVoters,
       ...(parts.limits && { limits: parts.limits }),
       ...(parts.counters && { counters: parts.counters }),
       ...(parts.diskSpace && { space: parts.diskSpace })
@@ -202,6 +199,7 @@ export async function openNodeRuntime(parts: NodeRuntimeParts): Promise<NodeRunt
     if (!openedLog.restored.logIntact) node.counters.damagesFound++
     const scrubbing = new Scrubber({ env, node, log, machine: replicatedMachine, warn })
     scrubbing.start()
+    parts.crashMarker?.opened()
     return new NodeRuntime(directory, peers, node, scrubbing, parts.crashMarker ?? null, refused)
   } catch (error) {
     await Promise.allSettled([toPromise(done => replicatedMachine.close(done)), toPromise(done => log.close(done))])

@@ -1,12 +1,11 @@
 // Opens the data directory of a node: its metadata, log and state. A new one first gets its cluster, and a state that cannot
 // be used is replaced by an empty one.
-
 import { toHex } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { optionError } from '../../base/option-text.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { Bootstrap, type BootstrappedCluster } from '../../network/bootstrap.ts'
+import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { readMembership } from '../../protocol/membership.ts'
 import { leaseMsDefault } from '../../raft/config.ts'
 import type { LogStart, MembershipAt } from '../../raft/types.ts'
@@ -63,17 +62,18 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     )
     metadata = metadataStore
     if (metadataStore.metadata.clusterId === null) {
-      const keep = (cluster: BootstrappedCluster): Promise<void> =>
+      const join = (cluster: BootstrappedCluster): Promise<void> =>
         toPromise(done => createLog({ level: () => level, metadata: metadataStore, directory }, cluster, done))
       const create = async (cluster: BootstrappedCluster): Promise<void> => {
         const tail = (await parts.beginLog?.(cluster, level)) ?? null
-        if (tail === null) return keep(cluster)
+        if (tail === null) return join(cluster)
         await level.close()
         const { clusterId } = cluster
         const hardState = { term: tail.term, vote: null }
         await toPromise(done => metadataStore.save({ clusterId, hardState, acknowledged: tail }, done))
       }
-      await enterCluster(parts, metadataStore, keep, create)
+      const { incarnation, bootNumber: boot } = metadataStore.metadata
+      await parts.enterCluster({ incarnation, boot, create, join })
     }
     const wasEndedEarly = (await crashMarker?.begin()) ?? false
     const logDamage = (await crashMarker?.damageOfLog()) ?? null
@@ -96,8 +96,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     const openedLog = await toPromise<OpenedLog>(done => log.open(done))
     await crashMarker?.logOpened()
     const foreign = clusterMismatch(options, openedLog.restored.memberships.at(-1)!.membership)
-    const { listsOtherCluster = () => Promise.resolve(true) } = parts
-    if (foreign !== null && (await listsOtherCluster(metadataStore.metadata.clusterId!)))
+    if (foreign !== null && (await parts.listsOtherCluster(metadataStore.metadata.clusterId!)))
       throw optionError(foreign, message => new OpenError('foreign-cluster', message))
     return { metadataStore, openedLog, log, ...state! }
   } catch (error) {
@@ -163,67 +162,6 @@ function drawIncarnation(env: Env): string {
   return toHex(Uint8Array.from({ length: 8 }, () => env.random(256)))
 }
 
-async function enterCluster(
-  parts: NodeRuntimeParts,
-  metadataStore: MetadataStore,
-  keep: (cluster: BootstrappedCluster) => Promise<void>,
-  create: (cluster: BootstrappedCluster) => Promise<void>
-): Promise<void> {
-  const { join, joinListed, creatingCluster } = parts
-  const { incarnation } = metadataStore.metadata
-  if (join !== undefined) return keep(await join(incarnation))
-  creatingCluster?.()
-  try {
-    await bootstrapCluster(parts, metadataStore, create)
-  } catch (error) {
-    const isRefused = error instanceof StrettoError && error.code === 'BAD_REQUEST'
-    if (!isRefused || joinListed === undefined) throw error
-    await keep(await joinListed(incarnation))
-  }
-}
-
-/**
- * Waits for contact with every other node of the list before any node votes; a node that is alone in the list
- * bootstraps at once. The result is made durable while this node still answers the others, so that none of them can
- * come to another one.
- */
-async function bootstrapCluster(
-  parts: NodeRuntimeParts,
-  metadataStore: MetadataStore,
-  keep: (cluster: BootstrappedCluster) => Promise<void>
-): Promise<void> {
-  const { env, net, options, awaitInit, halt } = parts
-  const { incarnation, bootNumber } = metadataStore.metadata
-  const bootstrap = new Bootstrap({
-    env,
-    net,
-    listen: options.advertise,
-    id: options.id,
-    incarnation,
-    cluster: options.cluster,
-    others: options.others ?? [],
-    boot: bootNumber,
-    machine: [1, 1],
-    secret: options.peerSecret ?? noSecret,
-    oldSecret: options.oldPeerSecret ?? null,
-    ...(awaitInit && { awaitInit }),
-    progress: parts.bootstrapProgress
-  })
-  try {
-    await keep(
-      await new Promise<BootstrappedCluster>((resolve, reject) => {
-        bootstrap.start((error, cluster) => (error === null ? resolve(cluster) : reject(error)))
-        halt.addEventListener('abort', () => reject(halt.reason))
-        halt.throwIfAborted()
-      })
-    )
-  } finally {
-    awaitInit?.(null)
-    parts.bootstrapProgress([])
-    await toPromise(done => bootstrap.close(done))
-  }
-}
-
 /** The state on disk is damaged or in the form of a newer machine, or there is no disk space to convert an older one. */
 function isUnusable(error: unknown): error is StrettoError {
   if (error instanceof UnknownStateVersion) return true
@@ -275,5 +213,3 @@ export function createEmptyState({ dataDirectory: { directory } }: NodeRuntimePa
     error === null ? directory.create(stateDirectoryName(state), done) : done(error)
   )
 }
-
-export const noSecret = new Uint8Array(0)

@@ -3,10 +3,11 @@
 import type { LinkState } from '../../network/peer-transport.ts'
 import type { DiskSpaceReading, SpaceLevel } from '../../node/health/disk-space.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { isVoter, votersOf } from '../../raft/membership.ts'
 import { type NodeId, nodeIdOf } from '../../raft/types.ts'
 import { unsupportedVersionError } from '../../state/replicated-machine.ts'
 import type { ServerOptions } from '../options/options.ts'
-import type { NodeStatus, Readiness, SilentVoter, StatusMember } from './status.ts'
+import type { NodeStatus, OtherCluster, Readiness, SilentVoter, StatusMember } from './status.ts'
 
 export interface StatusParts {
   readonly options: ServerOptions
@@ -16,6 +17,10 @@ export interface StatusParts {
   readonly reasons: readonly string[]
   /** Why the next machine must not be replaced yet; null once this node has had its place. */
   readonly placeReason: string | null
+  readonly phase: string
+  /** The nodes that are to create the cluster, while there is none. */
+  readonly founders: ReadonlyMap<NodeId, string>
+  readonly otherClusters: readonly OtherCluster[]
   readonly revision: number
   readonly compactedRevision: number
   readonly space: { readonly level: SpaceLevel; readonly space: DiskSpaceReading }
@@ -33,6 +38,7 @@ export function buildStatus(parts: StatusParts): NodeStatus {
   const { options, runtime, space } = parts
   const { node, metadataStore, replicatedMachine, log } = runtime ?? {}
   const status = node?.raft.status
+  const { voters = [], outgoing = null } = status?.membership ?? {}
   const { ready, reasons } = buildReadiness(parts)
   return {
     id: options.id,
@@ -67,6 +73,9 @@ export function buildStatus(parts: StatusParts): NodeStatus {
     comparisonPending: node?.stateHashExchange.isPending ?? false,
     members: membersOf(parts),
     silentVoters: silentVotersOf(runtime),
+    jointVoters: outgoing === null ? null : [outgoing.map(nodeIdOf), voters.map(nodeIdOf)],
+    otherClusters: parts.otherClusters,
+    phase: parts.phase,
     health: node?.health ?? { diskStallMs: 0, unfit: null },
     logBytes: log?.bytes ?? 0
   }
@@ -101,10 +110,8 @@ export function buildReadiness({
       const { index, term } = status.last
       reasons.push(`the log is damaged: it lacks acknowledged records and ends at ${index}@${term}`)
     }
-  } else if (reasons.length === 0) {
-    reasons.push('opening the data directory')
   }
-  return { ready: reasons.length === 0, reasons }
+  return { ready: runtime !== null && reasons.length === 0, reasons }
 }
 
 export function leaderId(runtime: NodeRuntime): NodeId | null {
@@ -113,19 +120,18 @@ export function leaderId(runtime: NodeRuntime): NodeId | null {
 }
 
 /** Before there is a cluster: those that are to create it. */
-function membersOf({ runtime, options }: StatusParts): StatusMember[] {
-  if (runtime === null)
-    return [...options.cluster].map(([id, address]) => ({ id, address, role: 'voter', incarnation: '' }))
-  const { members, learners } = runtime.node.raft.status.membership
-  return members.map(({ key, id, address, incarnation }) => {
-    return { id, address, role: learners.includes(key) ? 'learner' : 'voter', incarnation }
+function membersOf({ runtime, founders }: StatusParts): StatusMember[] {
+  if (runtime === null) return [...founders].map(([id, address]) => ({ id, address, role: 'voter', incarnation: '' }))
+  const { membership } = runtime.node.raft.status
+  return membership.members.map(({ key, id, address, incarnation }) => {
+    return { id, address, role: isVoter(membership, key) ? 'voter' : 'learner', incarnation }
   })
 }
 
 function silentVotersOf(runtime: NodeRuntime | null): SilentVoter[] {
   if (runtime === null) return []
   const { self, membership } = runtime.node.raft.status
-  return membership.voters
+  return votersOf(membership)
     .filter(key => key !== self && !runtime.linkState(key).isUp)
     .map(key => ({ id: nodeIdOf(key), silentMs: Math.round(runtime.linkState(key).silentMs) }))
 }

@@ -12,7 +12,6 @@ import type { Caller } from '../../protocol/record.ts'
 import type { HttpAccess, HttpPath } from '../auth/http-access.ts'
 import type { HotKeys } from '../clients/hot-keys.ts'
 import type { TrafficHistory } from '../clients/traffic-history.ts'
-import type { AwaitedInit } from '../membership/awaited-init.ts'
 import { type BackupOpener, createBackupHttp } from './backup-http.ts'
 import { serveConsole } from './console.ts'
 import { createEtcdApi, type EtcdSource, serveHttp2, serveWebSockets } from './etcd-port.ts'
@@ -27,7 +26,8 @@ export interface HttpBackend {
   /** False once the node has ended by an error; in an application its port then stays open. */
   isLive(): boolean
   readonly report: Pick<NodeReport, 'status' | 'readiness' | 'metrics'>
-  readonly awaitedInit: Pick<AwaitedInit, 'call'>
+  /** `stretto init`. @throws StrettoError CONDITION_FAILED if there is a cluster, or this node cannot begin one */
+  readonly init: () => void
   readonly observers: {
     readonly hotKeys: Pick<HotKeys, 'report'>
     readonly traffic: Pick<TrafficHistory, 'report'>
@@ -131,15 +131,15 @@ function createHttpHandler(
     },
     '/readyz': (_, response) => {
       const { ready, reasons } = view.report.readiness()
-      const { clusterId, members, silentVoters, differing } = view.report.status()
+      const status = view.report.status()
       // A new node first has to learn who the members are.
-      const isMember = clusterId !== '' && members.length > 0
-      const voters = isMember ? { voters: redundancyText(members, silentVoters, differing) } : {}
+      const isMember = status.clusterId !== '' && status.members.length > 0
+      const voters = isMember ? { voters: redundancyText(status.members, status.silentVoters, status) } : {}
       sendJson(response, ready ? 200 : 503, { ready, reasons, ...voters })
     },
     '/status': (_, response) => sendJson(response, 200, view.report.status()),
     [initPath]: (request, response) => {
-      view.awaitedInit.call()
+      view.init()
       reply(request, response, { status: 202, body: {} })
     },
     '/hot': (_, response) => sendJson(response, 200, hotKeys.report()),

@@ -208,6 +208,11 @@ const statusGauges: readonly GaugeOf<NodeStatus>[] = [
     'Voters that this node has a link to, and itself if it is one.',
     status => countOf(status, 'voter') - status.silentVoters.length
   ],
+  [
+    'other_clusters',
+    'Other clusters that answer under the name of this one.',
+    status => new Set(status.otherClusters.map(({ clusterId }) => clusterId)).size
+  ],
   ['learners', 'Number of learners.', status => countOf(status, 'learner')],
   ['free_bytes', 'Free space on the disk of the data directory.', status => status.freeBytes],
   [

@@ -12,7 +12,6 @@ import type { RequestObservers } from '../clients/request-observers.ts'
 import { type OpenBackup, openBackup } from '../maintenance/backup.ts'
 import type { LastBackup } from '../maintenance/last-backup.ts'
 import { OpenBackups } from '../maintenance/open-backups.ts'
-import type { AwaitedInit } from '../membership/awaited-init.ts'
 import type { ServerOptions } from '../options/options.ts'
 import type { ServerMachine } from '../server-machine.ts'
 import type { EtcdSource } from './etcd-port.ts'
@@ -34,7 +33,7 @@ export interface NodeBackendParts {
   readonly observers: RequestObservers
   readonly clientService: Pick<ClientService, 'logins'>
   readonly lastBackup: Pick<LastBackup, 'completed'>
-  readonly awaitedInit: Pick<AwaitedInit, 'call'>
+  readonly init: () => void
   readonly isLive: () => boolean
   readonly warn: (line: string) => void
   /** Aborts when the node stops. */
@@ -46,7 +45,7 @@ export class NodeBackend implements HttpBackend {
   readonly callers: CallerRules
   readonly access: HttpAccess
   readonly isLive: () => boolean
-  readonly awaitedInit: Pick<AwaitedInit, 'call'>
+  readonly init: () => void
   readonly report: NodeReport
   readonly observers: RequestObservers
   readonly etcd?: EtcdSource
@@ -61,7 +60,7 @@ export class NodeBackend implements HttpBackend {
     this.#parts = parts
     this.memory = parts.memory
     this.isLive = parts.isLive
-    this.awaitedInit = parts.awaitedInit
+    this.init = parts.init
     this.report = report
     this.observers = observers
     this.#openBackups = new OpenBackups(env)

@@ -1,9 +1,9 @@
 // What a node reports about itself: status, readiness and metrics.
 import type { Env } from '../../base/env.ts'
 import type { Counters } from '../../node/counters.ts'
-import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
+import type { Supervisor } from '../life-cycle/supervisor.ts'
 import type { CopyUploader } from '../maintenance/copy-uploader.ts'
 import type { DiskMonitor } from '../maintenance/disk-monitor.ts'
 import type { LastBackup } from '../maintenance/last-backup.ts'
@@ -21,13 +21,8 @@ export interface NodeReportParts {
   /** Of the node, in all its runs. */
   readonly counters: Counters
   readonly options: ServerOptions
-  /** Null while the node restarts, and before the cluster is created. */
-  readonly runtime: () => NodeRuntime | null
+  readonly supervisor: Pick<Supervisor, 'runtime' | 'phase' | 'reasons' | 'placeReason' | 'founders' | 'otherClusters'>
   readonly machine: () => ServerMachine | null
-  /** Why the node has no runtime. */
-  readonly waitReasons: () => readonly string[]
-  /** Why the next machine must not be replaced yet; null once this node has had its place. */
-  readonly placeReason: () => string | null
   readonly diskMonitor: Pick<DiskMonitor, 'reason' | 'level' | 'space'>
   readonly stateMaintenance: Pick<StateMaintenance, 'stateBytes'>
   readonly tls: Pick<NodeTls, 'expiresAt'>
@@ -51,7 +46,7 @@ export class NodeReport {
       status: () => this.status(),
       counters: () => this.counters(),
       requests: () => parts.observers.requestTimes.series(),
-      peers: () => peerStatesOf(parts.runtime()) ?? [],
+      peers: () => peerStatesOf(parts.supervisor.runtime) ?? [],
       usage: () => this.#usage(),
       quotas: () => parts.machine()?.quotas?.() ?? []
     })
@@ -72,12 +67,16 @@ export class NodeReport {
   }
 
   statusParts(): StatusParts {
-    const { env, options, runtime, machine, waitReasons, placeReason, diskMonitor, stateMaintenance, tls } = this.#parts
+    const { env, options, supervisor, machine, diskMonitor, stateMaintenance, tls } = this.#parts
+    const { runtime, phase, reasons, placeReason, founders, otherClusters } = supervisor
     return {
       options,
-      runtime: runtime(),
-      placeReason: placeReason(),
-      reasons: diskMonitor.reason === null ? waitReasons() : [diskMonitor.reason],
+      runtime,
+      phase: phase.name,
+      founders,
+      otherClusters,
+      placeReason,
+      reasons: diskMonitor.reason === null ? reasons : [diskMonitor.reason],
       space: diskMonitor,
       revision: machine()?.revision() ?? 0,
       compactedRevision: machine()?.compactedRevision() ?? 0,
@@ -90,8 +89,8 @@ export class NodeReport {
   }
 
   #usage(): NodeUsage {
-    const { runtime, machine, clientService, lastBackup, copy } = this.#parts
-    const sessions = runtime()?.replicatedMachine.sessions.count ?? 0
+    const { supervisor, machine, clientService, lastBackup, copy } = this.#parts
+    const sessions = supervisor.runtime?.replicatedMachine.sessions.count ?? 0
     const { leases = 0, watches = 0 } = machine()?.counts?.() ?? {}
     const copyLagMs = copy?.lagMs ?? 0
     return { clients: clientService.count, sessions, leases, watches, lastBackupAt: lastBackup.at ?? 0, copyLagMs }

@@ -31,6 +31,12 @@ export interface NodeStatus {
   readonly members: readonly StatusMember[]
   /** Voters without a link to this node, and for how long, as far as it has run. */
   readonly silentVoters: readonly SilentVoter[]
+  /** The two sets of voters while they are being changed, each of which needs a majority; null otherwise. */
+  readonly jointVoters: readonly (readonly NodeId[])[] | null
+  /** Other clusters that answer at the addresses of --cluster or --join. There must be none. */
+  readonly otherClusters: readonly OtherCluster[]
+  /** The phase of the node's life cycle, such as `discovering`, `joining` or `serving`. More phases may be added. */
+  readonly phase: string
   /** Health as the node measures it. */
   readonly health: NodeHealth
   /** Leader priority; the highest is preferred. */
@@ -85,6 +91,11 @@ export interface StatusMember {
   readonly incarnation: string
 }
 
+export interface OtherCluster {
+  readonly clusterId: string
+  readonly address: string
+}
+
 export interface SilentVoter {
   readonly id: NodeId
   /** Null if it is not known. */
@@ -98,11 +109,16 @@ export interface SilentVoter {
 export function redundancyText(
   members: readonly { readonly role: string }[],
   silentVoters: readonly SilentVoter[],
-  differing: readonly NodeId[] = []
+  { differing = [], jointVoters = null }: Partial<Pick<NodeStatus, 'differing' | 'jointVoters'>> = {}
 ): string {
   const voters = members.filter(({ role }) => role === 'voter').length
   const alive = voters - silentVoters.length
-  const survived = alive - Math.floor(voters / 2) - 1
+  const margin = (count: number, silent: number): number => count - silent - Math.floor(count / 2) - 1
+  const silentIn = (ids: readonly NodeId[]): number => silentVoters.filter(({ id }) => ids.includes(id)).length
+  const survived =
+    jointVoters === null
+      ? margin(voters, silentVoters.length)
+      : Math.min(...jointVoters.map(ids => margin(ids.length, silentIn(ids))))
   const failures =
     survived < 0 ? 'has no majority' : `survives ${survived || 'no'} ${survived > 1 ? 'failures' : 'failure'}`
   const gone = silentVoters.map(({ id, silentMs }) =>

@@ -1,7 +1,7 @@
 // Previews a membership change: computes its effect on fault tolerance without applying it.
 
 import type { MembershipChange, Plan } from '../../protocol/admin.ts'
-import type { MemberHealth } from '../../raft/member-health.ts'
+import type { MemberHealth } from '../../raft/interface.ts'
 import {
   type MembershipChangeLimits,
   validateMembership,

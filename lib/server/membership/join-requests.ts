@@ -16,6 +16,8 @@ export class JoinRequests {
   readonly #requests = new Map<NodeId, ReceivedJoinRequest>()
   /** Members that joined by their own request, and that no operator has added yet. */
   readonly #unclaimed = new Set<MemberKey>()
+  /** The addresses that members have reported, with a proof where one is needed. */
+  readonly #moves = new Map<MemberKey, { readonly address: string; readonly at: number }>()
 
   constructor(env: Env) {
     this.#env = env
@@ -41,6 +43,18 @@ export class JoinRequests {
     return [...this.#requests.values()]
       .map(({ at, ...request }) => ({ ...request, ageMs: now - at }))
       .filter(({ ageMs }) => ageMs <= freshMs)
+  }
+
+  addMove(key: MemberKey, address: string): void {
+    const now = this.#env.now()
+    for (const [other, { at }] of this.#moves) if (now - at > freshMs) this.#moves.delete(other)
+    this.#moves.set(key, { address, at: now })
+  }
+
+  /** Null if the member does not repeat its report any more. */
+  moveOf(key: MemberKey): string | null {
+    const move = this.#moves.get(key)
+    return move === undefined || this.#env.now() - move.at > freshMs ? null : move.address
   }
 
   /** True the first time that an operator adds a member that joined by its own request. */

@@ -213,6 +213,7 @@ export class MembershipService {
     const health = node.raft.status.memberHealth(this.#parts.env.now())
     return {
       joinRequest: this.#joinRequests.of(id),
+      reportedAddress: key => this.#joinRequests.moveOf(key),
       isAway: key => health.silentMs(key) > limits.silentMsMax,
       knowsReturnedMembers: node.voters.knowsReturnedMembers
     }
@@ -243,6 +244,9 @@ export class MembershipService {
       pending.obstacle = conditionFailed(unprovenText(request, membership))
       return
     }
+    const sender = 'incarnation' in request ? memberKey(request.id, request.incarnation) : null
+    if ('incarnation' in request && membership.members.some(({ key }) => key === sender))
+      this.#joinRequests.addMove(sender!, request.address)
     const wanted = targetMembership(request, membership, this.#viewFor(request, pending.node))
     if (wanted.kind === 'target') return this.#propose(pending, request, wanted.target)
     if (wanted.kind === 'awaits') {

@@ -17,6 +17,8 @@ export type TargetMembership =
 export interface MembershipRequestView {
   /** The latest join request for the id of the change, if there is one. */
   readonly joinRequest: JoinRequest | null
+  /** The address that the member has asked for lately; null for none. */
+  readonly reportedAddress: (key: MemberKey) => string | null
   /** The member has not answered for a while: another node may take its place. */
   readonly isAway: (key: MemberKey) => boolean
   /** All members can work with two incarnations of one id. */
@@ -92,10 +94,18 @@ function joined(joinRequest: JoinRequest, now: Membership, view: MembershipReque
   return wantedUnlessTaken(address, now, view, () => withLearner(now, joinRequest))
 }
 
+/** Members that have exchanged their addresses move in one change, once each of them has reported its new one. */
 function moved(member: Member, address: string, now: Membership, view: MembershipRequestView): TargetMembership {
   if (member.address === address) return done
-  const members = now.members.map(one => (one === member ? { ...one, address } : one))
-  return wantedUnlessTaken(address, now, view, () => ({ ...now, members }), member)
+  const moves = new Map([[member, address]])
+  for (const taken of moves.values()) {
+    for (const holder of now.members.filter(one => one.address === taken && !moves.has(one))) {
+      const next = view.reportedAddress(holder.key)
+      if (next === null || next === taken) return refused(`${taken} is the address of ${holder.id}`)
+      moves.set(holder, next)
+    }
+  }
+  return wanted({ ...now, members: now.members.map(one => ({ ...one, address: moves.get(one) ?? one.address })) })
 }
 
 function added(
@@ -147,10 +157,9 @@ function wantedUnlessTaken(
   address: string,
   now: Membership,
   view: MembershipRequestView,
-  target: () => Membership,
-  own: Member | null = null
+  target: () => Membership
 ): TargetMembership {
-  const taken = takenBy(address, now, view, own)
+  const taken = takenBy(address, now, view)
   return taken === null ? wanted(target()) : refused(taken)
 }
 
@@ -158,12 +167,11 @@ function wantedUnlessTaken(
 function takenBy(
   address: string,
   { members }: Membership,
-  { isAway, knowsReturnedMembers }: MembershipRequestView,
-  own: Member | null = null
+  { isAway, knowsReturnedMembers }: MembershipRequestView
 ): string | null {
-  const other = members.find(member => member.address === address && member !== own)
+  const other = members.find(member => member.address === address)
   if (other === undefined) return null
-  const mayShare = own === null && knowsReturnedMembers && isAway(other.key)
+  const mayShare = knowsReturnedMembers && isAway(other.key)
   return mayShare ? null : `${address} is the address of ${other.id}`
 }
 

@@ -1,7 +1,7 @@
 // `--cluster dns:NAME`: finds the members by DNS, so that all nodes can have the same options.
 //
 // SRV records name each member and its port: `n1.db.example` is the member n1. A name without them is asked for its
-// addresses, and 10.0.0.1 is the member 10-0-0-1. Here a node finds its own id and address; `server/membership/dns-place.ts` decides
+// addresses, and 10.0.0.1 is the member 10-0-0-1. Here a node finds its own id and address; `life-cycle/discovery.ts` decides
 // which cluster it belongs to.
 import { promises as dns } from 'node:dns'
 import { existsSync } from 'node:fs'

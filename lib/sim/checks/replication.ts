@@ -21,6 +21,8 @@ export class ReplicationChecks {
     }
     const { id, node } = leader.node
     const { status } = node!.raft
+    // The leader knows nothing of a member that it has forgotten and admitted again.
+    for (const peer of leader.matches.keys()) if (!status.peers.includes(peer)) leader.matches.delete(peer)
     for (const peer of status.peers) {
       const match = status.match(peer)
       const known = leader.matches.get(peer)

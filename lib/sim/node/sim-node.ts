@@ -1,26 +1,26 @@
-// A simulated node: a disk that survives restarts, the process on it with the production runtime, and the endpoint for clients.
+// A simulated node: a disk that survives restarts, the process on it with the production life cycle, and the endpoint for clients.
 
 import { AssertionError } from '../../base/assert.ts'
-import { isDiskFull } from '../../base/disk-full.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
-import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { MemoryNet, type MemoryNetwork } from '../../network/memory-net.ts'
-import { Counters } from '../../node/counters.ts'
 import type { DiskSpaceReading } from '../../node/health/disk-space.ts'
 import { defaultPriority } from '../../node/health/leadership-transfer.ts'
 import { type NodeLimits, nodeLimits } from '../../node/limits.ts'
 import type { Node } from '../../node/node.ts'
-import { type NodeRuntime, openNodeRuntime } from '../../node/run/node-runtime.ts'
-import type { NodeRuntimeParts } from '../../node/run/node-runtime-parts.ts'
+import { type NodeLog, silentLog } from '../../node/run/log.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { BeginLog } from '../../node/run/node-runtime-parts.ts'
 import type { RaftCore } from '../../raft/core.ts'
-import { type ChainedLogId, type MemberKey, type Membership, memberKey, type NodeId } from '../../raft/types.ts'
+import { type ChainedLogId, type MemberKey, memberKey, type NodeId } from '../../raft/types.ts'
 import type { ClientService } from '../../server/clients/client-service.ts'
 import type { ClientServiceParts } from '../../server/clients/client-service-parts.ts'
+import type { Phase } from '../../server/life-cycle/phases.ts'
+import { type RunParts, Supervisor, type SupervisorOptions } from '../../server/life-cycle/supervisor.ts'
+import type { DnsResolver } from '../../server/options/dns-cluster.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import { readIndexedBlock } from '../../storage/log/block-index.ts'
-import { OpenError } from '../../storage/log/errors.ts'
 import type { Log } from '../../storage/log/log.ts'
 import { bitRotKinds } from '../disk/bit-rot.ts'
 import type { SimDisk } from '../disk/disk.ts'
@@ -45,12 +45,13 @@ export interface SimNodeParts {
   /** Addresses of all initial nodes. */
   readonly cluster: ReadonlyMap<NodeId, string>
   readonly secret: Uint8Array
-  /** Opens each run, for nodes that find their cluster by themselves. Absent: `cluster` and `comeBack` say where they belong. */
-  readonly open?: (parts: NodeRuntimeParts) => Promise<NodeRuntime>
-  /** Whom the node admits as a leader. Absent: everybody. */
+  /** Options that differ from those above, for example a name in DNS. */
+  readonly options?: Partial<SupervisorOptions>
+  readonly resolver?: (env: Env) => DnsResolver
+  /** Absent: a new cluster begins empty. */
+  readonly beginLog?: BeginLog
+  /** Whom the node admits as a leader. Absent: only those that an operator has added. */
   readonly admission?: Pick<ClientServiceParts, 'isProvenJoin' | 'needsProofOfMoves'>
-  /** Id of the cluster, once it is bootstrapped. */
-  readonly clusterId: () => string
   readonly world: Scheduler
   readonly memoryNetwork: MemoryNetwork
   readonly disk: SimDisk
@@ -75,13 +76,21 @@ export interface SimNodeParts {
   readonly fail: (error: Error) => void
 }
 
-/** After so many disk errors within `failureWindowMs` the process exits, as in production. */
-const failuresMax = 3
-const failureWindowMs = 60_000
 /** Delay of a restart after a full disk. These restarts are not limited. */
 const fullDiskRetryMs = 1_000
-const joinRetryMs = 200
-const emptyMembership: Membership = { voters: [], outgoing: null, learners: [], members: [] }
+const operatorLooksMs = 200
+const operatorAdmits = { isProvenJoin: () => false }
+
+/** The options of a simulated node that has only a list of members and a secret. */
+export const usualNodeOptions = {
+  dataDir: '/data',
+  join: [],
+  dnsCluster: null,
+  waitForInit: false,
+  learner: false,
+  oldPeerSecret: null,
+  tls: null
+}
 
 /** Whether the cluster has admitted this incarnation. If not, requests its admission. */
 export type AdmitMember = (incarnation: string) => boolean
@@ -91,7 +100,8 @@ export class SimNode {
   readonly host: string
   readonly random: Random
   readonly disk: SimDisk
-  readonly parts: SimNodeParts
+  /** A change takes effect at the next start. */
+  parts: SimNodeParts
   /** Limits of the node without faults. */
   readonly usualLimits: NodeLimits
   /** Those in force; may be changed while it runs. */
@@ -103,6 +113,9 @@ export class SimNode {
   /** The running process; null if there is none. */
   processRun: ProcessRun | null = null
   env: Env | null = null
+  supervisor: Supervisor | null = null
+  /** Why the last process has exited by itself; null if it has not. */
+  exitReason: Error | null = null
   /** Null while the process opens its disk, waits for the bootstrap or restarts the node. */
   runtime: NodeRuntime | null = null
   machine: ExecutionRecorder | null = null
@@ -117,13 +130,11 @@ export class SimNode {
   /** Member key of the present incarnation; empty until it is known. */
   key: MemberKey = ''
   #clientService: ClientService | null = null
-  #faultTimes: number[] = []
-  /** As in a server, they outlive the runs of one process. */
-  #counters = new Counters()
+  /** The machine of the run that is being opened. */
+  #recorder: ExecutionRecorder | null = null
+  #isRestartDue = false
   #effectsLeft = 0
   #died: () => void = () => {}
-  /** Admits the node when its disk is empty; null for an initial node. */
-  #admit: AdmitMember | null = null
 
   constructor(parts: SimNodeParts) {
     this.id = parts.id
@@ -160,27 +171,49 @@ export class SimNode {
     return this.runtime?.metadataStore.metadata.bootNumber ?? 0
   }
 
-  /** Starts the process. If it still runs, its earlier disk errors no longer count. */
-  start(): void {
-    this.#faultTimes = []
-    if (this.processRun !== null || this.diskLost) return
-    const { world, memoryNetwork, address, admission, warn } = this.parts
-    this.#effectsLeft = 0
-    this.processRun = new ProcessRun(this.host)
-    this.env = world.env(this.processRun, this.random)
-    const report = (line: string): void => warn(this, line)
-    this.#clientService = openClientEndpoint(this, this.env, memoryNetwork, address, report, admission)
-    this.#counters = new Counters()
-    this.#open(this.processRun, this.env)
+  /** The host of its connections as a client of other nodes, which the checks of messages between nodes must not see. */
+  get clientHost(): string {
+    return `${this.host} as a client`
   }
 
-  /** Replaces a lost node by one with an empty disk and a new incarnation. Calls `admit` until it returns true. */
+  /** Starts the process. One that still runs is started once more if earlier disk errors make it exit. */
+  start(): void {
+    this.#isRestartDue = this.processRun !== null
+    if (this.processRun !== null || this.diskLost) return
+    const { world, memoryNetwork, address, admission = operatorAdmits, warn } = this.parts
+    const processRun = new ProcessRun(this.host)
+    this.#effectsLeft = 0
+    this.exitReason = null
+    this.processRun = processRun
+    this.env = world.env(processRun, this.random)
+    const report = (line: string): void => warn(this, line)
+    this.#clientService = openClientEndpoint(this, this.env, memoryNetwork, address, report, admission)
+    this.supervisor = this.#supervise(processRun, this.env)
+    world.hasSettled = true
+    this.supervisor.start().catch((error: Error) => this.#ended(processRun, error))
+  }
+
+  /** Replaces a lost node by one with an empty disk and a new incarnation. An operator calls `admit` until it returns true. */
   comeBack(admit: AdmitMember): void {
-    this.#admit = admit
     this.diskLost = false
     // Excuses the promises of the lost disk until the new one holds the data again.
     this.damaged = true
     this.start()
+    const look = (): void => {
+      const isWaiting = this.supervisor?.phase.name === 'joining'
+      if (this.diskLost || this.durable.metadata?.clusterId != null || (isWaiting && admit(this.durable.incarnation)))
+        return
+      this.parts.world.after(operatorLooksMs, null, look)
+    }
+    look()
+  }
+
+  /** SIGTERM: the process accepts no further connections, stops in order and exits. */
+  async stop(): Promise<void> {
+    const { processRun, supervisor } = this
+    this.parts.memoryNetwork.unlisten(this.host)
+    await supervisor?.stop()
+    if (this.processRun === processRun) this.crash('killed')
   }
 
   /** Ends the process at once: SIGKILL or a power failure. */
@@ -191,11 +224,14 @@ export class SimNode {
     const { settings } = this.disk
     settings.powerCut = death !== 'killed'
     settings.tornChance = death === 'torn' ? 1 : 0.1
-    if (death === 'killed') this.parts.memoryNetwork.kill(this.host)
-    else this.parts.memoryNetwork.powerOff(this.host)
+    for (const host of [this.host, this.clientHost]) {
+      if (death === 'killed') this.parts.memoryNetwork.kill(host)
+      else this.parts.memoryNetwork.powerOff(host)
+    }
     this.disk.crash(below => this.random.below(below))
     this.processRun = null
     this.env = null
+    this.supervisor = null
     this.runtime = null
     this.machine = null
     this.#clientService = null
@@ -210,13 +246,11 @@ export class SimNode {
 
   /** Ends the run of the node; the next one begins in the same process, `ms` later. False where none runs. */
   endRun(ms: number): boolean {
-    const { node, processRun } = this
-    if (node === null || processRun === null || node.run.hasEnded) return false
+    const { runtime, processRun } = this
+    if (runtime === null || processRun === null || runtime.node.run.hasEnded) return false
     // An event of the process, so that the checks see the log as it is at the end.
-    this.parts.world.after(0, processRun, () => node.stop())
-    this.parts.world.after(ms, processRun, () => {
-      if (this.node === node) this.#restart(processRun)
-    })
+    this.parts.world.after(0, processRun, () => runtime.node.stop())
+    this.parts.world.after(ms, processRun, () => this.supervisor?.restart(runtime, 'conversion'))
     return true
   }
 
@@ -241,35 +275,75 @@ export class SimNode {
     return this.disk.injectBitRot(kind, below => this.random.below(below)) !== null
   }
 
-  /** Opens the disk and starts a run of the node. */
-  #open(processRun: ProcessRun, env: Env): void {
-    const {
-      memoryNetwork,
-      address,
-      cluster,
-      secret,
-      disk,
-      warn,
-      fail,
-      world,
-      coreCreated,
-      leaseReads = false,
-      open = openNodeRuntime
-    } = this.parts
-    const mounted = disk.mount(env)
-    let recorder: ExecutionRecorder | null = null
-    let isEnding = false
-    /** Ends this run once; like the server, only after all of it is open. */
-    const end = (how: () => void): void => {
-      if (isEnding) return
-      isEnding = true
-      if (this.runtime === null) void opening.then(how, () => {})
-      else how()
+  #supervise(processRun: ProcessRun, env: Env): Supervisor {
+    const { world, memoryNetwork, address, resolver, warn } = this.parts
+    // The callbacks of promises run before the next event only where the process says that it awaits some.
+    const settling = (wake: () => void) => (): void => {
+      world.hasSettled = true
+      wake()
     }
-    const opening = open({
+    const awaitingEnv: Env = {
+      ...env,
+      after: (ms, wake) => env.after(ms, settling(wake)),
+      defer: turn => env.defer(settling(turn))
+    }
+    const clientNet = new MemoryNet(memoryNetwork, awaitingEnv, this.clientHost)
+    const isAlive = (): boolean => !processRun.over
+    const log: NodeLog = {
+      ...silentLog,
+      info: facts => {
+        if (isAlive() && 'event' in facts && facts.event === 'snapshot') this.snapshots++
+      },
+      error: facts => {
+        if (!isAlive() || !('err' in facts)) return
+        this.failures++
+        this.#report(facts.err as Error)
+      }
+    }
+    return new Supervisor({
+      env: awaitingEnv,
+      options: this.#options,
+      log,
+      warn: line => warn(this, line),
+      clientNet: () => clientNet,
+      ownAddress: () => address,
+      resolver: resolver?.(awaitingEnv),
+      prepareRun: () => Promise.resolve(this.#runParts(env)),
+      checkFounder: () => {},
+      markRemoved: () => {},
+      waitForSpace: () => new Promise(resolve => awaitingEnv.after(fullDiskRetryMs, resolve)),
+      changed: phase => {
+        try {
+          if (isAlive()) this.#phaseChanged(processRun, phase)
+        } catch (error) {
+          // The first checks of a run may already find a violation.
+          this.parts.fail(error as Error)
+        }
+      },
+      ended: error => this.#ended(processRun, error)
+    })
+  }
+
+  get #options(): SupervisorOptions {
+    const { id, address: advertise, cluster, secret: peerSecret, leaseReads = false } = this.parts
+    return {
+      ...usualNodeOptions,
+      id,
+      advertise,
+      cluster,
+      peerSecret,
+      priority: this.priority,
+      leaseReads,
+      ...this.parts.options
+    }
+  }
+
+  #runParts(env: Env): RunParts {
+    const { memoryNetwork, disk, world, coreCreated, beginLog } = this.parts
+    const mounted = disk.mount(env)
+    return {
       env,
       net: new MemoryNet(memoryNetwork, env, this.host),
-      options: { id: this.id, cluster, advertise: address, peerSecret: secret, priority: this.priority, leaseReads },
       dataDirectory: mounted,
       createMachine: (name, use) => {
         const { hasAmpleSpace } = mounted
@@ -279,109 +353,45 @@ export class SimNode {
         if (use === 'restore') return created
         // The key must be known before the first message.
         this.key = memberKey(this.id, disk.view.incarnation)
-        recorder = created
+        this.#recorder = created
         return created
       },
+      ...(beginLog && { beginLog }),
       limits: this.limits,
-      counters: this.#counters,
       diskSpace: (): DiskSpaceReading => spaceOf(disk.settings, world.now),
-      ...(this.#admit !== null && { join: incarnation => this.#join(env, incarnation) }),
-      bootstrapProgress: () => {},
       changed: () => this.#clientService?.broadcastWelcome(),
-      failed: error =>
-        end(() => {
-          if (error instanceof OpenError && error.fault === 'copied') this.#openFailed(processRun, error)
-          else this.#failed(processRun, error)
-        }),
-      stateReplaced: () =>
-        end(() => {
-          if (!processRun.over) this.snapshots++
-          this.#restart(processRun)
-        }),
-      directoryOutdated: () => end(() => this.#restart(processRun)),
-      warn: line => warn(this, line),
-      coreCreated,
-      halt: new AbortController().signal
-    })
-    opening
-      .then(
-        runtime => this.#opened(processRun, runtime, recorder!),
-        (error: Error) => this.#openFailed(processRun, error)
-      )
-      // The first checks of a run may already find a violation.
-      .catch(fail)
+      coreCreated
+    }
   }
 
-  /** Requests admission until it is granted, like `stretto start --join`. */
-  #join(env: Env, incarnation: string): Promise<BootstrappedCluster> {
-    const { clusterId } = this.parts
-    return new Promise(resolve => {
-      const requestAdmission = (): void => {
-        if (this.#admit!(incarnation)) resolve({ clusterId: clusterId(), membership: emptyMembership })
-        else env.after(joinRetryMs, requestAdmission)
-      }
-      requestAdmission()
-    })
-  }
-
-  #opened(processRun: ProcessRun, runtime: NodeRuntime, recorder: ExecutionRecorder): void {
-    if (processRun.over) return
-    // What keeps a node in its cluster works with promises.
-    processRun.awaits = this.parts.open !== undefined
+  #phaseChanged(processRun: ProcessRun, phase: Phase<NodeRuntime>): void {
+    processRun.awaits = phase.name !== 'serving'
+    const runtime = 'run' in phase ? phase.run : null
+    if (runtime === this.runtime) return
     this.runtime = runtime
-    this.machine = recorder
+    this.machine = runtime && this.#recorder
+    if (runtime === null) return this.parts.runEnded(this)
     const { base, ends } = logOf(this.disk.view)
     this.parts.runStarted(this, base, ends)
     this.#clientService?.broadcastWelcome()
   }
 
-  /**
-   * A full disk restarts the node later. A disk that cannot be used, or an incarnation that the cluster has replaced, ends
-   * the process with a log line.
-   */
-  #openFailed(processRun: ProcessRun, error: Error): void {
+  /** The process exits. */
+  #ended(processRun: ProcessRun, error: Error): void {
     if (processRun.over) return
-    if (this.#isBug(error)) return this.parts.fail(error)
-    if (isDiskFull(error)) return this.#failed(processRun, error)
-    this.parts.warn(this, error.message)
-    if (error instanceof StrettoError && error.message.includes('members replace')) this.diskLost = true
+    const isRestarted = this.#isRestartDue
+    this.exitReason = error
+    this.#report(error)
     this.crash('killed')
-  }
-
-  /** Handles an error that ended the run: a disk error restarts the node, up to a limit; a bug ends the simulation. */
-  #failed(processRun: ProcessRun, error: Error): void {
-    if (processRun.over) return
-    if (this.#isBug(error)) return this.parts.fail(error)
-    this.parts.warn(this, error.message)
-    const { now } = this.parts.world
-    this.failures++
-    if (isDiskFull(error)) return this.#restart(processRun, fullDiskRetryMs)
-    this.#faultTimes = [...this.#faultTimes.filter(at => now - at < failureWindowMs), now]
-    this.#restart(processRun)
+    if (isRestarted) this.start()
   }
 
   /** Some errors never come from a disk, a connection or a peer, and damage never from a disk without a fault. */
-  #isBug(error: Error): boolean {
-    if ([AssertionError, Violation, TypeError, RangeError, ReferenceError].some(kind => error instanceof kind))
-      return true
-    return error instanceof StrettoError && error.code === 'CORRUPT' && !this.damaged && !this.disk.hasFailed
-  }
-
-  #restart(processRun: ProcessRun, afterMs = 0): void {
-    if (processRun.over) return
-    const { runtime } = this
-    this.runtime = null
-    this.machine = null
-    this.parts.runEnded(this)
-    processRun.awaits = true
-    const restart = (): void => {
-      if (processRun.over || this.env === null) return
-      if (this.#faultTimes.length >= failuresMax) this.crash('killed')
-      else this.#open(processRun, this.env)
-    }
-    const closed = (): void => void this.parts.world.after(afterMs, processRun, restart)
-    if (runtime === null) closed()
-    else void runtime.close().then(closed)
+  #report(error: Error): void {
+    const isBug = [AssertionError, Violation, TypeError, RangeError, ReferenceError].some(kind => error instanceof kind)
+    const isCorrupt = error instanceof StrettoError && error.code === 'CORRUPT'
+    if (isBug || (isCorrupt && !this.damaged && !this.disk.hasFailed)) this.parts.fail(error)
+    else this.parts.warn(this, error.message)
   }
 }
 

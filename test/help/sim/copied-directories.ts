@@ -154,7 +154,6 @@ export class CopiedDirectories {
   #addMachine(id: NodeId, host: string): SimNode {
     const { world } = this
     const disk = new SimDisk({ random: part => world.random(`disk ${host} ${part}`), now: () => world.now })
-    const clusterId = (): string => this.machine('n1').runtime?.metadataStore.metadata.clusterId ?? ''
     const node = new SimNode({
       id,
       host,
@@ -171,8 +170,7 @@ export class CopiedDirectories {
       fail: error => (this.#broken ??= error),
       coreCreated: () => {},
       cluster: this.#cluster,
-      secret,
-      clusterId
+      secret
     })
     this.#machines.set(host, node)
     return node

@@ -49,13 +49,14 @@ async function openWithout(before: Membership, after: Membership, fault: Error |
       return fromMemoryMachine(new Tally(), stateFile, env)
     },
     net: {} as Net,
-    bootstrapProgress: () => {},
+    enterCluster: () => Promise.reject(new Error('the directory has a cluster')),
+    listsOtherCluster: () => Promise.resolve(false),
+    wantedVoters: null,
     changed: () => {},
     failed: () => {},
     stateReplaced: () => {},
     directoryOutdated: () => {},
-    warn: () => {},
-    halt: new AbortController().signal
+    warn: () => {}
   })
 }
 

@@ -25,9 +25,9 @@ export async function scenario(): Promise<void> {
   lift()
   b.start()
   await scene.pass(10_000)
-  check(b.processRun === null, 'IS5', () => `${b.id} is accepted without its disk`)
-  const isLogged = scene.lines.some(line => line.startsWith(`${b.id}: `) && line.includes('members replace'))
-  check(isLogged, 'IX2', () => `${b.id} logs no instructions: ${scene.lines.join('; ')}`)
+  check(b.node === null, 'IS5', () => `${b.id} is accepted without its disk`)
+  const [reason = ''] = b.supervisor!.reasons
+  check(reason.startsWith('waiting to be admitted'), 'IB2', () => `${b.id} says: ${reason}`)
   check(c.node!.raft.status.role !== 'leader', 'IS1', () => `${c.id} leads without a majority`)
   scene.cluster.links.heal()
   await scene.elect([a, c])

@@ -94,7 +94,7 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
       ? redundancyText(
           voters.map(({ member }) => member),
           gone,
-          own.differing
+          own
         )
       : null,
     tolerates: isComplete ? voters.length - gone.length - (Math.floor(voters.length / 2) + 1) : null

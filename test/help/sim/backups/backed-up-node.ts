@@ -1,14 +1,16 @@
-// A simulated node with a continuous backup: the production runtime, uploader and restore on a simulated disk.
+// A simulated node with a continuous backup: the production life cycle, uploader and restore on a simulated disk.
 
 import type { Env } from '../../../../lib/base/env.ts'
 import { toPromise } from '../../../../lib/base/process/to-promise.ts'
 import { MemoryNet, type MemoryNetwork } from '../../../../lib/network/memory-net.ts'
 import { nodeLimits } from '../../../../lib/node/limits.ts'
-import { type NodeRuntime, openNodeRuntime } from '../../../../lib/node/run/node-runtime.ts'
+import { silentLog } from '../../../../lib/node/run/log.ts'
+import type { NodeRuntime } from '../../../../lib/node/run/node-runtime.ts'
 import type { BeginLog } from '../../../../lib/node/run/node-runtime-parts.ts'
 import type { StateDisk } from '../../../../lib/offline/state-folder.ts'
 import { readPageContent } from '../../../../lib/protocol/kv/read-page.ts'
 import type { CommandOwner } from '../../../../lib/protocol/record.ts'
+import { type RunParts, Supervisor } from '../../../../lib/server/life-cycle/supervisor.ts'
 import type { CopyPace } from '../../../../lib/server/maintenance/copy-pace.ts'
 import { beginLogFromCopy } from '../../../../lib/server/maintenance/copy-start.ts'
 import { CopyUploader } from '../../../../lib/server/maintenance/copy-uploader.ts'
@@ -16,6 +18,7 @@ import { everything } from '../../../../lib/sim/checks/replica-contents.ts'
 import { type MountedDisk, SimDisk } from '../../../../lib/sim/disk/disk.ts'
 import { latinTextOf } from '../../../../lib/sim/latin-text.ts'
 import { keyValueMachines, type SimMachine } from '../../../../lib/sim/node/machines.ts'
+import { usualNodeOptions } from '../../../../lib/sim/node/sim-node.ts'
 import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
 import { ProcessRun, type Scheduler } from '../../../../lib/sim/world/scheduler.ts'
 import type { ScanPage } from '../../../../lib/state/state-machine.ts'
@@ -94,7 +97,7 @@ export class BackedUpNode {
       completed: () => {}
     })
     this.uploader.start()
-    this.#open(env)
+    this.#supervise(env)
   }
 
   crash(): void {
@@ -127,25 +130,42 @@ export class BackedUpNode {
     this.warnings.push(line)
   }
 
-  #open(env: Env): void {
-    const { network, bucket, pace, wallTime } = this.#shared
-    const { id, host, cluster, manualStart } = this.parts
+  #supervise(env: Env): void {
+    const { id, host, cluster } = this.parts
+    const net = new MemoryNet(this.#shared.network, env, host)
+    const advertise = cluster.get(id)!
+    const failed = (error: Error): void => void (this.failure = error)
+    const supervisor = new Supervisor({
+      env,
+      options: { ...usualNodeOptions, id, cluster, advertise, peerSecret: null },
+      log: { ...silentLog, error: facts => failed((facts as { err: Error }).err) },
+      warn: line => this.#warn(line),
+      clientNet: () => net,
+      ownAddress: () => advertise,
+      prepareRun: () => Promise.resolve(this.#runParts(env, net, reason => supervisor.restores(reason))),
+      checkFounder: () => {},
+      markRemoved: () => {},
+      waitForSpace: () => Promise.resolve(),
+      changed: phase => {
+        this.runtime = supervisor.runtime
+        this.waitReason = phase.name === 'restoring' ? phase.reason : ''
+      },
+      ended: failed
+    })
+    env.defer(() => void supervisor.start().catch(failed))
+  }
+
+  #runParts(env: Env, net: MemoryNet, waits: (reason: string) => void): RunParts {
+    const { bucket, pace, wallTime } = this.#shared
+    const { id, manualStart } = this.parts
     const mounted = this.disk.mount(env)
     const halt = new AbortController().signal
     const warn = (line: string): void => this.#warn(line)
     const [store, disk] = [bucket.connect(env, halt), stateDiskOf(mounted, env)]
-    const waits = (reason: string): void => void (this.waitReason = reason)
     const options = { restoreFromCopy: true }
-    const reopen = (): void =>
-      void opening.then(async runtime => {
-        this.runtime = null
-        await runtime.close()
-        this.#open(env)
-      })
-    const opening = openNodeRuntime({
+    return {
       env,
-      net: new MemoryNet(network, env, host),
-      options: { id, cluster, advertise: cluster.get(id)!, peerSecret: null },
+      net,
       dataDirectory: mounted,
       beginLog:
         manualStart?.(disk) ?? beginLogFromCopy({ env, store, disk, options, pace, wallTime, warn, waits, halt }),
@@ -163,17 +183,7 @@ export class BackedUpNode {
         return made.machine
       },
       limits: { ...nodeLimits, flushAfterMs: 1_000, logBytesMax: 6_000, hashRecords: 20 },
-      bootstrapProgress: () => {},
-      changed: () => {},
-      failed: error => void (this.failure = error),
-      stateReplaced: reopen,
-      directoryOutdated: reopen,
-      warn,
-      halt
-    })
-    opening.then(
-      runtime => void (this.runtime = runtime),
-      (error: Error) => void (this.failure = error)
-    )
+      changed: () => {}
+    }
   }
 }

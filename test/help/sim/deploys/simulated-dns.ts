@@ -25,7 +25,8 @@ export class SimulatedDns {
   readonly cluster: DnsCluster
   readonly #now: () => number
   readonly #random: Random
-  #records: DnsRecord[] = []
+  readonly #records: DnsRecord[] = []
+  readonly #healthy: DnsRecord[] = []
 
   constructor(now: () => number, random: Random, members: number) {
     this.#now = now
@@ -46,16 +47,27 @@ export class SimulatedDns {
 
   /** The machine starts. */
   add(number: number): void {
-    const from = this.#now() + this.#random.below(publishedMsMax)
-    this.#records.push({ name: this.#nameOf(number), from, until: Number.POSITIVE_INFINITY })
+    this.#publish(this.#records, number, true)
   }
 
   /** The machine is gone. */
   remove(number: number): void {
+    this.#publish(this.#records, number, false)
+    this.setHealthy(number, false)
+  }
+
+  /** While any machine is healthy, DNS lists only those that are. */
+  setHealthy(number: number, isHealthy: boolean): void {
+    this.#publish(this.#healthy, number, isHealthy)
+  }
+
+  #publish(records: DnsRecord[], number: number, isListed: boolean): void {
     const name = this.#nameOf(number)
-    for (const record of this.#records) {
-      if (record.name === name) record.until = Math.max(record.from, this.#now() + this.#random.below(publishedMsMax))
-    }
+    const open = records.find(record => record.name === name && record.until === Number.POSITIVE_INFINITY)
+    if ((open !== undefined) === isListed) return
+    const at = this.#now() + this.#random.below(publishedMsMax)
+    if (open === undefined) records.push({ name, from: at, until: Number.POSITIVE_INFINITY })
+    else open.until = Math.max(open.from, at)
   }
 
   /** The resolver of one node. */
@@ -63,9 +75,11 @@ export class SimulatedDns {
     const cachedMs = random.below(cachedMsMax)
     const look = (): string[] => {
       const at = this.#now() - cachedMs
-      const oldest = this.#now() - publishedMsMax - cachedMsMax
-      this.#records = this.#records.filter(({ until }) => until > oldest)
-      const found = this.#records.filter(({ from, until }) => from <= at && at < until).map(({ name }) => name)
+      const listed = (records: readonly DnsRecord[]): string[] => [
+        ...new Set(records.filter(({ from, until }) => from <= at && at < until).map(({ name }) => name))
+      ]
+      const healthy = listed(this.#healthy)
+      const found = healthy.length > 0 ? healthy : listed(this.#records)
       return found.toSorted(() => random.below(3) - 1)
     }
     const pass = (): Promise<void> => new Promise(resolve => env.after(1 + random.below(20), resolve))

@@ -1,0 +1,74 @@
+// The input and the output of a bootstrap while it waits: the plan that it follows, and the survey of what the others answer.
+import type { BootstrapStatus, InitCall } from '../protocol/peer.ts'
+import type { NodeId } from '../raft/types.ts'
+
+/** Who is to create the cluster if there is none. It may change while the node waits. */
+export interface BootstrapPlan {
+  /** Id -> address, the same on every node; empty while they are not known. This node need not be among them. */
+  readonly founders: ReadonlyMap<NodeId, string>
+  /** The further addresses that the options or DNS name. */
+  readonly others: readonly string[]
+  /** An operator has written the ids, so a member with another id at a founder's address is of another cluster. */
+  readonly hasFixedIds: boolean
+  /** The node only asks and answers, and sends no report. */
+  readonly awaitsInit: boolean
+  /** The last `stretto init` that this node knows of. */
+  readonly init: InitCall | null
+  /** The number of voters that the cluster is to reach, if that is more than the founders. */
+  readonly wantedVoters?: number
+}
+
+/** What the addresses have answered so far. */
+export interface BootstrapSurvey {
+  /** The clusters that answer now. */
+  readonly clusters: readonly FoundCluster[]
+  /** The addresses that do not answer, with the time since when. */
+  readonly silent: readonly { readonly address: string; readonly since: number }[]
+  /** What keeps a cluster from being created. */
+  readonly waiting: readonly AwaitedNode[]
+  /** The latest `stretto init` that another node has passed on. */
+  readonly init: InitCall | null
+}
+
+export interface FoundCluster {
+  readonly clusterId: string
+  readonly addresses: readonly string[]
+}
+
+export interface AwaitedNode {
+  /** The id of a founder, or another address. */
+  readonly id: NodeId
+  readonly reason: string
+}
+
+/** The later of two calls. Calls at two nodes may have the same number; all nodes then choose the same one. */
+export function laterInit(one: InitCall | null, other: InitCall | null): InitCall | null {
+  if (one === null || other === null) return one ?? other
+  if (one.number !== other.number) return one.number > other.number ? one : other
+  return one.overruled.join() >= other.overruled.join() ? one : other
+}
+
+export function foundersOf({ founders }: BootstrapPlan): BootstrapStatus['list'] {
+  return [...founders].map(([id, address]) => ({ id, address })).toSorted(byNodeId)
+}
+
+export function byNodeId(a: { readonly id: NodeId }, b: { readonly id: NodeId }): number {
+  return a.id < b.id ? -1 : a.id > b.id ? 1 : 0
+}
+
+/** Describes the first difference of two cluster lists; null if they are equal. */
+export function listDifference(
+  id: NodeId,
+  list: BootstrapStatus['list'],
+  otherId: NodeId,
+  other: BootstrapStatus['list']
+): string | null {
+  const mine = new Map(list.map(node => [node.id, node.address]))
+  const theirs = new Map(other.map(node => [node.id, node.address]))
+  for (const node of new Set([...mine.keys(), ...theirs.keys()])) {
+    const here = mine.get(node) ?? 'nothing'
+    const there = theirs.get(node) ?? 'nothing'
+    if (here !== there) return `the cluster lists differ: ${node} is ${here} at ${id} and ${there} at ${otherId}`
+  }
+  return null
+}

@@ -1,0 +1,30 @@
+// The addresses of other nodes that the options of a node name, directly or through DNS.
+import type { Env } from '../../base/env.ts'
+import { DnsMembers, type DnsResolver, type FoundMember } from '../options/dns-cluster.ts'
+import type { DiscoveryOptions } from './discovery.ts'
+
+export class NamedAddresses {
+  /** By the last answer of DNS, without this node; empty if the options name no DNS name. */
+  inDns: readonly string[] = []
+  readonly #options: DiscoveryOptions
+  readonly #dns: DnsMembers | null
+
+  constructor(env: Pick<Env, 'now'>, options: DiscoveryOptions, resolver: DnsResolver | undefined) {
+    const { dnsCluster } = options
+    this.#options = options
+    this.#dns = dnsCluster && new DnsMembers(dnsCluster, resolver, undefined, () => env.now())
+  }
+
+  /** Without this node. */
+  get all(): readonly string[] {
+    const { advertise, cluster, join } = this.#options
+    return [...new Set([...cluster.values(), ...join, ...this.inDns])].filter(address => address !== advertise)
+  }
+
+  /** Reads DNS, and resolves with all members in it. Rejects if a query fails; `inDns` then stays as it is. */
+  async resolve(): Promise<readonly FoundMember[]> {
+    const found = (await this.#dns?.read()) ?? []
+    this.inDns = found.map(({ address }) => address).filter(address => address !== this.#options.advertise)
+    return found
+  }
+}

@@ -1,0 +1,320 @@
+// The life of a node as a state machine: a function of (life, event, now) that returns the next life and the actions to carry
+// out. It uses no clock, disk or network. `supervisor.ts` carries out the actions, in a real process and in the simulator.
+//
+// A node opens its data directory. If that belongs to no cluster, the node searches for one, and joins or creates it. Then it
+// serves. A run that ends is closed, and the next one opens the directory again. From any phase the node can stop or end.
+//
+// Invariants:
+// - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
+// - A node that has belonged to a cluster never searches again: an empty directory then means that its data are lost.
+// - Every phase but `serving` has at least one reason why the node is not ready.
+// - An event that does not belong to the phase is late, and changes nothing.
+import { AssertionError } from '../../base/assert.ts'
+import { isDiskFull } from '../../base/disk-full.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { BootstrappedCluster } from '../../network/bootstrap.ts'
+import type { BootstrapPlan, BootstrapSurvey } from '../../network/bootstrap-plan.ts'
+import { vanishedError } from '../../node/run/files-in-place.ts'
+import { OpenError } from '../../storage/log/errors.ts'
+import type { FoundMember } from '../options/dns-cluster.ts'
+import {
+  beginSearch,
+  type DiscoveryOptions,
+  planOf,
+  type Search,
+  searchReasons,
+  seedsOf,
+  withInit,
+  withSurvey
+} from './discovery.ts'
+
+export type LifeOptions = DiscoveryOptions & { readonly dataDir: string }
+
+export type Phase<Run> =
+  | { readonly name: 'opening'; readonly isFirst: boolean }
+  /** The node is no founder, or the founders are not known yet. */
+  | { readonly name: 'discovering'; readonly search: Search }
+  | { readonly name: 'awaiting-init'; readonly search: Search }
+  | { readonly name: 'bootstrapping'; readonly search: Search }
+  /** `search`: null if the options name the cluster. `obstacle`: the last refusal. */
+  | {
+      readonly name: 'joining'
+      readonly search: Search | null
+      readonly at: readonly string[]
+      readonly obstacle: string | null
+    }
+  /** The new cluster begins with a continuous backup, or waits to learn whether there is one. */
+  | { readonly name: 'restoring'; readonly reason: string }
+  | { readonly name: 'serving'; readonly run: Run }
+  /** The last run is being closed. `next` follows. */
+  | { readonly name: 'restarting'; readonly next: Extract<LifeAction<Run>, { kind: 'open' | 'await-space' }> }
+  | { readonly name: 'waiting-for-space' }
+  | { readonly name: 'stopping'; readonly run: Run | null }
+  /** `error`: null after an orderly stop. */
+  | { readonly name: 'ended'; readonly error: Error | null }
+
+export interface Life<Run> {
+  readonly phase: Phase<Run>
+  /** The data directory has belonged to a cluster. */
+  readonly hasCluster: boolean
+  readonly faultTimes: readonly number[]
+}
+
+/** Why a run ends without a fault; also the event in the log. */
+export type RestartCause = keyof typeof restartTexts
+
+export type LifeEvent<Run> =
+  | { readonly kind: 'no-cluster' }
+  | { readonly kind: 'resolved'; readonly members: readonly FoundMember[] }
+  | { readonly kind: 'unresolved'; readonly fault: string }
+  | { readonly kind: 'surveyed'; readonly survey: BootstrapSurvey }
+  | { readonly kind: 'init' }
+  | { readonly kind: 'agreed'; readonly cluster: BootstrappedCluster }
+  | { readonly kind: 'admitted'; readonly cluster: BootstrappedCluster }
+  | { readonly kind: 'refused'; readonly obstacle: string }
+  | { readonly kind: 'restoring'; readonly reason: string }
+  | { readonly kind: 'opened'; readonly run: Run }
+  | { readonly kind: 'open-failed'; readonly error: Error }
+  | { readonly kind: 'run-failed'; readonly run: Run; readonly error: Error }
+  | { readonly kind: 'restart'; readonly run: Run; readonly cause: RestartCause }
+  /** The node was removed from its cluster, or an option names another one. */
+  | { readonly kind: 'expelled'; readonly run: Run; readonly error: Error }
+  | { readonly kind: 'closed' }
+  | { readonly kind: 'space' }
+  /** The process was asked to end. `close` follows when the node has departed and its clients are gone. */
+  | { readonly kind: 'stop' }
+  | { readonly kind: 'close' }
+
+/** Each action names the events that answer it. */
+export type LifeAction<Run> =
+  /** `no-cluster`, then or instead `opened` or `open-failed`. */
+  | { readonly kind: 'open'; readonly afterMs: number }
+  /** `resolved` or `unresolved`. */
+  | { readonly kind: 'resolve'; readonly afterMs: number }
+  /** Any number of `surveyed`, and perhaps `agreed`. Replaces the last plan. */
+  | { readonly kind: 'bootstrap'; readonly plan: BootstrapPlan }
+  /** `admitted` or `refused`. `clusterId`: null for any. */
+  | {
+      readonly kind: 'join'
+      readonly at: readonly string[]
+      readonly clusterId: string | null
+      readonly afterMs: number
+    }
+  /** Stores the cluster in the data directory and ends the search; the opening continues. */
+  | { readonly kind: 'enter'; readonly cluster: BootstrappedCluster; readonly isNew: boolean }
+  /** Starts the services that need a run: perhaps `expelled`. */
+  | { readonly kind: 'serve'; readonly run: Run }
+  | { readonly kind: 'depart'; readonly run: Run }
+  /** Ends the search, the opening or the run: `closed`. */
+  | { readonly kind: 'close' }
+  /** `space`. */
+  | { readonly kind: 'await-space' }
+  | { readonly kind: 'log-restart'; readonly cause: RestartCause; readonly text: string }
+  | { readonly kind: 'log-fault'; readonly error: Error }
+
+export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
+
+/** The node ends after this many faults within `faultWindowMs`. A full disk does not count. */
+const faultsMax = 3
+const faultWindowMs = 60_000
+/** The pause before the next attempt if the disk still fails when the data are opened again. */
+const reopenMs = 1_000
+/** DNS is read again while the node searches, since a machine may be replaced before the cluster exists. */
+const resolveEveryMs = 1_000
+const joinRetryMs = 500
+
+export const restartTexts = {
+  snapshot: 'replaced the state by a snapshot of the leader, or by one built from the log',
+  outdated: 'starts again, to catch up with what another copy of this data directory has done',
+  conversion: 'starts again, since there is enough space now to convert the state of the older version'
+}
+
+export function beginLife<Run>(): Transition<Run> {
+  return [
+    { phase: { name: 'opening', isFirst: true }, hasCluster: false, faultTimes: [] },
+    { kind: 'open', afterMs: 0 }
+  ]
+}
+
+export function advanceLife<Run>(
+  options: LifeOptions,
+  life: Life<Run>,
+  event: LifeEvent<Run>,
+  now: number
+): Transition<Run> {
+  const { phase } = life
+  if (phase.name === 'ended') return [life]
+  if (phase.name === 'stopping') return whileStopping<Run>(life, phase.run, event)
+  if (event.kind === 'stop') {
+    if (phase.name !== 'serving') return enter<Run>(life, { name: 'stopping', run: null })
+    return enter(life, { name: 'stopping', run: phase.run }, { kind: 'depart', run: phase.run })
+  }
+  switch (phase.name) {
+    case 'serving':
+      return whileServing(life, phase.run, event, now)
+    case 'restarting':
+      if (event.kind !== 'closed') return [life]
+      return enter(life, phase.next.kind === 'open' ? reopening : { name: 'waiting-for-space' }, phase.next)
+    case 'waiting-for-space':
+      return event.kind === 'space' ? enter(life, reopening, { kind: 'open', afterMs: 0 }) : [life]
+    case 'opening':
+    case 'restoring':
+      return whileOpening(options, life, event, now)
+    default:
+      return whileSearching(options, life, phase, event, now)
+  }
+}
+
+/** Why the node does not serve in this phase; empty if its run decides that. */
+export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): readonly string[] {
+  switch (phase.name) {
+    case 'serving':
+      return []
+    case 'opening':
+    case 'restarting':
+      return ['opening the data directory']
+    case 'joining':
+      return [
+        `waiting to be admitted to the cluster at ${phase.at.join(', ')}${phase.obstacle === null ? '' : `: ${phase.obstacle}`}`
+      ]
+    case 'restoring':
+      return [phase.reason]
+    case 'waiting-for-space':
+      return ['the disk is full, and the node waits for free space']
+    case 'stopping':
+      return ['the node stops']
+    case 'ended':
+      return [phase.error === null ? 'the node stops' : errorText(phase.error)]
+    default:
+      return searchReasons(options, phase.search)
+  }
+}
+
+const reopening = { name: 'opening', isFirst: false } as const
+
+function enter<Run>(life: Life<Run>, phase: Phase<Run>, ...actions: LifeAction<Run>[]): Transition<Run> {
+  return [{ ...life, phase }, ...actions]
+}
+
+function end<Run>(life: Life<Run>, error: Error, ...actions: LifeAction<Run>[]): Transition<Run> {
+  return enter(life, { name: 'ended', error }, ...actions, { kind: 'close' })
+}
+
+function whileOpening<Run>(options: LifeOptions, life: Life<Run>, event: LifeEvent<Run>, now: number): Transition<Run> {
+  switch (event.kind) {
+    case 'opened':
+      return enter(
+        { ...life, hasCluster: true },
+        { name: 'serving', run: event.run },
+        { kind: 'serve', run: event.run }
+      )
+    case 'open-failed':
+      return afterFailedOpening(life, event.error, now)
+    case 'restoring':
+      return enter(life, { name: 'restoring', reason: event.reason })
+    case 'no-cluster': {
+      if (life.hasCluster) return end(life, vanishedError(options.dataDir))
+      const at = seedsOf(options)
+      if (at.length > 0) return join(life, null, at, null, null)
+      const search = beginSearch(options)
+      const first =
+        options.dnsCluster === null ? follow<Run>(options, search) : ({ kind: 'resolve', afterMs: 0 } as const)
+      return enter(life, searchPhase(options, search), first)
+    }
+    default:
+      return [life]
+  }
+}
+
+function whileSearching<Run>(
+  options: LifeOptions,
+  life: Life<Run>,
+  phase: Extract<Phase<Run>, { search: unknown }>,
+  event: LifeEvent<Run>,
+  now: number
+): Transition<Run> {
+  if (event.kind === 'open-failed') return afterFailedOpening(life, event.error, now)
+  if (event.kind === 'agreed' || event.kind === 'admitted') {
+    return enter(
+      life,
+      { name: 'opening', isFirst: true },
+      { kind: 'enter', cluster: event.cluster, isNew: event.kind === 'agreed' }
+    )
+  }
+  if (phase.search === null) {
+    return event.kind === 'refused' ? join(life, null, seedsOf(options), null, event.obstacle) : [life]
+  }
+  const search = searchAfter(phase.search, event, now)
+  const actions: LifeAction<Run>[] = []
+  if (search.named !== phase.search.named || search.init !== phase.search.init) actions.push(follow(options, search))
+  if (event.kind === 'resolved' || event.kind === 'unresolved')
+    actions.push({ kind: 'resolve', afterMs: resolveEveryMs })
+  // One request for admission is under way at a time.
+  if (phase.name === 'joining' && event.kind !== 'refused') return enter(life, { ...phase, search }, ...actions)
+  const [cluster, another] = search.survey?.clusters ?? []
+  if (cluster === undefined || another !== undefined) return enter(life, searchPhase(options, search), ...actions)
+  const obstacle = event.kind === 'refused' ? event.obstacle : null
+  return [...join(life, search, cluster.addresses, cluster.clusterId, obstacle), ...actions]
+}
+
+function searchAfter(search: Search, event: LifeEvent<unknown>, now: number): Search {
+  if (event.kind === 'resolved') return { ...search, named: event.members, dnsFault: null }
+  if (event.kind === 'unresolved') return { ...search, dnsFault: event.fault }
+  if (event.kind === 'surveyed') return withSurvey(search, event.survey)
+  return event.kind === 'init' ? withInit(search, now) : search
+}
+
+function searchPhase<Run>(options: LifeOptions, search: Search): Phase<Run> {
+  const { founders, awaitsInit } = planOf(options, search)
+  if (awaitsInit && founders.size > 0) return { name: 'awaiting-init', search }
+  return { name: founders.has(options.id) ? 'bootstrapping' : 'discovering', search }
+}
+
+function follow<Run>(options: LifeOptions, search: Search): LifeAction<Run> {
+  return { kind: 'bootstrap', plan: planOf(options, search) }
+}
+
+function join<Run>(
+  life: Life<Run>,
+  search: Search | null,
+  at: readonly string[],
+  clusterId: string | null,
+  obstacle: string | null
+): Transition<Run> {
+  const afterMs = obstacle === null ? 0 : joinRetryMs
+  return enter(life, { name: 'joining', search, at, obstacle }, { kind: 'join', at, clusterId, afterMs })
+}
+
+function whileServing<Run>(life: Life<Run>, run: Run, event: LifeEvent<Run>, now: number): Transition<Run> {
+  if (!('run' in event) || event.run !== run) return [life]
+  if (event.kind === 'run-failed') return afterFault(life, event.error, now, 0)
+  if (event.kind === 'expelled') return end(life, event.error)
+  if (event.kind !== 'restart') return [life]
+  const log = { kind: 'log-restart', cause: event.cause, text: restartTexts[event.cause] } as const
+  return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, log, { kind: 'close' })
+}
+
+/** A directory that cannot be used ends the node, except that the disk which has failed the last run may still be failing. */
+function afterFailedOpening<Run>(life: Life<Run>, error: Error, now: number): Transition<Run> {
+  const { phase } = life
+  const isPassing = phase.name === 'opening' && !phase.isFirst && error instanceof OpenError && error.fault === 'io'
+  return isPassing || isDiskFull(error) ? afterFault(life, error, now, reopenMs) : end(life, error)
+}
+
+/** After a full disk the next run begins when there is space again, however often. A broken invariant ends the node. */
+function afterFault<Run>(life: Life<Run>, error: Error, now: number, afterMs: number): Transition<Run> {
+  const log = { kind: 'log-fault', error } as const
+  if (isDiskFull(error))
+    return enter(life, { name: 'restarting', next: { kind: 'await-space' } }, log, { kind: 'close' })
+  const faultTimes = [...life.faultTimes.filter(at => now - at < faultWindowMs), now]
+  const isFinal = error instanceof AssertionError || (error instanceof StrettoError && error.code === 'BAD_REQUEST')
+  if (isFinal || faultTimes.length >= faultsMax) return end(life, error, log)
+  return enter({ ...life, faultTimes }, { name: 'restarting', next: { kind: 'open', afterMs } }, log, { kind: 'close' })
+}
+
+/** No run begins any more. One that ends by itself stays until `close`, since its departure ends with it. */
+function whileStopping<Run>(life: Life<Run>, run: Run | null, event: LifeEvent<Run>): Transition<Run> {
+  if (event.kind === 'run-failed' && event.run === run) return [life, { kind: 'log-fault', error: event.error }]
+  return event.kind === 'close' ? enter(life, { name: 'ended', error: null }, { kind: 'close' }) : [life]
+}

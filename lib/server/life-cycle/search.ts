@@ -1,0 +1,125 @@
+// The tasks that run while a data directory is open and belongs to no cluster: reading DNS, the bootstrap, and requests for
+// admission. They carry out the actions of the life cycle, and report nothing once the search is over.
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
+import { Bootstrap, type BootstrappedCluster } from '../../network/bootstrap.ts'
+import type { BootstrapPlan } from '../../network/bootstrap-plan.ts'
+import type { Net } from '../../network/net.ts'
+import { type ClusterEntry, noSecret } from '../../node/run/node-runtime-parts.ts'
+import type { ClusterAccess, ClusterAccessOptions } from '../membership/cluster-access.ts'
+import type { Standing } from '../membership/upkeep.ts'
+import type { NamedAddresses } from './named-addresses.ts'
+import type { LifeEvent } from './phases.ts'
+
+export interface SearchTasksParts {
+  readonly env: Env
+  /** For links between nodes. */
+  readonly net: Net
+  readonly options: ClusterAccessOptions
+  readonly entry: ClusterEntry
+  readonly addresses: NamedAddresses
+  readonly access: ClusterAccess
+  readonly standing: Standing
+  /** Throws if this node must not take part in the creation of a cluster. */
+  readonly checkFounder: () => void
+  readonly report: (event: LifeEvent<never>) => void
+  /** Lets the opening of the data directory continue, or fail. */
+  readonly settle: (outcome: Promise<void>) => void
+}
+
+/** The leader sends the members with its log. */
+const noMembers = { voters: [], outgoing: null, learners: [], members: [] }
+
+export class SearchTasks {
+  readonly #parts: SearchTasksParts
+  readonly #over = new AbortController()
+  #bootstrap: Bootstrap | null = null
+
+  constructor(parts: SearchTasksParts) {
+    this.#parts = parts
+  }
+
+  resolve(afterMs: number): void {
+    this.#run(afterMs, () =>
+      this.#parts.addresses.resolve().then(
+        members => ({ kind: 'resolved', members }),
+        (error: Error) => ({ kind: 'unresolved', fault: error.message })
+      )
+    )
+  }
+
+  follow(plan: BootstrapPlan): void {
+    const { env, net, options, entry, checkFounder } = this.#parts
+    const { id, advertise: listen, peerSecret, oldPeerSecret: oldSecret } = options
+    try {
+      if (plan.founders.has(id)) checkFounder()
+    } catch (error) {
+      return this.fail(error as Error)
+    }
+    if (this.#bootstrap !== null) return this.#bootstrap.follow(plan)
+    const { incarnation, boot } = entry
+    const identity = { env, id, incarnation, boot, machine: [1, 1], secret: peerSecret ?? noSecret, oldSecret } as const
+    this.#bootstrap = new Bootstrap(
+      { ...identity, net, listen, surveyed: survey => this.#report({ kind: 'surveyed', survey }) },
+      plan
+    )
+    this.#bootstrap.start((error, cluster) =>
+      error === null ? this.#report({ kind: 'agreed', cluster }) : this.fail(error)
+    )
+  }
+
+  join(at: readonly string[], expected: string | null, afterMs: number): void {
+    const { access, entry, standing } = this.#parts
+    this.#run(afterMs, async () => {
+      const node = { incarnation: entry.incarnation, learner: standing.staysLearner }
+      try {
+        const { clusterId, staysLearner } = await access.requestAdmission(at, expected, node, this.#over.signal)
+        standing.staysLearner ||= staysLearner
+        standing.isClusterVerified = true
+        return { kind: 'admitted', cluster: { clusterId, membership: noMembers } }
+      } catch (error) {
+        if (!(error instanceof StrettoError)) throw error
+        return { kind: 'refused', obstacle: error.message }
+      }
+    })
+  }
+
+  enter(cluster: BootstrappedCluster, isNew: boolean): void {
+    const { entry } = this.#parts
+    this.#end(() => (isNew ? entry.create(cluster) : entry.join(cluster)))
+  }
+
+  /** Does nothing if the search is over. */
+  fail(error: Error): void {
+    this.#end(() => Promise.reject(error))
+  }
+
+  /** The bootstrap keeps answering while `outcome` stores its result, so that no other founder can come to another one. */
+  #end(outcome: () => Promise<void>): void {
+    if (this.#over.signal.aborted) return
+    this.#over.abort(new StrettoError('STOPPED', 'the search for a cluster is over', { fate: 'not-applied' }))
+    const bootstrap = this.#bootstrap
+    const finish = async (): Promise<void> => {
+      try {
+        await outcome()
+      } finally {
+        if (bootstrap !== null) await toPromise(done => bootstrap.close(done))
+      }
+    }
+    this.#parts.settle(finish())
+  }
+
+  #run(afterMs: number, task: () => Promise<LifeEvent<never>>): void {
+    const paused = afterMs > 0 ? sleep(this.#parts.env, afterMs, this.#over.signal) : Promise.resolve()
+    paused
+      .then(task)
+      .then(event => this.#report(event))
+      .catch((error: Error) => this.fail(error))
+  }
+
+  #report(event: LifeEvent<never>): void {
+    if (!this.#over.signal.aborted) this.#parts.report(event)
+  }
+}

@@ -1,0 +1,359 @@
+// Carries out the actions of a node's life cycle (`phases.ts`), and turns their outcomes into events. It decides nothing
+// itself. The server and the simulator both run it, each with its own clock, network, DNS and data directory.
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import type { Net } from '../../network/net.ts'
+import { Counters } from '../../node/counters.ts'
+import { depart } from '../../node/run/departure.ts'
+import type { NodeLog } from '../../node/run/log.ts'
+import { type NodeRuntime, openNodeRuntime } from '../../node/run/node-runtime.ts'
+import type { NodeRuntimeOptions, NodeRuntimeParts } from '../../node/run/node-runtime-parts.ts'
+import type { NodeId } from '../../raft/types.ts'
+import { buildReadiness } from '../http/build-status.ts'
+import type { OtherCluster, Readiness } from '../http/status.ts'
+import { ClusterAccess, type ClusterAccessOptions } from '../membership/cluster-access.ts'
+import { MembershipUpkeep, type Standing } from '../membership/upkeep.ts'
+import type { DnsResolver } from '../options/dns-cluster.ts'
+import { planOf } from './discovery.ts'
+import { NamedAddresses } from './named-addresses.ts'
+import {
+  advanceLife,
+  beginLife,
+  type Life,
+  type LifeAction,
+  type LifeEvent,
+  type LifeOptions,
+  type Phase,
+  phaseReasons,
+  type RestartCause,
+  type Transition
+} from './phases.ts'
+import { SearchTasks } from './search.ts'
+
+export type SupervisorOptions = LifeOptions & ClusterAccessOptions & NodeRuntimeOptions & { readonly learner: boolean }
+
+/** What the host of a node contributes to each run. */
+export type RunParts = Omit<
+  NodeRuntimeParts,
+  | 'options'
+  | 'wantedVoters'
+  | 'counters'
+  | 'warn'
+  | 'enterCluster'
+  | 'listsOtherCluster'
+  | 'failed'
+  | 'stateReplaced'
+  | 'directoryOutdated'
+>
+
+export interface SupervisorParts {
+  readonly env: Env
+  readonly options: SupervisorOptions
+  readonly log: NodeLog
+  readonly warn: (line: string) => void
+  /** For the connections of this node as a client of the others. */
+  readonly clientNet: () => Net
+  /** `host:port` at which this process reaches its own server. */
+  readonly ownAddress: () => string
+  /** Absent: that of the system. */
+  readonly resolver?: DnsResolver | undefined
+  /** Called before each run. Rejects if the data directory cannot be used. */
+  readonly prepareRun: (hasCluster: boolean) => Promise<RunParts>
+  /** Called before this node takes part in the creation of a cluster. Throws if it must not. */
+  readonly checkFounder: () => void
+  /** Records in the data directory that this node was removed from its cluster. */
+  readonly markRemoved: () => void
+  /** Resolves when the disk has space again. */
+  readonly waitForSpace: () => Promise<void>
+  /** The phase or its reasons have changed. The actions of the new phase follow. */
+  readonly changed: (phase: Phase<NodeRuntime>) => void
+  /** The node has ended because of an error, after `start` has resolved. Its data directory is closed. */
+  readonly ended: (error: Error) => void
+}
+
+/** One opening of the data directory, with the search and the run that it may lead to. */
+interface Attempt {
+  /** Aborts when the attempt is closed: whatever it reports after that is ignored. */
+  readonly closed: AbortController
+  opening: Promise<NodeRuntime | null>
+  search: SearchTasks | null
+}
+
+export class Supervisor {
+  readonly addresses: NamedAddresses
+  /** Of all runs in this process. */
+  readonly counters = new Counters()
+  readonly #parts: SupervisorParts
+  readonly #access: ClusterAccess
+  readonly #standing: Standing
+  #life: Life<NodeRuntime> = beginLife<NodeRuntime>()[0]
+  /** Events that arrive while another one is handled. */
+  readonly #events: LifeEvent<NodeRuntime>[] = []
+  #attempt: Attempt | null = null
+  #upkeep: MembershipUpkeep | null = null
+  #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | null = null
+  #departed: Promise<void> = Promise.resolve()
+  #closed: Promise<void> = Promise.resolve()
+
+  constructor(parts: SupervisorParts) {
+    const { env, options, resolver, clientNet } = parts
+    this.#parts = parts
+    this.addresses = new NamedAddresses(env, options, resolver)
+    this.#access = new ClusterAccess(env, clientNet, options)
+    this.#standing = {
+      staysLearner: options.learner,
+      isClusterVerified: options.join.length === 0,
+      placeReason: 'the node does not know its place in the cluster yet',
+      otherClusters: []
+    }
+  }
+
+  get phase(): Phase<NodeRuntime> {
+    return this.#life.phase
+  }
+
+  /** Null unless the node serves, or stops while it serves. */
+  get runtime(): NodeRuntime | null {
+    const { phase } = this.#life
+    return 'run' in phase ? phase.run : null
+  }
+
+  /** Why the node does not serve in its phase. */
+  get reasons(): readonly string[] {
+    return phaseReasons(this.#parts.options, this.phase)
+  }
+
+  /** The same for clients. Other nodes that wait repeat what they are told, so this leaves out what this node was told. */
+  get reasonsForClients(): readonly string[] {
+    const { phase } = this
+    return phase.name === 'joining'
+      ? phaseReasons(this.#parts.options, { ...phase, obstacle: null })
+      : this.readiness().reasons
+  }
+
+  /** Why the next machine must not be replaced yet; null once this node has been placed. */
+  get placeReason(): string | null {
+    return this.#standing.placeReason
+  }
+
+  /** Clusters other than that of this node which answer at the addresses of its options or DNS. */
+  get otherClusters(): readonly OtherCluster[] {
+    return this.#standing.otherClusters
+  }
+
+  /** Id -> address of the nodes that are to create the cluster, as far as they are known. */
+  get founders(): ReadonlyMap<NodeId, string> {
+    const { phase } = this.#life
+    const { options } = this.#parts
+    return 'search' in phase && phase.search !== null ? planOf(options, phase.search).founders : options.cluster
+  }
+
+  readiness(): Readiness {
+    return buildReadiness(this)
+  }
+
+  /** Resolves when the node serves, or waits for other nodes or for space. Rejects if it ends before that. */
+  start(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      if (this.phase.name !== 'opening') return resolve()
+      this.#started = { resolve, reject }
+      this.#apply(beginLife())
+    })
+  }
+
+  /** `stretto init`. @throws StrettoError CONDITION_FAILED if there is a cluster, or this node cannot begin one */
+  init(): void {
+    const { phase, runtime } = this
+    const { id } = this.#parts.options
+    if ('search' in phase && phase.name !== 'joining') return this.#dispatch({ kind: 'init' })
+    const text =
+      runtime === null
+        ? `${id} does not wait for stretto init: ${this.reasons.join('; ')}`
+        : `${id} belongs to cluster ${runtime.metadataStore.metadata.clusterId}: there is none to create`
+    throw new StrettoError('CONDITION_FAILED', text)
+  }
+
+  /** The log of the new cluster is being restored, or waits for that. */
+  restores(reason: string): void {
+    this.#dispatch({ kind: 'restoring', reason })
+  }
+
+  /** Ends this run, if it still is the current one, and begins the next. */
+  restart(run: NodeRuntime, cause: RestartCause): void {
+    this.#dispatch({ kind: 'restart', run, cause })
+  }
+
+  /** Hands over vote and leadership, awaits `beforeClose` while the log is still open, and closes the data directory. */
+  async stop(beforeClose: () => Promise<void> = () => Promise.resolve()): Promise<void> {
+    this.#dispatch({ kind: 'stop' })
+    await this.#departed
+    await beforeClose()
+    this.#dispatch({ kind: 'close' })
+    await this.#closed
+  }
+
+  #dispatch(event: LifeEvent<NodeRuntime>): void {
+    const { env, options } = this.#parts
+    if (this.#events.push(event) > 1) return
+    try {
+      for (const next of this.#events) this.#apply(advanceLife(options, this.#life, next, env.now()))
+    } finally {
+      this.#events.length = 0
+    }
+  }
+
+  #apply([life, ...actions]: Transition<NodeRuntime>): void {
+    const { phase } = life
+    const hasChanged = phase !== this.#life.phase
+    this.#life = life
+    if (phase.name !== 'serving') this.#upkeep?.close()
+    if (phase.name === 'stopping') this.#attempt?.search?.fail(stoppedError())
+    if (hasChanged) this.#parts.changed(phase)
+    for (const action of actions) this.#perform(action)
+    if (hasChanged && hasStarted(phase)) {
+      this.#started?.resolve()
+      this.#started = null
+    }
+  }
+
+  #perform(action: LifeAction<NodeRuntime>): void {
+    const { env, log, waitForSpace } = this.#parts
+    const search = this.#attempt?.search
+    switch (action.kind) {
+      case 'open':
+        return this.#open(action.afterMs)
+      case 'resolve':
+        return search?.resolve(action.afterMs)
+      case 'bootstrap':
+        return search?.follow(action.plan)
+      case 'join':
+        return search?.join(action.at, action.clusterId, action.afterMs)
+      case 'enter':
+        return search?.enter(action.cluster, action.isNew)
+      case 'serve':
+        return this.#serve(action.run)
+      case 'depart':
+        this.#departed = new Promise(resolve => depart(env, action.run.node, resolve))
+        return
+      case 'close':
+        this.#closed = Promise.all([this.#closed, this.#close()]).then(() => this.#afterClose())
+        return
+      case 'await-space':
+        return void waitForSpace().then(() => this.#dispatch({ kind: 'space' }))
+      case 'log-restart':
+        return log.info({ event: action.cause }, action.text)
+      case 'log-fault':
+        return log.error({ event: 'fault', err: action.error }, action.error.message)
+    }
+  }
+
+  #open(afterMs: number): void {
+    const attempt: Attempt = { closed: new AbortController(), opening: Promise.resolve(null), search: null }
+    const report = (event: LifeEvent<NodeRuntime>): void => {
+      if (!attempt.closed.signal.aborted) this.#dispatch(event)
+    }
+    let opened: NodeRuntime | null = null
+    // A run may end before it is open, and can be closed only then.
+    const ends = (eventOf: (run: NodeRuntime) => LifeEvent<NodeRuntime>): void => {
+      if (opened !== null) report(eventOf(opened))
+      else void attempt.opening.then(run => run !== null && report(eventOf(run)))
+    }
+    const open = async (): Promise<NodeRuntime> => {
+      const { env, options, warn, prepareRun, checkFounder } = this.#parts
+      if (afterMs > 0) await sleep(env, afterMs, attempt.closed.signal)
+      const parts = await prepareRun(this.#life.hasCluster)
+      if (this.phase.name !== 'opening') throw stoppedError()
+      return openNodeRuntime({
+        ...parts,
+        options,
+        wantedVoters: options.dnsCluster?.members ?? null,
+        warn,
+        counters: this.counters,
+        enterCluster: entry =>
+          new Promise((settle, reject) => {
+            if (this.phase.name !== 'opening') return reject(stoppedError())
+            const shared = { addresses: this.addresses, access: this.#access, standing: this.#standing }
+            attempt.search = new SearchTasks({
+              ...shared,
+              env,
+              net: parts.net,
+              options,
+              entry,
+              checkFounder,
+              report,
+              settle
+            })
+            report({ kind: 'no-cluster' })
+          }),
+        listsOtherCluster: async clusterId => {
+          const listed = await this.#access.clusterAt(this.addresses.all, attempt.closed.signal)
+          return listed !== null && listed !== clusterId
+        },
+        failed: error => ends(run => ({ kind: 'run-failed', run, error })),
+        stateReplaced: () => ends(run => ({ kind: 'restart', run, cause: 'snapshot' })),
+        directoryOutdated: () => ends(run => ({ kind: 'restart', run, cause: 'outdated' }))
+      })
+    }
+    this.#attempt = attempt
+    attempt.opening = open().then(
+      run => {
+        opened = run
+        report({ kind: 'opened', run })
+        return run
+      },
+      (error: Error) => {
+        report({ kind: 'open-failed', error })
+        return null
+      }
+    )
+  }
+
+  #serve(runtime: NodeRuntime): void {
+    const { env, options, log, warn, ownAddress, markRemoved } = this.#parts
+    const { clusterId, incarnation, bootNumber: boot } = runtime.metadataStore.metadata
+    const facts = { event: 'open', clusterId, incarnation, boot, applied: runtime.node.applied }
+    log.info(facts, `member of cluster ${clusterId}, start ${boot}`)
+    this.#upkeep = new MembershipUpkeep({
+      env,
+      options,
+      runtime,
+      access: this.#access,
+      addresses: this.addresses,
+      standing: this.#standing,
+      ownAddress,
+      warn,
+      markRemoved,
+      expelled: error => this.#dispatch({ kind: 'expelled', run: runtime, error })
+    })
+    this.#upkeep.start()
+  }
+
+  async #close(): Promise<void> {
+    const attempt = this.#attempt
+    if (attempt === null) return
+    attempt.closed.abort(stoppedError())
+    attempt.search?.fail(stoppedError())
+    this.#attempt = null
+    await (await attempt.opening)?.close()
+  }
+
+  #afterClose(): void {
+    const { phase } = this
+    if (phase.name !== 'ended') return this.#dispatch({ kind: 'closed' })
+    if (phase.error === null) return
+    if (this.#started === null) this.#parts.ended(phase.error)
+    else this.#started.reject(phase.error)
+  }
+}
+
+/** Whether the start is over: the node serves, or waits for something that may take long. */
+function hasStarted(phase: Phase<unknown>): boolean {
+  if (phase.name === 'joining' || phase.name === 'serving' || phase.name === 'stopping') return true
+  if (!('search' in phase)) return phase.name === 'waiting-for-space'
+  return phase.search.survey !== null || phase.search.dnsFault !== null
+}
+
+function stoppedError(): StrettoError {
+  return new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' })
+}

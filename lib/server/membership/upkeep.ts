@@ -1,0 +1,288 @@
+// Keeps a running node and its cluster in agreement about the node's membership. It is created with a run, and ends with it.
+//
+// The node learns when it is placed, reports a new address, joins again if the cluster has forgotten it, and ends if it was
+// removed. It also watches the addresses of its options and DNS for another cluster under the same name.
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { optionError, optionNamed, optionText } from '../../base/option-text.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
+import type { MachineClient } from '../../client/machine-client.ts'
+import { haveAllMoved, memberAddresses } from '../../node/run/member-addresses.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { MemberStatus } from '../../protocol/admin.ts'
+import type { MemberKey, Membership } from '../../raft/types.ts'
+import { OpenError } from '../../storage/log/errors.ts'
+import type { OtherCluster } from '../http/status.ts'
+import type { NamedAddresses } from '../life-cycle/named-addresses.ts'
+import type { ServerOptions } from '../options/options.ts'
+import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
+
+/** What a node knows about its membership beyond one run. */
+export interface Standing {
+  /** The node does not ask a leader of an earlier release for its promotion. */
+  staysLearner: boolean
+  /** The cluster that --join names is known to be that of the data directory. */
+  isClusterVerified: boolean
+  /** Why the next machine must not be replaced yet; null once this node has been placed. */
+  placeReason: string | null
+  otherClusters: readonly OtherCluster[]
+}
+
+export interface MembershipUpkeepParts {
+  readonly env: Env
+  readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'join' | 'peerSecret' | 'tls'>
+  readonly runtime: NodeRuntime
+  readonly access: ClusterAccess
+  readonly addresses: NamedAddresses
+  readonly standing: Standing
+  /** `host:port` at which this process reaches its own server. */
+  readonly ownAddress: () => string
+  readonly warn: (line: string) => void
+  readonly markRemoved: () => void
+  /** The node must end: it was removed, or an option names another cluster. */
+  readonly expelled: (error: Error) => void
+}
+
+const checkEveryMs = 1_000
+/** The leader keeps the question for up to a second, so this pause matters only while there is no leader. */
+const placeRetryMs = 100
+const otherClustersEveryMs = 10_000
+/** A node without leader contact for this long asks the others whether it is still a member. */
+const leaderContactTimeoutMs = 3_000
+
+export class MembershipUpkeep {
+  readonly #parts: MembershipUpkeepParts
+  readonly #halt = new AbortController()
+  /** This run has been a member. Until then, a log without this node may just lag, or have lost its end. */
+  #wasMember = false
+  /** Time of the last leader contact, or of the start. */
+  #lastContactAt: number
+
+  constructor(parts: MembershipUpkeepParts) {
+    this.#parts = parts
+    this.#lastContactAt = parts.env.now()
+  }
+
+  start(): void {
+    const tasks = [
+      this.#findPlace(),
+      this.#repeat(0, checkEveryMs, () => this.#checkMembership()),
+      this.#repeat(otherClustersEveryMs, otherClustersEveryMs, () => this.#findOtherClusters())
+    ]
+    Promise.all(tasks).catch((error: Error) => {
+      if (!this.#halt.signal.aborted) this.#parts.runtime.node.fail(error)
+    })
+  }
+
+  close(): void {
+    this.#halt.abort(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
+  }
+
+  /** Once placed, the node stays ready when another one fails: it does not ask again. */
+  async #findPlace(): Promise<void> {
+    const { env, runtime, standing } = this.#parts
+    const { signal } = this.#halt
+    while (standing.placeReason !== null) {
+      const ask = toPromise<string | null>(done => runtime.node.voters.askForPlace(done))
+      const reason = await ask.catch((error: Error) => error.message)
+      signal.throwIfAborted()
+      standing.placeReason = reason
+      if (reason !== null) await sleep(env, placeRetryMs, signal)
+    }
+  }
+
+  async #repeat(firstMs: number, everyMs: number, check: () => Promise<void>): Promise<void> {
+    const { env } = this.#parts
+    const { signal } = this.#halt
+    for (let ms = firstMs; ; ms = everyMs) {
+      await sleep(env, ms, signal)
+      try {
+        await check()
+      } catch (error) {
+        // The next check tries again: by then the node may have caught up, or the cluster may have a leader.
+        if (!(error instanceof StrettoError)) throw error
+      }
+    }
+  }
+
+  async #checkMembership(): Promise<void> {
+    const { env, options, runtime, standing, addresses } = this.#parts
+    const { raft, voters } = runtime.node
+    const { self, membership, leader, commit } = raft.status
+    const now = env.now()
+    if (leader !== null) this.#lastContactAt = now
+    if (!standing.isClusterVerified) await this.#verifyJoined()
+    else if (leader === null && haveAllMoved(options, membership)) await this.#isSameCluster(addresses.all, 'cluster')
+    const own = membership.members.find(member => member.key === self)
+    const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
+    // All members may have got other addresses, which only DNS has.
+    if (isSilent) runtime.dialAlso(await this.#resolve())
+    this.#halt.signal.throwIfAborted()
+    if (own === undefined) {
+      const isLast = raft.membershipAt(commit) === membership && membership.outgoing === null
+      if (this.#wasMember && isLast && wasRemoved(membership, self)) return this.#endAsRemoved()
+      // The log of a node that has joined is empty until the leader reaches it, at the address of its admission.
+      if (isSilent) await this.#announce()
+      return
+    }
+    this.#wasMember = true
+    if (own.address !== options.advertise) {
+      // Another copy of the data directory may run as this member. Then its peers refuse this one.
+      const others = membership.members.filter(({ key }) => key !== self)
+      if (others.length === 0 || others.some(({ key }) => runtime.linkState(key).isUp)) await this.#announce()
+    } else if (isSilent) {
+      await this.#announce()
+    } else if (!voters.isLeaderInCharge && membership.learners.includes(self) && !standing.staysLearner) {
+      if (runtime.hasCaughtUp) await this.#atLeader(client => this.#askForPromotion(client, own.incarnation))
+    }
+  }
+
+  /** A leader of an earlier release gives no vote by itself. */
+  async #askForPromotion(client: MachineClient, incarnation: string): Promise<void> {
+    const { options, access, standing } = this.#parts
+    const members = await client.cluster.promoteSelf(options.id, this.#terms, access.prove(client, incarnation))
+    standing.staysLearner = members.some(member => member.incarnation === incarnation && member.role === 'learner')
+  }
+
+  /** The cluster may have removed this node, have forgotten it, or know another address. */
+  #announce(): Promise<void> {
+    return this.#atLeader((client, members) => this.#correct(client, members))
+  }
+
+  async #correct(client: MachineClient, members: readonly MemberStatus[]): Promise<void> {
+    const { options, runtime, access, standing, warn } = this.#parts
+    const { id, advertise: address, peerSecret, tls } = options
+    const { incarnation } = runtime.metadataStore.metadata
+    const own = members.find(member => member.incarnation === incarnation && member.role !== 'waiting')
+    if (own?.address === address) return
+    // An earlier release forgets no member.
+    if (own === undefined && members.every(({ staysLearner }) => staysLearner === undefined))
+      return this.#endAsRemoved()
+    if (own !== undefined && peerSecret === null && tls === null)
+      await client.cluster.move({ id, incarnation, address }, this.#terms)
+    else {
+      const joined = await access.join(client, { incarnation, learner: standing.staysLearner }, this.#halt.signal)
+      if (joined.wasRemoved) return this.#endAsRemoved()
+    }
+    warn(`the address of this node in the cluster is now ${address}`)
+  }
+
+  #endAsRemoved(): void {
+    const { options, markRemoved, expelled } = this.#parts
+    markRemoved()
+    const text = optionText`${options.id} has been removed from the cluster: to join again, start it with an empty data directory and --join`
+    expelled(optionError(text, message => new StrettoError('STOPPED', message, { fate: 'not-applied' })))
+  }
+
+  /** A member does not need --join, but the option must not name another cluster than that of the data directory. */
+  async #verifyJoined(): Promise<void> {
+    const { options, standing, warn } = this.#parts
+    if (!(await this.#isSameCluster(options.join, 'join'))) return
+    warn('this node is already a member: --join has no effect')
+    standing.isClusterVerified = true
+  }
+
+  /** Ends the node if the option names another cluster. False also if nobody answers there: those nodes may have left. */
+  async #isSameCluster(addresses: readonly string[], option: string): Promise<boolean> {
+    const found = await this.#parts.access.clusterAt(addresses, this.#halt.signal)
+    if (found === null || found === this.#clusterId) return found !== null
+    const named = optionText`${optionNamed(option)} names cluster ${found}`
+    const text = optionText`the data directory belongs to cluster ${this.#clusterId}, and ${named}: choose another --data-dir`
+    this.#parts.expelled(optionError(text, message => new OpenError('foreign-cluster', message)))
+    return false
+  }
+
+  /** Asks each named address at which no member is connected. */
+  async #findOtherClusters(): Promise<void> {
+    const { runtime, addresses, access, standing, warn } = this.#parts
+    const { signal } = this.#halt
+    await this.#resolve()
+    const { members } = runtime.node.raft.status.membership
+    const linked = members.filter(({ key }) => runtime.linkState(key).isUp).map(({ address }) => address)
+    const asked = addresses.all.filter(address => !linked.includes(address))
+    const answers = await Promise.all(asked.map(address => access.clusterAt([address], signal)))
+    signal.throwIfAborted()
+    standing.otherClusters = asked.flatMap((address, at) => {
+      const clusterId = answers[at] ?? this.#clusterId
+      return clusterId === this.#clusterId ? [] : [{ clusterId, address }]
+    })
+    for (const { clusterId, address } of standing.otherClusters) {
+      warn(
+        `two clusters have one name: ${address} belongs to cluster ${clusterId}, and this node to ${this.#clusterId}`
+      )
+    }
+  }
+
+  /** The addresses in DNS. While it does not answer, the last ones are the best that is known. */
+  async #resolve(): Promise<readonly string[]> {
+    const { addresses } = this.#parts
+    await addresses.resolve().catch(() => {})
+    return addresses.inDns
+  }
+
+  /**
+   * Calls `use` with a client that has reached the leader of this cluster, and with the members that the leader lists. Another
+   * cluster may use the old address of a member, and answer first: then the next check tries again.
+   */
+  async #atLeader(use: (client: MachineClient, members: readonly MemberStatus[]) => Promise<void>): Promise<void> {
+    const { runtime, access } = this.#parts
+    const addresses = this.#memberAddresses()
+    // Nodes refer a client to the leader's address in the log. If this node has moved, the leader may have moved too.
+    const direct = this.#hasMoved && runtime.node.raft.status.leader !== null ? addresses : []
+    const clients = [access.connect(addresses), ...direct.map(address => access.connect([address], false))]
+    const over = new AbortController()
+    const terms = { ...this.#terms, signal: over.signal }
+    const abort = (): void => over.abort(this.#halt.signal.reason)
+    this.#halt.signal.addEventListener('abort', abort)
+    const ask = async (client: MachineClient) => {
+      await client.ready(terms)
+      if (client.clusterId !== this.#clusterId) throw otherClusterError(client)
+      const proof = access.prove(client, runtime.metadataStore.metadata.incarnation)
+      return { client, members: await client.cluster.membersForNode(proof, terms) }
+    }
+    try {
+      const { client, members } = await Promise.any(clients.map(ask)).catch(({ errors }: AggregateError) =>
+        Promise.reject(errors[0])
+      )
+      await use(client, members)
+    } finally {
+      this.#halt.signal.removeEventListener('abort', abort)
+      abort()
+      for (const client of clients) void client.close()
+    }
+  }
+
+  get #hasMoved(): boolean {
+    const { self, membership } = this.#parts.runtime.node.raft.status
+    return !membership.members.some(({ key, address }) => key === self && address === this.#parts.options.advertise)
+  }
+
+  /**
+   * The other members, because this node may not know the leader. Includes this node if it is the only member or has moved:
+   * then it may lead, and the others know only its old address. Its certificate may be valid only for the advertised address.
+   */
+  #memberAddresses(): string[] {
+    const { options, runtime, addresses, ownAddress } = this.#parts
+    const { self, membership } = runtime.node.raft.status
+    const others = membership.members.filter(({ key }) => key !== self)
+    const named = membership.members.length === 0 ? addresses.all : [...options.join, ...addresses.inDns]
+    const known = [...named, ...others.flatMap(memberAddresses(options, membership))]
+    // Port 0 cannot be dialled: the operating system chooses another one.
+    const own = known.length === 0 || this.#hasMoved ? [ownAddress(), options.advertise] : []
+    return [...new Set([...known, ...own.filter(address => !address.endsWith(':0'))])]
+  }
+
+  get #clusterId(): string {
+    return this.#parts.runtime.metadataStore.metadata.clusterId!
+  }
+
+  get #terms() {
+    return { timeout: nodeRequestTimeoutMs, signal: this.#halt.signal }
+  }
+}
+
+/** A configuration without a wanted number of voters is that of an earlier release, which forgets no member. */
+function wasRemoved({ wantedVoters, removed = [] }: Membership, self: MemberKey): boolean {
+  return wantedVoters === undefined || removed.includes(self)
+}

@@ -1,0 +1,236 @@
+// The machines of a simulated platform: it starts and stops instances, keeps DNS and zones, and probes their readiness. Each
+// probe checks what must hold at any time.
+import type { Random } from '../../../../lib/base/random.ts'
+import { OperatorWarnings, silentLog } from '../../../../lib/node/run/log.ts'
+import type { Status } from '../../../../lib/raft/interface.ts'
+import { hasQuorum } from '../../../../lib/raft/membership.ts'
+import { nodeIdOf } from '../../../../lib/raft/types.ts'
+import { SimCluster } from '../../../../lib/sim/cluster.ts'
+import { keyValueMachines } from '../../../../lib/sim/node/machines.ts'
+import type { SimNode } from '../../../../lib/sim/node/sim-node.ts'
+import { check } from '../../../../lib/sim/oracle/violation.ts'
+import { Instance, type Release } from './instance.ts'
+import { SimulatedDns } from './simulated-dns.ts'
+import type { PlatformCase } from './steps.ts'
+
+export const zones = 3
+export const probeMs = 200
+const startMsMax = 1_000
+/** Signals that are sent together arrive within this time. */
+const signalMsMax = 300
+/** A node counts as caught up with so many records left to apply. */
+const readyLagMax = 16
+const numbers = 60_000
+
+export class Fleet {
+  readonly cluster: SimCluster
+  readonly random: Random
+  /** What has happened, with the time in milliseconds. */
+  readonly lines: string[] = []
+  /** Those that the platform wants to run, in the order of their creation. */
+  instances: Instance[] = []
+  readonly #case: PlatformCase
+  readonly #dns: SimulatedDns
+  readonly #terminating = new Set<Promise<void>>()
+  #gone: Instance[] = []
+  readonly #usedNumbers = new Set<number>()
+  readonly #freeNumbers: number[] = []
+  /** A new instance there would get the id that a running one has from its first address, and wait for an operator. */
+  readonly #swappedNumbers = new Set<number>()
+  #cutZone: number | null = null
+  #clusterId: string | null = null
+  readonly #seen = new WeakMap<SimNode, Pick<Status, 'role' | 'membership'>>()
+
+  constructor(platformCase: PlatformCase) {
+    const { seed, voters, delayMsMax, syncMsMax } = platformCase
+    this.#case = platformCase
+    const warnings = new OperatorWarnings(
+      { now: () => this.cluster.world.now },
+      { ...silentLog, warn: (_, line) => this.log(line) }
+    )
+    const observer = {
+      warn: ({ id }: SimNode, line: string) => warnings.warn(`${id}: ${line}`),
+      afterEvent: (node: SimNode) => this.#observe(node),
+      runStarted: (node: SimNode) => this.#checkOneCluster(node)
+    }
+    this.cluster = new SimCluster({ seed, nodes: 0, machine: keyValueMachines, delayMsMax, syncMsMax, observer })
+    const { world } = this.cluster
+    this.random = world.random('platform')
+    this.#dns = new SimulatedDns(() => world.now, world.random('dns'), voters)
+    this.#probe()
+  }
+
+  /** The process starts a little later. */
+  async create(release: Release, zone = this.random.below(zones)): Promise<Instance> {
+    const number = this.#drawNumber()
+    const instance = new Instance(this.cluster, this.#dns, number, await this.#dns.memberOf(number), release)
+    instance.zone = zone
+    this.instances.push(instance)
+    this.#dns.add(number)
+    this.#cutOff(instance)
+    this.cluster.world.after(this.random.below(startMsMax), null, () => {
+      if (this.instances.includes(instance)) this.start(instance)
+    })
+    return instance
+  }
+
+  start(instance: Instance): void {
+    this.log(`${instance.node.id} starts at ${instance.address} in zone ${instance.zone}`)
+    instance.start()
+  }
+
+  /** Stops the processes at about the same time. Their disks stay. */
+  async stop(instances: readonly Instance[], graceMs?: number): Promise<void> {
+    const spreadMs = 1 + this.random.below(signalMsMax)
+    const stopOne = async (instance: Instance): Promise<void> => {
+      await this.pass(this.random.below(spreadMs))
+      this.log(`${instance.node.id} gets SIGTERM`)
+      await instance.stop(graceMs)
+      this.log(`${instance.node.id} has ended`)
+    }
+    await Promise.all(instances.map(stopOne))
+  }
+
+  /** Begins to stop the instances, and deletes their disks afterwards. */
+  terminate(instances: readonly Instance[], graceMs?: number): void {
+    this.instances = this.instances.filter(each => !instances.includes(each))
+    const ended = this.stop(instances, graceMs).then(() => {
+      for (const instance of instances) this.#delete(instance)
+      this.#terminating.delete(ended)
+    })
+    ended.catch((error: Error) => this.cluster.fail(error))
+    this.#terminating.add(ended)
+  }
+
+  vanish(instance: Instance): void {
+    this.log(`${instance.node.id} vanishes`)
+    this.instances = this.instances.filter(each => each !== instance)
+    instance.vanish()
+    this.#delete(instance)
+  }
+
+  /** Each of these stopped instances gets the address of the next one. */
+  rotateAddresses(instances: readonly Instance[]): void {
+    const places = instances.map(({ number, address }) => ({ number, address }))
+    for (const [at, instance] of instances.entries()) {
+      const { number, address } = places[(at + 1) % places.length]!
+      instance.move(number, address)
+      this.#swappedNumbers.add(number)
+    }
+  }
+
+  /** Until the returned function is called, also for the instances that are created meanwhile. */
+  cut(zone: number): () => void {
+    this.log(`zone ${zone} is cut off`)
+    this.#cutZone = zone
+    for (const instance of this.instances) this.#cutOff(instance)
+    return () => {
+      this.log(`zone ${zone} is back`)
+      this.#cutZone = null
+      this.cluster.links.heal()
+    }
+  }
+
+  /** Whether the other instances are a majority of the voters. */
+  canLose(instances: readonly Instance[]): boolean {
+    const left = this.instances.filter(each => !instances.includes(each)).map(({ node }) => node.key)
+    const { membership } = this.cluster.leader!.node!.raft.status
+    return hasQuorum(membership, key => left.includes(key))
+  }
+
+  async awaitTerminated(): Promise<void> {
+    await Promise.all(this.#terminating)
+  }
+
+  /** Forgets the instances whose links have had the time to end. */
+  collect(): void {
+    for (const { node } of this.#gone.splice(0)) this.cluster.remove(node)
+  }
+
+  pass(ms: number): Promise<void> {
+    return new Promise(resolve => {
+      this.cluster.world.after(ms, null, resolve)
+    })
+  }
+
+  log(line: string): void {
+    this.lines.push(`${Math.round(this.cluster.world.now)} ${line}`)
+  }
+
+  #drawNumber(): number {
+    const free = this.#freeNumbers
+    if (free.length > 0 && this.random.chance(this.#case.reuseChance))
+      return free.splice(this.random.below(free.length), 1)[0]!
+    for (;;) {
+      const number = this.#case.newSortFirst ? numbers - this.#usedNumbers.size : 1 + this.random.below(numbers)
+      if (this.#usedNumbers.has(number)) continue
+      this.#usedNumbers.add(number)
+      return number
+    }
+  }
+
+  #delete(instance: Instance): void {
+    instance.node.diskLost = true
+    if (this.random.chance(0.5)) this.cluster.memoryNetwork.silent.add(instance.address)
+    this.#dns.remove(instance.number)
+    if (!this.#swappedNumbers.has(instance.number)) this.#freeNumbers.push(instance.number)
+    this.#gone.push(instance)
+  }
+
+  #cutOff(instance: Instance): void {
+    const isInside = ({ zone }: Instance): boolean => zone === this.#cutZone
+    const hostsOf = ({ node }: Instance): string[] => [node.host, node.clientHost]
+    const beyond = this.instances.filter(other => isInside(other) !== isInside(instance)).flatMap(hostsOf)
+    this.cluster.links.cut(hostsOf(instance), beyond)
+    this.cluster.links.cut(beyond, hostsOf(instance))
+  }
+
+  #probe(): void {
+    this.cluster.world.after(probeMs, null, () => {
+      for (const instance of this.instances) this.#probeOne(instance)
+      this.#probe()
+    })
+  }
+
+  #probeOne(instance: Instance): void {
+    const { node, number, commitAtStart } = instance
+    const { ready, reasons } = instance.readiness
+    check(node.exitReason === null, 'IL1', () => `${node.id} has exited: ${node.exitReason!.message}`)
+    check(ready || reasons.some(reason => reason !== ''), 'IB2', () => `${node.id} is not ready, and gives no reason`)
+    if (this.#case.listsOnlyHealthy) this.#dns.setHealthy(number, ready)
+    if (!ready || instance.wasReady || instance.isStopped) return
+    const { applied } = node.node!
+    check(
+      applied + readyLagMax >= commitAtStart,
+      'ID1',
+      () => `${node.id} is ready at ${applied}, and ${commitAtStart} was committed before its start`
+    )
+    instance.wasReady = true
+    this.log(`${node.id} is ready`)
+  }
+
+  /** A cluster counts from its first leader on: one whose founders were lost before that has never served. */
+  #checkOneCluster({ id, runtime }: SimNode): void {
+    const { clusterId } = runtime!.metadataStore.metadata
+    if (runtime!.node.raft.status.role === 'leader') this.#clusterId ??= clusterId
+    const isSame = this.#clusterId === null || this.#clusterId === clusterId
+    check(
+      isSame,
+      'IB1',
+      () => `${id} belongs to cluster ${clusterId}, and ${this.#clusterId} has served under the same name`
+    )
+  }
+
+  /** The role or the configuration of a node may have changed. */
+  #observe(node: SimNode): void {
+    const { role, membership } = node.node!.raft.status
+    const known = this.#seen.get(node)
+    if (known?.role === role && known.membership === membership) return
+    this.#seen.set(node, { role, membership })
+    this.#checkOneCluster(node)
+    if (role !== 'leader' && known?.role === role) return
+    const { voters, learners, outgoing } = membership
+    const [next, former, others] = [voters, outgoing ?? [], learners].map(keys => keys.map(nodeIdOf).join(' '))
+    this.log(`${node.id} is ${role}; voters ${next}${former === '' ? '' : ` and ${former}`}; learners ${others}`)
+  }
+}

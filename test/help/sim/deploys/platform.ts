@@ -1,0 +1,317 @@
+// A platform that deploys, scales and disturbs a simulated cluster while clients write. Nobody types a command, except one
+// `stretto init` where the instances wait for it. After each step the platform checks what its operators expect.
+import { nodeIdOf } from '../../../../lib/raft/types.ts'
+import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
+import { drainPromises } from '../../../../lib/sim/world/drain-promises.ts'
+import { Fleet, probeMs, zones } from './fleet.ts'
+import { firstRelease, type Instance, type Release } from './instance.ts'
+import { Ledger } from './ledger.ts'
+import type { PlatformCase, Step } from './steps.ts'
+
+export interface PlatformReport {
+  readonly violation: Violation | null
+  readonly lines: readonly string[]
+  /** Acknowledged writes. */
+  readonly writes: number
+  /** The longest time without an acknowledged write in the steps whose stops were all orderly. */
+  readonly orderlyGapMs: number
+}
+
+/** Instances are ready, and the votes are where they belong, within this time. */
+const settleMsMax = 60_000
+const stepMsMax = 600_000
+/** So long nothing is written at most while every stop is orderly. It includes the 300 ms for which the writers rest. */
+const orderlyGapMsMax = 2_500
+const noticedMsMax = 5_000
+const orderlySteps: readonly Step['kind'][] = ['rolling-update', 'blue-green', 'scale', 'change-secret']
+
+/** Rejects only for errors that are no violation of an invariant. */
+export function runPlatform(platformCase: PlatformCase): Promise<PlatformReport> {
+  return new Platform(platformCase).run()
+}
+
+/** Leaves out one step after the other, for as long as the case breaks the same invariant. */
+export async function shrinkPlatformCase(
+  found: PlatformCase,
+  invariant: string,
+  run = runPlatform
+): Promise<PlatformCase> {
+  let smallest = found
+  for (let at = found.steps.length - 1; at >= 0; at--) {
+    const smaller = { ...smallest, steps: smallest.steps.toSpliced(at, 1) }
+    if ((await run(smaller)).violation?.invariant === invariant) smallest = smaller
+  }
+  return smallest
+}
+
+class Platform {
+  readonly #case: PlatformCase
+  readonly #fleet: Fleet
+  #release: Release
+  /** The wanted number of instances. */
+  #size: number
+  #unusedZone = zones
+
+  constructor(platformCase: PlatformCase) {
+    this.#case = platformCase
+    this.#fleet = new Fleet(platformCase)
+    this.#release = { ...firstRelease, waitForInit: platformCase.waitForInit }
+    this.#size = platformCase.instances
+  }
+
+  async run(): Promise<PlatformReport> {
+    const fleet = this.#fleet
+    let ledger: Ledger | null = null
+    let orderlyGapMs = 0
+    let violation: Violation | null = null
+    try {
+      await this.#complete(this.#begin())
+      ledger = new Ledger(fleet.cluster)
+      for (const step of this.#case.steps) {
+        await this.#complete(this.#awaitWrite(ledger))
+        ledger.takeLongestGap()
+        fleet.log(`step: ${JSON.stringify(step)}`)
+        await this.#complete(this.#take(step).then(() => this.#settle()))
+        await this.#complete(this.#awaitWrite(ledger))
+        const faults = await this.#complete(ledger.check())
+        check(faults.length === 0, 'ID1', () => `acknowledged writes are lost: ${faults.join('; ')}`)
+        const { ms, from } = ledger.takeLongestGap()
+        if (!orderlySteps.includes(step.kind)) continue
+        orderlyGapMs = Math.max(orderlyGapMs, ms)
+        check(
+          ms <= orderlyGapMsMax,
+          'IL1',
+          () => `nothing was written for ${Math.round(ms)} ms from ${Math.round(from)} on`
+        )
+      }
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error
+      violation = error
+    }
+    return { violation, lines: fleet.lines, writes: ledger?.writes ?? 0, orderlyGapMs }
+  }
+
+  async #begin(): Promise<void> {
+    const fleet = this.#fleet
+    await this.#fill()
+    if (this.#case.losesFounder) {
+      await fleet.pass(fleet.random.below(8_000))
+      fleet.vanish(this.#some(1)[0]!)
+      await this.#fill()
+    }
+    if (this.#case.waitForInit) {
+      const advisesInit = ({ readiness }: Instance): boolean =>
+        readiness.reasons[0]!.startsWith('waiting for stretto init')
+      await this.#until('all instances advise stretto init', () => fleet.instances.every(advisesInit))
+      this.#some(1)[0]!.node.supervisor!.init()
+    }
+    await this.#settle()
+  }
+
+  async #take(step: Step): Promise<void> {
+    const fleet = this.#fleet
+    switch (step.kind) {
+      case 'rolling-update': {
+        const before = this.#release
+        this.#release = { ...before }
+        await this.#roll(step.surge, step.unavailable, step.rollbackAfterMs)
+        if (step.rollbackAfterMs === null) return
+        this.#release = before
+        return this.#roll(step.surge, step.unavailable, null)
+      }
+      case 'blue-green':
+        return this.#blueGreen(step.rollbackAfterMs)
+      case 'scale':
+        this.#size = step.to
+        fleet.terminate(this.#some(fleet.instances.length - step.to))
+        return this.#fill()
+      case 'restart':
+        return this.#restart(this.#some(Math.ceil(step.share * this.#size)), step.swapsAddresses)
+      case 'short-grace':
+        fleet.terminate(
+          this.#some(1).filter(one => fleet.canLose([one])),
+          step.graceMs
+        )
+        return this.#fill()
+      case 'crash-loop':
+        return this.#crashLoop(this.#some(1)[0]!, step.times)
+      case 'lose-zone':
+        return this.#loseZone(fleet.random.below(zones))
+      case 'cut-zone':
+        return this.#cutZone(step.isEmpty ? this.#unusedZone++ : fleet.random.below(zones), step.starts, step.ms)
+      case 'change-secret': {
+        const { secret } = this.#release
+        for (const oldSecret of [secret, null]) {
+          this.#release = { ...this.#release, secret: `${secret}, changed`, oldSecret }
+          await this.#roll(1, 0, null)
+          await fleet.awaitTerminated()
+        }
+      }
+    }
+  }
+
+  /** As the controller of a Kubernetes Deployment does. A majority of the wanted voters always stays ready. */
+  async #roll(surgeShare: number, unavailableShare: number, forMs: number | null): Promise<void> {
+    const fleet = this.#fleet
+    const { world } = fleet.cluster
+    const unavailable = Math.min(Math.floor(unavailableShare * this.#size), this.#size - (this.#case.voters + 1) / 2)
+    const surge = Math.max(Math.ceil(surgeShare * this.#size), unavailable === 0 ? 1 : 0)
+    const isOld = ({ release }: Instance): boolean => release !== this.#release
+    const endAt = world.now + (forMs ?? Number.POSITIVE_INFINITY)
+    let progressAt = world.now
+    while (world.now < endAt) {
+      const old = this.#some(fleet.instances.length).filter(isOld)
+      const spare = fleet.instances.filter(({ wasReady }) => wasReady).length - (this.#size - unavailable)
+      const leaving = [
+        ...old.filter(({ wasReady }) => !wasReady),
+        ...old.filter(({ wasReady }) => wasReady).slice(0, Math.max(0, spare))
+      ]
+      if (leaving.length > 0) progressAt = world.now
+      fleet.terminate(leaving)
+      const lacking = this.#size - fleet.instances.filter(each => !isOld(each)).length
+      for (let count = Math.min(lacking, this.#size + surge - fleet.instances.length); count > 0; count--)
+        await fleet.create(this.#release)
+      if (old.length === 0) return
+      check(world.now - progressAt < settleMsMax, 'IL1', () => `the rolling update is stuck: ${this.#describe()}`)
+      await fleet.pass(probeMs)
+    }
+  }
+
+  async #blueGreen(rollbackAfterMs: number | null): Promise<void> {
+    const fleet = this.#fleet
+    const blue = [...fleet.instances]
+    for (const _ of blue) await fleet.create(this.#release)
+    if (rollbackAfterMs === null) await this.#awaitReady()
+    else await fleet.pass(rollbackAfterMs)
+    fleet.terminate(fleet.instances.filter(each => blue.includes(each) === (rollbackAfterMs === null)))
+  }
+
+  async #restart(instances: readonly Instance[], swapsAddresses: boolean): Promise<void> {
+    const fleet = this.#fleet
+    await fleet.stop(instances)
+    if (swapsAddresses) fleet.rotateAddresses(instances)
+    for (const instance of instances) {
+      await fleet.pass(fleet.random.below(1_000))
+      fleet.start(instance)
+    }
+  }
+
+  async #crashLoop(instance: Instance, times: number): Promise<void> {
+    const fleet = this.#fleet
+    for (let time = 0; time < times; time++) {
+      fleet.log(`${instance.node.id} crashes`)
+      instance.node.crash('killed')
+      await fleet.pass(fleet.random.below(2_000))
+      fleet.start(instance)
+      await fleet.pass(fleet.random.below(1_000))
+    }
+  }
+
+  async #loseZone(zone: number): Promise<void> {
+    const fleet = this.#fleet
+    const lost = fleet.instances.filter(each => each.zone === zone)
+    while (!fleet.canLose(lost)) lost.pop()
+    for (const instance of lost) fleet.vanish(instance)
+    await fleet.pass(fleet.random.below(noticedMsMax))
+    await this.#fill()
+  }
+
+  async #cutZone(zone: number, starts: number, ms: number): Promise<void> {
+    const fleet = this.#fleet
+    const old = [...fleet.instances]
+    const heal = fleet.cut(zone)
+    for (let count = 0; count < starts; count++) await fleet.create(this.#release, zone)
+    await fleet.pass(ms)
+    for (const { node, readiness } of zone >= zones ? fleet.instances.slice(old.length) : []) {
+      const text = readiness.reasons.join('; ')
+      const namesCause = old.some(({ address }) => text.includes(address)) && !text.includes('stretto init')
+      check(namesCause, 'IB2', () => `${node.id} is cut off from its cluster, and says: ${text}`)
+    }
+    heal()
+    await this.#settle()
+    fleet.terminate(this.#some(starts))
+  }
+
+  async #fill(): Promise<void> {
+    const fleet = this.#fleet
+    while (fleet.instances.length < this.#size) await fleet.create(this.#release)
+  }
+
+  /** Instances drawn at random. */
+  #some(count: number): Instance[] {
+    const { instances, random } = this.#fleet
+    const left = [...instances]
+    return Array.from({ length: Math.max(0, count) }, () => left.splice(random.below(left.length), 1)[0]!)
+  }
+
+  #awaitReady(): Promise<void> {
+    return this.#until('all instances are ready', () =>
+      this.#fleet.instances.every(each => each.wasReady && each.readiness.ready)
+    )
+  }
+
+  /** As many running instances as possible vote, and the cluster has their addresses. */
+  async #settle(): Promise<void> {
+    const fleet = this.#fleet
+    await fleet.awaitTerminated()
+    await this.#awaitReady()
+    await this.#until('the running instances have the votes and their addresses', () => {
+      const membership = fleet.cluster.leader?.node?.raft.status.membership
+      if (membership === undefined || membership.outgoing !== null || membership.voters.length !== this.#case.voters)
+        return false
+      const voting = fleet.instances.filter(({ node }) => membership.voters.includes(node.key))
+      const isListed = ({ node, address }: Instance): boolean =>
+        membership.members.some(each => each.key === node.key && each.address === address)
+      return voting.length === Math.min(this.#case.voters, fleet.instances.length) && fleet.instances.every(isListed)
+    })
+  }
+
+  async #awaitWrite(ledger: Ledger): Promise<void> {
+    const { writes } = ledger
+    await this.#until('clients can write', () => ledger.writes > writes + 2)
+    this.#fleet.collect()
+  }
+
+  async #until(text: string, isSo: () => boolean): Promise<void> {
+    const { world } = this.#fleet.cluster
+    const since = world.now
+    while (!isSo()) {
+      check(
+        world.now - since < settleMsMax,
+        'IL1',
+        () => `it takes more than ${settleMsMax} ms until ${text}: ${this.#describe()}`
+      )
+      await this.#fleet.pass(probeMs)
+    }
+  }
+
+  #describe(): string {
+    const { instances, cluster } = this.#fleet
+    const voters = cluster.leader?.node?.raft.status.membership.voters.map(nodeIdOf).join(' ')
+    const waiting = instances
+      .filter(({ readiness }) => !readiness.ready)
+      .map(({ node, readiness }) => `${node.id}: ${readiness.reasons.join('; ')}`)
+    return [voters === undefined ? 'no leader' : `voters ${voters}`, ...waiting].join('\n  ')
+  }
+
+  /** Advances virtual time until the promise has settled. */
+  async #complete<T>(promise: Promise<T>): Promise<T> {
+    let isOver = false
+    const end = (): void => {
+      isOver = true
+    }
+    promise.then(end, end)
+    await drainPromises()
+    if (!isOver) await this.#fleet.cluster.runAsync(stepMsMax, () => isOver)
+    check(isOver, 'IL5', () => 'the platform waits for ever')
+    return promise
+  }
+}
+
+/** Runs each case, for a scenario. @throws Violation */
+export async function checkPlatform(cases: readonly PlatformCase[]): Promise<void> {
+  for (const platformCase of cases) {
+    const { violation } = await runPlatform(platformCase)
+    if (violation !== null) throw violation
+  }
+}

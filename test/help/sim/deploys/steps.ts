@@ -1,0 +1,100 @@
+// What a platform does in a run, as data: drawn from a seed, and shrunk by leaving steps out.
+import { Random } from '../../../../lib/base/random.ts'
+
+export type Step =
+  /** Kubernetes' rolling update. `surge` and `unavailable` are shares of the instances. */
+  | {
+      readonly kind: 'rolling-update'
+      readonly surge: number
+      readonly unavailable: number
+      readonly rollbackAfterMs: number | null
+    }
+  /** All new instances start, then all old ones stop at once; after a rollback, the new ones do. */
+  | { readonly kind: 'blue-green'; readonly rollbackAfterMs: number | null }
+  | { readonly kind: 'scale'; readonly to: number }
+  /** Some instances stop at once, and start again with their disks, perhaps with each other's addresses. */
+  | { readonly kind: 'restart'; readonly share: number; readonly swapsAddresses: boolean }
+  /** One instance is replaced, and gets SIGKILL soon after SIGTERM. */
+  | { readonly kind: 'short-grace'; readonly graceMs: number }
+  | { readonly kind: 'crash-loop'; readonly times: number }
+  /** The machines of a zone vanish with their disks, as far as a majority of the voters is elsewhere. */
+  | { readonly kind: 'lose-zone' }
+  /** New instances start in a zone that is cut off. `isEmpty`: no instance ran there before. */
+  | { readonly kind: 'cut-zone'; readonly starts: number; readonly ms: number; readonly isEmpty: boolean }
+  /** Two rolling updates, as the manual describes them. */
+  | { readonly kind: 'change-secret' }
+
+export interface PlatformCase {
+  readonly seed: number
+  readonly voters: number
+  /** At the first start. */
+  readonly instances: number
+  readonly syncMsMax: number
+  readonly delayMsMax: number
+  /** DNS lists only the instances that are ready, or all if none is. */
+  readonly listsOnlyHealthy: boolean
+  /** The chance that a new instance gets the address of one that is gone. */
+  readonly reuseChance: number
+  /** Each new address sorts before all earlier ones, so that new instances would be the founders. Otherwise they are random. */
+  readonly newSortFirst: boolean
+  readonly waitForInit: boolean
+  /** One of the first instances is replaced while they are starting. */
+  readonly losesFounder: boolean
+  readonly steps: readonly Step[]
+}
+
+const instancesMax = 9
+
+export function drawCase(seed: number, stepCount = 3): PlatformCase {
+  const random = new Random(seed, 'platform case')
+  const voters = random.chance(0.2) ? 5 : 3
+  return {
+    seed,
+    voters,
+    instances: voters + (random.chance(0.5) ? 0 : random.below(4)),
+    syncMsMax: 1 + random.below(40),
+    delayMsMax: 1 + random.below(10),
+    listsOnlyHealthy: random.chance(0.25),
+    reuseChance: random.chance(0.4) ? 0.7 : 0,
+    newSortFirst: random.chance(0.4),
+    waitForInit: random.chance(0.2),
+    losesFounder: random.chance(0.2),
+    steps: Array.from({ length: stepCount }, () => drawStep(random, voters))
+  }
+}
+
+function drawStep(random: Random, voters: number): Step {
+  const share = (): number => random.below(5) / 4
+  const rollbackAfterMs = random.chance(0.3) ? random.below(6_000) : null
+  const majority = (voters + 1) / 2
+  const rolling: Step = { kind: 'rolling-update', surge: share(), unavailable: share(), rollbackAfterMs }
+  const blueGreen: Step = { kind: 'blue-green', rollbackAfterMs }
+  const scale: Step = { kind: 'scale', to: majority + random.below(instancesMax - majority + 1) }
+  const steps: readonly Step[] = [
+    rolling,
+    rolling,
+    blueGreen,
+    blueGreen,
+    scale,
+    scale,
+    scale,
+    { kind: 'restart', share: random.chance(0.5) ? 1 : share(), swapsAddresses: random.chance(0.5) },
+    { kind: 'short-grace', graceMs: random.below(400) },
+    { kind: 'crash-loop', times: 2 + random.below(5) },
+    { kind: 'lose-zone' },
+    {
+      kind: 'cut-zone',
+      starts: voters + random.below(2),
+      ms: 12_000 + random.below(6_000),
+      isEmpty: random.chance(0.5)
+    },
+    { kind: 'change-secret' }
+  ]
+  return steps[random.below(steps.length)]!
+}
+
+/** Three instances on slow disks, for a test of certain steps. */
+export function plainCase(seed: number, steps: readonly Step[], more: Partial<PlatformCase> = {}): PlatformCase {
+  const calm = { listsOnlyHealthy: false, reuseChance: 0, newSortFirst: false, waitForInit: false, losesFounder: false }
+  return { seed, voters: 3, instances: 3, syncMsMax: 40, delayMsMax: 10, ...calm, steps, ...more }
+}

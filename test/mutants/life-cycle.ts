@@ -1,0 +1,64 @@
+// Bugs in the start and the stop of nodes, which the simulated platform finds.
+import { type Mutant, without } from './mutant.ts'
+
+export const lifeCycle: readonly Mutant[] = [
+  {
+    name: 'hands-over-leadership-before-the-votes',
+    invariant: 'IL1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/node/health/voter-policy.ts',
+        find: 'if (target === null) {',
+        replace: 'if (target === null || isStopping) {'
+      }
+    ],
+    by: { scenario: 'blue-green-keeps-majority' }
+  },
+  {
+    name: 'releases-a-voter-before-it-is-replaced',
+    invariant: 'IL1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/node/health/voter-policy.ts',
+        find: "if (this.#isBusy) return 'the voters are being changed'",
+        replace: 'if (kind === question.release) return null'
+      }
+    ],
+    by: { scenario: 'rolling-update-keeps-majority' }
+  },
+  {
+    name: 'takes-silence-for-no-cluster',
+    invariant: 'IB1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/network/bootstrap-contacts.ts',
+        find: 'contact.silentSince ??= this.#identity.env.now()',
+        replace: 'contact.consents = true\ncontact.silentSince ??= this.#identity.env.now()'
+      }
+    ],
+    by: { scenario: 'cut-zone-waits' }
+  },
+  {
+    name: 'joins-no-cluster-while-it-waits-for-init',
+    invariant: 'IL1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/server/life-cycle/phases.ts',
+        find: 'if (cluster === undefined || another !== undefined)',
+        replace: "if (cluster === undefined || phase.name === 'awaiting-init')"
+      }
+    ],
+    by: { scenario: 'cut-zone-needs-no-init' }
+  },
+  {
+    name: 'advises-init-while-an-address-is-silent',
+    invariant: 'IB2',
+    also: [],
+    patches: [without('lib/server/life-cycle/discovery.ts', 'if (reasons.length > 0) return reasons')],
+    by: { scenario: 'cut-zone-needs-no-init' }
+  }
+]

@@ -1,0 +1,8 @@
+// New instances start in a zone that cannot reach their cluster. They wait, and join when the zone is back.
+import { checkPlatform } from '../../help/sim/deploys/platform.ts'
+import { plainCase } from '../../help/sim/deploys/steps.ts'
+
+export function scenario(): Promise<void> {
+  const step = { kind: 'cut-zone', starts: 4, ms: 12_000, isEmpty: true } as const
+  return checkPlatform([plainCase(1, [step], { newSortFirst: true })])
+}
