@@ -1,0 +1,16 @@
+// Starts the node of this instance.
+import { connect } from 'stretto'
+import { type EmbeddedStore, startStore } from 'stretto/node'
+import { building } from '$app/environment'
+import { env } from '$env/dynamic/private'
+
+// `vite dev` evaluates this module again after a change, and the options may then be different.
+const running = globalThis as { store?: EmbeddedStore }
+await running.store?.stop()
+
+// `vite build` evaluates it too. It gets a client that is never called, and so never connects.
+const id = env.ID ?? 'n1'
+const options = { id, cluster: env.CLUSTER ?? 'n1=127.0.0.1:7001', dataDir: `stretto-data/${id}` }
+export const store = building ? undefined : await startStore(options)
+export const db = store?.db ?? connect(['127.0.0.1:7001'])
+running.store = store
