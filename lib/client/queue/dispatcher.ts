@@ -5,7 +5,7 @@
 // slots are full, which wakes the next idle worker. So whenever a worker has a free slot, one such worker is looking.
 //
 // Busy workers do not need the lock. They would all pick the same first jobs, so after a collision a worker picks at
-// random from a wider part of the head. A single worker takes jobs strictly in order.
+// random from a wider part of the head. A worker without collisions takes jobs in order, and reads ahead.
 import { StrettoError } from '../../base/errors.ts'
 import { letExpire } from '../lock/lease.ts'
 import { parseDueKey } from './job-record.ts'
@@ -23,6 +23,8 @@ export interface Slots {
 const idleTtlMs = 5000
 /** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
 const clockCheckMs = 10_000
+/** Without collisions, one read serves this many rounds of claims. */
+const roundsAhead = 8
 const spreadMax = 64
 const candidatesMax = 2000
 
@@ -32,6 +34,8 @@ export class Dispatcher {
   readonly #wakeup: Wakeup
   /** Candidates that are read for each free slot. Doubles after a collision, and shrinks slowly without one. */
   #spread = 1
+  /** Due jobs that were read ahead. They may have been claimed by others since. */
+  #ahead: Candidate[] = []
   /** When the first job is due; Infinity if there is none, or while the head is being read. */
   #nextAt = Infinity
   /** Ends the wait for the lock `idle`, or releases it; null unless the worker is idle. */
@@ -58,18 +62,23 @@ export class Dispatcher {
   }
 
   async #step(registration: Registration, signal: AbortSignal): Promise<void> {
-    const { jobs } = this.#context
+    const { jobs, settings } = this.#context
     this.#wakeup.clear()
     if (this.#slots.free <= 0) {
       this.#leaveIdle()
       await this.#wakeup.wait(signal)
       return
     }
+    if (this.#ahead.length > 0) {
+      if (!(await this.#claimAll(this.#ahead.splice(0, this.#slots.free), registration))) this.#ahead = []
+      return
+    }
     this.#nextAt = Infinity
-    const head = await jobs.first(Math.min(candidatesMax, Math.ceil(this.#slots.free * this.#spread)), { signal })
+    const wanted = this.#spread === 1 ? settings.concurrency * roundsAhead : Math.ceil(this.#slots.free * this.#spread)
+    const head = await jobs.first(Math.min(candidatesMax, wanted), { signal })
     const now = jobs.now()
     const due = head.filter(({ time, isImmediate }) => isImmediate || time <= now)
-    if (due.length > 0) return await this.#claimAll(this.#pick(due), registration)
+    if (due.length > 0) return await this.#claimFrom(due, registration)
     this.#nextAt = head[0]?.time ?? Infinity
     this.#enterIdle()
     await this.#sleep(signal)
@@ -88,9 +97,16 @@ export class Dispatcher {
     return due.filter((_, at) => this.#context.jobs.env.random(due.length - at) < wanted && wanted-- > 0)
   }
 
-  async #claimAll(candidates: readonly Candidate[], registration: Registration): Promise<void> {
-    const claimed = await Promise.all(candidates.map(candidate => this.#claim(candidate, registration)))
-    this.#spread = claimed.every(Boolean) ? Math.max(1, this.#spread * 0.95) : Math.min(spreadMax, this.#spread * 2)
+  async #claimFrom(due: Candidate[], registration: Registration): Promise<void> {
+    const isAlone = this.#spread === 1
+    const hasAll = await this.#claimAll(isAlone ? due.splice(0, this.#slots.free) : this.#pick(due), registration)
+    if (isAlone && hasAll) this.#ahead = due
+    this.#spread = hasAll ? Math.max(1, this.#spread * 0.95) : Math.min(spreadMax, this.#spread * 2)
+  }
+
+  /** False after a collision. */
+  async #claimAll(candidates: readonly Candidate[], registration: Registration): Promise<boolean> {
+    return (await Promise.all(candidates.map(candidate => this.#claim(candidate, registration)))).every(Boolean)
   }
 
   /** A claim whose outcome is unknown is repeated until it is known: no other worker would release it. */

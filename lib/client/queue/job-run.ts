@@ -44,8 +44,11 @@ export class JobRun {
     this.#claim = claim
   }
 
-  /** Never rejects. `decode` throws for data that the queue no longer accepts, which fails the attempt. */
-  async run<V>(handler: JobHandler<V>, decode: (claim: Claim) => V): Promise<void> {
+  /**
+   * Never rejects. `decode` throws for data that the queue no longer accepts, which fails the attempt. `handled` is
+   * called when the outcome is known, before it is stored.
+   */
+  async run<V>(handler: JobHandler<V>, decode: (claim: Claim) => V, handled: () => void): Promise<void> {
     const { timeoutMs } = this.#context.settings
     const outcome = new Promise<Release | null>(resolve => {
       this.#decide = resolve
@@ -57,6 +60,7 @@ export class JobRun {
     )
     const release = await outcome
     cancel?.()
+    handled()
     if (!this.#isCompleted) await this.#settle(release)
   }
 

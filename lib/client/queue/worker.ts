@@ -33,6 +33,8 @@ export class RunningWorker<V> implements QueueWorker, Slots {
   readonly #stopping = new AbortController()
   readonly #ended: Promise<void>
   #registration: Registration | null = null
+  /** The runs whose handler has not ended. */
+  #handling = 0
   #hasGivenUp = false
 
   /** @throws StrettoError BAD_REQUEST */
@@ -45,13 +47,23 @@ export class RunningWorker<V> implements QueueWorker, Slots {
     this.#ended = this.#work()
   }
 
+  /**
+   * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. Only
+   * one outcome for each slot may be pending.
+   */
   get free(): number {
-    return this.#context.settings.concurrency - this.#runs.size
+    const { concurrency } = this.#context.settings
+    return Math.min(concurrency - this.#handling, 2 * concurrency - this.#runs.size)
   }
 
   fill(claim: Claim, registration: Registration): void {
     const run = new JobRun(this.#context, registration, claim)
-    const ended = run.run(this.#handler, this.#decode).then(() => {
+    const handled = (): void => {
+      this.#handling--
+      this.#dispatcher.slotFreed()
+    }
+    this.#handling++
+    const ended = run.run(this.#handler, this.#decode, handled).then(() => {
       this.#runs.delete(run)
       this.#dispatcher.slotFreed()
     })

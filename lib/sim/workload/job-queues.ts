@@ -101,6 +101,8 @@ export class QueueWorkload implements Workload {
       check(done.get(id) === '1', 'IF3', () => `job ${id} is completed ${done.get(id) ?? 0} times`)
     for (const id of done.keys()) check(added.has(id), 'IF3', () => `job ${id} ran although its transaction failed`)
     await close()
+    // Reads that the worker has aborted wait at a node without a leader until their deadline.
+    await caller.sleep(callMsMax)
   }
 
   /** `readFinalState` makes all checks. */
