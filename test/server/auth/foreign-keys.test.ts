@@ -5,6 +5,7 @@ import { type Test, t } from 'tap'
 import { commands } from '../../../bin/commands.ts'
 import { runProgram } from '../../../bin/program.ts'
 import { type Client, cmp, op } from '../../../lib/client/client.ts'
+import { createQueue } from '../../../lib/client/queue.ts'
 import { callOfPath } from '../../../lib/integrations/etcd/ports/json-paths.ts'
 import { httpPaths } from '../../../lib/server/auth/http-access.ts'
 import { kvPath } from '../../../lib/server/http/kv-http.ts'
@@ -174,6 +175,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   role: ['list', 'get own', 'add more', 'delete own', 'grant-permission own read b/ --prefix'],
   token: ['create ci root', 'revoke ci'],
   auth: ['disable'],
+  queue: ['list', 'list b/mail', 'dead b/mail', 'retry b/mail 1', 'remove mail 1 --namespace b/'],
   quota: ['set b/ --max-keys 0', 'list', 'delete b/'],
   // Counts refusals as errors of its result.
   bench: null,
@@ -207,6 +209,16 @@ t.test('commands', async t => {
     }
   }
   await leavesAll(t)
+})
+
+t.test('a job queue needs the permission for a key with its name', async t => {
+  await t.rejects(createQueue(eve, 'b/mail').add(1), { code: 'PERMISSION_DENIED' })
+  const own = createQueue(eve, 'a/mail')
+  await own.add(1, { id: 'one' })
+  await new Promise((resolve, onError) => {
+    const worker = own.work(() => resolve(worker.stop()), { onError })
+  })
+  t.equal(await own.get('one'), null)
 })
 
 t.test('paths of plain HTTP', async t => {
