@@ -3,6 +3,6 @@ import { checkPlatform } from '../../help/sim/deploys/platform.ts'
 import { plainCase } from '../../help/sim/deploys/steps.ts'
 
 export function scenario(): Promise<void> {
-  const step = { kind: 'cut-zone', starts: 4, ms: 12_000, isEmpty: true } as const
+  const step = { kind: 'cut-zone', starts: 3, ms: 20_000, isEmpty: true } as const
   return checkPlatform([plainCase(1, [step], { newSortFirst: true })])
 }
