@@ -94,9 +94,17 @@ function flipped(bytes: Uint8Array, bit: number): Uint8Array {
   return copy
 }
 
-t.test('a newer format and another node are refused', async t => {
+t.test('a directory that belongs to no cluster yet takes another id', async t => {
   const image = new SlotImage()
   await close(await open(image))
+  t.equal((await open(image, { ...identity, id: 'n7' })).metadata.id, 'n7')
+})
+
+t.test('a newer format and another node are refused', async t => {
+  const image = new SlotImage()
+  const store = await open(image)
+  await call<void>(done => store.save({ clusterId: 'c'.repeat(32) }, done))
+  await close(store)
   await t.rejects(open(image, { ...identity, id: 'n7' }), { fault: 'foreign-id', code: 'BAD_REQUEST' })
   const { crc32 } = await import('node:zlib')
   const newer = image.durable[1]!.slice()

@@ -109,13 +109,14 @@ function choose(
     return { metadata, sequence: 0, slot: 0 }
   }
   const { metadata, sequence } = chosen
-  if (metadata.id !== id) {
+  // A node that waits for its cluster may get another id with another address.
+  if (metadata.id !== id && metadata.clusterId !== null) {
     return new OpenError('foreign-id', `the data directory belongs to node ${metadata.id}, not to ${id}`)
   }
   const startIds = [startId, ...metadata.startIds].slice(0, startIdsMax)
   // Never lowered: a promise of the last run may still bind this one, and the next ones if they end at once.
   const bound = { leaseMs: Math.max(leaseMs, metadata.leaseMs) }
-  const started = { ...metadata, ...bound, bootNumber: metadata.bootNumber + 1, startIds }
+  const started = { ...metadata, ...bound, id, bootNumber: metadata.bootNumber + 1, startIds }
   return { metadata: started, sequence, slot: chosen === first ? 1 : 0 }
 }
 
