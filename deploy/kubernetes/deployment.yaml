@@ -53,7 +53,7 @@ spec:
         prometheus.io/scrape: 'true'
         prometheus.io/port: '7001'
     spec:
-      terminationGracePeriodSeconds: 15
+      terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true

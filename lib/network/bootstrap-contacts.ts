@@ -16,6 +16,9 @@ import { peerPath } from './peer-transport.ts'
  */
 export const goneAfterMs = 5_000
 
+/** Members are busy when many nodes join, and their answer seldom changes. */
+const askMemberEveryMs = 3_000
+
 export interface Contact {
   readonly address: string
   /** The options or DNS name this address. */
@@ -99,7 +102,7 @@ export class Contacts {
         const closed: LinkHandler['closed'] = by => {
           if (contact.link === link) contact.link = null
           handler.closed(by)
-          dialler.dialLater()
+          dialler.dialLater(contact.clusterId === null ? 0 : askMemberEveryMs)
         }
         return { ...handler, closed }
       },

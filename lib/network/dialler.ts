@@ -69,13 +69,13 @@ export class Dialler {
     })
   }
 
-  dialLater(): void {
+  dialLater(msMin = 0): void {
     if (this.#stopped || this.#attempt !== null || this.#waiting !== null) return
     const longest = Math.min(backOffMsMax, backOffMsMin * 2 ** Math.min(this.#failures, 16))
     this.#failures++
     // A random half of the delay keeps nodes that lost each other at the same time from dialling at the same time.
     const wait = longest / 2 + this.#identity.env.random(Math.ceil(longest / 2) + 1)
-    this.#waiting = this.#identity.env.after(Math.min(wait, longest), () => {
+    this.#waiting = this.#identity.env.after(Math.max(msMin, Math.min(wait, longest)), () => {
       this.#waiting = null
       this.dial()
     })

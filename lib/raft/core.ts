@@ -39,7 +39,7 @@ import {
 } from './leader.ts'
 import { LogOutdated } from './log-state.ts'
 import { isOnlyVoter } from './membership.ts'
-import { beginChange } from './membership-change.ts'
+import { beginChange, onPeerStopping } from './membership-change.ts'
 import type { Envelope } from './message.ts'
 import { type RaftCoreOptions, RaftState } from './state.ts'
 import { StatusView } from './status.ts'
@@ -357,8 +357,7 @@ function onVersionUnsupported(state: RaftState): void {
 }
 
 function onStop(state: RaftState, member: MemberKey): void {
-  const progress = state.leaderState?.progress.get(member)
-  if (progress !== undefined) progress.isStopping = true
+  if (state.leaderState !== null) onPeerStopping(state, state.leaderState, member)
   if (member !== state.self) return
   state.isStopping = true
   if (state.leaderState === null && state.leader !== null) state.owesReply = true

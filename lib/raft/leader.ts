@@ -5,6 +5,7 @@ import { hasQuorum, isVoter, peersOf, quorumValue, votersOf } from './membership
 import {
   finishMembershipChange,
   onMembershipProposed,
+  onPeerStopping,
   refuseUnansweredChange,
   removedPeersToDrop,
   trackRemovedPeers
@@ -61,7 +62,7 @@ export function onAppendReply(state: RaftState, from: MemberKey, reply: AppendRe
   if (lead === null || progress === undefined) return
   if (reply.match > state.log.last.index) return
   progress.lastContactAt = state.now
-  if (reply.isStopping === true) progress.isStopping = true
+  if (reply.isStopping === true) onPeerStopping(state, lead, from)
   lead.readRounds.answered(from, reply.round, reply.leaseMs)
   progress.isTrusted = reply.reject === null
   progress.isOutdated = isOutdatedReject(reply.reject)

@@ -56,6 +56,22 @@ function canGoOn(state: RaftState, { progress }: LeaderState, target: Membership
   return hasQuorum(target, hasLog) && !hasQuorum(target, lacksState)
 }
 
+/** A change waits for replies of the new voters before it is proposed. One of them may say there that it is stopping. */
+export function onPeerStopping(state: RaftState, lead: LeaderState, peer: MemberKey): void {
+  const progress = lead.progress.get(peer)
+  if (progress !== undefined) progress.isStopping = true
+  const { change } = lead
+  if (change === null || change.proposed || !change.target.voters.includes(peer)) return
+  if (state.memberships.current.voters.includes(peer)) return
+  lead.change = null
+  state.changeResults.push({
+    ticket: change.ticket,
+    kind: 'refused',
+    wait: true,
+    text: `${nodeIdOf(peer)} is stopping`
+  })
+}
+
 export function refuseUnansweredChange(state: RaftState, lead: LeaderState): void {
   const { change } = lead
   if (change === null || change.proposed || isAnswered(state, lead, change)) return

@@ -59,6 +59,8 @@ function votersToChoose(now: Membership, view: VoterSelectionView): MemberKey[] 
   const absent = now.voters.filter(isAway).toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
   const wanted = wantedVoterCount(now, view)
   const caughtUp = caughtUpLearners(now, view)
+  // In a deploy, the older learners are about to get the signal that the voters have got.
+  if (now.voters.some(key => health.isStopping(key))) caughtUp.sort((a, b) => joinedAt(now, b) - joinedAt(now, a))
   // A learner with the id or address of a voter that is away takes its place before others do.
   const isSuccessor = (key: MemberKey): boolean => absent.some(voter => sharesPlace(now, key, voter))
   const candidates = [...caughtUp.filter(isSuccessor), ...caughtUp.filter(key => !isSuccessor(key))]
@@ -100,6 +102,11 @@ function forgottenMembers(now: Membership, voters: readonly MemberKey[], view: V
     if (isKept && kept.filter(isAbsent).length < absentLearnersMax) kept.push(key)
   }
   return new Set(keys.filter(key => !kept.includes(key)))
+}
+
+/** Members are listed in the order in which they have joined. */
+function joinedAt({ members }: Membership, key: MemberKey): number {
+  return members.findIndex(member => member.key === key)
 }
 
 /** Both have one id or one address: only one of them can run. */

@@ -281,18 +281,10 @@ t.test('every link has a target', async t => {
   t.ok(links > 20)
 })
 
-t.test('pages that had another address are still found there', async t => {
-  const moved = {
-    '': 'ARCHITECTURE CONTRIBUTING DISK GLOSSARY INVARIANTS PROTOCOL SIMULATION decisions/README reference/core-steps',
-    'guides/':
-      'check-history express-rate-limit express-session full-disk history keyv memory node-cron raft recovery unstorage verrou',
-    // Alerts of earlier releases name these.
-    'runbook/':
-      'README certificate damage disk-space lag leader-changes no-backup node-down not-ready quota stalls states-differ voter-missing'
-  }
-  for (const [folder, names] of Object.entries(moved)) {
-    for (const name of names.split(' ')) t.match(textOf(`docs/${folder}${name}.md`), /^Moved to \[.+\]\(.+\)\.\n$/)
-  }
+t.test('the addresses in the alerts of earlier releases still lead to their pages', async t => {
+  const names =
+    'certificate damage disk-space lag leader-changes no-backup node-down not-ready quota stalls states-differ voter-missing'
+  for (const name of names.split(' ')) t.match(textOf(`docs/runbook/${name}.md`), /^Moved to \[.+\]\(.+\)\.\n$/)
 })
 
 /** The names by which headings of a document are linked to. */

@@ -77,6 +77,11 @@ t.test('each situation', async t => {
     'n1 n2 n4 | n3',
     'a voter that stops is replaced'
   )
+  t.equal(
+    after([one, two, voter('n3', { stops: true }), learner('n4'), learner('n5', { lacks: 9 })], 3),
+    'n1 n2 n5 | n3 n4',
+    'by the learner that has joined last'
+  )
   t.equal(after([one, two, voter('n3', { silentMs: 9e6 })], 3), null, 'never fewer voters')
   t.equal(
     after([one, two, voter('n3', { silentMs: 9e6 }), learner('n4', { lacks: 5_000 })], 3),

@@ -112,3 +112,22 @@ t.test('a whole cluster stops quickly, and two of its voters can start it again'
     await scene.write(await scene.elect(voters.slice(1)))
   }
 })
+
+t.test('voters outlast their usual deadline while the change that replaces them is slow', async t => {
+  const { scene, voters, learners } = await withLearners(1, 3)
+  for (const { disk } of learners) Object.assign(disk.settings, { syncMsMin: 2_500, syncMsMax: 2_500 })
+  const { now } = scene
+  for (const node of voters) depart(node.env!, node.node!, () => node.crash('killed'))
+  await scene.until('IL5', 'they have stopped', () => voters.every(node => node.processRun === null), 21_000)
+  t.ok(scene.now - now > 4_500, `after ${Math.round(scene.now - now)} ms`)
+  for (const { disk } of learners) Object.assign(disk.settings, { syncMsMin: 1, syncMsMax: 1 })
+  await scene.write(await scene.elect(learners, 30_000))
+})
+
+t.test('a voter that is cut off from leader and learners leaves after its usual deadline', async t => {
+  const { scene, voters } = await withLearners(1, 1)
+  scene.isolate(voters[1]!)
+  const { now } = scene
+  await stop(scene, voters[1]!)
+  t.ok(scene.now - now < 4_000, `after ${Math.round(scene.now - now)} ms`)
+})

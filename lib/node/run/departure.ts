@@ -6,12 +6,18 @@
 // a node once the committed configuration is the best one that it can reach without that node. A learner waits for its
 // release too, because the leader may have chosen it for a vote just before the flag arrived.
 import type { Cancel, Env } from '../../base/env.ts'
-import { hasQuorum } from '../../raft/membership.ts'
-import type { MemberKey } from '../../raft/types.ts'
+import { hasQuorum, isVoter } from '../../raft/membership.ts'
+import type { Member, MemberKey } from '../../raft/types.ts'
+import type { Release } from '../health/voter-policy.ts'
 import type { Node } from '../node.ts'
 
-/** A node leaves after this time in any case. It allows for an election and a change of voters after that. */
+/** A node leaves without its release after this time, which allows for an election and a change of voters. */
 const releaseMsMax = 3_500
+/**
+ * A voter that the cluster may still need stays for longer while a learner could take its vote. A late exit, even by
+ * SIGKILL, costs less than a majority that is lost for good. Kubernetes and ECS wait 30 seconds by default.
+ */
+const neededMsMax = 20_000
 /** A released node forwards requests until it has been idle for `idleMs`, but not for longer than `drainMsMax`. */
 const idleMs = 25
 const drainMsMax = 500
@@ -27,8 +33,20 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
   let hasLed = false
   /** The leader whose answer is pending. */
   let asked: MemberKey | null = null
-  const end = afterEachTurn(env, node, releaseMsMax, done, () => {
+  let answer: Release = 'needed'
+  let isLate = false
+  const mayGiveUp = (): boolean => isLate && (answer === 'useful' || !canPassVote(node))
+  const cancelLate = env.after(releaseMsMax, () => {
+    isLate = true
+    if (mayGiveUp()) end()
+  })
+  const released = (): void => {
+    cancelLate()
+    done()
+  }
+  const end = afterEachTurn(env, node, neededMsMax, released, () => {
     const { self, leader, membership } = status
+    if (mayGiveUp()) return true
     hasLed ||= leader === self
     const hasNoHeirs =
       membership.voters.includes(self) && membership.learners.length === 0 && membership.outgoing === null
@@ -36,12 +54,24 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
     if (leader === null) return !hasQuorum(membership, key => key === self || node.voters.isConnected(key))
     if (asked === leader) return false
     asked = leader
-    node.voters.askForRelease(isReleased => {
+    node.voters.askForRelease(given => {
       if (asked !== leader) return
       asked = null
-      if (isReleased) end()
+      answer = given
+      if (answer === 'released') end()
     })
     return false
+  })
+}
+
+/** This node has a vote, if only until a change is committed, and is connected to a member that could get it. */
+function canPassVote({ raft, voters }: Node): boolean {
+  const { self, membership, commit } = raft.status
+  return [membership, raft.membershipAt(commit)].some(configuration => {
+    const heirs = configuration.outgoing === null ? configuration.learners : configuration.voters
+    const isHeir = ({ key, staysLearner }: Member): boolean =>
+      heirs.includes(key) && staysLearner !== true && voters.isConnected(key)
+    return isVoter(configuration, self) && configuration.members.some(isHeir)
   })
 }
 

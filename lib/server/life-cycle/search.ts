@@ -4,11 +4,17 @@ import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
+import type { MachineClient } from '../../client/machine-client.ts'
 import { Bootstrap, type BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { BootstrapPlan } from '../../network/bootstrap-plan.ts'
 import type { Net } from '../../network/net.ts'
 import { type ClusterEntry, noSecret } from '../../node/run/node-runtime-parts.ts'
-import type { ClusterAccess, ClusterAccessOptions } from '../membership/cluster-access.ts'
+import {
+  type ClusterAccess,
+  type ClusterAccessOptions,
+  nodeRequestTimeoutMs,
+  otherClusterError
+} from '../membership/cluster-access.ts'
 import type { Standing } from '../membership/upkeep.ts'
 import type { NamedAddresses } from './named-addresses.ts'
 import type { LifeEvent } from './phases.ts'
@@ -36,6 +42,8 @@ export class SearchTasks {
   readonly #parts: SearchTasksParts
   readonly #over = new AbortController()
   #bootstrap: Bootstrap | null = null
+  /** Kept from one request for admission to the next: on a busy machine, finding the leader takes most of a request's time. */
+  #client: MachineClient | null = null
 
   constructor(parts: SearchTasksParts) {
     this.#parts = parts
@@ -75,7 +83,11 @@ export class SearchTasks {
     this.#run(afterMs, async () => {
       const node = { incarnation: entry.incarnation, learner: standing.staysLearner }
       try {
-        const { clusterId, staysLearner } = await access.requestAdmission(at, expected, node, this.#over.signal)
+        const { clusterId, staysLearner } = await access.join(
+          await this.#connect(at, expected),
+          node,
+          this.#over.signal
+        )
         standing.staysLearner ||= staysLearner
         standing.isClusterVerified = true
         return { kind: 'admitted', cluster: { clusterId, membership: noMembers } }
@@ -84,6 +96,20 @@ export class SearchTasks {
         return { kind: 'refused', obstacle: error.message }
       }
     })
+  }
+
+  /** `expected`: the id of the cluster, null for any. */
+  async #connect(at: readonly string[], expected: string | null): Promise<MachineClient> {
+    const client = (this.#client ??= this.#parts.access.connect(at))
+    try {
+      await client.ready({ timeout: nodeRequestTimeoutMs, signal: this.#over.signal })
+      if (expected !== null && client.clusterId !== expected) throw otherClusterError(client)
+      return client
+    } catch (error) {
+      this.#client = null
+      void client.close()
+      throw error
+    }
   }
 
   enter(cluster: BootstrappedCluster, isNew: boolean): void {
@@ -100,6 +126,7 @@ export class SearchTasks {
   #end(outcome: () => Promise<void>): void {
     if (this.#over.signal.aborted) return
     this.#over.abort(new StrettoError('STOPPED', 'the search for a cluster is over', { fate: 'not-applied' }))
+    void this.#client?.close()
     const bootstrap = this.#bootstrap
     const finish = async (): Promise<void> => {
       try {
@@ -114,6 +141,7 @@ export class SearchTasks {
   #run(afterMs: number, task: () => Promise<LifeEvent<never>>): void {
     const paused = afterMs > 0 ? sleep(this.#parts.env, afterMs, this.#over.signal) : Promise.resolve()
     paused
+      .then(() => this.#over.signal.throwIfAborted())
       .then(task)
       .then(event => this.#report(event))
       .catch((error: Error) => this.fail(error))

@@ -52,23 +52,6 @@ export class ClusterAccess {
     }
   }
 
-  /** Asks once. `expected`: the id of the cluster, null for any. @throws StrettoError unless the leader admits the node */
-  async requestAdmission(
-    addresses: readonly string[],
-    expected: string | null,
-    node: JoiningNode,
-    signal: AbortSignal
-  ): Promise<JoinResult> {
-    const client = this.connect(addresses)
-    try {
-      await client.ready({ timeout: nodeRequestTimeoutMs, signal })
-      if (expected !== null && client.clusterId !== expected) throw otherClusterError(client)
-      return await this.join(client, node, signal)
-    } finally {
-      void client.close()
-    }
-  }
-
   /** A known member that joins again reports its address with that. `client` is connected. */
   async join(client: MachineClient, node: JoiningNode, signal: AbortSignal): Promise<JoinResult> {
     const { id, advertise: address } = this.#options

@@ -68,7 +68,7 @@ export class Instance {
   }
 
   /** SIGTERM, and SIGKILL after the grace period. Resolves when the process has ended. */
-  stop(graceMs = 10_000): Promise<void> {
+  stop(graceMs = 30_000): Promise<void> {
     const { node } = this
     this.isStopped = true
     return new Promise((resolve, reject) => {
