@@ -52,7 +52,7 @@ export const clusterCopies: readonly Mutant[] = [
     find: 'isComplete && time <= now - keepMs &&',
     replace: 'isComplete && time <= now &&'
   }),
-  inOneCluster('takes-a-backup-without-its-last-part-for-complete', {
+  acrossClusters('takes-a-backup-without-its-last-part-for-complete', {
     file: 'lib/storage/backup/copy-names.ts',
     find: 'const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))',
     replace: 'const isComplete = parts.length > 0'
@@ -121,11 +121,19 @@ export const clusterCopies: readonly Mutant[] = [
     find: 'revision + steps * revisionOffset',
     replace: 'revision + revisionOffset'
   }),
-  acrossClusters('removes-nothing-from-a-full-bucket', {
-    file: uploader,
-    find: 'if (env.now() >= leadership.retentionAt)',
-    replace: 'if (env.now() >= leadership.retentionAt && this.#problem === null)'
-  }),
+  acrossClusters(
+    'removes-old-objects-only-after-a-full-backup',
+    {
+      file: uploader,
+      find: 'if (env.now() >= leadership.retentionAt) this.#removeOld(leadership, writer)',
+      replace: ''
+    },
+    {
+      file: uploader,
+      find: 'this.#stateFaults = 0\n',
+      replace: 'this.#stateFaults = 0\nthis.#removeOld(leadership, writer)\n'
+    }
+  ),
   acrossClusters('refuses-members-that-restore-later', {
     file: 'lib/node/run/node-runtime.ts',
     find: '(index === 0 || clusterIdOf(membership) === clusterId)',

@@ -45,6 +45,7 @@ interface Leadership {
 
 /** The jobs that run beside the uploads of the log, each at most once at a time. */
 type Job = 'full backup' | 'removal of old objects'
+type Activity = Job | 'log' | 'head'
 
 const namesPerPage = 1_000
 
@@ -53,13 +54,14 @@ export class CopyUploader {
   readonly #times = new RecordTimes()
   readonly #watch: OwnerWatch
   readonly #jobs = new Map<Job, Promise<void>>()
+  /** The last fault of each activity, until that succeeds again. */
+  readonly #problems = new Map<Activity, string>()
   readonly #startedAt: number
   #leadership: Leadership | null = null
   /** The generation whose head a follower reads. */
   #followed: Generation | null = null
   /** What the head says. */
   #reported: Restorable | null = null
-  #problem: string | null = null
   #isRefused = false
   #faults = 0
   #stateFaults = 0
@@ -77,11 +79,12 @@ export class CopyUploader {
 
   get status(): BackupStatus {
     const { time = 0, index = 0 } = this.#reported ?? {}
+    const [problem = null] = this.#problems.values()
     return {
       restorableUpTo: time === 0 ? null : time,
       restorableIndex: index,
       refused: this.#isRefused,
-      problem: this.#problem
+      problem
     }
   }
 
@@ -157,7 +160,7 @@ export class CopyUploader {
       // The store shows how to go on. It may be full, and old objects may make room.
       leadership.checkAt = leadership.retentionAt = 0
       if (current.node.raft.status.role !== 'leader') return 0
-      this.#report(`the backup is not up to date: ${errorText(error)}`)
+      this.#report('log', `the backup is not up to date: ${errorText(error)}`)
       return pauseAfterFaults(pace, ++this.#faults)
     }
   }
@@ -176,7 +179,7 @@ export class CopyUploader {
     if (env.now() >= leadership.retentionAt) this.#removeOld(leadership, writer)
     if (writer.isStateDue && env.now() >= this.#stateAt) this.#sendState(leadership, writer)
     await writer.sendLog(applied, this.#times, time)
-    if (this.#stateFaults === 0) this.#problem = null
+    this.#problems.delete('log')
     if (!this.#reported?.time && writer.restorable !== null) this.#scheduleHead(0)
     return leadership.checkAt === 0 ? 0 : pace.uploadMs
   }
@@ -199,7 +202,7 @@ export class CopyUploader {
     if (claim.kind !== 'granted') {
       leadership.checkAt = 0
       this.#reported = null
-      return this.#report(claim.reason)
+      return this.#report('log', claim.reason)
     }
     const { generation, survey } = claim
     const promised = Math.max(survey.promised, before?.index ?? 0)
@@ -244,7 +247,10 @@ export class CopyUploader {
 
   #run(job: Job, work: () => Promise<void>): void {
     if (this.#jobs.has(job)) return
-    const running = work().catch((error: unknown) => this.#report(`the ${job} has failed: ${errorText(error)}`))
+    const running = work().then(
+      () => void this.#problems.delete(job),
+      (error: unknown) => this.#report(job, `the ${job} has failed: ${errorText(error)}`)
+    )
     this.#jobs.set(
       job,
       running.finally(() => this.#jobs.delete(job))
@@ -273,9 +279,10 @@ export class CopyUploader {
     try {
       if (current.node.raft.status.role !== 'leader') await this.#readHead(current)
       else if (leadership?.writer != null) await this.#writeHead(leadership, leadership.writer)
+      this.#problems.delete('head')
     } catch (error) {
       if (leadership !== null) leadership.retentionAt = 0
-      this.#report(`the backup does not answer: ${errorText(error)}`)
+      this.#report('head', `the backup cannot be used: ${errorText(error)}`)
     }
   }
 
@@ -295,7 +302,6 @@ export class CopyUploader {
     this.#followed = isNewest && (head !== null || owner.cluster !== metadataStore.metadata.clusterId) ? owner : null
     if (this.#leadership !== null) return
     this.#reported = isNewest ? (head?.restorable ?? null) : null
-    this.#problem = null
   }
 
   async #sendLast(runtime: NodeRuntime): Promise<void> {
@@ -342,14 +348,16 @@ export class CopyUploader {
   }
 
   #endLeadership(): void {
-    this.#leadership?.writer?.close()
+    if (this.#leadership === null) return
+    this.#leadership.writer?.close()
+    this.#problems.clear()
     this.#leadership = null
     this.#isRefused = false
   }
 
-  #report(problem: string): void {
+  #report(activity: Activity, problem: string): void {
     if (this.#isStopping) return
-    this.#problem = problem
+    this.#problems.set(activity, problem)
     this.#parts.warn(problem)
   }
 }

@@ -76,6 +76,8 @@ export class SimBucket extends MemoryBucket {
   slowMs = 3_000
   /** Every request is answered with 503. */
   isAway = false
+  /** Every listing breaks off. */
+  cutsListings = false
   readonly #world: Scheduler
   readonly #random: Random
 
@@ -92,7 +94,8 @@ export class SimBucket extends MemoryBucket {
         signal.throwIfAborted()
         const fault = this.#random.chance(this.faultChance) ? faults[this.#random.below(faults.length)]! : null
         this.#world.after(1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
-          const answer = this.#answerWith(this.isAway ? 'busy' : fault, request)
+          const isCut = this.cutsListings && request.query !== undefined
+          const answer = this.#answerWith(this.isAway ? 'busy' : isCut ? 'lost answer' : fault, request)
           env.defer(() => (answer === null ? reject(new Error('the connection was lost')) : resolve(answer)))
         })
       })

@@ -7,11 +7,11 @@ const usual: HistoryOptions = { machine: 'key-value', nodes: 1, keepMs: 3_600_00
 
 const runs: readonly (readonly [Partial<HistoryOptions>, readonly Episode[]])[] = [
   [{ faultChance: 0.3 }, ['secondLoss', 'secondLoss', 'loss']],
-  [{}, ['staging', 'diskSnapshot', 'emptiedBucket']],
+  [{}, ['staging', 'diskSnapshot', 'emptiedBucketOfIdleCluster', 'lossDuringFullBackup']],
   [{}, ['loss', 'restoreOfAMoment', 'restoreOfAMoment', 'recovery', 'restart']],
   [{ machine: 'application' }, ['electionAfterFullBackup', 'lossOfAnObject', 'lossOfAnObject', 'outage']],
-  [{ nodes: 3 }, ['orderlyStop', 'interruptedRestore']],
-  [{ keepMs: 4_000 }, ['fullBucket', 'fullBucket']]
+  [{ nodes: 3 }, ['stopLeaderLast', 'interruptedRestore']],
+  [{ keepMs: 4_000 }, ['fullBucket', 'loss', 'cutListings']]
 ]
 
 export async function scenario(): Promise<void> {

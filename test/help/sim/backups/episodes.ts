@@ -65,34 +65,36 @@ const episodes = {
     return await restoreByItself(history, { mayLack: true })
   },
 
-  /** All nodes stop in order, one shortly after the other. Nothing is lost. */
-  async orderlyStop(history) {
-    const { current, random, shared } = history
-    const { faultChance } = shared.bucket
-    await history.until('the cluster owns the backup', () => current.reported !== null || !current.isManual)
-    shared.bucket.faultChance = 0
-    await history.pass(random.below(400))
-    history.isWriting = false
-    const { leader } = current
-    const order = current.nodes.toSorted((a, b) => Number(a === leader) - Number(b === leader))
-    const stops: Promise<void>[] = []
-    if (random.chance(0.5)) order.reverse()
-    // The leader may have stepped down by the time of its own stop.
-    const gapMs = random.chance(0.5) ? 0 : 700
-    for (const node of order) {
-      if (node === leader) current.write(1)
-      await history.pass(10)
-      if (node === leader) node.runtime?.node.transferLeadership(null)
-      await history.pass(10)
-      stops.push(node.stop())
-      await history.pass(gapMs)
-    }
-    await history.finish(Promise.all(stops))
+  /** All disks are lost while a full backup is being uploaded. */
+  async lossDuringFullBackup(history) {
+    const { objects } = history.shared.bucket
+    await history.awaitRestorable()
+    const known = new Set(objects.keys())
+    const isUploading = (): boolean => [...objects.keys()].some(name => name.endsWith('/000000') && !known.has(name))
+    await history.until('a full backup begins', isUploading)
+    // The request for the next part never arrives.
+    history.shared.bucket.isAway = true
     history.lose()
-    for (const { names } of current.acknowledged) for (const name of names) history.required.add(name)
-    shared.bucket.faultChance = faultChance
+    await history.pass(1_000)
+    history.shared.bucket.isAway = false
     return await restoreByItself(history)
   },
+
+  /** The next cluster starts while every listing breaks off, after old generations may have been removed. */
+  async cutListings(history) {
+    const { bucket, keepMs, pace } = history.shared
+    await history.pass(keepMs > 10_000 ? 0 : keepMs + 2 * pace.retentionMs)
+    history.lose()
+    bucket.cutsListings = true
+    const next = history.create(history.options.nodes)
+    await history.pass(3_000)
+    bucket.cutsListings = false
+    return await restoreByItself(history, { next })
+  },
+
+  stopOfAll: history => stopInOrder(history, 'at once'),
+  stopLeaderFirst: history => stopInOrder(history, 'leader first'),
+  stopLeaderLast: history => stopInOrder(history, 'leader last'),
 
   restart: restartLeader,
 
@@ -122,17 +124,27 @@ const episodes = {
     await removeAndHeal(history, () => history.random.chance(share))
   },
 
+  /** The same while nothing is written, so that only the regular check can notice it. */
+  async emptiedBucketOfIdleCluster(history) {
+    history.isWriting = false
+    await history.pass(1_500)
+    await removeAndHeal(history, () => true)
+    history.lose()
+    return await restoreByItself(history)
+  },
+
   /** The bucket is full, and only the removal of old objects makes room. */
   async fullBucket(history) {
     const { bucket, keepMs } = history.shared
     if (keepMs > 10_000) return
-    await history.pass(keepMs + 3_000)
+    const fullBackups = (): string[] => [...bucket.objects.keys()].filter(name => name.endsWith('-end'))
     await history.awaitRestorable()
-    const lineage = await readLineage(history.reader)
-    if ((await listCopies(history.reader, lineage)).reduce((sum, { backups }) => sum + backups, 0) < 3) return
-    const before = bucket.bytes
+    const old = fullBackups()
+    await history.until('another full backup is complete', () => fullBackups().some(name => !old.includes(name)))
     bucket.bytesMax = 0
-    await history.until('old objects are removed from a full bucket', () => bucket.bytes < before)
+    await history.until('old objects are removed from a full bucket', () =>
+      old.every(name => !bucket.objects.has(name))
+    )
     bucket.bytesMax = Number.POSITIVE_INFINITY
     await history.awaitRestorable()
   },
@@ -211,6 +223,39 @@ const episodes = {
     return await restoreByItself(history)
   }
 } satisfies Record<string, Play>
+
+/** All nodes stop in order, right after a write. Nothing is lost. */
+async function stopInOrder(
+  history: BackupHistory,
+  order: 'at once' | 'leader first' | 'leader last'
+): Promise<boolean> {
+  const { current, random, shared } = history
+  const { faultChance } = shared.bucket
+  await history.until('the cluster owns the backup', () => current.reported !== null || !current.isManual)
+  shared.bucket.faultChance = 0
+  await history.pass(random.below(400))
+  history.isWriting = false
+  const { leader } = current
+  const followers = current.nodes.filter(node => node !== leader)
+  const leaders = leader === null ? [] : [leader]
+  current.write(1)
+  await history.pass(10)
+  if (order === 'leader first') leader?.runtime!.node.transferLeadership(null)
+  const groups = {
+    'at once': [current.nodes],
+    'leader first': [leaders, followers],
+    'leader last': [followers, leaders]
+  }
+  for (const [at, group] of groups[order].entries()) {
+    // A leader that is left alone steps down meanwhile.
+    await history.pass(at * 1_500)
+    await history.finish(Promise.all(group.map(node => node.stop())))
+  }
+  history.lose()
+  for (const { names } of current.acknowledged) for (const name of names) history.required.add(name)
+  shared.bucket.faultChance = faultChance
+  return await restoreByItself(history)
+}
 
 /** The leader crashes and returns, so that cluster time stands still for a while. */
 async function restartLeader(history: BackupHistory): Promise<void> {
