@@ -32,8 +32,10 @@ async function run(first: number, seeds: number): Promise<void> {
     }
     clusters += history.clusters.length
     moments += history.momentsChecked
+    const count = seed - first + 1
+    if (count % 100 === 0 || count === seeds)
+      console.log(`${count} seeds, ${clusters} clusters, ${moments} restored moments, ${violations} violations`)
   }
-  console.log(`${seeds} seeds, ${clusters} clusters, ${moments} restored moments, ${violations} violations`)
   if (violations > 0) process.exitCode = 1
 }
 

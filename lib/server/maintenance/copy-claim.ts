@@ -75,7 +75,7 @@ async function takeOver(
   origin: ClusterOrigin | null
 ): Promise<CopyClaim> {
   const { watch, warn } = parts
-  const state = await watch.observe(lineage.at(-1)!)
+  const state = await watch.observe(lineage.at(-1)!, origin !== null)
   // An owner that has run beside this cluster has writes that this one lacks, even if it stops later.
   if (watch.hasSeenLife) {
     const advice = 'choose another place for this one, or stop the other one and restart this one'

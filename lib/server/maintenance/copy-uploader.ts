@@ -174,7 +174,7 @@ export class CopyUploader {
     this.#sampleClock(runtime)
     if (env.now() >= leadership.checkAt) await this.#check(leadership)
     const { writer } = leadership
-    if (writer === null) return this.#isRefused ? pace.checkMs : pace.headMs / 4
+    if (writer === null) return this.#isRefused ? pace.checkMs : pace.headMs / 8
     if (this.#isStopping) return 0
     if (env.now() >= leadership.retentionAt) this.#removeOld(leadership, writer)
     if (writer.isStateDue && env.now() >= this.#stateAt) this.#sendState(leadership, writer)
@@ -227,7 +227,7 @@ export class CopyUploader {
         await writer.sendState()
         this.#stateFaults = 0
         this.#stateAt = env.now() + pace.uploadMs
-        if (this.#cancelTurn !== null) this.#scheduleTurn(0)
+        if (this.#cancelTurn !== null) this.#scheduleTurn(pace.uploadMs / 8)
       } catch (error) {
         this.#stateAt = env.now() + pauseAfterFaults(pace, ++this.#stateFaults)
         if (this.#leadership?.writer === writer) throw error

@@ -14,6 +14,8 @@ import type { CopyPace } from './copy-pace.ts'
 export type OwnerState = 'stopped' | 'running' | 'unknown'
 
 const silentIntervals = 3
+/** A cluster that an operator has created to replace the owner serves already, and has no backup while it waits. */
+const silentIntervalsIfReplaced = 1.5
 /** An observer that waits for weeks beside a running owner would otherwise take over during its first short outage. */
 const silentIntervalsOnceSeen = 15
 
@@ -38,8 +40,11 @@ export class OwnerWatch {
     return this.#hasSeenLife
   }
 
-  /** Reads the sign of life once. Call it at least once in each interval. */
-  async observe(generation: Generation): Promise<OwnerState> {
+  /**
+   * Reads the sign of life once. Call it at least once in each interval. `isReplaced`: an operator has created the observing
+   * cluster from the owner's data.
+   */
+  async observe(generation: Generation, isReplaced = false): Promise<OwnerState> {
     const { headMs } = this.#pace
     const askedAt = this.#env.now()
     const { sign, isClosed } = await this.#read(generation)
@@ -53,7 +58,11 @@ export class OwnerWatch {
     this.#owner = owner
     this.#sign = sign
     this.#seenAt = now
-    const intervals = this.#hasSeenLife ? silentIntervalsOnceSeen : silentIntervals
+    const intervals = this.#hasSeenLife
+      ? silentIntervalsOnceSeen
+      : isReplaced
+        ? silentIntervalsIfReplaced
+        : silentIntervals
     if (isClosed || askedAt - this.#silentSince >= intervals * headMs) return 'stopped'
     return this.#hasSeenLife ? 'running' : 'unknown'
   }

@@ -36,6 +36,13 @@ export class MemoryBucket {
     return { status: method === 'DELETE' ? 204 : 200, bytes: new Uint8Array() }
   }
 
+  /** A bucket with the objects of this moment. */
+  frozen(): MemoryBucket {
+    const bucket = new MemoryBucket()
+    for (const [name, bytes] of this.objects) bucket.objects.set(name, bytes)
+    return bucket
+  }
+
   /** A store that answers immediately, for checks. */
   reader(env: Pick<Env, 'after' | 'random'>): ObjectStore {
     const send = (request: S3Request): Promise<S3Answer> => Promise.resolve(this.answer(request))

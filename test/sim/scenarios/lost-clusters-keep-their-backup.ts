@@ -8,7 +8,7 @@ const usual: HistoryOptions = { machine: 'key-value', nodes: 1, keepMs: 3_600_00
 const runs: readonly (readonly [Partial<HistoryOptions>, readonly Episode[]])[] = [
   [{ faultChance: 0.3 }, ['secondLoss', 'secondLoss', 'loss']],
   [{}, ['staging', 'diskSnapshot', 'emptiedBucketOfIdleCluster', 'lossDuringFullBackup']],
-  [{}, ['loss', 'restoreOfAMoment', 'restoreOfAMoment', 'recovery', 'restart']],
+  [{}, ['loss', 'restoreOfAMoment', 'restoreOfAMoment', 'recovery', 'restart', 'trialRestore']],
   [{ machine: 'application' }, ['electionAfterFullBackup', 'lossOfAnObject', 'lossOfAnObject', 'outage']],
   [{ nodes: 3 }, ['stopLeaderLast', 'interruptedRestore']],
   [{ keepMs: 4_000 }, ['fullBucket', 'loss', 'cutListings']]

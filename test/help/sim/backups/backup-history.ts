@@ -201,8 +201,7 @@ export class BackupHistory {
     const env = world.env(this.#operator, this.random)
     const disk = stateDiskOf(newDisk(this.shared, `operator ${world.now}`).mount(env), env)
     // The cluster goes on meanwhile, and may remove objects.
-    const still = new SimBucket(world)
-    for (const [name, bytes] of bucket.objects) still.objects.set(name, bytes)
+    const still = bucket.frozen()
     try {
       const { moment } = await this.finish(prepareRestore(still.reader(env), limit, disk, () => {}))
       this.momentsChecked++

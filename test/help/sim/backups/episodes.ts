@@ -165,6 +165,18 @@ const episodes = {
     history.isWriting = true
   },
 
+  /** The same with a cluster that an operator has restored for a trial. */
+  async trialRestore(history) {
+    const { bucket } = history.shared
+    await history.awaitRestorable()
+    const trial = history.create(1, disk => async (cluster, level) => {
+      const content = await prepareRestore(bucket.frozen().reader(disk.state('').env), {}, disk, () => {})
+      return (await fillMember(disk, level, cluster, content)).tail
+    })
+    await history.until('the trial is refused', () => trial.leader?.uploader!.status.refused === true)
+    history.lose(trial)
+  },
+
   /** The majority is lost, and the operator creates a cluster from the state of a survivor. */
   async recovery(history) {
     const { current, random } = history
