@@ -4,6 +4,7 @@
 // client that is far above its limit cost a read instead of a write, and each process counts those for itself.
 import { createHash } from 'node:crypto'
 import { type Comparison, cmp, type Entry, op, type Store } from '../client/client.ts'
+import { reservedRangeOf } from '../client/reserved-keys.ts'
 import type { AnyStore } from './any-store.ts'
 import { LateResponses } from './late-responses.ts'
 import { leaseTtl } from './lease-ttl.ts'
@@ -219,7 +220,8 @@ export class RateLimitStore {
 /** The name of a client in keys. Clients often choose it themselves, and must not escape the limit with one that fails. */
 function nameOf(key: unknown): string {
   const name = String(key)
-  const isStorable = Buffer.byteLength(name) <= nameBytesMax && !/\p{Surrogate}/u.test(name)
+  const isStorable =
+    Buffer.byteLength(name) <= nameBytesMax && !/\p{Surrogate}/u.test(name) && reservedRangeOf(name) === null
   return isStorable ? name : `sha256:${createHash('sha256').update(name, 'utf16le').digest('hex')}`
 }
 

@@ -165,3 +165,9 @@ t.test('resetAll leaves a limiter alone whose prefix begins with its own', async
   await new RateLimitStore(db!).resetAll()
   t.match(await inner.get('ada'), { totalHits: 1 })
 })
+
+t.test('a visitor whose name looks like the key of a lock is counted, too', async t => {
+  const [db] = await startClients(t, 1)
+  const store = new RateLimitStore(db!)
+  for (const totalHits of [1, 2]) t.match(await store.increment('ada\0lock\0door\0'), { totalHits })
+})
