@@ -1,4 +1,5 @@
 // Compares a value with what was read back after storing it, and names the first difference.
+import { isError } from '../base/errors.ts'
 
 /**
  * Describes the first difference, such as `tags changes from Set to Object`; null if there is none. A property
@@ -7,12 +8,13 @@
 export function valueDifference(written: unknown, read: unknown, path = ''): string | null {
   if (written === read || Object.is(written, read)) return null
   const [kind, readKind] = [kindOf(written), kindOf(read)]
-  if (kind !== readKind || !isObject(written) || !isObject(read)) {
-    return `${path === '' ? 'the value' : path} changes from ${kind} to ${readKind}`
-  }
+  const changes = `${path === '' ? 'the value' : path} changes`
+  if (kind !== readKind) return `${changes} from ${kind} to ${readKind}`
+  if (!isObject(written) || !isObject(read)) return changes
   const [ours, theirs] = [contentOf(written), contentOf(read)]
+  if (!isObject(ours) || !isObject(theirs)) return valueDifference(ours, theirs, path)
   for (const name of Object.keys({ ...ours, ...theirs })) {
-    const found = valueDifference(ours[name], theirs[name], path === '' ? name : `${path}.${name}`)
+    const found = valueDifference(ownValue(ours, name), ownValue(theirs, name), path === '' ? name : `${path}.${name}`)
     if (found !== null) return found
   }
   return null
@@ -30,9 +32,15 @@ function kindOf(value: unknown): string {
   return typeof value === 'string' || typeof value === 'function' ? `a ${typeof value}` : String(value)
 }
 
-/** Maps, sets, dates and URLs keep their content outside of their properties. */
-function contentOf(value: Content): Content {
+function ownValue(content: Content, name: string): unknown {
+  return Object.hasOwn(content, name) ? content[name] : undefined
+}
+
+/** Maps, sets, dates, URLs, regular expressions and errors keep their content outside of their properties. */
+function contentOf(value: Content): unknown {
+  if (kindOf(value) === 'RegExp') return { source: value['source'], flags: value['flags'] }
+  if (isError(value)) return { ...Object.fromEntries(Object.entries(value)), message: value.message }
   if (Symbol.iterator in value) return Object.fromEntries([...(value as Iterable<unknown>)].entries())
   const { toJSON } = value
-  return typeof toJSON === 'function' && kindOf(value) !== 'Object' ? { toJSON: toJSON.call(value) } : value
+  return typeof toJSON === 'function' && kindOf(value) !== 'Object' ? toJSON.call(value) : value
 }

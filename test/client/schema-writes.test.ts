@@ -21,6 +21,15 @@ void t.test('a value that would be read back differently is refused with the rea
     [v.set(v.string()), new Set(['a']), /Expected Set/],
     [v.any(), { tags: [new Map([[1, 2]])] }, /tags\.0 changes from Map to Object/],
     [v.any(), { at: new Date(0) }, /at changes from Date to a string/],
+    [v.fallback(v.date(), new Date(0)), new Date(1), /: the value changes$/],
+    [
+      v.pipe(
+        v.any(),
+        v.transform(source => new RegExp(source))
+      ),
+      'a+',
+      /: source changes$/
+    ],
     [v.nullable(v.number()), Infinity, /changes from Infinity to null/],
     [
       v.pipe(
@@ -116,4 +125,10 @@ void t.test('only namespaces that can hold numbers have counters', async t => {
     true
   ]
   t.equal((await sim.end(db.sub<number>('c/', 'json').increment('k', counts.length))).value, 4)
+})
+
+void t.test('an undefined property equals a missing one, also if all objects inherit its name', async t => {
+  const store = db.sub('inherited/', v.any())
+  await sim.end(store.put('k', { constructor: undefined, team: 'red' }))
+  t.strictSame((await sim.end(store.get('k')))?.value, { team: 'red' })
 })
