@@ -217,7 +217,7 @@ export function codecOf(encoding: unknown): ValueCodec {
   }
 }
 
-function isCodec(value: unknown): value is Codec<unknown> {
+export function isCodec(value: unknown): value is Codec<unknown> {
   if (typeof value !== 'object' || value === null) return false
   const { encode, decode } = value as Partial<Codec<unknown>>
   return typeof encode === 'function' && typeof decode === 'function'

@@ -1,4 +1,4 @@
-// A second `startNode` with another machine, as after a hot reload, runs the new code or says why it cannot.
+// A second `startNode` or `startStore` with edited code, as after a hot reload, runs the new code or says why it cannot.
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
@@ -10,6 +10,7 @@ import {
   type NodeOptions,
   type StateMachine,
   startNode,
+  startStore,
   type TableMachine
 } from '../../lib/server/embed.ts'
 import { fromTableMachine } from '../../lib/state/application/table-machine-adapter.ts'
@@ -133,4 +134,25 @@ t.test('a restored backup in the form of a newer machine is refused by the older
   const node = await restored(2)
   t.equal(await jsonClient<Counter>(node).query(null, { timeout: '1m' }), 1)
   await node.stop()
+})
+
+t.test('a second startStore uses the edited functions of a custom encoding', async t => {
+  const dataDir = t.testdir({})
+  const start = (edit: string) => {
+    const valueEncoding = {
+      encode: (text: string) => Buffer.from(`${edit} wrote ${text}`),
+      decode: (bytes: Uint8Array) => `${edit} read that ${Buffer.from(bytes).toString()}`
+    }
+    return startStore({ listen: '127.0.0.1:0', dataDir, ballast: '0', timeout: '1m', valueEncoding })
+  }
+  const store = await start('old')
+  t.teardown(() => store.stop())
+  const team = store.db.namespace('team/')
+  await team.put('a', 'a')
+  t.equal(await start('new'), store)
+  await store.db.put('team/b', 'b')
+  t.match(await team.getMany(['a', 'b']), [
+    { value: 'new read that old wrote a' },
+    { value: 'new read that new wrote b' }
+  ])
 })

@@ -1,4 +1,5 @@
 // `startStore`: a node of a key-value cluster in the process of an application, with a client of the cluster.
+import { type Codec, isCodec } from '../../client/encoding.ts'
 import { Client } from '../../client/kv-client.ts'
 import type { ClientOptions } from '../../client/options.ts'
 import type { SessionClient } from '../../client/session-client.ts'
@@ -36,11 +37,32 @@ export interface StartStore {
 /**
  * Starts a node of a key-value cluster in this process: `const store = await startStore({ id: 'n1', dataDir: 'data' })`. Resolves
  * when its data are open, or when it begins to wait for other nodes: `store.db.cluster.members()` resolves when the cluster has a
- * leader. A second call with the same options gives the same store.
+ * leader. A second call with the same options gives the same store. From then on it uses the functions of that call's
+ * `valueEncoding`, which a hot reload may have changed.
  * @throws UsageError for an invalid option or address, a StrettoError if the data directory cannot be used
  */
-export const startStore: StartStore = <V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> =>
-  startOnce('startStore', options, () => openStore(options))
+export const startStore: StartStore = async <V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> => {
+  const store = await startOnce('startStore', options, () => openStore(options))
+  store.useEncoding(options.valueEncoding)
+  return store
+}
+
+/** Forwards to the custom encoding of the latest `startStore`: the options of two calls look the same after an edit of its code. */
+class LatestCodec<V> implements Codec<V> {
+  current: Codec<V>
+
+  constructor(first: Codec<V>) {
+    this.current = first
+  }
+
+  encode(value: V): Uint8Array {
+    return this.current.encode(value)
+  }
+
+  decode(bytes: Uint8Array): V {
+    return this.current.decode(bytes)
+  }
+}
 
 async function openStore<V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> {
   const serverOptions = await readEmbeddedOptions(options, ['log', 'startTimeout', ...clientNames])
@@ -51,16 +73,22 @@ async function openStore<V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>>
   const [parts, own] = clientPartsOf(server, serverOptions)
   const endpoints = [...own, ...otherEndpoints(server, serverOptions)]
   const login = { user, password, token }
+  const codec = isCodec(valueEncoding) ? new LatestCodec(valueEncoding) : null
   let db: StoreClient<V>
   try {
-    db = new StoreClient<V>(parts, endpoints, { valueEncoding, timeout, ...login, name: serverOptions.id })
+    db = new StoreClient<V>(parts, endpoints, {
+      valueEncoding: codec ?? valueEncoding,
+      timeout,
+      ...login,
+      name: serverOptions.id
+    })
   } catch (error) {
     // It already polls its certificates, which would keep the process alive.
     await server.stop()
     throw error
   }
   await startEmbedded(server, serverOptions)
-  return new EmbeddedStore(server, db)
+  return new EmbeddedStore(server, db, codec)
 }
 
 class StoreClient<V> extends Client<V> {
@@ -80,10 +108,20 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
    * one restarts or ends.
    */
   readonly db: Client<V>
+  readonly #codec: LatestCodec<V> | null
 
   /** @internal */
-  constructor(server: NodeServer, client: StoreClient<V>) {
+  constructor(server: NodeServer, client: StoreClient<V>, codec: LatestCodec<V> | null) {
     super(server, client.session)
     this.db = client
+    this.#codec = codec
+  }
+
+  /**
+   * Uses the custom encoding of a later call of `startStore`.
+   * @internal
+   */
+  useEncoding(encoding: StoreOptions<V>['valueEncoding']): void {
+    if (this.#codec !== null && typeof encoding === 'object') this.#codec.current = encoding
   }
 }
