@@ -51,7 +51,8 @@ t.test('a backup of 43e806fe', { skip: release === undefined && 'another release
   )
   await upgraded.stop()
   t.equal(await restoredValue(), 'upgraded')
-  t.equal(fullBackups(), 2, 'the upgraded cluster continues the log of the release')
+  const ranges = JSON.parse((await runCommand(['snapshot', 'list', copyTo])).out) as unknown[]
+  t.equal(ranges.length, 2, 'the upgraded cluster continues the log of the release without a gap')
 
   // During a rolling upgrade, nodes of both releases lead in turn.
   const last = await writeWithRelease('second', 'release again', 2)

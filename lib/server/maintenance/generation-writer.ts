@@ -61,7 +61,9 @@ export async function surveyGeneration(store: ObjectStore, generation: Generatio
   const isStateLost = states.length === 0 && reported !== null && trusted === null
   const state = (isStateLost ? await listStates(store, generation) : states).at(-1) ?? null
   const start = trusted ?? (state && { ...state, stateIndex: state.index })
-  const listed = start === null ? [] : await listLogs(store, generation, start.index)
+  // The first layout is expensive to list, and only its own full backups, which have no chain value, depend on it.
+  const source = start?.chain === null ? generation : { ...generation, hasFirstLayout: false }
+  const listed = start === null ? [] : await listLogs(store, source, start.index)
   const logs = start === null ? [] : followLog(listed, start)
   const last = logs.at(-1)
   // Names in the first layout have no chain value.
@@ -139,6 +141,8 @@ export class GenerationWriter {
     const { pace, wallTime } = this.#parts
     if (this.needsState || this.#state === null) return true
     const { time, bytes } = this.#state
+    // A full backup in the first layout is replaced, so that the checks need not list that layout any more.
+    if (bytes === 0) return true
     return this.#logBytes > Math.max(pace.logBytesMin, bytes) || wallTime() - time > pace.stateMsMax
   }
 

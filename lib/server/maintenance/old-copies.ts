@@ -58,9 +58,9 @@ export async function removeOldCopies(store: ObjectStore, { owner, now, keepMs }
 /** The full backups up to the first complete one after `time`, and perhaps more. */
 async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<CopiedState[]> {
   const states: CopiedState[] = []
-  for (const { statePrefix } of layoutsOf(generation)) {
+  for (const layout of layoutsOf(generation)) {
     const names: string[] = []
-    for await (const page of listPages(store, statePrefix)) {
+    for await (const page of listPages(store, layout, layout.statePrefix)) {
       names.push(...page)
       if (readStateNames(page).some(state => state.isComplete && state.time > time)) break
     }
@@ -80,8 +80,8 @@ async function removeBefore(
     store,
     states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
   )
-  for (const { logPrefix } of layoutsOf(generation)) {
-    for await (const page of listPages(store, logPrefix)) {
+  for (const layout of layoutsOf(generation)) {
+    for await (const page of listPages(store, layout, layout.logPrefix)) {
       const logs = readLogNames(page)
       await removeAll(
         store,
@@ -95,15 +95,15 @@ async function removeBefore(
 /** The record goes last, so that an interrupted removal is continued. */
 async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
   for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
-    for (const { statePrefix, logPrefix } of layoutsOf(generation)) {
-      for await (const page of listPages(store, logPrefix))
+    for (const layout of layoutsOf(generation)) {
+      for await (const page of listPages(store, layout, layout.logPrefix))
         await removeAll(
           store,
           readLogNames(page).map(({ name }) => name)
         )
       await removeAll(
         store,
-        readStateNames(await store.list(statePrefix)).flatMap(({ parts }) => parts)
+        readStateNames(await store.list(layout.statePrefix)).flatMap(({ parts }) => parts)
       )
     }
     if (generation.hasFirstLayout) await store.remove(firstLayoutOf(generation.cluster).originName)

@@ -4,8 +4,8 @@
 // Those are measured on the clock of the observer, and only while the store answers it: a store that is down silences
 // the owner as well.
 import type { Env } from '../../base/env.ts'
-import { listLogs, listStates } from '../../storage/backup/copy-catalog.ts'
-import { generationPrefix } from '../../storage/backup/copy-names.ts'
+import { listStates } from '../../storage/backup/copy-catalog.ts'
+import { firstLayoutOf, generationPrefix } from '../../storage/backup/copy-names.ts'
 import { type Generation, readCopyHead } from '../../storage/backup/lineage.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
 import type { CopyPace } from './copy-pace.ts'
@@ -25,6 +25,8 @@ export class OwnerWatch {
   readonly #pace: CopyPace
   #owner = ''
   #sign = ''
+  /** The name of the owner's last object in the first layout. */
+  #lastLog = ''
   #silentSince = 0
   #seenAt = 0
   #hasSeenLife = false
@@ -74,11 +76,17 @@ export class OwnerWatch {
 
   async #read(generation: Generation): Promise<{ readonly sign: string; readonly isClosed: boolean }> {
     const head = await readCopyHead(this.#store, generation)
-    if (head !== null || !generation.hasFirstLayout)
-      return { sign: JSON.stringify(head), isClosed: head?.isClosed === true }
-    // A release that writes the first layout has no sign of life but its uploads.
+    const uploads = generation.hasFirstLayout ? await this.#lastUploads(generation) : ''
+    return { sign: JSON.stringify(head) + uploads, isClosed: head?.isClosed === true }
+  }
+
+  /** A leader of the release that writes the first layout has no sign of life but its uploads. */
+  async #lastUploads(generation: Generation): Promise<string> {
+    const { logPrefix, logsAfter } = firstLayoutOf(generation.cluster)
     const state = (await listStates(this.#store, generation)).at(-1)
-    const log = (await listLogs(this.#store, generation, state?.index ?? 0)).at(-1)
-    return { sign: `${state?.parts[0]} ${log?.name}`, isClosed: false }
+    // Only the first listing is long: slow answers would never prove silence.
+    const after = this.#lastLog.startsWith(logPrefix) ? this.#lastLog : logsAfter(state?.index ?? 0)
+    this.#lastLog = (await this.#store.list(logPrefix, { after })).at(-1) ?? after
+    return `${state?.parts[0]} ${this.#lastLog}`
   }
 }

@@ -16,14 +16,17 @@ import {
 import { damagedObjectError, type Generation } from './lineage.ts'
 import type { ObjectStore } from './object-store.ts'
 
-const pageNames = 1_000
-
 export function layoutsOf(generation: Generation): CopyLayout[] {
   return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), copyLayoutOf(generation)]
 }
 
 /** Lists page by page, so that the caller can stop early, and so that no single step of the event loop is long. */
-export async function* listPages(store: ObjectStore, prefix: string, after = ''): AsyncGenerator<readonly string[]> {
+export async function* listPages(
+  store: ObjectStore,
+  { pageNames }: CopyLayout,
+  prefix: string,
+  after = ''
+): AsyncGenerator<readonly string[]> {
   for (let last = after; ; ) {
     const names = await store.list(prefix, { after: last, limit: pageNames })
     yield names
@@ -49,8 +52,8 @@ export function byPosition(a: CopiedPosition, b: CopiedPosition): number {
 /** The objects with records after `index`, in the order of their first records. */
 export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<CopiedLog[]> {
   const logs: CopiedLog[] = []
-  for (const { logPrefix, logsAfter } of layoutsOf(generation)) {
-    for await (const names of listPages(store, logPrefix, logsAfter(index)))
+  for (const layout of layoutsOf(generation)) {
+    for await (const names of listPages(store, layout, layout.logPrefix, layout.logsAfter(index)))
       logs.push(...readLogNames(names).filter(log => log.index > index))
   }
   return logs.toSorted((a, b) => a.first - b.first)

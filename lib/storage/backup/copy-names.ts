@@ -113,6 +113,8 @@ function logFolder(generation: GenerationId, index: Index): string {
 export interface CopyLayout {
   readonly statePrefix: string
   readonly logPrefix: string
+  /** How many names to list at a time. */
+  readonly pageNames: number
   /** Sorts before all full backups at this index or later. */
   readonly statesFrom: (index: Index) => string
   /** Sorts before all objects of the log that have records after this index. */
@@ -125,6 +127,7 @@ export function copyLayoutOf(generation: GenerationId): CopyLayout {
     statePrefix: `${prefix}state/`,
     // HIGH always begins with a zero.
     logPrefix: `${prefix}0`,
+    pageNames: 1_000,
     statesFrom: index => `${prefix}state/${padded(index)}`,
     logsAfter: index => logFolder(generation, index + 1)
   }
@@ -135,6 +138,8 @@ export function firstLayoutOf(cluster: string): CopyLayout & { readonly originNa
     originName: `${cluster}/origin`,
     statePrefix: `${cluster}/state/`,
     logPrefix: `${cluster}/log/`,
+    // The whole log is in one directory, which has to be read again for each page.
+    pageNames: 20_000,
     statesFrom: index => `${cluster}/state/${padded(index)}`,
     logsAfter: index => `${cluster}/log/${padded(Math.max(0, index + 1 - firstLayoutRecordsMax))}`
   }
