@@ -27,6 +27,8 @@ export interface Contact {
   link: Link | null
   /** Since when no node has answered here; null while one does. */
   silentSince: number | null
+  /** The last attempt was refused by a node, for example for its secret. That is no answer, but the node is not gone. */
+  isRefused: boolean
   /** Why the last attempt has failed; null before the first failure, and after an answer. */
   fault: string | null
   /** The cluster that has answered here last; null if the last answer named none. */
@@ -71,7 +73,16 @@ export class Contacts {
   add(address: string): void {
     if (this.#entries.has(address)) return
     const silentSince = this.#identity.env.now()
-    const contact = { address, isNamed: false, link: null, silentSince, fault: null, clusterId: null, consents: false }
+    const contact = {
+      address,
+      isNamed: false,
+      link: null,
+      silentSince,
+      isRefused: false,
+      fault: null,
+      clusterId: null,
+      consents: false
+    }
     this.#entries.set(address, { contact, dialler: this.#dial(contact) })
   }
 
@@ -110,6 +121,8 @@ export class Contacts {
         if (!isCurrent()) return
         contact.fault = refusal?.text ?? `cannot reach ${contact.address}: ${reason}`
         contact.silentSince ??= this.#identity.env.now()
+        // `refused` is also the code for another program at the port.
+        contact.isRefused = refusal !== null && refusal.code !== 'refused'
         const isGone = this.#identity.env.now() - contact.silentSince >= goneAfterMs
         if (isGone && !contact.isNamed && contact.clusterId === null) {
           dialler.stop()

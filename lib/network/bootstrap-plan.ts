@@ -22,7 +22,7 @@ export interface BootstrapPlan {
 export interface BootstrapSurvey {
   /** The clusters that answer now. */
   readonly clusters: readonly FoundCluster[]
-  /** The addresses that do not answer, with the time since when. */
+  /** The addresses at which no node responds at all, with the time since when. */
   readonly silent: readonly { readonly address: string; readonly since: number }[]
   /** What keeps a cluster from being created. */
   readonly waiting: readonly AwaitedNode[]

@@ -299,7 +299,9 @@ export class Bootstrap {
     // A second cluster should have had its chance to answer before the first one is joined.
     this.#hasFirstAnswers ||=
       contacts.length > 0 && contacts.every(each => each.silentSince === null || each.fault !== null)
-    const silent = contacts.flatMap(({ address, silentSince: since }) => (since === null ? [] : [{ address, since }]))
+    const silent = contacts.flatMap(({ address, silentSince: since, isRefused }) =>
+      since === null || isRefused ? [] : [{ address, since }]
+    )
     const survey = { clusters: this.#hasFirstAnswers ? clusters : [], silent, waiting, init: this.#heardInit }
     const text = JSON.stringify(survey)
     if (text === this.#surveyText) return

@@ -239,6 +239,7 @@ t.test('an address that is silent or refuses the handshake keeps every founder w
   stranger.start()
   rig.time.run(60_000)
   t.match(nodes[2]!.waiting, [{ id: 'n4:7000', reason: /secrets of the two nodes differ/ }])
+  t.same(nodes[2]!.survey!.silent, [], 'stretto init does not overrule a node that runs')
   t.ok(nodes.every(node => node.founded === null))
   stranger.stop()
   const fourth = new Founder(rig, 'n4', [])

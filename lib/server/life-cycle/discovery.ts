@@ -1,8 +1,9 @@
 // What a node without a cluster concludes from its options, DNS and the answers of the other nodes. Everything here is a
 // function of its arguments: discovery returns a plan, and changes no option.
 import { goneAfterMs } from '../../network/bootstrap-contacts.ts'
-import { type BootstrapPlan, type BootstrapSurvey, laterInit } from '../../network/bootstrap-plan.ts'
+import { type BootstrapPlan, type BootstrapSurvey } from '../../network/bootstrap-plan.ts'
 import type { InitCall } from '../../protocol/peer.ts'
+import { formatAddress } from '../options/address.ts'
 import type { FoundMember } from '../options/dns-cluster.ts'
 import type { ServerOptions } from '../options/options.ts'
 
@@ -16,12 +17,23 @@ export type DiscoveryOptions = Pick<
 export interface Search {
   /** The nodes that the options or DNS name, in the order in which they become founders. */
   readonly named: readonly FoundMember[]
+  /** Since when there have been so many of them; null until DNS has answered. */
+  readonly namedSince: number | null
   /** Why the last query of DNS has failed; null if it has not. */
   readonly dnsFault: string | null
+  /** The active call of `stretto init`; null before the first one, and once a cluster has been found. */
   readonly init: InitCall | null
+  /** The number of the last call, so that a node which passes on an old one cannot revive it. */
+  readonly initNumber: number
   /** Null before the first one. */
   readonly survey: BootstrapSurvey | null
 }
+
+/**
+ * A call of `stretto init` overrules addresses for this time only. The command repeats the call while it waits, so nothing
+ * is overruled any more soon after it has failed or was interrupted.
+ */
+export const overruleMs = 3_000
 
 /** The nodes that this one asks for admission without any search; empty if it may have to create the cluster. */
 export function seedsOf({ id, advertise, cluster, join }: DiscoveryOptions): readonly string[] {
@@ -31,20 +43,37 @@ export function seedsOf({ id, advertise, cluster, join }: DiscoveryOptions): rea
 
 export function beginSearch({ cluster, dnsCluster }: DiscoveryOptions): Search {
   const named = dnsCluster === null ? [...cluster].map(([id, address]) => ({ id, address })) : []
-  return { named, dnsFault: null, init: null, survey: null }
+  return { named, namedSince: dnsCluster === null ? 0 : null, dnsFault: null, init: null, initNumber: -1, survey: null }
+}
+
+export function withMembers(search: Search, named: readonly FoundMember[], now: number): Search {
+  const namedSince = named.length === search.named.length ? (search.namedSince ?? now) : now
+  return { ...search, named, namedSince, dnsFault: null }
 }
 
 /** A call of `stretto init` is for the cluster that was missing then, so it ends when one is found. */
 export function withSurvey(search: Search, survey: BootstrapSurvey): Search {
-  return { ...search, survey, init: survey.clusters.length > 0 ? null : laterInit(search.init, survey.init) }
+  const heard = survey.init !== null && survey.init.number > search.initNumber ? survey.init : null
+  const init = survey.clusters.length > 0 ? null : (heard ?? search.init)
+  return { ...search, survey, init, initNumber: heard?.number ?? search.initNumber }
 }
 
-/** An operator has called `stretto init` at this node. */
-export function withInit(search: Search, now: number): Search {
-  const gone = search.survey?.silent.filter(({ since }) => now - since >= goneAfterMs) ?? []
-  const overruled = gone.map(({ address }) => address).toSorted()
-  if (search.init !== null && search.init.overruled.join() === overruled.join()) return search
-  return { ...search, init: { number: (search.init?.number ?? 0) + 1, overruled } }
+/** An operator has called `stretto init` at this node. Records that DNS lacks are overruled under the DNS name itself. */
+export function withInit({ dnsCluster }: DiscoveryOptions, search: Search, now: number): Search {
+  const { named, namedSince, survey, initNumber } = search
+  const isShort = dnsCluster !== null && namedSince !== null && named.length < dnsCluster.members
+  const missing = [
+    ...(survey?.silent ?? []),
+    ...(isShort ? [{ address: formatAddress(dnsCluster), since: namedSince }] : [])
+  ]
+  const overruled = missing.filter(({ since }) => now - since >= goneAfterMs).map(({ address }) => address)
+  const number = Math.max(initNumber, 0) + 1
+  return { ...search, init: { number, overruled: overruled.toSorted() }, initNumber: number }
+}
+
+/** The call with this number was not repeated in time. A node that waited for it keeps taking part. */
+export function withLapsedInit(search: Search, number: number): Search {
+  return search.init?.number === number ? { ...search, init: { number, overruled: [] } } : search
 }
 
 /**
@@ -54,9 +83,12 @@ export function withInit(search: Search, now: number): Search {
 export function planOf(options: DiscoveryOptions, { named, init }: Search): BootstrapPlan {
   const { id, advertise, dnsCluster, waitForInit } = options
   const wanted = dnsCluster?.members ?? named.length
-  const answering = named.filter(({ address }) => init?.overruled.includes(address) !== true)
-  const candidates = 2 * answering.length > wanted ? answering : named
-  const first = named.length < wanted ? [] : candidates.slice(0, wanted)
+  const isOverruled = (address: string): boolean => init?.overruled.includes(address) === true
+  const answering = named.filter(({ address }) => !isOverruled(address))
+  const hasMajority = 2 * answering.length > wanted
+  const isComplete =
+    named.length >= wanted || (hasMajority && dnsCluster !== null && isOverruled(formatAddress(dnsCluster)))
+  const first = isComplete ? (hasMajority ? answering : named).slice(0, wanted) : []
   // DNS may know this node by another id or address than its options do. The other founders would then not find it.
   const isMisnamed = first.some(node => (node.id === id) !== (node.address === advertise)) && dnsCluster !== null
   const founders = isMisnamed ? [] : first
@@ -73,7 +105,7 @@ export function planOf(options: DiscoveryOptions, { named, init }: Search): Boot
 
 /** What the node waits for, a line for each cause. */
 export function searchReasons(options: DiscoveryOptions, search: Search): string[] {
-  const { named, dnsFault, survey } = search
+  const { named, namedSince, dnsFault, survey } = search
   const { founders, awaitsInit } = planOf(options, search)
   const clusters = survey?.clusters ?? []
   if (clusters.length > 1) {
@@ -83,7 +115,8 @@ export function searchReasons(options: DiscoveryOptions, search: Search): string
   const reasons = survey?.waiting.map(({ id, reason }) => `waiting for ${id}: ${reason}`) ?? []
   const wanted = options.dnsCluster?.members ?? 0
   if (dnsFault !== null) reasons.unshift(`DNS does not answer: ${dnsFault}`)
-  else if (named.length < wanted)
+  else if (namedSince === null) reasons.unshift('waiting for an answer of DNS')
+  else if (founders.size === 0 && named.length < wanted)
     reasons.unshift(`waiting for the other members in DNS, which has ${named.length} of ${wanted}`)
   else if (founders.size === 0) reasons.unshift(`DNS does not have this node as ${options.id} at ${options.advertise}`)
   if (reasons.length > 0) return reasons

@@ -16,16 +16,20 @@ import { errorText } from '../../base/usage-error.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { BootstrapPlan, BootstrapSurvey } from '../../network/bootstrap-plan.ts'
 import { vanishedError } from '../../node/run/files-in-place.ts'
+import type { InitCall } from '../../protocol/peer.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import type { FoundMember } from '../options/dns-cluster.ts'
 import {
   beginSearch,
   type DiscoveryOptions,
+  overruleMs,
   planOf,
   type Search,
   searchReasons,
   seedsOf,
   withInit,
+  withLapsedInit,
+  withMembers,
   withSurvey
 } from './discovery.ts'
 
@@ -70,6 +74,7 @@ export type LifeEvent<Run> =
   | { readonly kind: 'unresolved'; readonly fault: string }
   | { readonly kind: 'surveyed'; readonly survey: BootstrapSurvey }
   | { readonly kind: 'init' }
+  | { readonly kind: 'init-lapsed'; readonly number: number }
   | { readonly kind: 'agreed'; readonly cluster: BootstrappedCluster }
   | { readonly kind: 'admitted'; readonly cluster: BootstrappedCluster }
   | { readonly kind: 'refused'; readonly obstacle: string }
@@ -94,6 +99,8 @@ export type LifeAction<Run> =
   | { readonly kind: 'resolve'; readonly afterMs: number }
   /** Any number of `surveyed`, and perhaps `agreed`. Replaces the last plan. */
   | { readonly kind: 'bootstrap'; readonly plan: BootstrapPlan }
+  /** Logs what `stretto init` overrules: `init-lapsed`. */
+  | { readonly kind: 'overrule'; readonly init: InitCall; readonly forMs: number }
   /** `admitted` or `refused`. `clusterId`: null for any. */
   | {
       readonly kind: 'join'
@@ -245,9 +252,12 @@ function whileSearching<Run>(
   if (phase.search === null) {
     return event.kind === 'refused' ? join(life, null, seedsOf(options), null, event.obstacle) : [life]
   }
-  const search = searchAfter(phase.search, event, now)
+  const search = searchAfter(options, phase.search, event, now)
   const actions: LifeAction<Run>[] = []
   if (search.named !== phase.search.named || search.init !== phase.search.init) actions.push(follow(options, search))
+  const { init } = search
+  if (init !== phase.search.init && init !== null && init.overruled.length > 0)
+    actions.push({ kind: 'overrule', init, forMs: overruleMs })
   if (event.kind === 'resolved' || event.kind === 'unresolved')
     actions.push({ kind: 'resolve', afterMs: resolveEveryMs })
   // One request for admission is under way at a time.
@@ -258,11 +268,12 @@ function whileSearching<Run>(
   return [...join(life, search, cluster.addresses, cluster.clusterId, obstacle), ...actions]
 }
 
-function searchAfter(search: Search, event: LifeEvent<unknown>, now: number): Search {
-  if (event.kind === 'resolved') return { ...search, named: event.members, dnsFault: null }
+function searchAfter(options: LifeOptions, search: Search, event: LifeEvent<unknown>, now: number): Search {
+  if (event.kind === 'resolved') return withMembers(search, event.members, now)
   if (event.kind === 'unresolved') return { ...search, dnsFault: event.fault }
   if (event.kind === 'surveyed') return withSurvey(search, event.survey)
-  return event.kind === 'init' ? withInit(search, now) : search
+  if (event.kind === 'init-lapsed') return withLapsedInit(search, event.number)
+  return event.kind === 'init' ? withInit(options, search, now) : search
 }
 
 function searchPhase<Run>(options: LifeOptions, search: Search): Phase<Run> {

@@ -58,6 +58,10 @@ export class SearchTasks {
     )
   }
 
+  lapseInit(number: number, afterMs: number): void {
+    this.#run(afterMs, () => Promise.resolve({ kind: 'init-lapsed', number }))
+  }
+
   follow(plan: BootstrapPlan): void {
     const { env, net, options, entry, checkFounder } = this.#parts
     const { id, advertise: listen, peerSecret, oldPeerSecret: oldSecret } = options

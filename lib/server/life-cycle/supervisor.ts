@@ -166,7 +166,8 @@ export class Supervisor {
   init(): void {
     const { phase, runtime } = this
     const { id } = this.#parts.options
-    if ('search' in phase && phase.name !== 'joining') return this.#dispatch({ kind: 'init' })
+    const seesNoCluster = 'search' in phase && phase.name !== 'joining' && !phase.search.survey?.clusters.length
+    if (seesNoCluster) return this.#dispatch({ kind: 'init' })
     const text =
       runtime === null
         ? `${id} does not wait for stretto init: ${this.reasons.join('; ')}`
@@ -218,7 +219,7 @@ export class Supervisor {
   }
 
   #perform(action: LifeAction<NodeRuntime>): void {
-    const { env, log, waitForSpace } = this.#parts
+    const { env, log, warn, waitForSpace } = this.#parts
     const search = this.#attempt?.search
     switch (action.kind) {
       case 'open':
@@ -227,6 +228,9 @@ export class Supervisor {
         return search?.resolve(action.afterMs)
       case 'bootstrap':
         return search?.follow(action.plan)
+      case 'overrule':
+        warn(`stretto init overrules ${action.init.overruled.join(', ')}`)
+        return search?.lapseInit(action.init.number, action.forMs)
       case 'join':
         return search?.join(action.at, action.clusterId, action.afterMs)
       case 'enter':

@@ -114,6 +114,37 @@ t.test('init overrules the addresses that have been silent for a while, as long 
   t.equal(play.foundersAfter({ kind: 'init' }), 'n1 n2 n3', 'one node of three creates no cluster')
 })
 
+t.test('what init overrules lapses unless the command repeats its call, and no other node revives it', async t => {
+  const play = new Play(listed, { kind: 'no-cluster' }, silence(3))
+  play.now = goneAfterMs
+  const init = { number: 1, overruled: [nodes[2]!.address] }
+  t.match(play.step({ kind: 'init' }), [{ kind: 'bootstrap' }, { kind: 'overrule', init }])
+  play.step({ kind: 'init' })
+  t.same(play.step({ kind: 'init-lapsed', number: 1 }), [])
+  t.equal(play.foundersAfter({ kind: 'init-lapsed', number: 2 }), 'n1 n2 n3')
+  t.same(play.step(surveyed({ init: { ...init, number: 2 } })), [])
+  t.equal(play.foundersAfter(surveyed({ init: { ...init, number: 3 } })), 'n1 n2')
+})
+
+t.test('a call of init is spent once a cluster has answered', async t => {
+  const init = { number: 1, overruled: [] }
+  const play = new Play({ ...listed, waitForInit: true }, { kind: 'no-cluster' }, surveyed({ init }))
+  t.equal(play.phase, 'bootstrapping')
+  play.step(surveyed({ init, clusters: [{ clusterId: 'c', addresses: [nodes[2]!.address] }] }))
+  play.step(surveyed({ init }))
+  play.step({ kind: 'refused', obstacle: 'no answer' })
+  t.equal(play.phase, 'awaiting-init')
+})
+
+t.test('init also overrules the records that DNS has lacked for a while', async t => {
+  const play = new Play(inDns, { kind: 'no-cluster' })
+  t.same(play.reasons, ['waiting for an answer of DNS'])
+  play.step({ kind: 'resolved', members: nodes.slice(0, 2) })
+  t.equal(play.foundersAfter({ kind: 'init' }), '')
+  play.now = goneAfterMs
+  t.equal(play.foundersAfter({ kind: 'init' }), 'n1 n2')
+})
+
 t.test('a node with --join never creates a cluster', async t => {
   const play = new Play({ ...listed, join: ['10.0.0.9:7001'] })
   t.match(play.step({ kind: 'no-cluster' }), [{ kind: 'join', at: ['10.0.0.9:7001'], clusterId: null }])
@@ -161,6 +192,7 @@ const anyEvent = fc.constantFrom<LifeEvent<number>>(
   { kind: 'resolved', members: nodes },
   { kind: 'resolved', members: [] },
   { kind: 'unresolved', fault: 'timeout' },
+  { kind: 'init-lapsed', number: 1 },
   silence(2),
   surveyed({ clusters: [{ clusterId: 'c', addresses: [nodes[1]!.address] }] }),
   { kind: 'agreed', cluster },
