@@ -8,7 +8,7 @@
 import type { Cancel, Env } from '../../base/env.ts'
 import { hasQuorum, isVoter } from '../../raft/membership.ts'
 import type { Member, MemberKey } from '../../raft/types.ts'
-import type { Release } from '../health/voter-policy.ts'
+import type { ReleaseAnswer } from '../health/voter-policy.ts'
 import type { Node } from '../node.ts'
 
 /** A node leaves without its release after this time, which allows for an election and a change of voters. */
@@ -33,7 +33,7 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
   let hasLed = false
   /** The leader whose answer is pending. */
   let asked: MemberKey | null = null
-  let answer: Release = 'needed'
+  let answer: ReleaseAnswer = 'needed'
   let isLate = false
   const mayGiveUp = (): boolean => isLate && (answer === 'useful' || !canPassVote(node))
   const cancelLate = env.after(releaseMsMax, () => {

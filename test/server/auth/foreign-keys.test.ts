@@ -144,6 +144,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   ls: ['b/'],
   edit: ['b/x'],
   history: ['b/x'],
+  undo: ['b/x --revision 3', 'b/ --prefix --revision 3 --yes'],
   export: ['b/', ''],
   import: [join(folder, 'entries')],
   incr: ['b/x'],
