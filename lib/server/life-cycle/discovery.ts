@@ -33,7 +33,7 @@ export interface Search {
  * A call of `stretto init` overrules addresses for this time only. The command repeats the call while it waits, so nothing
  * is overruled any more soon after it has failed or was interrupted.
  */
-export const overruleMs = 3_000
+export const overruleMs = 1_000
 
 /** The nodes that this one asks for admission without any search; empty if it may have to create the cluster. */
 export function seedsOf({ id, advertise, cluster, join }: DiscoveryOptions): readonly string[] {
