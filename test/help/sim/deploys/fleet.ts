@@ -16,8 +16,8 @@ import type { PlatformCase } from './steps.ts'
 export const zones = 3
 export const probeMs = 200
 const startMsMax = 1_000
-/** Signals that are sent together arrive within this time. */
-const signalMsMax = 300
+/** Signals that are sent together reach the nodes within one of these times: an application first ends its own requests. */
+const signalMsMax = [30, 300, 3_000]
 /** A node counts as caught up with so many records left to apply. */
 const readyLagMax = 16
 const numbers = 60_000
@@ -81,7 +81,7 @@ export class Fleet {
 
   /** Stops the processes at about the same time. Their disks stay. */
   async stop(instances: readonly Instance[], graceMs?: number): Promise<void> {
-    const spreadMs = 1 + this.random.below(signalMsMax)
+    const spreadMs = 1 + this.random.below(signalMsMax[this.random.below(signalMsMax.length)]!)
     const stopOne = async (instance: Instance): Promise<void> => {
       await this.pass(this.random.below(spreadMs))
       this.log(`${instance.node.id} gets SIGTERM`)
