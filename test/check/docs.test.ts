@@ -18,7 +18,6 @@ import { recordKind } from '../../lib/protocol/record.ts'
 import { SlowLog } from '../../lib/server/clients/slow-log.ts'
 import { buildStatus } from '../../lib/server/http/build-status.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
-import { restartTexts } from '../../lib/server/life-cycle/phases.ts'
 import { readServerOptions } from '../../lib/server/options/options.ts'
 import { packageVersion } from '../../lib/server/package-version.ts'
 import { faultClasses } from '../../lib/sim/faults/schedule.ts'
@@ -173,7 +172,7 @@ t.test('the changelog begins with the version that the program prints', async t 
 })
 
 t.test('every log event is documented', async t => {
-  const inCode = new Set(Object.keys(restartTexts))
+  const inCode = new Set<string>()
   for (const path of [
     'bin/start.ts',
     'lib/server/server.ts',
@@ -183,11 +182,12 @@ t.test('every log event is documented', async t => {
     'lib/server/http/listen.ts',
     'lib/server/maintenance/last-backup.ts',
     'lib/server/kv-server-machine.ts',
+    'lib/server/life-cycle/phases.ts',
     'lib/server/life-cycle/supervisor.ts',
     'lib/server/node-tls.ts',
     'lib/node/run/log.ts'
   ]) {
-    for (const match of textOf(path).matchAll(/\{ event: '(\w+)'/g)) inCode.add(match[1]!)
+    for (const match of textOf(path).matchAll(/\{\s+event: '(\w+)'/g)) inCode.add(match[1]!)
   }
   const told = table('docs/reference/log.md', 'Event').map(([name]) => inBackticks(name!)[0]!)
   t.strictSame(told.toSorted(), [...inCode].toSorted())

@@ -66,7 +66,7 @@ export interface Life<Run> {
 }
 
 /** Why a run ends without a fault; also the event in the log. */
-export type RestartCause = keyof typeof restartTexts
+export type RestartCause = keyof typeof restartLines
 
 export type LifeEvent<Run> =
   | { readonly kind: 'no-cluster' }
@@ -117,7 +117,7 @@ export type LifeAction<Run> =
   | { readonly kind: 'close' }
   /** `space`. */
   | { readonly kind: 'await-space' }
-  | { readonly kind: 'log-restart'; readonly cause: RestartCause; readonly text: string }
+  | { readonly kind: 'log-restart'; readonly event: string; readonly text: string }
   | { readonly kind: 'log-fault'; readonly error: Error }
 
 export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
@@ -131,10 +131,16 @@ const reopenMs = 1_000
 const resolveEveryMs = 1_000
 const joinRetryMs = 500
 
-export const restartTexts = {
-  snapshot: 'replaced the state by a snapshot of the leader, or by one built from the log',
-  outdated: 'starts again, to catch up with what another copy of this data directory has done',
-  conversion: 'starts again, since there is enough space now to convert the state of the older version'
+const restartLines = {
+  snapshot: { event: 'snapshot', text: 'replaced the state by a snapshot of the leader, or by one built from the log' },
+  outdated: {
+    event: 'outdated',
+    text: 'starts again, to catch up with what another copy of this data directory has done'
+  },
+  conversion: {
+    event: 'conversion',
+    text: 'starts again, since there is enough space now to convert the state of the older version'
+  }
 }
 
 export function beginLife<Run>(): Transition<Run> {
@@ -302,7 +308,7 @@ function whileServing<Run>(life: Life<Run>, run: Run, event: LifeEvent<Run>, now
   if (event.kind === 'run-failed') return afterFault(life, event.error, now, 0)
   if (event.kind === 'expelled') return end(life, event.error)
   if (event.kind !== 'restart') return [life]
-  const log = { kind: 'log-restart', cause: event.cause, text: restartTexts[event.cause] } as const
+  const log = { kind: 'log-restart', ...restartLines[event.cause] } as const
   return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, log, { kind: 'close' })
 }
 

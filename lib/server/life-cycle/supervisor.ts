@@ -246,7 +246,7 @@ export class Supervisor {
       case 'await-space':
         return void waitForSpace().then(() => this.#dispatch({ kind: 'space' }))
       case 'log-restart':
-        return log.info({ event: action.cause }, action.text)
+        return log.info({ event: action.event }, action.text)
       case 'log-fault':
         return log.error({ event: 'fault', err: action.error }, action.error.message)
     }
