@@ -14,6 +14,7 @@ export interface SessionStoreOptions {
   readonly ttl?: number
 }
 
+type SessionRequest = Parameters<SessionStoreBase['regenerate']>[0]
 type Callback<T = void> = (error: unknown, result?: T) => void
 
 /** The JSON form of a cookie. */
@@ -74,7 +75,7 @@ export class SessionStore extends SessionStoreBase {
   }
 
   /** Called by express-session to replace the session of a request with an empty one. */
-  override regenerate(...[request, callback]: Parameters<SessionStoreBase['regenerate']>): void {
+  override regenerate(request: SessionRequest, callback: (error?: unknown) => unknown): void {
     const stored = this.#stored.get(request.session?.cookie)
     if (stored !== undefined) this.#stored.set(request.session.cookie, { ...stored, id: null })
     super.regenerate(request, callback)

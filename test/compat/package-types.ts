@@ -1,5 +1,5 @@
 // Compares the declarations of two packages member by member: what code written for the old one misses in the new one.
-import type { ParameterDeclaration, PropertyDeclaration } from 'typescript/unstable/ast'
+import type { ParameterDeclaration, PropertyDeclaration, TypeParameterDeclaration } from 'typescript/unstable/ast'
 import {
   type Checker,
   ModifierFlags,
@@ -42,6 +42,8 @@ export class TypeComparison {
   readonly #members = new Map<number, ReadonlyMap<string, TypeSymbol>>()
   /** Type parameters of the old package, and those in their place. */
   readonly #parameters = new Map<number, number>()
+  /** Type parameters that the new package has added, and their defaults, which is what they are in old code. */
+  readonly #defaults = new Map<number, Type>()
 
   readonly #packages: readonly DeclaredPackage[]
   /** Ids of the symbols that users of either package can import. */
@@ -78,7 +80,7 @@ export class TypeComparison {
     if ((old.flags & SymbolFlags.Value) !== 0) findings.push(...this.#compareSymbols(old, now, 'read', name))
     if ((old.flags & SymbolFlags.Type) !== 0) {
       const [before, after] = [old, now].map(each => this.#checker.getDeclaredTypeOfSymbol(each)) as [Type, Type]
-      this.#pair(parametersOf(before), parametersOf(after))
+      this.#pairGenerics(before, after)
       // By itself a type does not tell its use: one of the two has to fit, and where it is used decides.
       findings.push(
         ...fewest([this.#compare(before, after, 'read', name), this.#compare(before, after, 'given', name)])
@@ -93,6 +95,8 @@ export class TypeComparison {
 
   #compare(old: Type, now: Type, use: Use, path: string): Findings {
     if (old.id === now.id) return none
+    const meant = this.#defaults.get(now.id)
+    if (meant !== undefined) return this.#compare(old, meant, use, path)
     if (!isObject(old) || !isObject(now)) return this.#compareOnce(old, now, use, path)
     const key = `${old.id} ${now.id} ${use}`
     const known = this.#compared.get(key)
@@ -151,7 +155,7 @@ export class TypeComparison {
     if (old.isTypeReference() && now.isTypeReference()) {
       const [before, after] = [old.getTarget(), now.getTarget()]
       if (before.id !== old.id || after.id !== now.id) {
-        this.#pair(parametersOf(before), parametersOf(after))
+        this.#pairGenerics(before, after)
         const given = checker.getTypeArguments(now)
         const misfits = checker.getTypeArguments(old).flatMap((argument, at) => {
           return given[at] === undefined ? none : this.#compare(argument, given[at], use, path)
@@ -167,6 +171,9 @@ export class TypeComparison {
   }
 
   #compareMembers(old: Type, now: Type, use: Use, path: string): Findings {
+    // Nobody else can make an object with private fields, so users give only one that they got, with the members that it has.
+    if (use === 'given' && this.#checker.getPropertiesOfType(now).some(({ name }) => name.includes('#')))
+      return this.#compareMembers(old, now, 'read', path)
     const [olds, nows] = [this.#membersOf(old), this.#membersOf(now)]
     const findings = [...olds].flatMap(([name, before]) => {
       const after = nows.get(name)
@@ -176,8 +183,6 @@ export class TypeComparison {
       return [...(isLess ? [`${place} may be absent`] : []), ...this.#compareSymbols(before, after, use, place)]
     })
     if (use === 'read') return findings
-    // Users give only what they got: nobody else can make an object with private fields.
-    if (this.#checker.getPropertiesOfType(now).some(({ name }) => name.includes('#'))) return findings
     const needed = [...nows].filter(([name, after]) => {
       const before = olds.get(name)
       return !isOptional(after) && (before === undefined || isOptional(before))
@@ -270,6 +275,20 @@ export class TypeComparison {
 
   #pair(olds: readonly Type[], nows: readonly Type[]): void {
     for (const [at, old] of olds.entries()) if (nows[at] !== undefined) this.#parameters.set(old.id, nows[at].id)
+  }
+
+  /** Pairs the parameters of two generic types. Only a type of the same name has added any. */
+  #pairGenerics(old: Type, now: Type): void {
+    const [olds, nows] = [parametersOf(old), parametersOf(now)]
+    this.#pair(olds, nows)
+    if (nameOf(old) !== nameOf(now)) return
+    for (const added of nows.slice(olds.length)) {
+      const declaration = added.getSymbol()?.declarations[0]?.resolve(this.#project) as
+        | TypeParameterDeclaration
+        | undefined
+      const meant = declaration?.defaultType && this.#checker.getTypeFromTypeNode(declaration.defaultType)
+      if (meant !== undefined) this.#defaults.set(added.id, meant)
+    }
   }
 }
 

@@ -26,11 +26,11 @@ const released = [
 const dayMs = 86_400_000
 const { RELEASES: chosen } = process.env
 
-/** The releases that a run tries: `RELEASES=all`, `RELEASES=` how a commit begins, or else another one each day. */
+/** The releases that a run tries: `RELEASES=all`, `RELEASES=` how commits begin, with commas, or else another one each day. */
 export const releases = released.filter((release, at) =>
   chosen === undefined
     ? at === Math.floor(Date.now() / dayMs) % released.length
-    : chosen === 'all' || release.startsWith(chosen)
+    : chosen === 'all' || chosen.split(',').some(start => release.startsWith(start))
 )
 
 const repository = fileURLToPath(new URL('../..', import.meta.url))
