@@ -54,7 +54,8 @@ const saved: Promise<Saved> = (async () => {
   const options = await optionsFor(join(home, 'n1'))
   const keys = new Map<string, string>()
   let revision = 0
-  await runNode(options, async client => {
+  await runNode(options, async (client, server) => {
+    t.ok(await eventually(() => server.status().machineVersion === kvVersionMax), 'the cluster raises its version')
     for (let number = 0; number < 200; number++) keys.set(`key/${number}`, `${number} ${'y'.repeat(300)}`)
     await Promise.all([...keys].map(([key, value]) => client.put(key, value)))
     await client.delete('key/7')
