@@ -29,6 +29,9 @@ const latin1: Codec<string> = {
 /** The release that cannot read a log which has been compacted by a later one. */
 const firstFormat = 'f7437fb'
 
+/** The release whose leader leaves a node that joins a learner as long as no voter is missing. */
+const keepsVoterCount = '43e806fe'
+
 /** Log events of a node that cannot go on with its data or its program. */
 const faultEvents = new Set(['fault', 'ended', 'fatal'])
 
@@ -147,6 +150,10 @@ for (const release of releases) {
     const node = new InProcessNode([...place, ...joins])
     t.teardown(() => node.stop())
     await node.ready()
+    if (release.startsWith(keepsVoterCount)) {
+      await statusOnce(address, status => status.members.some(({ id, role }) => id === 'n2' && role === 'learner'))
+      await cluster.client().cluster.promote('n2')
+    }
     const { members } = await statusOnce(address, status => status.members.every(({ role }) => role === 'voter'))
     t.equal(members.length, 2)
     t.equal((await ask(address, '/v1/kv/key')).status, 200)
