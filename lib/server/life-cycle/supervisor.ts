@@ -124,7 +124,7 @@ export class Supervisor {
     return phaseReasons(this.#parts.options, this.phase)
   }
 
-  /** The same for clients. Other nodes that wait repeat what they are told, so this leaves out what this node was told. */
+  /** The same for clients. It omits the reasons received from other nodes, because waiting nodes would repeat them. */
   get reasonsForClients(): readonly string[] {
     const { phase } = this
     return phase.name === 'joining'

@@ -64,7 +64,7 @@ export interface MemoryMachine {
 }
 
 /**
- * What `save` and `load` of a machine are told. A node always passes it.
+ * The context of `save` and `load` of a machine. A node always passes it.
  *
  * @example
  * save({ version }: StateContext) {
