@@ -20,7 +20,7 @@ import { defaultConfig, leaseMsDefault } from '../../raft/config.ts'
 import { RaftCore } from '../../raft/core.ts'
 import { LogOutdated } from '../../raft/log-state.ts'
 import { isVoter } from '../../raft/membership.ts'
-import { type Block, type Index, lastIndexOf, type MemberKey, type Membership, memberKey } from '../../raft/types.ts'
+import { type Block, lastIndexOf, type MemberKey, type Membership, memberKey } from '../../raft/types.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { stateDirectoryName } from '../../storage/log/base-record.ts'
@@ -58,7 +58,6 @@ export class NodeRuntime {
   readonly #scrubbing: Scrubber
   readonly #crashMarker: CrashMarker | null
   readonly #refused: RefusedDirectory
-  readonly #commitAtStart: Index
   #hasCaughtUp = false
 
   constructor(
@@ -78,7 +77,6 @@ export class NodeRuntime {
     this.#scrubbing = scrubbing
     this.#crashMarker = crashMarker
     this.#refused = refused
-    this.#commitAtStart = directory.openedLog.restored.commit
     const { damage, openedLog } = directory
     this.unconverted = damage?.code === 'NO_SPACE' ? stateDirectoryName(openedLog.base.state) : null
   }
@@ -100,10 +98,10 @@ export class NodeRuntime {
 
   /** True once all entries that were known to be committed have been applied: until then reads would wait. */
   get hasCaughtUp(): boolean {
-    const { commit, knownCommit, last, leader } = this.node.raft.status
-    // The commit index at the start says nothing about what was committed since.
-    const knowsCommit = leader !== null && (commit > this.#commitAtStart || commit === last.index)
-    this.#hasCaughtUp ||= knowsCommit && commit > 0 && this.node.applied + caughtUpLagMax >= knownCommit
+    const { committed, knownCommit, term, leader } = this.node.raft.status
+    // A new leader may report an old commit index until it has committed an entry of its own term.
+    const knowsCommit = leader !== null && committed.term === term
+    this.#hasCaughtUp ||= knowsCommit && this.node.applied + caughtUpLagMax >= knownCommit
     return this.#hasCaughtUp
   }
 
