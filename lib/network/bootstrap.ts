@@ -342,10 +342,9 @@ export class Bootstrap {
     return list.flatMap(({ id, address }) => {
       if (id === self) return []
       const contact = this.#contacts.at(address)
-      const isLinked = [...this.#links.values()].some(({ from }) => nodeIdOf(from) === id)
       const fault = contact?.fault ?? null
       if (!this.#expectsReports)
-        return isLinked || contact?.silentSince === null ? [] : [{ id, reason: fault ?? 'not reached yet' }]
+        return contact?.silentSince === null || this.#isLinked(id) ? [] : [{ id, reason: fault ?? 'not reached yet' }]
       const report = this.#reports.get(id)
       if (report === undefined) return [{ id, reason: fault ?? 'not reached yet' }]
       const difference = listDifference(self, list, id, report.list)
@@ -353,8 +352,13 @@ export class Bootstrap {
       const reason =
         difference ??
         (report.view.length === 0 ? 'it waits for other addresses' : 'it has not reported the same nodes yet')
-      return [{ id, reason: isLinked ? reason : (fault ?? reason) }]
+      return [{ id, reason: this.#isLinked(id) ? reason : (fault ?? reason) }]
     })
+  }
+
+  #isLinked(id: NodeId): boolean {
+    for (const { from } of this.#links.values()) if (nodeIdOf(from) === id) return true
+    return false
   }
 
   #founderAt(address: string): NodeId | undefined {

@@ -15,10 +15,7 @@ t.test('ephemeral voters wait for the standbys too', async t => {
 })
 
 t.test('a blue/green deploy loses no write although every new instance is only a client', { timeout: 0 }, async t => {
-  // Twenty at a time, because all instances without a cluster link to each other.
-  const sizes = Array.from({ length: Math.ceil(instances / 20) }, (_, at) => Math.min(instances, 20 * (at + 1)))
-  const growth = sizes.map(to => ({ kind: 'scale', to }) as const)
-  const { violation, lines } = await runPlatform(plainCase(1, [...growth, ...steps], { membersMax }))
+  const { violation, lines } = await runPlatform(plainCase(1, steps, { instances, membersMax }))
   t.equal(violation, null)
   const beforeStops = lines.slice(
     0,
