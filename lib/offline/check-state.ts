@@ -72,7 +72,7 @@ export async function checkState(directory: string, name: string, scratch: strin
   const folder = join(directory, name)
   const empty = { ...blank, name }
   const names = await nullIfAbsent(readdir(folder))
-  if (names === null) return { ...empty, findings: [`the folder ${name} is missing`], isSound: false }
+  if (names === null) return { ...empty, findings: [`the directory ${name} is missing`], isSound: false }
   if (names.includes(memoryStateName)) return readEmbedded(name, await readFile(join(folder, memoryStateName)))
   const isMarked = names.includes(applicationMarkName)
   if (isMarked && names.length === 1) return { ...empty, kind: 'embedded' }

@@ -32,7 +32,7 @@ export interface NodeOptions extends EmbeddedOptions {
 
 /**
  * Starts a node with the application's own state machine.
- * Resolves when its data are open, or when it begins to wait for other nodes.
+ * Resolves when its data is open, or when it begins to wait for other nodes.
  *
  * A second call with the same options returns the same node. If that call has another machine of the same kind and
  * version, as after a hot reload, the new machine takes over the state.

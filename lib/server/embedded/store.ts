@@ -46,7 +46,7 @@ export interface StartStore {
 }
 
 /**
- * Starts a node of a key-value cluster in this process. Resolves when its data are open, or when it begins to wait for
+ * Starts a node of a key-value cluster in this process. Resolves when its data is open, or when it begins to wait for
  * other nodes; `store.db.cluster.members()` resolves once the cluster has a leader.
  *
  * A second call with the same options returns the same store. It then uses the functions of that call's

@@ -24,7 +24,7 @@ export function parseAddress(text: string): Address {
   if (match === null) {
     if (isIPv6(text.trim()))
       throw new UsageError(
-        `'${text}' lacks a port: write an IPv6 address as ${bracketed6(text.trim().replace(/%.*/, ''))}`
+        `'${text}' has no port: write an IPv6 address as ${bracketed6(text.trim().replace(/%.*/, ''))}`
       )
     throw new UsageError(`'${text}' is not an address: write host:port, such as 127.0.0.1:7001 or [::1]:7001`)
   }
