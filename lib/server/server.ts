@@ -250,7 +250,7 @@ export class NodeServer {
       crashMarker: new CrashMarker(this.#env, dataDir),
       limits: this.#limits.limits,
       diskSpace: () => this.#diskMonitor.space,
-      ...this.#copy?.origin.runParts(stateDiskIn(dataDir)),
+      ...this.#copy?.origin.runParts(stateDiskIn(dataDir), hasCluster),
       createMachine: (state, use) => this.#makeMachine(join(dataDir, state), use),
       changed: () => this.#roleChanged()
     }

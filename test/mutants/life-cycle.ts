@@ -142,6 +142,29 @@ export const lifeCycle: readonly Mutant[] = [
     by: { scenario: 'scaling-to-zero-loses-no-write' }
   },
   {
+    name: 'serves-from-the-disk-of-an-ended-cluster',
+    invariant: 'IB1',
+    also: [],
+    patches: [{ file: 'lib/server/maintenance/copy-start.ts', find: '&& { isObsolete }', replace: '&& {}' }],
+    by: { scenario: 'old-disk-begins-no-second-cluster' }
+  },
+  {
+    name: 'serves-from-the-disk-of-a-replaced-cluster',
+    invariant: 'IB1',
+    also: [],
+    patches: [
+      { file: 'lib/server/maintenance/copy-start.ts', find: 'if (owner === own) return false', replace: 'return false' }
+    ],
+    by: { scenario: 'old-disk-begins-no-second-cluster' }
+  },
+  {
+    name: 'trusts-the-commit-index-of-a-new-leader',
+    invariant: 'ID1',
+    also: [],
+    patches: [{ file: 'lib/node/run/node-runtime.ts', find: ' && committed.term === term', replace: '' }],
+    by: { scenario: 'ready-node-has-the-committed-log' }
+  },
+  {
     name: 'learner-outlives-its-cluster',
     invariant: 'IL1',
     also: [],

@@ -4,6 +4,7 @@ import { t } from 'tap'
 import { Violation } from '../../lib/sim/oracle/violation.ts'
 import { Fleet } from '../helpers/sim/platform/fleet.ts'
 import { firstRelease } from '../helpers/sim/platform/instance.ts'
+import { Ledger } from '../helpers/sim/platform/ledger.ts'
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
 import { drawCase, type PlatformCase, plainCase, type Step } from '../helpers/sim/platform/steps.ts'
 
@@ -43,6 +44,65 @@ t.test('the way to zero and back may be interrupted', async t => {
   ]
   const { violation } = await runPlatform(plainCase(1, steps, { isEphemeral: true }))
   t.equal(violation?.message, undefined)
+})
+
+t.test('an ephemeral node whose disk has survived', async t => {
+  const stopped = async (seed: number) => {
+    const fleet = new Fleet(plainCase(seed, [], { instances: 1, isEphemeral: true }))
+    const instance = await fleet.create(firstRelease)
+    const complete = async <T>(promise: Promise<T>): Promise<T> => {
+      let isOver = false
+      void promise.finally(() => (isOver = true))
+      await fleet.cluster.runAsync(120_000, () => isOver)
+      return promise
+    }
+    await fleet.cluster.runAsync(60_000, () => instance.wasReady)
+    const ledger = new Ledger(fleet.cluster)
+    await fleet.cluster.runAsync(1_000)
+    await complete(instance.stop())
+    ledger.pause()
+    return { fleet, instance, findLosses: () => complete(ledger.check()) }
+  }
+
+  t.test('restores the backup, wherever its start is interrupted', async t => {
+    let effects = 0
+    for (let isKilled = true; isKilled; ) {
+      const { fleet, instance, findLosses } = await stopped(1)
+      isKilled = false
+      instance.start()
+      instance.node.dieAfter(++effects, () => (isKilled = true))
+      await fleet.cluster.runAsync(60_000, () => isKilled || instance.wasReady)
+      if (isKilled) instance.start()
+      else instance.node.dieAfter(0, () => {})
+      t.ok(await fleet.cluster.runAsync(60_000, () => instance.wasReady))
+      t.same(await findLosses(), [])
+      t.match(fleet.lines.join('\n'), /this node erases its data/)
+    }
+    t.ok(effects > 10)
+  })
+
+  t.test('waits while the bucket is away', async t => {
+    const { fleet, instance, findLosses } = await stopped(2)
+    const { clusterId } = instance.node.durable.metadata!
+    fleet.suspendBucket(30_000)
+    instance.start()
+    await fleet.cluster.runAsync(29_000)
+    t.match(instance.readiness.reasons[0], /cannot tell whether its cluster still exists/)
+    t.equal(instance.node.durable.metadata!.clusterId, clusterId)
+    t.ok(await fleet.cluster.runAsync(60_000, () => instance.wasReady))
+    t.same(await findLosses(), [])
+  })
+
+  t.test('keeps its data if the backup has lost objects', async t => {
+    const { fleet, instance } = await stopped(3)
+    const { last } = instance.node.durable
+    const { objects } = instance.traits.bucket!
+    for (const name of objects.keys()) if (name.includes('/state/')) objects.delete(name)
+    instance.start()
+    await fleet.cluster.runAsync(60_000)
+    t.match(instance.readiness.reasons[0], /had a full backup, which is missing/)
+    t.same(instance.node.durable.last, last)
+  })
 })
 
 t.test('the last ephemeral voter fails its stop if the bucket stays away', async t => {

@@ -64,6 +64,11 @@ export interface NodeRuntimeParts {
   readonly enterCluster: (entry: ClusterEntry) => Promise<void>
   /** Whether one of the listed nodes belongs to another cluster than this one. */
   readonly listsOtherCluster: (clusterId: string) => Promise<boolean>
+  /**
+   * Whether the cluster of the directory has ended, and its backup has all that the directory has. The directory is
+   * then erased. Rejects if the directory must neither serve nor be erased.
+   */
+  readonly isObsolete?: (clusterId: string) => Promise<boolean>
   /** Absent: a new cluster begins empty. */
   readonly beginLog?: BeginLog
   /** The cluster of this directory, if the node has never received its data and `beginLog` is to run once more. */

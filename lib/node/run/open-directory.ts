@@ -24,6 +24,7 @@ import type { OpenedLog } from '../../storage/log/log.ts'
 import { type MetadataStore, openMetadata } from '../../storage/log/metadata/metadata-store.ts'
 import type { AppliedState } from '../../storage/log/recovery.ts'
 import { readLatestMembership } from '../../storage/log/recovery.ts'
+import { eraseMember } from './erase-member.ts'
 import { clusterMismatch } from './member-addresses.ts'
 import type { NodeRuntimeParts } from './node-runtime-parts.ts'
 
@@ -73,6 +74,9 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
       const hardState = before.term < tail.term ? { term: tail.term, vote: null } : before
       await toPromise(done => metadataStore.save({ clusterId, hardState, acknowledged: tail }, done))
     }
+    const stored = metadataStore.metadata.clusterId
+    if (stored !== null && (await parts.isObsolete?.(stored)) === true)
+      await eraseMember(directory, level, metadataStore, identity.incarnation)
     if (parts.beginsAgain != null) {
       // The log and the state are incomplete until `create` has stored the cluster id again.
       await toPromise(done => metadataStore.save({ clusterId: null }, done))

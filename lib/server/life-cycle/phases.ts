@@ -8,7 +8,7 @@
 //
 // Invariants:
 // - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
-// - A node that has belonged to a cluster never searches again: an empty directory then means that its data are lost.
+// - A node that has belonged to a cluster never searches again: an empty directory then means that its data is lost.
 // - Every phase but `serving` has at least one reason why the node is not ready.
 // - An event that does not belong to the phase is late, and changes nothing.
 import { AssertionError } from '../../base/assert.ts'
@@ -52,7 +52,7 @@ export type Phase<Run> =
       readonly at: readonly string[]
       readonly obstacle: string | null
     }
-  /** The new cluster begins with a continuous backup, or waits to learn whether there is one. */
+  /** The new cluster begins with a continuous backup, or the node waits to learn what the backup contains. */
   | { readonly name: 'restoring'; readonly reason: string }
   | { readonly name: 'serving'; readonly run: Run }
   /** The cluster is full, as its leader has last said at `deferredAt`. The node keeps asking for a place. */
@@ -148,7 +148,7 @@ export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
 /** The node ends after this many faults within `faultWindowMs`. A full disk does not count. */
 export const faultsMax = 3
 export const faultWindowMs = 60_000
-/** The pause before the next attempt if the disk still fails when the data are opened again. */
+/** The pause before the next attempt if the disk still fails when the data is opened again. */
 const reopenMs = 1_000
 /** DNS is read again while the node searches, since a machine may be replaced before the cluster exists. */
 const resolveEveryMs = 1_000

@@ -334,7 +334,7 @@ export class Supervisor {
         counters: this.counters,
         enterCluster: entry =>
           new Promise((settle, reject) => {
-            if (this.phase.name !== 'opening') return reject(stoppedError())
+            if (this.phase.name !== 'opening' && this.phase.name !== 'restoring') return reject(stoppedError())
             const shared = { addresses: this.addresses, access: this.#access, standing: this.#standing }
             attempt.search = new SearchTasks({
               ...shared,

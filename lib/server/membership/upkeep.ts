@@ -12,7 +12,6 @@ import type { MachineClient } from '../../client/machine-client.ts'
 import { haveAllMoved, memberAddresses } from '../../node/run/member-addresses.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { MemberStatus } from '../../protocol/admin.ts'
-import { isVoter } from '../../raft/membership.ts'
 import type { MemberKey, Membership } from '../../raft/types.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import type { OtherCluster } from '../http/status.ts'
@@ -147,8 +146,7 @@ export class MembershipUpkeep {
     else if (leader === null && haveAllMoved(options, membership)) await this.#isSameCluster(addresses.all, 'cluster')
     const own = membership.members.find(member => member.key === self)
     const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
-    if (isSilent && !isVoter(membership, self) && (await this.#parts.backup?.hasEnded(this.#clusterId)))
-      return this.#endWithCluster()
+    if (isSilent && (await this.#parts.backup?.hasEnded(this.#clusterId))) return this.#endWithCluster()
     // All members may have got other addresses, which only DNS has.
     if (isSilent) runtime.dialAlso(await this.#resolve())
     this.#halt.signal.throwIfAborted()
@@ -208,9 +206,9 @@ export class MembershipUpkeep {
     expelled(optionError(text, message => new StrettoError('STOPPED', message, { fate: 'not-applied' })))
   }
 
-  /** A learner that has outlived the last voter would keep new instances from restoring the backup. */
+  /** A member that has outlived the last voter would keep new instances from restoring the backup. */
   #endWithCluster(): void {
-    const text = `the last voter of cluster ${this.#clusterId} has stopped and closed the backup: start ${this.#parts.options.id} with an empty data directory`
+    const text = `the last voter of cluster ${this.#clusterId} has stopped and closed the backup: start this instance again`
     this.#parts.expelled(new StrettoError('STOPPED', text, { fate: 'not-applied' }))
   }
 

@@ -42,7 +42,7 @@ export type StopKind = 'killed' | 'power' | 'torn'
 /** The continuous backup of one process. */
 export interface SimBackup {
   readonly vacancy: BackupVacancy | null
-  readonly runParts: (disk: MountedDisk) => Pick<RunParts, 'beginLog'>
+  readonly runParts: (disk: MountedDisk, hasServed: boolean) => Pick<RunParts, 'beginLog' | 'isObsolete'>
   /** Called at SIGTERM. */
   readonly halt: () => void
   /** The last upload. */
@@ -336,7 +336,7 @@ export class SimNode {
       ownAddress: () => address,
       resolver: resolver?.(awaitingEnv),
       backup: () => backup?.vacancy ?? null,
-      prepareRun: () => Promise.resolve(this.#runParts(env)),
+      prepareRun: hasCluster => Promise.resolve(this.#runParts(env, hasCluster)),
       checkFounder: () => {},
       markRemoved: () => {},
       waitForSpace: () => new Promise(resolve => awaitingEnv.after(fullDiskRetryMs, resolve)),
@@ -366,7 +366,7 @@ export class SimNode {
     }
   }
 
-  #runParts(env: Env): RunParts {
+  #runParts(env: Env, hasServed: boolean): RunParts {
     const { memoryNetwork, disk, world, coreCreated, beginLog } = this.parts
     const mounted = disk.mount(env)
     return {
@@ -385,7 +385,7 @@ export class SimNode {
         return created
       },
       ...(beginLog && { beginLog }),
-      ...this.#backup?.runParts(mounted),
+      ...this.#backup?.runParts(mounted, hasServed),
       limits: this.limits,
       diskSpace: (): DiskSpaceReading => spaceOf(disk.settings, world.now),
       changed: () => this.#clientService?.broadcastWelcome(),

@@ -29,6 +29,7 @@ const what = 'the metadata of this node'
 
 /** Fields to change in one durable update. */
 export interface MetadataUpdate {
+  readonly incarnation?: string
   readonly clusterId?: string | null
   readonly hardState?: HardState
   readonly acknowledged?: ChainedLogId

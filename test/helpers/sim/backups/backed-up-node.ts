@@ -189,7 +189,7 @@ export class BackedUpNode {
       env,
       net,
       dataDirectory: mounted,
-      ...(manualStart === null ? origin.runParts(disk) : { beginLog: manualStart(disk) }),
+      ...(manualStart === null ? origin.runParts(disk, false) : { beginLog: manualStart(disk) }),
       createMachine: (name, use) => {
         const tally = new Tally()
         const make = this.#shared.machine === 'key-value' ? keyValueMachines : memoryMachines(() => tally)

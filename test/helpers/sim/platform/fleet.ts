@@ -107,9 +107,23 @@ export class Fleet {
 
   /** Begins to stop the instances, and deletes their disks afterwards. */
   terminate(instances: readonly Instance[], graceMs?: number): void {
+    this.#stopThen(instances, graceMs, instance => this.#delete(instance))
+  }
+
+  /** Stops the instance and takes it out of DNS, but keeps its disk. The returned function starts it again. */
+  shelve(instance: Instance, graceMs?: number): () => void {
+    this.#stopThen([instance], graceMs, () => this.#dns.remove(instance.number))
+    return () => {
+      this.instances.push(instance)
+      this.#dns.add(instance.number)
+      this.start(instance)
+    }
+  }
+
+  #stopThen(instances: readonly Instance[], graceMs: number | undefined, then: (instance: Instance) => void): void {
     this.instances = this.instances.filter(each => !instances.includes(each))
     const ended = this.stop(instances, graceMs).then(() => {
-      for (const instance of instances) this.#delete(instance)
+      for (const instance of instances) then(instance)
       this.#terminating.delete(ended)
     })
     ended.catch((error: Error) => this.cluster.fail(error))
@@ -214,8 +228,10 @@ export class Fleet {
   #probeOne(instance: Instance): void {
     const { node, number, commitAtStart } = instance
     const { ready, reasons } = instance.readiness
-    if (this.#bucket !== null && node.exitReason?.message.includes('closed the backup') === true)
-      return this.#replace(instance)
+    const exit = this.#bucket === null || instance.isStopped ? '' : (node.exitReason?.message ?? '')
+    if (exit.includes('closed the backup'))
+      return this.random.chance(0.5) ? this.start(instance) : this.#replace(instance)
+    if (exit.includes('has replaced that of the data directory')) return this.#replace(instance)
     check(node.exitReason === null, 'IL1', () => `${node.id} has exited: ${node.exitReason!.message}`)
     check(ready || reasons.some(reason => reason !== ''), 'IB2', () => `${node.id} is not ready, and gives no reason`)
     if (this.#case.listsOnlyHealthy) this.#dns.setHealthy(number, ready)
@@ -230,7 +246,7 @@ export class Fleet {
     this.log(`${node.id} is ready`)
   }
 
-  /** The instance has joined a cluster just before its end, and has exited. */
+  /** The instance has outlived its cluster, and has exited. */
   #replace(instance: Instance): void {
     this.vanish(instance)
     this.create(instance.release, instance.zone, instance.traits.learner).catch((error: Error) =>

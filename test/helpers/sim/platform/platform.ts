@@ -137,7 +137,10 @@ class Platform {
       case 'scale-to-zero':
         return this.#scaleToZero(step, ledger)
       case 'restart':
-        return this.#restart(this.#some(Math.ceil(step.share * this.#size)), step.swapsAddresses)
+        await this.#restart(this.#some(Math.ceil(step.share * this.#size)), step.swapsAddresses)
+        if (!this.#case.isEphemeral) return
+        await this.#settle()
+        return ledger.reconnect()
       case 'short-grace':
         fleet.terminate(
           this.#some(1).filter(one => fleet.canLose([one])),
@@ -217,6 +220,8 @@ class Platform {
     if (outageMs > 0) await fleet.pass(noticedMsMax)
     fleet.suspendBucket(outageMs)
     await fleet.pass((outageMs * 2) / 3)
+    const bringBack =
+      step.keepsDisk === true ? fleet.shelve(old.splice(fleet.random.below(old.length), 1)[0]!, step.killAfterMs) : null
     fleet.terminate(old, step.killAfterMs)
     // A new instance that joins a cluster whose majority is then killed has to wait for an operator.
     if (step.killAfterMs !== undefined || step.first?.isKilled === true) await fleet.awaitTerminated()
@@ -232,6 +237,9 @@ class Platform {
     for (let count = 0; count < step.to; count++) await fleet.create(this.#release)
     await this.#settleWithoutReaders()
     ledger.reconnect()
+    if (bringBack === null) return
+    bringBack()
+    this.#size++
   }
 
   async #settleWithoutReaders(): Promise<void> {
@@ -331,12 +339,12 @@ class Platform {
   async #checkSpread(): Promise<void> {
     const fleet = this.#fleet
     const isSpread = (): boolean => {
-      const { voters, outgoing } = fleet.cluster.leader?.node?.raft.status.membership ?? {}
+      const { voters, outgoing, learners = [] } = fleet.cluster.leader?.node?.raft.status.membership ?? {}
       if (voters === undefined || outgoing !== null) return false
       const voting = fleet.instances.filter(({ node }) => voters.includes(node.key))
       const votesBeside = ({ zone }: Instance): number => voting.filter(each => each.zone === zone).length
       const most = Math.max(...voting.map(votesBeside))
-      return fleet.instances.every(each => voting.includes(each) || votesBeside(each) >= most - 1)
+      return fleet.instances.every(each => !learners.includes(each.node.key) || votesBeside(each) >= most - 1)
     }
     await this.#until('the votes are spread over the zones', isSpread, 'IV1')
     const isReported = (): boolean => {

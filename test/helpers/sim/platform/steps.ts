@@ -26,6 +26,8 @@ export type Step =
       readonly outageMs?: number
       /** An instance with `--learner` runs on. */
       readonly leavesReader?: boolean
+      /** The disk of one old instance survives, and its process starts again when the new ones are ready. */
+      readonly keepsDisk?: boolean
       readonly first?: { readonly ms: number; readonly isKilled: boolean }
     }
   /** Some instances stop at once, and start again with their disks, perhaps with each other's addresses. */
@@ -90,16 +92,18 @@ export function drawCase(seed: number, stepCount = 3): PlatformCase {
     losesFounder: random.chance(0.2),
     steps: Array.from({ length: stepCount }, () => drawStep(random, voters))
   }
-  const drawn = { ...lasting, namesZones: random.chance(0.5), readers: random.chance(0.2) ? 1 + random.below(3) : 0 }
-  if (random.chance(0.7)) return { ...drawn, isEphemeral: false }
+  const placed = { ...lasting, namesZones: random.chance(0.5), readers: random.chance(0.2) ? 1 + random.below(3) : 0 }
+  const isEphemeral = !random.chance(0.7)
+  const drawn = random.chance(0.15) ? { ...placed, membersMax: voters + 1 + random.below(4) } : placed
+  if (!isEphemeral) return { ...drawn, isEphemeral }
   return {
     ...drawn,
-    isEphemeral: true,
+    isEphemeral,
     instances: 1 + random.below(voters + 1),
     // The loss of the only founder after it has served is the loss of a majority.
     losesFounder: false,
     waitForInit: false,
-    steps: drawn.steps.map(step => (step.kind === 'restart' || random.chance(0.6) ? drawAutoscaling(random) : step))
+    steps: drawn.steps.map(step => (random.chance(0.6) ? drawAutoscaling(random) : step))
   }
 }
 
@@ -113,7 +117,8 @@ function drawAutoscaling(random: Random): Step {
     ...(random.chance(0.25)
       ? { killAfterMs: random.below(600) }
       : { leavesReader: random.chance(0.2), outageMs: random.chance(0.2) ? random.below(30_000) : 0 }),
-    ...(random.chance(0.3) && { first: { ms: random.below(6_000), isKilled: random.chance(0.5) } })
+    ...(random.chance(0.3) && { first: { ms: random.below(6_000), isKilled: random.chance(0.5) } }),
+    keepsDisk: random.chance(0.3)
   }
 }
 
