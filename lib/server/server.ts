@@ -350,11 +350,12 @@ export class NodeServer {
     this.#healthLog.stop()
     this.#stopActivityLog()
     this.#observers.traffic.stop()
-    this.#port.close()
     this.#autoCompaction.stop()
     this.#tls.stop()
     let lastUpload: Promise<Error | null> | undefined
     await this.#supervisor.stop(async () => {
+      // Not earlier: an instance that is to take over the vote may have to connect first.
+      this.#port.close()
       await this.#diskMonitor.stop()
       lastUpload = this.#copy?.uploader.stop()
       await lastUpload

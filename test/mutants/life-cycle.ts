@@ -165,6 +165,20 @@ export const lifeCycle: readonly Mutant[] = [
     by: { scenario: 'ready-node-has-the-committed-log' }
   },
   {
+    name: 'stops-between-two-runs-with-its-vote',
+    invariant: 'IL1',
+    also: [],
+    patches: [{ file: 'lib/server/life-cycle/phases.ts', find: 'life.hasCluster && opensRun', replace: 'false' }],
+    by: { scenario: 'stop-between-runs-passes-the-vote' }
+  },
+  {
+    name: 'departs-before-it-has-connected',
+    invariant: 'IL1',
+    also: [],
+    patches: [{ file: 'lib/node/run/departure.ts', find: '!isConnecting && ', replace: '' }],
+    by: { scenario: 'stop-between-runs-passes-the-vote' }
+  },
+  {
     name: 'learner-outlives-its-cluster',
     invariant: 'IL1',
     also: [],

@@ -382,6 +382,20 @@ t.test('three nodes: a stopping leader transfers leadership without a long pause
   await Promise.all(rest.map(server => server.stop()))
 })
 
+t.test('a node accepts connections until it has departed, since its successor may have to join first', async t => {
+  const homes = await cluster(t, 3)
+  const servers = await Promise.all(homes.map(home => home.start()))
+  t.ok(await eventually(() => servers.every(server => server.readiness().ready)))
+  await Promise.all(servers.map(server => server.stop()))
+  // A new run that wants to give up its vote waits for the other members.
+  const server = await homes[0]!.start({ ephemeral: true })
+  const stopped = server.stop()
+  const response = await fetch(`http://${server.address}/readyz`)
+  t.match([response.status, await response.text()], [503, /the node stops/])
+  await stopped
+  await t.rejects(fetch(`http://${server.address}/readyz`))
+})
+
 t.test('a start that is stopped in its last step leaves no timer, which would keep the process running', async t => {
   const home = await Home.alone(t)
   await (await home.start()).stop()

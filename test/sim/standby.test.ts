@@ -14,6 +14,11 @@ t.test('ephemeral voters wait for the standbys too', async t => {
   t.equal(violation, null)
 })
 
+t.test('the standbys reach a leader that is elected while all members stop', async t => {
+  const fast = { voters: 5, instances: 6, membersMax: 6, syncMsMax: 10, delayMsMax: 1 }
+  t.equal((await runPlatform(plainCase(5397, steps, fast))).violation, null)
+})
+
 t.test('a blue/green deploy loses no write although every new instance is only a client', { timeout: 0 }, async t => {
   const { violation, lines } = await runPlatform(plainCase(1, steps, { instances, membersMax }))
   t.equal(violation, null)

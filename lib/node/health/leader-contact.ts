@@ -7,7 +7,7 @@ import type { Index } from '../../raft/types.ts'
 import type { ClusterTime } from '../../state/cluster-time.ts'
 
 /** Before the first contact the state may be of any age: this is more than any read allows. */
-const unknownAgeMs = 31_536_000_000
+export const unknownAgeMs = 31_536_000_000
 
 /** What this node knows about when it last heard from a leader. */
 export class LeaderContact {

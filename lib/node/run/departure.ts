@@ -11,6 +11,7 @@
 import type { Cancel, Env } from '../../base/env.ts'
 import { hasQuorum, isOnlyVoter, isVoter } from '../../raft/membership.ts'
 import type { Member, MemberKey } from '../../raft/types.ts'
+import { unknownAgeMs } from '../health/leader-contact.ts'
 import type { ReleaseAnswer } from '../health/voter-policy.ts'
 import type { Node } from '../node.ts'
 
@@ -21,6 +22,8 @@ const releaseMsMax = 3_500
  * SIGKILL, costs less than a majority that is lost for good. Kubernetes and ECS wait 30 seconds by default.
  */
 const neededMsMax = 20_000
+/** A run that has just been opened gets this long to reach the other members, before it concludes that they are gone. */
+const connectMsMax = 1_000
 /** A released node forwards requests until it has been idle for `idleMs`, but not for longer than `drainMsMax`. */
 const idleMs = 25
 const drainMsMax = 500
@@ -44,8 +47,16 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
     isLate = true
     if (mayGiveUp()) end()
   })
+  const isCutOff = (): boolean =>
+    status.leader === null && !hasQuorum(status.membership, key => key === status.self || node.voters.isConnected(key))
+  let isConnecting = node.sinceLeaderContactMs >= unknownAgeMs
+  const cancelConnecting = env.after(connectMsMax, () => {
+    isConnecting = false
+    if (isCutOff()) end()
+  })
   const released = (): void => {
     cancelLate()
+    cancelConnecting()
     done()
   }
   const end = afterEachTurn(env, node, neededMsMax, released, () => {
@@ -58,7 +69,7 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
       membership.learners.length === 0 &&
       membership.outgoing === null
     if (hasNoHeirs && (!hasLed || membership.voters.length === 1 || (leader !== null && leader !== self))) return true
-    if (leader === null) return !hasQuorum(membership, key => key === self || node.voters.isConnected(key))
+    if (leader === null) return !isConnecting && isCutOff()
     if (asked === leader) return false
     asked = leader
     node.voters.askForRelease(given => {

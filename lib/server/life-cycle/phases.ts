@@ -4,7 +4,8 @@
 //
 // A node opens its data directory. If that belongs to no cluster, the node searches for one, and joins or creates
 // it. Then it serves. A run that ends is closed, and the next one opens the directory again. From any phase the
-// node can stop or end.
+// node can stop or end. A member that is asked to stop between two runs opens the next one first, because only a run
+// can hand over its vote.
 //
 // Invariants:
 // - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
@@ -76,6 +77,8 @@ export interface Life<Run> {
   /** The data directory has belonged to a cluster. */
   readonly hasCluster: boolean
   readonly faultTimes: readonly number[]
+  /** The node stops as soon as its next run is open, or cannot be opened. */
+  readonly isStopDue?: true
 }
 
 /** Why a run ends without a fault. It also names the log event. */
@@ -135,7 +138,8 @@ export type LifeAction<Run> =
   | { readonly kind: 'enter'; readonly cluster: BootstrappedCluster; readonly isNew: boolean }
   /** Starts the services that need a run: perhaps `expelled`. */
   | { readonly kind: 'serve'; readonly run: Run }
-  | { readonly kind: 'depart'; readonly run: Run }
+  /** Leaves the cluster; there is nothing to wait for without a run. */
+  | { readonly kind: 'depart'; readonly run: Run | null }
   /** Ends the search, the opening or the run: `closed`. */
   | { readonly kind: 'close' }
   /** `space`. */
@@ -185,11 +189,16 @@ export function advanceLife<Run>(
   now: number
 ): Transition<Run> {
   const { phase } = life
-  if (phase.name === 'ended') return [life]
+  if (phase.name === 'ended') return event.kind === 'stop' ? [life, { kind: 'depart', run: null }] : [life]
   if (phase.name === 'stopping') return whileStopping<Run>(life, phase.run, event)
   if (event.kind === 'stop') {
-    if (phase.name !== 'serving') return enter<Run>(life, { name: 'stopping', run: null })
-    return enter(life, { name: 'stopping', run: phase.run }, { kind: 'depart', run: phase.run })
+    const opensRun = phase.name === 'opening' || (phase.name === 'restarting' && phase.next.kind === 'open')
+    if (life.hasCluster && opensRun) return [{ ...life, isStopDue: true }]
+    return beginStop(life, phase.name === 'serving' ? phase.run : null)
+  }
+  if (life.isStopDue && phase.name === 'opening') {
+    if (event.kind === 'opened') return beginStop(life, event.run)
+    return ['open-failed', 'no-cluster', 'restoring'].includes(event.kind) ? beginStop(life, null) : [life]
   }
   switch (phase.name) {
     case 'serving':
@@ -240,6 +249,10 @@ const reopening = { name: 'opening', isFirst: false } as const
 
 function enter<Run>(life: Life<Run>, phase: Phase<Run>, ...actions: LifeAction<Run>[]): Transition<Run> {
   return [{ ...life, phase }, ...actions]
+}
+
+function beginStop<Run>(life: Life<Run>, run: Run | null): Transition<Run> {
+  return enter<Run>(life, { name: 'stopping', run }, { kind: 'depart', run })
 }
 
 function end<Run>(life: Life<Run>, error: Error, ...actions: LifeAction<Run>[]): Transition<Run> {

@@ -102,6 +102,9 @@ export class Supervisor {
   readonly addresses: NamedAddresses
   /** The counters of all runs in this process. */
   readonly counters = new Counters()
+  #endDeparture = (): void => {}
+  /** Resolves when the node has departed, after `stop`. */
+  readonly departed = new Promise<void>(resolve => (this.#endDeparture = resolve))
   readonly #parts: SupervisorParts
   /** The options of the host, except that the node may have chosen another id. */
   #options: SupervisorOptions
@@ -113,7 +116,6 @@ export class Supervisor {
   #attempt: Attempt | null = null
   #upkeep: MembershipUpkeep | null = null
   #started: { readonly resolve: () => void; readonly reject: (error: Error) => void } | null = null
-  #departed: Promise<void> = Promise.resolve()
   #closed: Promise<void> = Promise.resolve()
 
   constructor(parts: SupervisorParts) {
@@ -225,15 +227,10 @@ export class Supervisor {
    */
   async stop(beforeClose: () => Promise<void> = () => Promise.resolve()): Promise<void> {
     this.#dispatch({ kind: 'stop' })
-    await this.#departed
+    await this.departed
     await beforeClose()
     this.#dispatch({ kind: 'close' })
     await this.#closed
-  }
-
-  /** After `stop`, resolves when the node has departed. */
-  get departed(): Promise<void> {
-    return this.#departed
   }
 
   #dispatch(event: LifeEvent<NodeRuntime>): void {
@@ -288,8 +285,7 @@ export class Supervisor {
       case 'serve':
         return this.#serve(action.run)
       case 'depart':
-        this.#departed = new Promise(resolve => depart(env, action.run.node, resolve))
-        return
+        return action.run === null ? this.#endDeparture() : depart(env, action.run.node, this.#endDeparture)
       case 'close':
         this.#closed = Promise.all([this.#closed, this.#close()]).then(() => this.#afterClose())
         return

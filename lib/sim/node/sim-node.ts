@@ -232,12 +232,15 @@ export class SimNode {
     look()
   }
 
-  /** SIGTERM: the process accepts no further connections, stops in order and exits. */
+  /** SIGTERM: the process stops in order and exits. */
   async stop(): Promise<void> {
     const { processRun, supervisor } = this
-    this.parts.memoryNetwork.unlisten(this.host)
     this.#backup?.halt()
-    await supervisor?.stop(this.#backup?.stop)
+    await supervisor?.stop(async () => {
+      if (this.processRun !== processRun) return
+      this.parts.memoryNetwork.unlisten(this.host)
+      await this.#backup?.stop()
+    })
     if (this.processRun === processRun) this.crash('killed')
   }
 

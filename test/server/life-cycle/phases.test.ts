@@ -249,6 +249,17 @@ t.test('a node that has had a cluster does not begin empty', async t => {
   t.match([play.phase, play.reasons], ['ended', [/^\/data has vanished/]])
 })
 
+t.test('a member that is asked to stop between two runs departs with the next one', async t => {
+  const betweenRuns = (): Play =>
+    new Play(listed, { kind: 'opened', run: 1 }, { kind: 'restart', run: 1, cause: 'snapshot' }, { kind: 'stop' })
+  const play = betweenRuns()
+  t.same(play.step({ kind: 'closed' }), [{ kind: 'open', afterMs: 0 }])
+  t.same(play.step({ kind: 'opened', run: 2 }), [{ kind: 'depart', run: 2 }])
+  const failing = betweenRuns()
+  failing.step({ kind: 'closed' })
+  t.same(failing.step({ kind: 'open-failed', error: diskFull }), [{ kind: 'depart', run: null }])
+})
+
 const anyEvent = fc.constantFrom<LifeEvent<number>>(
   ...(['no-cluster', 'init', 'closed', 'space', 'stop', 'close'] as const).map(kind => ({ kind })),
   resolved(nodes),
@@ -285,13 +296,16 @@ t.test(
         const play = new Play(options)
         let isOpen = true
         let isStopped = false
+        let isAsked = false
         for (const event of events) {
           const hadCluster = play.life.hasCluster
-          isStopped ||= event.kind === 'stop' || play.phase === 'ended'
+          isStopped ||= (event.kind === 'stop' && !hadCluster) || play.phase === 'stopping' || play.phase === 'ended'
+          isAsked ||= event.kind === 'stop'
           for (const { kind } of play.step(event)) {
             if (kind === 'open' && isOpen) return false
             if (kind === 'open' || kind === 'close') isOpen = kind === 'open'
             if (isStopped && !['depart', 'close', 'log-fault'].includes(kind)) return false
+            if (isAsked && !['open', 'depart', 'close', 'log-fault'].includes(kind)) return false
             if (hadCluster && ['bootstrap', 'join', 'enter'].includes(kind)) return false
           }
           if ((play.phase === 'serving') !== (play.reasons.length === 0) || (play.phase === 'ended' && isOpen))

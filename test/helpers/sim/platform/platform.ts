@@ -29,6 +29,8 @@ const orderlyGapMsMax = 2_500
 const noticedMsMax = 5_000
 /** A write is in the continuous backup after this time, even if the bucket is slow. */
 const uploadedMsMax = 15_000
+/** A node that has seen a write of the backup's owner waits for so long a silence before it takes over. */
+const takeoverMsMax = 60_000
 const farZone = 100
 const orderlySteps: readonly Step['kind'][] = ['rolling-update', 'blue-green', 'scale', 'change-secret']
 
@@ -235,6 +237,8 @@ class Platform {
     }
     this.#size = step.to
     for (let count = 0; count < step.to; count++) await fleet.create(this.#release)
+    const isKilled = step.killAfterMs !== undefined || step.first?.isKilled === true
+    await this.#awaitReady(settleMsMax + (isKilled ? takeoverMsMax : 0))
     await this.#settleWithoutReaders()
     ledger.reconnect()
     if (bringBack === null) return
@@ -307,10 +311,9 @@ class Platform {
     return Array.from({ length: Math.max(0, count) }, () => left.splice(random.below(left.length), 1)[0]!)
   }
 
-  #awaitReady(): Promise<void> {
-    return this.#until('all instances are ready', () =>
-      this.#fleet.instances.every(each => each.wasReady && each.readiness.ready)
-    )
+  #awaitReady(msMax = settleMsMax): Promise<void> {
+    const isReady = (): boolean => this.#fleet.instances.every(each => each.wasReady && each.readiness.ready)
+    return this.#until('all instances are ready', isReady, 'IL1', msMax)
   }
 
   /** As many running instances as possible vote, and the cluster has their addresses. */
@@ -364,14 +367,14 @@ class Platform {
     this.#fleet.collect()
   }
 
-  async #until(text: string, isSo: () => boolean, invariant = 'IL1'): Promise<void> {
+  async #until(text: string, isSo: () => boolean, invariant = 'IL1', msMax = settleMsMax): Promise<void> {
     const { world } = this.#fleet.cluster
     const since = world.now
     while (!isSo()) {
       check(
-        world.now - since < settleMsMax,
+        world.now - since < msMax,
         invariant,
-        () => `it takes more than ${settleMsMax} ms until ${text}: ${this.#describe()}`
+        () => `it takes more than ${msMax} ms until ${text}: ${this.#describe()}`
       )
       await this.#fleet.pass(probeMs)
     }
