@@ -1,13 +1,16 @@
 // Measures what further instances of `startStore` cost: connections, and the leader's CPU time for one put at a time.
 //
-//   npm run build && npx tsx bench/fleet.ts [instances, default 40] [milliseconds of a round, default 2000]
+//   npm run build && npx tsx bench/fleet.ts [instances, default 40] [milliseconds of a round, default 2000] [--apart]
 //
 // Starts the instances on loopback and measures them. Then it removes all but the three voters, and measures again.
 // Prints one JSON object, with the ratios to three instances. Needs /proc, and 120 MB of memory for each instance.
-import { type ChildProcess, fork } from 'node:child_process'
+//
+// On one machine, the learners take CPU time and disk syncs from the voters. `--apart` imitates machines of their own:
+// the voters and the client get the first CPU, and the learners the others and a disk in memory. It needs `taskset`.
+import { type ChildProcess, execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../bin/support/local-cluster.ts'
@@ -18,18 +21,30 @@ import { activityOf } from './host.ts'
 import { rounded } from './measure.ts'
 
 const voters = 3
-const [count = 40, roundMs = 2_000] = process.argv.slice(2).map(Number)
+const isApart = process.argv.includes('--apart')
+const [count = 40, roundMs = 2_000] = process.argv
+  .slice(2)
+  .filter(word => word !== '--apart')
+  .map(Number)
+const cpus = availableParallelism()
 const rounds = 5
 const startsAtOnce = 6
 const warmUpRounds = 8
 const value = 'x'.repeat(256)
 
-if (!(Number.isInteger(count) && count > voters && roundMs > 0) || activityOf([process.pid]) === null) {
-  console.error(`usage, on Linux: tsx bench/fleet.ts [instances, more than ${voters}] [milliseconds of a round]`)
+if (
+  !(Number.isInteger(count) && count > voters && roundMs > 0) ||
+  (isApart && cpus < 2) ||
+  activityOf([process.pid]) === null
+) {
+  console.error(
+    `usage, on Linux: tsx bench/fleet.ts [instances, more than ${voters}] [milliseconds of a round] [--apart]`
+  )
   process.exit(2)
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'stretto-bench-'))
+const learnerDirectory = isApart ? mkdtempSync('/dev/shm/stretto-bench-') : directory
 const ports = await freePorts(count)
 const addresses = ports.map(port => `127.0.0.1:${port}`)
 const founders = addresses.slice(0, voters)
@@ -38,11 +53,12 @@ const instances: ChildProcess[] = []
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130))
 process.once('exit', () => {
   for (const instance of instances) instance.kill('SIGKILL')
-  rmSync(directory, { recursive: true, force: true, maxRetries: 10 })
+  for (const each of [directory, learnerDirectory]) rmSync(each, { recursive: true, force: true, maxRetries: 10 })
 })
 const db = connect(founders, { timeout: '60s' })
 try {
   await startInstances()
+  if (isApart) separateLearners()
   for (let round = 0; round < warmUpRounds; round++) await costOfPuts()
   const many = await measure()
   for (const learner of instances.splice(voters)) learner.kill('SIGKILL')
@@ -69,7 +85,11 @@ async function startInstances(): Promise<void> {
     const started = addresses.slice(instances.length, instances.length + startsAtOnce).map(listen => {
       const id = `n${instances.length}`
       const place = instances.length < voters ? { cluster } : { listen, join: founders }
-      const options = JSON.stringify({ id, dataDir: join(directory, id), ...place })
+      const options = JSON.stringify({
+        id,
+        dataDir: join(instances.length < voters ? directory : learnerDirectory, id),
+        ...place
+      })
       const instance = fork(new URL('fleet-instance.mjs', import.meta.url), [options], { execArgv: [] })
       instances.push(instance)
       return nextStatus(instance)
@@ -77,6 +97,11 @@ async function startInstances(): Promise<void> {
     await Promise.all(started)
   }
   for (const instance of instances) while (!(await statusOf(instance)).ready) await sleep(100)
+}
+
+function separateLearners(): void {
+  for (const [at, { pid }] of [process, ...instances].entries())
+    execFileSync('taskset', ['--all-tasks', '--cpu-list', '--pid', at <= voters ? '0' : `1-${cpus - 1}`, String(pid)])
 }
 
 /** The leader may have forgotten the learner already. */

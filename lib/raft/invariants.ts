@@ -100,8 +100,11 @@ export function checkDelta(before: RaftStateSummary, after: RaftStateSummary): v
   if (after.role !== 'leader') return
   assert(after.last.index >= before.last.index, 'a leader only appends', both)
   assert(after.durable >= before.durable, 'a leader never truncates its log', both)
-  for (const peer of after.peers) {
-    const earlier = before.peers.find(({ key }) => key === peer.key)
+  for (let at = 0; at < after.peers.length; at++) {
+    const peer = after.peers[at]!
+    // The order changes only with the membership, and a search for each of many peers would be quadratic.
+    const earlier =
+      before.peers[at]?.key === peer.key ? before.peers[at] : before.peers.find(({ key }) => key === peer.key)
     if (earlier === undefined || earlier.boot !== peer.boot) continue
     assert(peer.match >= earlier.match, 'match falls only when the peer has restarted', both)
   }

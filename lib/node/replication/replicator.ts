@@ -82,7 +82,7 @@ export class Replicator {
   /** Sends the appends that are due; false if the transport did not accept one. */
   sendPending(now: number): boolean {
     const { raft, limits, clusterTime } = this.#parts
-    this.#acknowledge()
+    if (this.#inFlight.length > 0) this.#acknowledge()
     for (;;) {
       const due = raft.pendingAppend(this.peer, now)
       if (due === null) return true
