@@ -90,6 +90,23 @@ t.test(
   }
 )
 
+t.test('a store ends if its node enters another cluster than the one that its client has used', async t => {
+  const folder = t.testdir({})
+  const [own, other] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
+  const cluster = { n1: own!, n2: other! }
+  const peerSecretFile = join(folder, 'secret')
+  writeFileSync(peerSecretFile, 'only the first cluster has this secret', { mode: 0o600 })
+  const first = await startStore({ id: 'n2', listen: other!, dataDir: join(folder, 'first'), peerSecretFile })
+  const store = await startStore({ id: 'n1', cluster, dataDir: join(folder, 'n1') })
+  const ended = new Promise<Error>(resolve => store.on('ended', resolve))
+  await store.db.put('key', 'value')
+  await first.stop()
+  const second = await startStore({ id: 'n2', cluster, dataDir: join(folder, 'n2') })
+  t.match(await awaited('the end of the store', ended), { code: 'STOPPED', message: /^the client has used cluster/ })
+  t.equal(store.status().ready, false)
+  await Promise.all([store.stop(), second.stop()])
+})
+
 t.test('a start that fails rejects with one line that says what to do', async t => {
   const folder = t.testdir({})
   const other = createServer()

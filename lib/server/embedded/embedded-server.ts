@@ -28,12 +28,31 @@ export type ControlledServer = Pick<NodeServer, 'address' | 'status' | 'on' | 's
 export class EmbeddedServer implements AsyncDisposable {
   readonly #server: ControlledServer
   readonly #client: SessionClient
+  readonly #endListeners: ServerEvents['ended'][] = []
   #onStop = (): void => {}
 
   /** @internal */
   constructor(server: ControlledServer, client: SessionClient) {
     this.#server = server
     this.#client = client
+    server.on('leader', () => this.#checkOneCluster())
+  }
+
+  /**
+   * While the node waits, the client uses the other nodes, and stays with their cluster. If that ends and the node
+   * enters the next one, this instance would report ready while all its calls fail.
+   */
+  #checkOneCluster(): void {
+    const used = this.#client.clusterId
+    const own = used === null ? '' : this.#server.status().clusterId
+    if (own === '' || own === used) return
+    const text = `the client has used cluster ${used}, and the node belongs to cluster ${own}: start this instance again`
+    const error = new StrettoError('STOPPED', text, { fate: 'not-applied' })
+    const listeners = this.#endListeners.splice(0)
+    const report = (): void => {
+      for (const listener of listeners) listener(error)
+    }
+    void this.#server.stop().then(report, report)
   }
 
   /** `host:port` at which the node listens. */
@@ -53,8 +72,13 @@ export class EmbeddedServer implements AsyncDisposable {
    * store.on('ended', error => console.error('the node has stopped', error))
    */
   on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): this {
-    if (event !== 'ended') this.#server.on(event, listener)
-    else this.#server.on('ended', error => (listener as ServerEvents['ended'])(respell(error, asProperty)))
+    if (event !== 'ended') {
+      this.#server.on(event, listener)
+      return this
+    }
+    const ended: ServerEvents['ended'] = error => (listener as ServerEvents['ended'])(respell(error, asProperty))
+    this.#endListeners.push(ended)
+    this.#server.on('ended', ended)
     return this
   }
 
