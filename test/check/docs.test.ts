@@ -183,7 +183,7 @@ t.test('every log event is documented', async t => {
     'lib/server/http/listen.ts',
     'lib/server/maintenance/last-backup.ts',
     'lib/server/kv-server-machine.ts',
-    'lib/server/life-cycle/phases.ts',
+    'lib/server/life-cycle/events.ts',
     'lib/server/life-cycle/supervisor.ts',
     'lib/server/node-tls.ts',
     'lib/node/run/log.ts'

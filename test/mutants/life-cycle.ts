@@ -153,7 +153,11 @@ export const lifeCycle: readonly Mutant[] = [
     invariant: 'IB1',
     also: [],
     patches: [
-      { file: 'lib/server/maintenance/copy-start.ts', find: 'if (owner === own) return false', replace: 'return false' }
+      {
+        file: 'lib/server/maintenance/old-directory.ts',
+        find: 'if (owner === own) return false',
+        replace: 'return false'
+      }
     ],
     by: { scenario: 'old-disk-begins-no-second-cluster' }
   },
@@ -182,7 +186,13 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'learner-outlives-its-cluster',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/server/membership/upkeep.ts', find: 'return this.#endWithCluster()', replace: 'return' }],
+    patches: [
+      {
+        file: 'lib/server/membership/upkeep.ts',
+        find: 'return this.#parts.expelled(clusterEndedError(this.#clusterId))',
+        replace: 'return'
+      }
+    ],
     by: { scenario: 'scaling-to-zero-loses-no-write' }
   }
 ]

@@ -61,7 +61,7 @@ t.test('an ephemeral node whose disk has survived', async t => {
     await fleet.cluster.runAsync(1_000)
     await complete(instance.stop())
     ledger.pause()
-    return { fleet, instance, findLosses: () => complete(ledger.check()) }
+    return { fleet, instance, complete, findLosses: () => complete(ledger.check()) }
   }
 
   t.test('restores the backup, wherever its start is interrupted', async t => {
@@ -87,21 +87,64 @@ t.test('an ephemeral node whose disk has survived', async t => {
     fleet.suspendBucket(30_000)
     instance.start()
     await fleet.cluster.runAsync(29_000)
-    t.match(instance.readiness.reasons[0], /cannot tell whether its cluster still exists/)
+    t.match(instance.readiness.reasons[0], /cannot tell whether the backup replaces it/)
     t.equal(instance.node.durable.metadata!.clusterId, clusterId)
     t.ok(await fleet.cluster.runAsync(60_000, () => instance.wasReady))
     t.same(await findLosses(), [])
   })
 
-  t.test('keeps its data if the backup has lost objects', async t => {
-    const { fleet, instance } = await stopped(3)
-    const { last } = instance.node.durable
+  for (const [fault, reason] of [
+    ['missing', /had a full backup, which is missing/],
+    ['altered', /is corrupt/]
+  ] as const) {
+    t.test(`keeps its data if the full backup is ${fault}`, async t => {
+      const { fleet, instance } = await stopped(3)
+      const { last } = instance.node.durable
+      const { objects } = instance.traits.bucket!
+      for (const [name, bytes] of [...objects].filter(([name]) => name.includes('/state/'))) {
+        if (fault === 'missing') objects.delete(name)
+        else
+          objects.set(
+            name,
+            bytes.map((byte, at) => (at === bytes.length - 6 ? byte ^ 1 : byte))
+          )
+      }
+      instance.start()
+      await fleet.cluster.runAsync(60_000)
+      t.match(instance.readiness.reasons[0], reason)
+      t.same(instance.node.durable.last, last)
+    })
+  }
+
+  t.test('keeps the writes that it has accepted since the close', async t => {
+    const { fleet, instance, complete } = await stopped(4)
     const { objects } = instance.traits.bucket!
-    for (const name of objects.keys()) if (name.includes('/state/')) objects.delete(name)
+    const closed = new Map(objects)
+    objects.clear()
     instance.start()
-    await fleet.cluster.runAsync(60_000)
-    t.match(instance.readiness.reasons[0], /had a full backup, which is missing/)
-    t.same(instance.node.durable.last, last)
+    await fleet.cluster.runAsync(60_000, () => instance.wasReady)
+    t.match(fleet.lines.join('\n'), /has no backup of cluster \w+, so the node continues/)
+    const ledger = new Ledger(fleet.cluster)
+    await fleet.cluster.runAsync(1_000)
+    await complete(instance.stop())
+    ledger.pause()
+    const { clusterId } = instance.node.durable.metadata!
+    objects.clear()
+    for (const [name, bytes] of closed) objects.set(name, bytes)
+    instance.start()
+    t.ok(await fleet.cluster.runAsync(60_000, () => instance.wasReady))
+    t.equal(instance.node.durable.metadata!.clusterId, clusterId)
+  })
+
+  t.test('knows that the backup is closed, even if an earlier head arrives late', async t => {
+    const { fleet, instance, findLosses } = await stopped(5)
+    const { objects } = instance.traits.bucket!
+    const [name, bytes] = [...objects].find(([name]) => name.endsWith('/head'))!
+    objects.set(name, Buffer.from(JSON.stringify({ ...JSON.parse(Buffer.from(bytes).toString()), isClosed: false })))
+    instance.start()
+    t.ok(await fleet.cluster.runAsync(10_000, () => instance.wasReady), 'it does not wait for the 12 s of a takeover')
+    t.match(fleet.lines.join('\n'), /this node erases its data/)
+    t.same(await findLosses(), [])
   })
 })
 

@@ -22,7 +22,7 @@ const releaseMsMax = 3_500
  * SIGKILL, costs less than a majority that is lost for good. Kubernetes and ECS wait 30 seconds by default.
  */
 const neededMsMax = 20_000
-/** A run that has just been opened gets this long to reach the other members, before it concludes that they are gone. */
+/** A run that has just been opened gets this long to reach the other members before it gives them up. */
 const connectMsMax = 1_000
 /** A released node forwards requests until it has been idle for `idleMs`, but not for longer than `drainMsMax`. */
 const idleMs = 25
@@ -65,6 +65,7 @@ function awaitRelease(env: Env, node: Node, done: () => void): void {
     hasLed ||= leader === self
     const hasNoHeirs =
       !isEphemeral &&
+      !node.voters.expectsStandbys &&
       membership.voters.includes(self) &&
       membership.learners.length === 0 &&
       membership.outgoing === null
@@ -88,14 +89,14 @@ function hasVote({ raft }: Node): boolean {
   return isVoter(membership, self) || isVoter(raft.membershipAt(commit), self)
 }
 
-/** This node has a vote, if only until a change is committed, and is connected to a member that could get it. */
+/** This node has a vote, if only until a change is committed, and knows of an instance that could get it. */
 function canPassVote({ raft, voters }: Node): boolean {
   const { self, membership, commit } = raft.status
   return [membership, raft.membershipAt(commit)].some(configuration => {
     const heirs = configuration.outgoing === null ? configuration.learners : configuration.voters
     const isHeir = ({ key, staysLearner }: Member): boolean =>
       heirs.includes(key) && staysLearner !== true && voters.isConnected(key)
-    return isVoter(configuration, self) && configuration.members.some(isHeir)
+    return isVoter(configuration, self) && (voters.expectsStandbys || configuration.members.some(isHeir))
   })
 }
 

@@ -3,7 +3,7 @@ import type { Env } from '../../base/env.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { Net } from '../../network/net.ts'
 import type { RaftCore } from '../../raft/core.ts'
-import type { ChainedLogId, NodeId } from '../../raft/types.ts'
+import type { ChainedLogId, NodeId, Term } from '../../raft/types.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
 import type { Counters } from '../counters.ts'
@@ -68,7 +68,7 @@ export interface NodeRuntimeParts {
    * Whether the cluster of the directory has ended, and its backup has all that the directory has. The directory is
    * then erased. Rejects if the directory must neither serve nor be erased.
    */
-  readonly isObsolete?: (clusterId: string) => Promise<boolean>
+  readonly isObsolete?: (clusterId: string, term: Term) => Promise<boolean>
   /** Absent: a new cluster begins empty. */
   readonly beginLog?: BeginLog
   /** The cluster of this directory, if the node has never received its data and `beginLog` is to run once more. */

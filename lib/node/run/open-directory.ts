@@ -74,8 +74,8 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
       const hardState = before.term < tail.term ? { term: tail.term, vote: null } : before
       await toPromise(done => metadataStore.save({ clusterId, hardState, acknowledged: tail }, done))
     }
-    const stored = metadataStore.metadata.clusterId
-    if (stored !== null && (await parts.isObsolete?.(stored)) === true)
+    const stored = metadataStore.metadata
+    if (stored.clusterId !== null && (await parts.isObsolete?.(stored.clusterId, stored.hardState.term)) === true)
       await eraseMember(directory, level, metadataStore, identity.incarnation)
     if (parts.beginsAgain != null) {
       // The log and the state are incomplete until `create` has stored the cluster id again.

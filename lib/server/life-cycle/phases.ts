@@ -10,19 +10,16 @@
 // Invariants:
 // - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
 // - A node that has belonged to a cluster never searches again: an empty directory then means that its data is lost.
+// - A node that has stood by joins no other cluster and creates none: its application is a client of that one.
 // - Every phase but `serving` has at least one reason why the node is not ready.
 // - An event that does not belong to the phase is late, and changes nothing.
 import { AssertionError } from '../../base/assert.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
-import type { BootstrappedCluster } from '../../network/bootstrap.ts'
-import type { BootstrapPlan, BootstrapSurvey } from '../../network/bootstrap-plan.ts'
 import { vanishedError } from '../../node/run/files-in-place.ts'
-import type { InitCall } from '../../protocol/peer.ts'
 import { OpenError } from '../../storage/log/errors.ts'
-import { BackupTakenError, type Vacancy } from '../maintenance/backup-vacancy.ts'
-import type { DnsAnswer } from '../options/dns-members.ts'
+import { BackupTakenError, clusterEndedError } from '../maintenance/backup-vacancy.ts'
 import {
   beginSearch,
   beginsAlone,
@@ -37,6 +34,7 @@ import {
   withLapsedInit,
   withSurvey
 } from './discovery.ts'
+import { type LifeAction, type LifeEvent, restartLines } from './events.ts'
 
 export type LifeOptions = DiscoveryOptions & { readonly dataDir: string }
 
@@ -56,12 +54,12 @@ export type Phase<Run> =
   /** The new cluster begins with a continuous backup, or the node waits to learn what the backup contains. */
   | { readonly name: 'restoring'; readonly reason: string }
   | { readonly name: 'serving'; readonly run: Run }
-  /** The cluster is full, as its leader has last said at `deferredAt`. The node keeps asking for a place. */
+  /** The cluster is full. The node keeps asking for a place. `obstacle`: why the last request has had no answer. */
   | {
       readonly name: 'standby'
       readonly at: readonly string[]
       readonly clusterId: string
-      readonly deferredAt: number
+      readonly obstacle: string | null
     }
   /** The last run is being closed. `next` follows. */
   | { readonly name: 'restarting'; readonly next: Extract<LifeAction<Run>, { kind: 'open' | 'await-space' }> }
@@ -77,75 +75,11 @@ export interface Life<Run> {
   /** The data directory has belonged to a cluster. */
   readonly hasCluster: boolean
   readonly faultTimes: readonly number[]
+  /** The phase to return to, if a standby has to open its directory again. */
+  readonly standby?: Standby
   /** The node stops as soon as its next run is open, or cannot be opened. */
   readonly isStopDue?: true
 }
-
-/** Why a run ends without a fault. It also names the log event. */
-export type RestartCause = keyof typeof restartLines
-
-export type LifeEvent<Run> =
-  | { readonly kind: 'no-cluster' }
-  | { readonly kind: 'resolved'; readonly answer: DnsAnswer }
-  | { readonly kind: 'unresolved'; readonly fault: string }
-  | { readonly kind: 'surveyed'; readonly survey: BootstrapSurvey }
-  | { readonly kind: 'backup-read'; readonly vacancy: Vacancy }
-  | { readonly kind: 'init' }
-  | { readonly kind: 'init-lapsed'; readonly number: number }
-  | { readonly kind: 'agreed'; readonly cluster: BootstrappedCluster }
-  | { readonly kind: 'admitted'; readonly cluster: BootstrappedCluster }
-  | { readonly kind: 'refused'; readonly obstacle: string }
-  | { readonly kind: 'deferred'; readonly clusterId: string }
-  /** A member has the id that this node has taken from DNS. `suffix` is random. */
-  | { readonly kind: 'id-taken'; readonly suffix: string }
-  | { readonly kind: 'restoring'; readonly reason: string }
-  | { readonly kind: 'opened'; readonly run: Run }
-  | { readonly kind: 'open-failed'; readonly error: Error }
-  | { readonly kind: 'run-failed'; readonly run: Run; readonly error: Error }
-  | { readonly kind: 'restart'; readonly run: Run; readonly cause: RestartCause }
-  /** The node was removed from its cluster, or an option names another one. */
-  | { readonly kind: 'expelled'; readonly run: Run; readonly error: Error }
-  | { readonly kind: 'closed' }
-  | { readonly kind: 'space' }
-  /** The process was asked to end. `close` follows when the node has departed and its clients are gone. */
-  | { readonly kind: 'stop' }
-  | { readonly kind: 'close' }
-
-/** Each action names the events that answer it. */
-export type LifeAction<Run> =
-  /** `no-cluster`, then or instead `opened` or `open-failed`. */
-  | { readonly kind: 'open'; readonly afterMs: number }
-  /** `resolved` or `unresolved`. */
-  | { readonly kind: 'resolve'; readonly afterMs: number }
-  /** `backup-read`. */
-  | { readonly kind: 'read-backup'; readonly afterMs: number }
-  /** Any number of `surveyed`, and perhaps `agreed`. Replaces the last plan. */
-  | { readonly kind: 'bootstrap'; readonly plan: BootstrapPlan }
-  /** Logs what `stretto init` overrules: `init-lapsed`. */
-  | { readonly kind: 'overrule'; readonly init: InitCall; readonly forMs: number }
-  /** `admitted`, `deferred`, `refused` or `id-taken`. `clusterId`: null for any. */
-  | {
-      readonly kind: 'join'
-      readonly at: readonly string[]
-      readonly clusterId: string | null
-      readonly afterMs: number
-    }
-  /** The next opening of the data directory, which belongs to no cluster, uses this id. */
-  | { readonly kind: 'rename'; readonly id: string }
-  /** Ends the bootstrap, and logs why the node is no member. */
-  | { readonly kind: 'stand-by' }
-  /** Stores the cluster in the data directory and ends the search; the opening continues. */
-  | { readonly kind: 'enter'; readonly cluster: BootstrappedCluster; readonly isNew: boolean }
-  /** Starts the services that need a run: perhaps `expelled`. */
-  | { readonly kind: 'serve'; readonly run: Run }
-  /** Leaves the cluster; there is nothing to wait for without a run. */
-  | { readonly kind: 'depart'; readonly run: Run | null }
-  /** Ends the search, the opening or the run: `closed`. */
-  | { readonly kind: 'close' }
-  /** `space`. */
-  | { readonly kind: 'await-space' }
-  | { readonly kind: 'log-restart'; readonly event: string; readonly text: string }
-  | { readonly kind: 'log-fault'; readonly error: Error }
 
 export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
 
@@ -157,23 +91,8 @@ const reopenMs = 1_000
 /** DNS is read again while the node searches, since a machine may be replaced before the cluster exists. */
 const resolveEveryMs = 1_000
 const joinRetryMs = 500
-/** A standby that has had no answer for this long searches again: the members that it knows may all be gone. */
-const standbySilenceMs = 5_000
-/** DNS is read less often in standby, only to keep the addresses for the client of the application current. */
+/** DNS is read less often in standby, only to keep the addresses of the members current. */
 const standbyResolveMs = 5_000
-
-const restartLines = {
-  snapshot: { event: 'snapshot', text: 'replaced the state by a snapshot of the leader, or by one built from the log' },
-  outdated: {
-    event: 'outdated',
-    text: 'restarting to catch up with the changes made on another copy of this data directory'
-  },
-  restore: { event: 'restore', text: 'starts again to restore the backup, since no other node has sent the data' },
-  conversion: {
-    event: 'conversion',
-    text: 'restarting, because there is now enough space to convert the state of the older version'
-  }
-}
 
 export function beginLife<Run>(): Transition<Run> {
   return [
@@ -209,7 +128,7 @@ export function advanceLife<Run>(
     case 'waiting-for-space':
       return event.kind === 'space' ? enter(life, reopening, { kind: 'open', afterMs: 0 }) : [life]
     case 'standby':
-      return whileStandingBy(life, phase, event, now)
+      return whileStandingBy(options, life, phase, event, now)
     case 'opening':
     case 'restoring':
       return whileOpening(options, life, event, now)
@@ -231,6 +150,7 @@ export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): reado
         `waiting to be admitted to the cluster at ${phase.at.join(', ')}${phase.obstacle === null ? '' : `: ${phase.obstacle}`}`
       ]
     case 'standby':
+      if (phase.obstacle !== null) return [`waiting for cluster ${phase.clusterId}, as its client: ${phase.obstacle}`]
       return ['the cluster has its maximum number of members, so this instance is a client until a place is free']
     case 'restoring':
       return [phase.reason]
@@ -273,6 +193,10 @@ function whileOpening<Run>(options: LifeOptions, life: Life<Run>, event: LifeEve
       return enter(life, { name: 'restoring', reason: event.reason })
     case 'no-cluster': {
       if (life.hasCluster) return end(life, vanishedError(options.dataDir))
+      if (life.standby !== undefined) {
+        const lookUp = options.dnsCluster === null ? [] : [{ kind: 'resolve', afterMs: 0 } as const]
+        return enter<Run>(life, life.standby, askAgain(life.standby), ...lookUp)
+      }
       const at = seedsOf(options)
       if (at.length > 0) return join(life, null, at, null, null)
       const search = beginSearch(options, now)
@@ -302,13 +226,10 @@ function whileSearching<Run>(
     )
   }
   if (event.kind === 'deferred' && phase.name === 'joining') {
-    const standby = { name: 'standby', at: phase.at, clusterId: event.clusterId, deferredAt: now } as const
+    const standby = { name: 'standby', at: phase.at, clusterId: event.clusterId, obstacle: null } as const
     return enter<Run>(life, standby, { kind: 'stand-by' }, askAgain(standby))
   }
-  if (event.kind === 'id-taken') {
-    const rename = { kind: 'rename', id: `${options.id.slice(0, 58)}-${event.suffix}` } as const
-    return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, rename, { kind: 'close' })
-  }
+  if (event.kind === 'id-taken') return rename(options, life, event.suffix)
   if (phase.search === null) {
     return event.kind === 'refused' ? join(life, null, seedsOf(options), null, event.obstacle) : [life]
   }
@@ -366,21 +287,43 @@ function join<Run>(
   return enter(life, { name: 'joining', search, at, obstacle }, { kind: 'join', at, clusterId, afterMs })
 }
 
-function whileStandingBy<Run>(life: Life<Run>, phase: Standby, event: LifeEvent<Run>, now: number): Transition<Run> {
+function rename<Run>({ id }: LifeOptions, life: Life<Run>, suffix: string): Transition<Run> {
+  const action = { kind: 'rename', id: `${id.slice(0, 58)}-${suffix}` } as const
+  return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, action, { kind: 'close' })
+}
+
+function whileStandingBy<Run>(
+  options: LifeOptions,
+  life: Life<Run>,
+  phase: Standby,
+  event: LifeEvent<Run>,
+  now: number
+): Transition<Run> {
   switch (event.kind) {
     case 'admitted':
-      return enter(life, { name: 'opening', isFirst: true }, { kind: 'enter', cluster: event.cluster, isNew: false })
+      return enter<Run>(
+        { ...life, standby: phase },
+        { name: 'opening', isFirst: true },
+        { kind: 'enter', cluster: event.cluster, isNew: false }
+      )
     case 'deferred':
-      return enter<Run>(life, { ...phase, deferredAt: now }, askAgain(phase))
-    case 'resolved':
+      return enter<Run>(life, { ...phase, obstacle: null }, askAgain(phase))
+    case 'refused': {
+      const next = beginsAlone(options) ? ({ kind: 'check-end', clusterId: phase.clusterId } as const) : askAgain(phase)
+      return enter<Run>(life, { ...phase, obstacle: event.obstacle }, next)
+    }
+    case 'end-checked':
+      return event.hasEnded ? end(life, clusterEndedError(phase.clusterId)) : [life, askAgain(phase)]
+    case 'resolved': {
+      const at = event.answer.members.map(({ address }) => address).filter(address => address !== options.advertise)
+      return enter(life, at.length === 0 ? phase : { ...phase, at }, { kind: 'resolve', afterMs: standbyResolveMs })
+    }
     case 'unresolved':
       return [life, { kind: 'resolve', afterMs: standbyResolveMs }]
     case 'open-failed':
-      return afterFailedOpening(life, event.error, now)
-    case 'refused':
+      return afterFailedOpening({ ...life, standby: phase }, event.error, now)
     case 'id-taken':
-      if (now - phase.deferredAt < standbySilenceMs) return [life, askAgain(phase)]
-      return enter(life, { name: 'restarting', next: { kind: 'open', afterMs: 0 } }, { kind: 'close' })
+      return rename(options, { ...life, standby: phase }, event.suffix)
     default:
       return [life]
   }

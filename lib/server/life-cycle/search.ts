@@ -18,8 +18,8 @@ import {
 } from '../membership/cluster-access.ts'
 import type { Standing } from '../membership/upkeep.ts'
 import type { DiscoveryOptions } from './discovery.ts'
+import type { LifeEvent } from './events.ts'
 import type { NamedAddresses } from './named-addresses.ts'
-import type { LifeEvent } from './phases.ts'
 
 export interface SearchTasksParts {
   readonly env: Env
@@ -68,6 +68,10 @@ export class SearchTasks {
 
   readBackup(backup: BackupVacancy, afterMs: number): void {
     this.#run(afterMs, async () => ({ kind: 'backup-read', vacancy: await backup.read() }))
+  }
+
+  checkEnd(backup: BackupVacancy, clusterId: string): void {
+    this.#run(0, async () => ({ kind: 'end-checked', hasEnded: await backup.hasEnded(clusterId) }))
   }
 
   lapseInit(number: number, afterMs: number): void {

@@ -26,17 +26,15 @@ import { ClusterAccess, type ClusterAccessOptions } from '../membership/cluster-
 import { MembershipUpkeep, type Standing } from '../membership/upkeep.ts'
 import type { DnsResolver } from '../options/dns-members.ts'
 import { planOf } from './discovery.ts'
+import type { LifeAction, LifeEvent, RestartCause } from './events.ts'
 import { NamedAddresses } from './named-addresses.ts'
 import {
   advanceLife,
   beginLife,
   type Life,
-  type LifeAction,
-  type LifeEvent,
   type LifeOptions,
   type Phase,
   phaseReasons,
-  type RestartCause,
   type Transition
 } from './phases.ts'
 import { SearchTasks } from './search.ts'
@@ -155,7 +153,7 @@ export class Supervisor {
   /** The reasons for clients. They omit those received from other nodes, because waiting nodes would repeat them. */
   get reasonsForClients(): readonly string[] {
     const { phase } = this
-    return phase.name === 'joining'
+    return phase.name === 'joining' || phase.name === 'standby'
       ? phaseReasons(this.#options, { ...phase, obstacle: null })
       : buildReadiness({ runtime: this.runtime, reasons: this.reasons, placeReason: this.placeReason }).reasons
   }
@@ -252,7 +250,7 @@ export class Supervisor {
     if (phase.name === 'stopping') this.#attempt?.search?.fail(stoppedError())
     if (hasChanged) this.#parts.changed(phase)
     for (const action of actions) this.#perform(action)
-    if (hasChanged && hasStarted(phase)) {
+    if (hasChanged && hasStarted(this.#options, phase)) {
       this.#started?.resolve()
       this.#started = null
     }
@@ -268,6 +266,8 @@ export class Supervisor {
         return search?.resolve(action.afterMs)
       case 'read-backup':
         return search?.readBackup(this.#parts.backup!()!, action.afterMs)
+      case 'check-end':
+        return search?.checkEnd(this.#parts.backup!()!, action.clusterId)
       case 'bootstrap':
         return search?.follow(action.plan)
       case 'overrule':
@@ -410,7 +410,8 @@ export class Supervisor {
 }
 
 /** True once `start` may resolve: the node serves, or waits for something that may take long. */
-function hasStarted(phase: Phase<unknown>): boolean {
+function hasStarted({ ephemeral }: LifeOptions, phase: Phase<unknown>): boolean {
+  if (phase.name === 'restoring') return ephemeral
   if (phase.name === 'joining' || phase.name === 'serving' || phase.name === 'stopping') return true
   if (!('search' in phase)) return phase.name === 'waiting-for-space'
   return phase.search.survey !== null || phase.search.dnsFault !== null

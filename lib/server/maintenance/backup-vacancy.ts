@@ -1,7 +1,8 @@
 // Tells an ephemeral node what the continuous backup proves about its cluster. Such a node may begin a cluster alone,
 // and must not wait for a cluster that has ended.
+import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
-import { type Generation, readCopyHead, readLineage } from '../../storage/backup/lineage.ts'
+import { isGenerationClosed, readLineage } from '../../storage/backup/lineage.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
 import type { OwnerWatch } from './owner-watch.ts'
 
@@ -15,6 +16,12 @@ export type Vacancy =
 
 /** Another node has claimed the backup first. This one searches again, and joins the cluster of that node. */
 export class BackupTakenError extends Error {}
+
+/** Ends an instance that has outlived the last voter. It would keep new instances from restoring the backup. */
+export function clusterEndedError(cluster: string): StrettoError {
+  const text = `the last voter of cluster ${cluster} has stopped and closed the backup: start this instance again`
+  return new StrettoError('STOPPED', text, { fate: 'not-applied' })
+}
 
 /** Checks whether the continuous backup is free for a new cluster to take over. */
 export class BackupVacancy {
@@ -34,7 +41,7 @@ export class BackupVacancy {
       const owner = (await readLineage(this.#store)).at(-1)
       if (owner === undefined) return { state: 'free' }
       const state = await this.#watch.observe(owner)
-      if (state === 'stopped') return { state: (await this.#isClosed(owner)) ? 'closed' : 'free' }
+      if (state === 'stopped') return { state: (await isGenerationClosed(this.#store, owner)) ? 'closed' : 'free' }
       const reason =
         state === 'running'
           ? `cluster ${owner.cluster} writes into ${url}, and this node has not reached it`
@@ -49,13 +56,9 @@ export class BackupVacancy {
   async hasEnded(cluster: string): Promise<boolean> {
     try {
       const own = (await readLineage(this.#store)).findLast(generation => generation.cluster === cluster)
-      return own !== undefined && (await this.#isClosed(own))
+      return own !== undefined && (await isGenerationClosed(this.#store, own))
     } catch {
       return false
     }
-  }
-
-  async #isClosed(generation: Generation): Promise<boolean> {
-    return (await readCopyHead(this.#store, generation))?.isClosed === true
   }
 }

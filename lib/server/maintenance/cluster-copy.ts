@@ -34,7 +34,7 @@ export function openClusterCopy(parts: ClusterCopyParts): ClusterCopy | null {
   const completed = (): void => parts.lastBackup.completed()
   const store = open(parts.halt)
   const searchWatch = parts.options.ephemeral
-    ? new OwnerWatch(store, parts.env, usualPace, { seesRestores: true })
+    ? new OwnerWatch(store, parts.env, usualPace, { isEphemeral: true })
     : undefined
   return {
     vacancy: searchWatch === undefined ? null : new BackupVacancy(store, searchWatch),

@@ -8,6 +8,7 @@ import {
   type CopiedState,
   firstLayoutOf,
   headName,
+  lastHeadName,
   ownerName,
   readLogNames,
   readStateNames
@@ -107,6 +108,7 @@ async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kep
       )
     }
     if (generation.hasFirstLayout) await store.remove(firstLayoutOf(generation.cluster).originName)
+    await store.remove(lastHeadName(generation))
     await store.remove(headName(generation))
     if (generation.record !== 'missing') await store.remove(ownerName(generation.number))
   }

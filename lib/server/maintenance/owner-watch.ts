@@ -6,7 +6,7 @@
 import type { Env } from '../../base/env.ts'
 import { listStates } from '../../storage/backup/copy-catalog.ts'
 import { firstLayoutOf, generationPrefix } from '../../storage/backup/copy-names.ts'
-import { type Generation, readCopyHead, readRestoreMark } from '../../storage/backup/lineage.ts'
+import { type Generation, isGenerationClosed, readCopyHead, readRestoreMark } from '../../storage/backup/lineage.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
 import type { CopyPace } from './copy-pace.ts'
 
@@ -24,7 +24,7 @@ export class OwnerWatch {
   readonly #store: ObjectStore
   readonly #env: Pick<Env, 'now'>
   readonly #pace: CopyPace
-  readonly #seesRestores: boolean
+  readonly #isEphemeral: boolean
   #owner = ''
   #sign = ''
   /** The name of the owner's last object in the first layout. */
@@ -34,10 +34,11 @@ export class OwnerWatch {
   #hasSeenLife = false
 
   /**
-   * `seesRestores`: the owner's restore counts as a sign of life, for an observer that may have lost the claim to it.
+   * `isEphemeral`: the observer may have lost the claim to the owner, so the owner's restore counts as a sign of life.
+   * And the owner does not return after a close, so a head that adds nothing to the closed one is a delayed write.
    */
-  constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: CopyPace, { seesRestores = false } = {}) {
-    this.#seesRestores = seesRestores
+  constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: CopyPace, { isEphemeral = false } = {}) {
+    this.#isEphemeral = isEphemeral
     this.#store = store
     this.#env = env
     this.#pace = pace
@@ -84,9 +85,11 @@ export class OwnerWatch {
     const head = await readCopyHead(this.#store, generation)
     const uploads = generation.hasFirstLayout ? await this.#lastUploads(generation) : ''
     // A cluster that is still restoring has no head yet.
-    const mark = this.#seesRestores && head === null ? await readRestoreMark(this.#store) : null
+    const mark = this.#isEphemeral && head === null ? await readRestoreMark(this.#store) : null
     const restoring = mark?.cluster === generation.cluster ? mark.nonce : ''
-    return { sign: JSON.stringify(head) + uploads + restoring, isClosed: head?.isClosed === true }
+    const isClosed =
+      head?.isClosed === true || (this.#isEphemeral && (await isGenerationClosed(this.#store, generation)))
+    return { sign: JSON.stringify(head) + uploads + restoring, isClosed }
   }
 
   /** A leader of the release that writes the first layout has no sign of life but its uploads. */

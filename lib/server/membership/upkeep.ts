@@ -16,7 +16,7 @@ import type { MemberKey, Membership } from '../../raft/types.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import type { OtherCluster } from '../http/status.ts'
 import type { NamedAddresses } from '../life-cycle/named-addresses.ts'
-import type { BackupVacancy } from '../maintenance/backup-vacancy.ts'
+import { type BackupVacancy, clusterEndedError } from '../maintenance/backup-vacancy.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
 
@@ -146,7 +146,8 @@ export class MembershipUpkeep {
     else if (leader === null && haveAllMoved(options, membership)) await this.#isSameCluster(addresses.all, 'cluster')
     const own = membership.members.find(member => member.key === self)
     const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
-    if (isSilent && (await this.#parts.backup?.hasEnded(this.#clusterId))) return this.#endWithCluster()
+    if (isSilent && (await this.#parts.backup?.hasEnded(this.#clusterId)))
+      return this.#parts.expelled(clusterEndedError(this.#clusterId))
     // All members may have got other addresses, which only DNS has.
     if (isSilent) runtime.dialAlso(await this.#resolve())
     this.#halt.signal.throwIfAborted()
@@ -204,12 +205,6 @@ export class MembershipUpkeep {
     markRemoved()
     const text = optionText`${options.id} has been removed from the cluster: to join again, start it with an empty data directory and --join`
     expelled(optionError(text, message => new StrettoError('STOPPED', message, { fate: 'not-applied' })))
-  }
-
-  /** A member that has outlived the last voter would keep new instances from restoring the backup. */
-  #endWithCluster(): void {
-    const text = `the last voter of cluster ${this.#clusterId} has stopped and closed the backup: start this instance again`
-    this.#parts.expelled(new StrettoError('STOPPED', text, { fate: 'not-applied' }))
   }
 
   /** A member does not need --join, but the option must not name another cluster than that of the data directory. */

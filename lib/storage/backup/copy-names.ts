@@ -86,6 +86,10 @@ export function headName(generation: GenerationId): string {
   return `${generationPrefix(generation)}head`
 }
 
+export function lastHeadName(generation: GenerationId): string {
+  return `${generationPrefix(generation)}last-head`
+}
+
 /** `random` keeps the parts of two uploads of the same state apart. */
 export function stateFolder(
   generation: GenerationId,

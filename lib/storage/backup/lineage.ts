@@ -17,6 +17,7 @@ import {
   generationPrefix,
   headName,
   isClusterId,
+  lastHeadName,
   ownerFolder,
   ownerName,
   readGenerationNumber,
@@ -189,8 +190,19 @@ export async function readCopyHead(store: ObjectStore, generation: GenerationId)
   return bytes === null ? null : decode(store, name, bytes, isHead)
 }
 
-export function writeCopyHead(store: ObjectStore, generation: GenerationId, head: Head): Promise<void> {
-  return store.put(headName(generation), encode(head))
+/** A head that closes the generation is stored twice, because a delayed write of an earlier head may replace it. */
+export async function writeCopyHead(store: ObjectStore, generation: GenerationId, head: Head): Promise<void> {
+  await store.put(headName(generation), encode(head))
+  if (head.isClosed) await store.put(lastHeadName(generation), encode(head))
+}
+
+/** Whether the owner has closed the generation, and has uploaded nothing since. */
+export async function isGenerationClosed(store: ObjectStore, generation: GenerationId): Promise<boolean> {
+  const head = await readCopyHead(store, generation)
+  if (head === null || head.isClosed) return head !== null
+  const name = lastHeadName(generation)
+  const bytes = await store.get(name)
+  return bytes !== null && head.promised <= decode(store, name, bytes, isHead).promised
 }
 
 /** Null if there is none. No data depend on the mark, so a corrupt one counts as absent. */

@@ -4,14 +4,8 @@ import { t } from 'tap'
 import { AssertionError } from '../../../lib/base/assert.ts'
 import { goneAfterMs } from '../../../lib/network/bootstrap-contacts.ts'
 import type { BootstrapSurvey } from '../../../lib/network/bootstrap-plan.ts'
-import {
-  advanceLife,
-  beginLife,
-  type LifeAction,
-  type LifeEvent,
-  type LifeOptions,
-  phaseReasons
-} from '../../../lib/server/life-cycle/phases.ts'
+import type { LifeAction, LifeEvent } from '../../../lib/server/life-cycle/events.ts'
+import { advanceLife, beginLife, type LifeOptions, phaseReasons } from '../../../lib/server/life-cycle/phases.ts'
 import { BackupTakenError, type Vacancy } from '../../../lib/server/maintenance/backup-vacancy.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
 
@@ -319,7 +313,7 @@ t.test(
   }
 )
 
-t.test('a deferred node stands by and keeps asking, and searches again when no leader answers', async t => {
+t.test('a deferred node stands by and stays with its cluster, also when no leader answers', async t => {
   const deferred = { kind: 'deferred', clusterId: 'c' } as const
   const refused = { kind: 'refused', obstacle: 'no leader' } as const
   const joining = { ...listed, cluster: new Map([['n1', listed.advertise]]), join: [nodes[1]!.address] }
@@ -330,13 +324,17 @@ t.test('a deferred node stands by and keeps asking, and searches again when no l
   t.equal(admitted.phase, 'opening')
 
   const play = standby()
-  const phaseAfter = (ms: number, event: LifeEvent<number>): string => {
-    play.now += ms
-    play.step(event)
-    return play.phase
-  }
-  t.same(
-    [phaseAfter(4_000, deferred), phaseAfter(4_000, refused), phaseAfter(1_000, refused)],
-    ['standby', 'standby', 'restarting']
-  )
+  play.now += 60_000
+  t.match(play.step(refused), [{ kind: 'join', clusterId: 'c' }])
+  t.same([play.phase, play.reasons], ['standby', ['waiting for cluster c, as its client: no leader']])
+  play.step(resolved(nodes.slice(0, 3)))
+  t.match(play.step(refused), [{ at: [nodes[1]!.address, nodes[2]!.address] }], 'it follows DNS')
+  for (const event of [{ kind: 'id-taken', suffix: '7f3a' }, { kind: 'closed' }] as const) play.step(event)
+  t.match(play.step({ kind: 'no-cluster' }), [{ kind: 'join', clusterId: 'c' }], 'it does not search with its new id')
+
+  const ephemeral = new Play({ ...joining, ephemeral: true, copyTo: 's3://b' }, { kind: 'no-cluster' }, deferred)
+  t.same(ephemeral.step(refused), [{ kind: 'check-end', clusterId: 'c' }])
+  t.match(ephemeral.step({ kind: 'end-checked', hasEnded: false }), [{ kind: 'join' }])
+  ephemeral.step({ kind: 'end-checked', hasEnded: true })
+  t.match([ephemeral.phase, ephemeral.reasons], ['ended', [/closed the backup/]])
 })

@@ -32,7 +32,7 @@ export function backupInto(bucket: SimBucket): NonNullable<SimNodeParts['backup'
     })
     uploader.start()
     const store = bucket.connect(env, halt.signal)
-    const searchWatch = new OwnerWatch(store, env, usualPace, { seesRestores: true })
+    const searchWatch = new OwnerWatch(store, env, usualPace, { isEphemeral: true })
     const waits = (reason: string): void => node.supervisor?.restores(reason)
     const restart: CopyStartParts['restart'] = run => node.supervisor?.restart(run, 'restore')
     const origin = new CopyStart({ ...common, store, searchWatch, waits, restart, halt: halt.signal })
