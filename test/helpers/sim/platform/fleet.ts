@@ -4,7 +4,7 @@ import type { Random } from '../../../../lib/base/random.ts'
 import { OperatorWarnings, silentLog } from '../../../../lib/node/run/log.ts'
 import type { Status } from '../../../../lib/raft/interface.ts'
 import { hasQuorum, isVoter } from '../../../../lib/raft/membership.ts'
-import { nodeIdOf } from '../../../../lib/raft/types.ts'
+import { type MemberKey, nodeIdOf } from '../../../../lib/raft/types.ts'
 import { SimCluster } from '../../../../lib/sim/cluster.ts'
 import { keyValueMachines } from '../../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../../lib/sim/node/sim-node.ts'
@@ -37,6 +37,8 @@ export class Fleet {
   readonly lines: string[] = []
   /** Those that the platform wants to run, in the order of their creation. */
   instances: Instance[] = []
+  /** The members that have ended without an orderly stop. */
+  readonly vanished = new Set<MemberKey>()
   readonly #case: PlatformCase
   readonly #dns: SimulatedDns
   readonly #bucket: SimBucket | null = null
@@ -133,6 +135,7 @@ export class Fleet {
   vanish(instance: Instance): void {
     this.log(`${instance.node.id} vanishes`)
     this.instances = this.instances.filter(each => each !== instance)
+    this.vanished.add(instance.node.key)
     instance.vanish()
     this.#delete(instance)
   }

@@ -328,9 +328,12 @@ class Platform {
       const isListed = ({ node, address }: Instance): boolean =>
         membership.members.some(each => each.key === node.key && each.address === address)
       const possible = Math.min(this.#case.voters, fleet.instances.length)
-      // An ephemeral cluster has no absent voters, and does not grow to an even number.
+      // A voter that has vanished may return, for all the cluster knows. It keeps its vote until a learner can take it.
+      const kept =
+        voting.length < fleet.instances.length ? [] : membership.voters.filter(key => fleet.vanished.has(key))
+      // An ephemeral cluster has no other absent voters, and does not grow to an even number.
       const hasVotes = this.#case.isEphemeral
-        ? voting.length === membership.voters.length && voting.length >= possible - 1 + (possible % 2)
+        ? voting.length + kept.length === membership.voters.length && voting.length >= possible - 1 + (possible % 2)
         : voting.length === possible && membership.voters.length === this.#case.voters
       const places = Math.min(fleet.instances.length, this.#case.membersMax ?? Number.POSITIVE_INFINITY)
       return hasVotes && fleet.instances.filter(isListed).length >= places
