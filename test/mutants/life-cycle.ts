@@ -172,7 +172,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'stops-between-two-runs-with-its-vote',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/server/life-cycle/phases.ts', find: 'life.hasCluster && opensRun', replace: 'false' }],
+    patches: [{ file: 'lib/server/life-cycle/phases.ts', find: '(opensRun || ', replace: '(' }],
     by: { scenario: 'stop-between-runs-passes-the-vote' }
   },
   {

@@ -34,6 +34,7 @@ export class StateSources {
   readonly repair: StateRepair
   readonly #parts: StateSourcesParts
   #ended = false
+  #isInstalling = false
 
   constructor(parts: StateSourcesParts) {
     this.#parts = parts
@@ -89,6 +90,11 @@ export class StateSources {
     this.#install(base)
   }
 
+  /** The run has ended for a new state. `stateReplaced` or `failed` follows, or has been called. */
+  get isInstalling(): boolean {
+    return this.#isInstalling
+  }
+
   /** @param last - The last record that the snapshot contains. */
   #needsSnapshot(last: Index): boolean {
     const { raft, log } = this.#parts
@@ -98,7 +104,7 @@ export class StateSources {
 
   #install(base: LogStart): void {
     if (this.#ended) return
-    this.#ended = true
+    this.#ended = this.#isInstalling = true
     const { log, machine, counters, end, stateReplaced, failed } = this.#parts
     if (machine.hash.diverged !== null) counters.hasUnconfirmedReplacement = true
     end()

@@ -33,7 +33,7 @@ export type LifeEvent<Run> =
   | { readonly kind: 'closed' }
   | { readonly kind: 'space' }
   /** The process was asked to end. `close` follows when the node has departed and its clients are gone. */
-  | { readonly kind: 'stop' }
+  | { readonly kind: 'stop'; readonly isInstallingState?: boolean }
   | { readonly kind: 'close' }
 
 /** Each action names the events that answer it. */

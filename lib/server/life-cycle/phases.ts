@@ -112,9 +112,12 @@ export function advanceLife<Run>(
   if (phase.name === 'stopping') return whileStopping<Run>(life, phase.run, event)
   if (event.kind === 'stop') {
     const opensRun = phase.name === 'opening' || (phase.name === 'restarting' && phase.next.kind === 'open')
-    if (life.hasCluster && opensRun) return [{ ...life, isStopDue: true }]
+    if (life.hasCluster && (opensRun || (phase.name === 'serving' && event.isInstallingState === true)))
+      return [{ ...life, isStopDue: true }]
     return beginStop(life, phase.name === 'serving' ? phase.run : null)
   }
+  if (life.isStopDue && phase.name === 'serving' && (event.kind === 'run-failed' || event.kind === 'expelled'))
+    return beginStop(life, phase.run)
   if (life.isStopDue && phase.name === 'opening') {
     if (event.kind === 'opened') return beginStop(life, event.run)
     return ['open-failed', 'no-cluster', 'restoring'].includes(event.kind) ? beginStop(life, null) : [life]

@@ -224,7 +224,7 @@ export class Supervisor {
    * Hands over vote and leadership, awaits `beforeClose` while the log is still open, and closes the data directory.
    */
   async stop(beforeClose: () => Promise<void> = () => Promise.resolve()): Promise<void> {
-    this.#dispatch({ kind: 'stop' })
+    this.#dispatch({ kind: 'stop', isInstallingState: this.runtime?.node.stateSources.isInstalling === true })
     await this.departed
     await beforeClose()
     this.#dispatch({ kind: 'close' })

@@ -252,6 +252,12 @@ t.test('a member that is asked to stop between two runs departs with the next on
   const failing = betweenRuns()
   failing.step({ kind: 'closed' })
   t.same(failing.step({ kind: 'open-failed', error: diskFull }), [{ kind: 'depart', run: null }])
+  const installing = (): Play => new Play(listed, { kind: 'opened', run: 1 }, { kind: 'stop', isInstallingState: true })
+  const installed = installing()
+  for (const event of [{ kind: 'restart', run: 1, cause: 'snapshot' }, { kind: 'closed' }] as const)
+    installed.step(event)
+  t.same(installed.step({ kind: 'opened', run: 2 }), [{ kind: 'depart', run: 2 }], 'also while its state is replaced')
+  t.same(installing().step({ kind: 'run-failed', run: 1, error: diskFull }), [{ kind: 'depart', run: 1 }])
 })
 
 const anyEvent = fc.constantFrom<LifeEvent<number>>(
