@@ -1,4 +1,4 @@
-// What the life cycle of a node (`phases.ts`) is told, and what it asks its supervisor to do.
+// The events and actions of the life cycle of a node (`phases.ts`).
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import type { BootstrapPlan, BootstrapSurvey } from '../../network/bootstrap-plan.ts'
 import type { InitCall } from '../../protocol/peer.ts'
