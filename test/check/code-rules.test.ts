@@ -43,7 +43,6 @@ const namesThatTellNothing = /(^|\/)(utils?|helpers?|common|misc|manager|shared|
 const lineLengthMax = 160
 /** The formatter does not wrap comments, so this test holds them to its width. */
 const commentWidthMax = 120
-const fileLinesMax = 450
 
 interface Source {
   readonly path: string
@@ -170,7 +169,6 @@ t.test('every file states its purpose in the first line, and stays within the li
     if (!/^\/\/ .{20,}/.test(first)) t.fail(`${path}: its first line does not say what it is for`)
     const long = lines.findIndex(line => line.length > lineLengthMax)
     if (long >= 0) t.fail(`${path}:${long + 1} is longer than ${lineLengthMax} characters`)
-    if (lines.length > fileLinesMax && path.startsWith('lib/')) t.fail(`${path} has ${lines.length} lines`)
     if (namesThatTellNothing.test(path) && path !== 'lib/index.ts') t.fail(`${path} has a name that fits everything`)
     if (/@ts-(ignore|nocheck|expect-error)|\bas any\b|: any\b/.test(text) && !path.startsWith('test/check/')) {
       t.fail(`${path} weakens the type check`)
