@@ -1,5 +1,6 @@
 // Signs the requests to a bucket and sends them over the network.
 import { AwsV4Signer } from 'aws4fetch'
+import { concatBytes } from '../../base/bytes.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
 import type { SendS3Request } from './s3-store.ts'
 
@@ -20,8 +21,6 @@ export interface S3Endpoint {
   readonly credentials: () => Promise<S3Credentials>
 }
 
-const requestMsMax = 60_000
-
 /** The URL of the bucket, with a slash at its end. */
 export function bucketUrl({ bucket, region, service, addressStyle }: Omit<S3Endpoint, 'credentials'>): string {
   const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
@@ -36,7 +35,7 @@ export function connectS3(endpoint: S3Endpoint): SendS3Request {
   const base = bucketUrl(endpoint)
   const { region } = endpoint
   const cache = new Map<string, ArrayBuffer>()
-  return async ({ method, key, query, headers = {}, body }, signal) => {
+  return async ({ method, key, query, headers = {}, body }, signal, progressed) => {
     const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
     const url = `${base}${key.split('/').map(encodeURIComponent).join('/')}${query ? `?${search.join('&')}` : ''}`
     const credentials = await endpoint.credentials()
@@ -44,21 +43,23 @@ export function connectS3(endpoint: S3Endpoint): SendS3Request {
     if (cache.size > 1) cache.clear()
     const signed = await new AwsV4Signer({ ...credentials, service: 's3', region, cache, method, url, headers }).sign()
     signal.throwIfAborted()
-    const request = new AbortController()
-    const abort = (): void => request.abort(signal.aborted ? signal.reason : new Error('no answer within 60 s'))
-    const ends = [signal, AbortSignal.timeout(requestMsMax)]
-    for (const end of ends) end.addEventListener('abort', abort)
-    try {
-      const content = body && { body: body as Uint8Array<ArrayBuffer> }
-      const terms = { method, headers: signed.headers, signal: request.signal, redirect: 'manual' } as const
-      const response = await fetch(signed.url, { ...terms, ...content })
-      const otherRegion = response.headers.get('x-amz-bucket-region') ?? region
-      const isMisdirected = [301, 307, 400].includes(response.status) && otherRegion !== region
-      const bytes = new Uint8Array(await response.arrayBuffer())
-      return { status: response.status, bytes, ...(isMisdirected && { otherRegion }) }
-    } finally {
-      for (const end of ends) end.removeEventListener('abort', abort)
+    const content = body && { body: body as Uint8Array<ArrayBuffer> }
+    // The global `fetch` uses the proxy and the dispatcher of the process.
+    const response = await fetch(signed.url, {
+      method,
+      headers: signed.headers,
+      signal,
+      redirect: 'manual',
+      ...content
+    })
+    const pieces: Uint8Array[] = []
+    for await (const piece of response.body ?? []) {
+      pieces.push(piece)
+      progressed()
     }
+    const otherRegion = response.headers.get('x-amz-bucket-region') ?? region
+    const isMisdirected = [301, 307, 400].includes(response.status) && otherRegion !== region
+    return { status: response.status, bytes: concatBytes(pieces), ...(isMisdirected && { otherRegion }) }
   }
 }
 

@@ -12,9 +12,10 @@ import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
 import { MemoryBucket, s3Fault } from '../../../lib/sim/world/object-store.ts'
 import { claimGeneration, readLineage } from '../../../lib/storage/backup/lineage.ts'
 import { bucketUrl } from '../../../lib/storage/backup/s3-endpoint.ts'
-import { type S3Answer, type S3Request, S3Store } from '../../../lib/storage/backup/s3-store.ts'
+import { type S3Answer, type S3Request, S3Store, type SendS3Request } from '../../../lib/storage/backup/s3-store.ts'
 import { LoopbackBucket } from '../../helpers/cluster/loopback-bucket.ts'
 import { until } from '../../helpers/time/awaited.ts'
+import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
 const bytes = Buffer.from('content')
 
@@ -25,6 +26,8 @@ function scripted(...answers: readonly (S3Answer | ((request: S3Request) => S3An
   const env: Pick<Env, 'after' | 'random'> = {
     random: () => 0,
     after: (ms, wake) => {
+      // The longer times are those for which an answer is awaited.
+      if (ms >= 2_000) return () => {}
       pauses.push(ms)
       setImmediate(wake)
       return () => {}
@@ -54,6 +57,87 @@ t.test('a conditional write is retried after 409, which has stored nothing', asy
   t.equal(await store.create('a', bytes), true)
   t.equal(bucket.objects.get('a'), bytes)
   t.equal(await store.create('a', bytes), false)
+})
+
+/** A store in virtual time, whose requests the test delivers and answers. */
+function unanswered() {
+  const time = new VirtualTime()
+  const bucket = new MemoryBucket()
+  const sent: { at: number; signal: AbortSignal; progressed: () => void; land: () => void; answer: () => void }[] = []
+  const send: SendS3Request = (request, signal, progressed) =>
+    new Promise(resolve => {
+      const land = (): S3Answer => bucket.answer(request)
+      sent.push({ at: time.now, signal, progressed, land, answer: () => resolve(land()) })
+    })
+  const env = time.env('store')
+  const store = new S3Store({ url: 's3://test', prefix: '', send, env, signal: new AbortController().signal })
+  return { time, bucket, store, sent, times: () => sent.map(({ at }) => at) }
+}
+
+t.test('a request without an answer is repeated after 2 s, and given up after a minute', async t => {
+  const { time, store, sent, times } = unanswered()
+  const failed = t.rejects(store.get('a'), { message: 's3://test cannot be reached: no answer within 60 s' })
+  time.run(60_000)
+  await failed
+  t.strictSame(times(), [0, 2_000, 6_000, 14_000, 30_000])
+  t.ok(sent.every(({ signal }) => signal.aborted))
+})
+
+t.test('the first answer counts, also that of a slow first request, and ends the repetitions', async t => {
+  for (const answering of [0, 1]) {
+    const { time, store, sent } = unanswered()
+    const stored = store.put('a', bytes)
+    time.run(5_000)
+    t.notOk(sent[0]!.signal.aborted)
+    sent[answering]!.answer()
+    await stored
+    t.ok(sent[1 - answering]!.signal.aborted)
+    sent[1 - answering]!.progressed()
+    time.run(60_000)
+    t.equal(sent.length, 2)
+  }
+})
+
+t.test('a download that progresses and a large upload are not repeated', async t => {
+  const { time, store, sent, times } = unanswered()
+  void store.get('a')
+  void store.put('b', new Uint8Array(8_000_000))
+  for (let second = 0; second < 30; second++) {
+    time.run(1_000)
+    sent[0]!.progressed()
+  }
+  time.run(5_000)
+  t.strictSame(times(), [0, 0, 32_000, 34_000])
+})
+
+t.test('a repeated conditional write finds its own object, and a late one replaces nothing', async t => {
+  const { time, bucket, store, sent } = unanswered()
+  const created = store.create('a', bytes)
+  sent[0]!.land()
+  time.run(6_000)
+  sent[1]!.answer()
+  t.equal(await created, false)
+  t.equal(bucket.objects.get('a'), bytes)
+  const newer = Buffer.from('newer')
+  bucket.objects.set('a', newer)
+  sent[2]!.land()
+  t.equal(bucket.objects.get('a'), newer)
+})
+
+t.test('a write that may take effect only once is repeated after no fault', async t => {
+  const { time, store, sent } = unanswered()
+  const failed = t.rejects(store.put('a', bytes, true), { message: /no answer within 8 s/ })
+  time.run(60_000)
+  await failed
+  t.equal(sent.length, 1)
+  const reset = (): never => {
+    throw new Error('reset')
+  }
+  for (const fault of [s3Fault(503, 'SlowDown'), reset]) {
+    const { store, bucket } = scripted(fault)
+    await t.rejects(store.put('a', bytes, true), { message: /503 SlowDown|reset/ })
+    t.equal(bucket.objects.size, 0)
+  }
 })
 
 t.test('only NoSuchKey proves that an object is absent', async t => {
@@ -108,11 +192,16 @@ t.test('over HTTP', async t => {
   )
   bucket.intercept = () => ({ ...s3Fault(301, 'PermanentRedirect'), headers: { 'x-amz-bucket-region': 'eu-west-1' } })
   await t.rejects(store.get('a'), { message: 's3://bucket/shop is in the region eu-west-1: set AWS_REGION=eu-west-1' })
+  bucket.intercept = () => {
+    bucket.intercept = () => null
+    return new Promise(() => {})
+  }
+  t.same(Buffer.from((await store.get('a'))!), bytes, 'a connection that stays silent is not used for the repetition')
   bucket.intercept = () => new Promise(() => {})
-  const unanswered = t.rejects(store.get('b'), { message: 'stopped' })
+  const aborted = t.rejects(store.get('b'), { message: 'stopped' })
   await until('the request arrives', () => bucket.requests.at(-1)!.key === 'shop/b')
   requests.abort(new Error('stopped'))
-  await unanswered
+  await aborted
 })
 
 /**
