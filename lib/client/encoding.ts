@@ -10,8 +10,9 @@ import {
   pooledBytesMax
 } from '../base/bytes.ts'
 import { type ErrorCode, refuseInput, StrettoError } from '../base/errors.ts'
+import { quote } from '../base/message-text.ts'
 import type { KeyRange } from '../protocol/kv/fields.ts'
-import { checkSize, formatKey, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
+import { checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
 import { ownCopy } from './own-copy.ts'
 import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
@@ -180,7 +181,7 @@ export class UndecodableValue extends NoResult {
   /** @param key - The key of the entry, if known. */
   constructor(cause: unknown, key?: string) {
     const why = cause instanceof StrettoError ? `: ${cause.message}` : ''
-    const which = key === undefined ? '' : ` of ${formatKey(key)}`
+    const which = key === undefined ? '' : ` of ${quote(key)}`
     super('BAD_REQUEST', `the value${which} cannot be decoded${why}`, { cause })
   }
 }

@@ -3,7 +3,7 @@
 // A client describes itself in the name of its key. It cannot use the value, which belongs to the caller in an
 // election. The description does not affect the order, because clients of all releases compare only the
 // beginning of the names.
-import { formatKey } from '../../protocol/kv/fields.ts'
+import { quote } from '../../base/message-text.ts'
 import { checkChoice, type RangeOptions } from '../options.ts'
 import type { Entry } from '../results.ts'
 import type { ClientPlace } from '../session-client.ts'
@@ -43,7 +43,7 @@ export function holderOf({ key, leaseId, createRevision }: Entry<unknown>): Hold
 /** Such as `'billing' on web-3, process 4711`. */
 export function formatHolder({ client, host, pid, leaseId }: Holder): string {
   if (client === undefined) return `lease ${leaseId}`
-  return formatKey(client) + (host ? ` on ${host}` : '') + (pid ? `, process ${pid}` : '')
+  return quote(client) + (host ? ` on ${host}` : '') + (pid ? `, process ${pid}` : '')
 }
 
 /** In the order of their tokens. With `limit`, none if there are as many keys: the first ones are not known then. */

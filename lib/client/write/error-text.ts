@@ -1,8 +1,9 @@
 // Error messages for commands that the state machine rejected, with the key, lease or limit concerned.
 import { isBytes } from '../../base/bytes.ts'
 import type { ErrorCode } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
 import { commandOp, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
-import { formatKey, valueBytesMax } from '../../protocol/kv/fields.ts'
+import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
 import { quotaUnits } from '../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
@@ -115,7 +116,7 @@ function quotaText(found: MsgpackValue | undefined): string {
 
 /** The key for a message, in one line. */
 function shown(key: MsgpackValue | undefined): string {
-  return formatKey(textOf(key))
+  return quote(textOf(key))
 }
 
 function textOf(key: MsgpackValue | undefined): string {

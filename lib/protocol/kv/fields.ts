@@ -57,16 +57,6 @@ export function malformedError(what: string): StrettoError {
   return new StrettoError('BAD_REQUEST', what)
 }
 
-/** Longer keys are truncated in messages. */
-const shownCharactersMax = 80
-
-/** The key for a message, in one line. */
-export function formatKey(key: string): string {
-  // oxlint-disable-next-line no-control-regex -- replaces control characters
-  const text = key.replaceAll(/[\u0000-\u001f\u007f]/g, '?')
-  return `'${text.length > shownCharactersMax ? `${text.slice(0, shownCharactersMax)}...` : text}'`
-}
-
 /**
  * A 64-bit lease id; 0 for none. The cluster assigns safe integers, but a client may choose any id, so a greater one is
  * represented as a decimal string.

@@ -6,8 +6,9 @@ import { AssertionError, assert } from '../../base/assert.ts'
 import { isBytes, readU64 } from '../../base/bytes.ts'
 import { isLostSector } from '../../base/data-loss.ts'
 import type { Done, Env } from '../../base/env.ts'
-import { isError, numberOfCode, StrettoError } from '../../base/errors.ts'
+import { numberOfCode, StrettoError } from '../../base/errors.ts'
 import { soon } from '../../base/follow-ups.ts'
+import { textOfThrown } from '../../base/message-text.ts'
 import type { Outcome } from '../../protocol/command-result.ts'
 import { unpack } from '../../protocol/msgpack.ts'
 import { commandOffset } from '../../protocol/record.ts'
@@ -242,11 +243,6 @@ export function invalidText(method: 'apply' | 'query' | 'save', value: unknown):
   const found = isAsync ? 'a promise: it must answer at once, and' : `a value of type ${typeof value}: it must`
   const nothing = method === 'apply' ? ', or nothing' : ''
   return `${method} of the state machine returned ${found} return bytes, such as Buffer.from(JSON.stringify(value))${nothing}`
-}
-
-/** The text of an error that a machine has thrown. */
-export function textOfThrown(error: unknown): string {
-  return isError(error) ? error.message : String(error)
 }
 
 /** The commands in the body of a record; null unless they are exactly `count` byte strings. */

@@ -18,6 +18,7 @@ import { assert } from '../../base/assert.ts'
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { textOfThrown } from '../../base/message-text.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import { newerFormatError, UnknownStateVersion } from '../format-error.ts'
@@ -29,8 +30,7 @@ import {
   type CommandContext,
   CommandExecution,
   checkCommands,
-  type QueryContext,
-  textOfThrown
+  type QueryContext
 } from './command-execution.ts'
 import { InMemorySnapshotSink, InMemorySnapshotSource, type SavedMachine } from './in-memory-snapshot.ts'
 import { answerOf, pagesOf, sendAnswer } from './machine-query.ts'

@@ -4,8 +4,9 @@ import { isBytes } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { isError, StrettoError } from '../../base/errors.ts'
 import { soon } from '../../base/follow-ups.ts'
+import { textOfThrown } from '../../base/message-text.ts'
 import type { Source } from '../state-machine.ts'
-import { invalidText, StateFault, textOfThrown } from './command-execution.ts'
+import { invalidText, StateFault } from './command-execution.ts'
 
 /** The answer, or why there is none. */
 export type QueryAnswer = Uint8Array | Error

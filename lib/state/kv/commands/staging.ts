@@ -5,9 +5,10 @@
 
 import { assert } from '../../../base/assert.ts'
 import type { ErrorCode } from '../../../base/errors.ts'
+import { quote } from '../../../base/message-text.ts'
 import { touchedBytesMax, touchedKeysMax } from '../../../protocol/kv/commands.ts'
 import type { KeyRange } from '../../../protocol/kv/fields.ts'
-import { formatKey, type LeaseId } from '../../../protocol/kv/fields.ts'
+import { type LeaseId } from '../../../protocol/kv/fields.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { callerOf } from '../../../protocol/record.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
@@ -332,7 +333,7 @@ function changedTwice(key: string): CommandRefused {
 
 /** Formats a key for a message. */
 export function formatStoredKey(key: string): string {
-  return formatKey(Buffer.from(key, 'latin1').toString())
+  return quote(Buffer.from(key, 'latin1').toString())
 }
 
 function isWithin(key: string, { from, to }: { readonly from: string; readonly to: string | null }): boolean {
