@@ -48,10 +48,12 @@ export function openObjectStore(
   const fault = prefixFaults.find(([pattern]) => pattern.test(prefix))?.[1]
   if (fault !== undefined) throw new UsageError(`${source} ${fault}`)
   checkPathText(source, prefix)
-  const send = connectS3(readEndpoint(url, bucket, variables))
+  const endpoint = readEndpoint(url, bucket, variables)
+  const send = connectS3(endpoint, () => new Date().toISOString())
+  const service = endpoint.service === null ? undefined : new URL(endpoint.service).host
   // Each request in progress listens to it.
   setMaxListeners(0, signal)
-  return new S3Store({ url, prefix: prefix === '' ? '' : `${prefix}/`, send, env: realEnv(), signal })
+  return new S3Store({ url, service, prefix: prefix === '' ? '' : `${prefix}/`, send, env: realEnv(), signal })
 }
 
 function readFolder(url: string): string {

@@ -2,6 +2,7 @@
 import { AwsV4Signer } from 'aws4fetch'
 import { concatBytes } from '../../base/bytes.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
+import { signForGoogle } from './google-signature.ts'
 import type { SendS3Request } from './s3-store.ts'
 
 export interface S3Credentials {
@@ -31,7 +32,16 @@ export function bucketUrl({ bucket, region, service, addressStyle }: Omit<S3Endp
   return style === 'virtual' ? `${protocol}//${bucket}.${host}${path}` : `${protocol}//${host}${path}${bucket}/`
 }
 
-export function connectS3(endpoint: S3Endpoint): SendS3Request {
+/** Google Cloud Storage writes the object only if it has no current version. */
+const absentAtGoogle = { 'x-goog-if-generation-match': '0' }
+
+/** The id of a key shows the service also behind a private name or a gateway. */
+export function isGoogle(url: string, { accessKeyId }: Pick<S3Credentials, 'accessKeyId'>): boolean {
+  return /\.googleapis\.com\.?$/.test(new URL(url).hostname) || /^GOOG[A-Z\d]{16,}$/.test(accessKeyId)
+}
+
+/** `isoTime` reads the wall clock, for signatures. */
+export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Request {
   const base = bucketUrl(endpoint)
   const { region } = endpoint
   const cache = new Map<string, ArrayBuffer>()
@@ -41,7 +51,11 @@ export function connectS3(endpoint: S3Endpoint): SendS3Request {
     const credentials = await endpoint.credentials()
     // The signing key changes each day, and with the credentials.
     if (cache.size > 1) cache.clear()
-    const signed = await new AwsV4Signer({ ...credentials, service: 's3', region, cache, method, url, headers }).sign()
+    const { 'if-none-match': condition, ...others } = headers
+    const signed =
+      condition === '*' && isGoogle(base, credentials)
+        ? signForGoogle({ method, url, headers: { ...others, ...absentAtGoogle }, body: body! }, credentials, isoTime())
+        : await new AwsV4Signer({ ...credentials, service: 's3', region, cache, method, url, headers }).sign()
     signal.throwIfAborted()
     const content = body && { body: body as Uint8Array<ArrayBuffer> }
     // The global `fetch` uses the proxy and the dispatcher of the process.

@@ -10,8 +10,9 @@ import { type Test, t } from 'tap'
 import type { Env } from '../../../lib/base/env.ts'
 import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
 import { MemoryBucket, s3Fault } from '../../../lib/sim/world/object-store.ts'
+import { signForGoogle } from '../../../lib/storage/backup/google-signature.ts'
 import { claimGeneration, readLineage } from '../../../lib/storage/backup/lineage.ts'
-import { bucketUrl } from '../../../lib/storage/backup/s3-endpoint.ts'
+import { bucketUrl, isGoogle } from '../../../lib/storage/backup/s3-endpoint.ts'
 import { type S3Answer, type S3Request, S3Store, type SendS3Request } from '../../../lib/storage/backup/s3-store.ts'
 import { LoopbackBucket } from '../../helpers/cluster/loopback-bucket.ts'
 import { until } from '../../helpers/time/awaited.ts'
@@ -165,6 +166,62 @@ t.test('a service that ignores If-None-Match gets no generation', async t => {
   const record = { cluster: 'a'.repeat(32), parent: null, revision: 0, time: 1 }
   await t.rejects(claimGeneration(store, 1, record), { name: 'UsageError', message: /ignores If-None-Match/ })
   t.equal(bucket.objects.size, 0)
+})
+
+t.test('a service that refuses If-None-Match is named, at the first answer', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  const store = openObjectStore('s3://bucket/shop', bucket.variables)
+  const named = Buffer.from(
+    '<Error><Code>InvalidArgument</Code><Message>if-none-match is unsupported</Message></Error>'
+  )
+  for (const answer of [
+    s3Fault(501, 'NotImplemented'),
+    s3Fault(400, 'NotImplemented'),
+    { status: 400, bytes: named }
+  ]) {
+    bucket.intercept = () => answer
+    const message = /^127\.0\.0\.1:\d+ has no conditional writes .* in s3:\/\/bucket\/shop: use another service$/
+    await t.rejects(store.create('a', bytes), { name: 'UsageError', message })
+  }
+  t.equal(bucket.requests.length, 3)
+  bucket.intercept = () => s3Fault(400, 'ExpiredToken')
+  await t.rejects(store.create('a', bytes), { name: 'Error', message: /400 ExpiredToken/ })
+})
+
+const googleKey = { accessKeyId: 'GOOG1EXAMPLEEXAMPLEEXAMPLE', secretAccessKey: 'secret' }
+
+t.test('Google Cloud Storage gets its own precondition, and no header of Amazon beside it', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  bucket.intercept = request => {
+    const isConditional = request.headers!['x-goog-if-generation-match'] === '0'
+    if (isConditional && Object.keys(request.headers!).some(name => name.startsWith('x-amz-')))
+      return s3Fault(400, 'ExcessHeaderValues')
+    return bucket.answer({ ...request, headers: isConditional ? { 'if-none-match': '*' } : {} })
+  }
+  const store = openObjectStore('s3://bucket', { ...bucket.variables, AWS_ACCESS_KEY_ID: googleKey.accessKeyId })
+  const record = { cluster: 'a'.repeat(32), parent: null, revision: 0, time: 1 }
+  await claimGeneration(store, 1, record)
+  t.match(await claimGeneration(store, 1, { ...record, cluster: 'b'.repeat(32) }), { cluster: record.cluster })
+  t.ok(isGoogle('https://storage.googleapis.com/bucket/', { accessKeyId: 'key' }))
+  t.ok(isGoogle('https://bucket.storage.europe-west3.rep.googleapis.com/', { accessKeyId: 'key' }))
+  t.notOk(isGoogle('https://googleapis.com.example.org/bucket/', { accessKeyId: 'GOOGLER' }))
+})
+
+t.test('the signature for Google is that of curl --aws-sigv4 goog:goog:auto:storage', async t => {
+  const headers = {
+    'x-goog-if-generation-match': '0',
+    'content-type': 'text/plain',
+    'content-md5': 'mgNkuembtIDdJeHwKEyFVQ=='
+  }
+  const request = { method: 'PUT', url: 'https://storage.googleapis.com/bucket/shop(1)/a', headers, body: bytes }
+  const signed = signForGoogle(request, googleKey, '2026-12-26T09:46:48.250Z')
+  t.equal(signed.url, 'https://storage.googleapis.com/bucket/shop%281%29/a')
+  t.equal(
+    signed.headers['authorization'],
+    'GOOG4-HMAC-SHA256 Credential=GOOG1EXAMPLEEXAMPLEEXAMPLE/20261226/auto/storage/goog4_request, ' +
+      'SignedHeaders=content-md5;content-type;host;x-goog-content-sha256;x-goog-date;x-goog-if-generation-match, ' +
+      'Signature=52291a3d928e23884bb3203303dc2a54a262cf5fdd41f8d3a2ac7ea95dadedfc'
+  )
 })
 
 t.test('the bucket is in the host or in the path', async t => {
