@@ -82,7 +82,8 @@ spec:
           args:
             - start
             - --listen=0.0.0.0:7001
-            - --cluster=dns:stretto.default.svc.cluster.local/3
+            # The dot at the end keeps the search list, and any wildcard in it, out of the lookup.
+            - --cluster=dns:stretto.default.svc.cluster.local./3
             - --data-dir=/data/node
             - --ephemeral
             - --peer-secret-file=/secrets/secret

@@ -1,16 +1,20 @@
 // `--cluster dns:NAME` against a DNS server of this test on loopback.
 import { createSocket } from 'node:dgram'
-import { promises as dns } from 'node:dns'
+import { promises as dns, type SrvRecord } from 'node:dns'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pass } from 'node:timers/promises'
 import { type Test, t } from 'tap'
+import { freePorts } from '../../bin/support/local-cluster.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
 import { takeDnsCluster } from '../../lib/server/options/dns-cluster.ts'
-import { DnsMembers, type DnsResolver, fullNamesOf } from '../../lib/server/options/dns-members.ts'
+import { DnsMembers, type DnsResolver } from '../../lib/server/options/dns-members.ts'
 import { readServerOptions } from '../../lib/server/options/options.ts'
+import { findOwnRecord } from '../../lib/server/options/own-record.ts'
 import { compareOptions } from '../../lib/server/options/reload.ts'
+import { fullNamesOf, SystemResolver } from '../../lib/server/options/system-resolver.ts'
 import { slotBytesMax, writeMetadata } from '../../lib/storage/log/metadata/format.ts'
 import { answerDns } from '../helpers/deploy/dns-answer.ts'
 
@@ -218,31 +222,129 @@ t.test('SRV records count if they were asked for or are plainly those of the nod
   for (const [name, flags, portsOf, expected] of rows) t.equal(await addressesWith(t, flags, portsOf), expected, name)
 })
 
-t.test('the search list completes a short name, and the name that has answered stays', async t => {
-  const configuration = 'domain old\nsearch a.test b.test. c.test # a comment\n'
-  t.same(fullNamesOf('db', configuration), ['db.a.test', 'db.b.test', 'db.c.test', 'db'])
-  t.same(fullNamesOf('db', 'search a.test\noptions ndots:0'), ['db', 'db.a.test'], 'as in a container of Docker')
-  t.same(
-    [fullNamesOf('db.shop', 'search a.test'), fullNamesOf('db.', configuration)],
-    [['db.shop', 'db.shop.a.test'], ['db.']]
-  )
-  const zone = new Map([['db.c.test', '10.0.0.1']])
-  const fail = (code: string) => Promise.reject(Object.assign(new Error(code), { code }))
-  const resolver: DnsResolver = {
-    configuration,
-    resolveSrv: name => fail(name === 'db.a.test' ? 'EREFUSED' : 'ENODATA'),
-    resolve4: async name => (zone.has(name) ? [{ address: zone.get(name)!, ttl: 5 }] : fail('ENOTFOUND')),
-    resolve6: () => fail('ENODATA'),
+t.test('the names that a short name may mean are those of resolv.conf', async t => {
+  const rows: [host: string, configuration: string, names: string][] = [
+    ['db', 'domain old\nsearch a.test b.test. c.test # a comment\nsearch \n', 'db.a.test db.b.test db.c.test db'],
+    ['db', 'search a.test\ndomain b.test\r\n#search c.test', 'db.b.test db'],
+    ['db', 'search a.test\noptions ndots:0', 'db db.a.test'],
+    ['db', 'search . a.test', 'db db.a.test'],
+    ['db', 'search a.test\noptions no-tld-query', 'db.a.test'],
+    ['db.', 'search a.test\noptions ndots:5', 'db.'],
+    ['db.shop', 'search a.test\n; options ndots:5', 'db.shop db.shop.a.test'],
+    ['db.shop', 'search a.test\noptions ndots:1\noptions rotate ndots:2', 'db.shop.a.test db.shop'],
+    ['db.shop.svc', 'search a.test\noptions ndots:2', 'db.shop.svc db.shop.svc.a.test'],
+    ['_peer._tcp.db', 'search a.test\noptions ndots:5', '_peer._tcp.db.a.test _peer._tcp.db']
+  ]
+  for (const [host, configuration, names] of rows)
+    t.equal(fullNamesOf(host, configuration).join(' '), names, JSON.stringify(configuration))
+})
+
+t.test('the variables of the resolver replace what its file says', async t => {
+  const before = process.env
+  t.teardown(() => {
+    process.env = before
+  })
+  process.env = { ...before, LOCALDOMAIN: 'a.test b.test', RES_OPTIONS: 'ndots:3' }
+  t.same(fullNamesOf('db.shop', new SystemResolver().configuration), ['db.shop.a.test', 'db.shop.b.test', 'db.shop'])
+})
+
+/** A machine whose last search domain has a wildcard. A zone has a record for a name, or the code of an error. */
+function machine() {
+  const zone = new Map<string, { a?: string; srv?: SrvRecord; fault?: string; srvFault?: string }>()
+  const find = (name: string) => zone.get(name) ?? (name.endsWith('.wild.test') ? { a: '127.0.0.99' } : undefined)
+  const fail = (name: string, code = find(name)?.fault ?? (find(name) ? 'ENODATA' : 'ENOTFOUND')): never => {
+    throw Object.assign(new Error(code), { code })
+  }
+  const resolver = {
+    configuration: 'search a.test b.test wild.test\noptions ndots:5',
+    hosts: '',
+    sources: '',
+    resolveSrv: async (name: string) => [find(name)?.srv ?? fail(name, find(name)?.srvFault)],
+    resolve4: async (name: string) => [{ address: find(name)?.a ?? fail(name), ttl: 5 }],
+    resolve6: async (name: string) => fail(name),
     cancel: () => {}
   }
-  const members = new DnsMembers({ ...example, host: 'db' }, resolver)
-  t.match(await members.read(), { members: [{ id: '10-0-0-1' }], ttlMs: 5_000 })
-  zone.set('db.b.test', '10.0.0.2')
-  t.match(await members.read(), { members: [{ id: '10-0-0-1' }] })
-  await t.rejects(
-    new DnsMembers({ ...example, host: 'db' }, { ...resolver, configuration: 'search a.test' }).read(),
-    'a refusal is no proof'
-  )
+  const clock = { now: 0 }
+  const reader = (host: string) => {
+    const found = new DnsMembers({ ...example, host }, resolver, undefined, () => clock.now)
+    return async () => (await found.read()).members.map(({ id }) => id).join(' ')
+  }
+  return { zone, resolver, clock, reader }
+}
+
+t.test('each lookup walks the search list again, as it is then', async t => {
+  const { zone, resolver, reader } = machine()
+  const read = reader('db')
+  t.equal(await read(), '127-0-0-99')
+  zone.set('db.b.test', { a: '10.0.0.2' })
+  t.equal(await read(), '10-0-0-2')
+  zone.set('db.a.test', { a: '10.0.0.1' })
+  t.equal(await read(), '10-0-0-1')
+  zone.set('db.a.test', { fault: 'EREFUSED' })
+  t.equal(await read(), '10-0-0-2')
+  resolver.configuration = 'search a.test'
+  await t.rejects(read(), { code: 'EREFUSED' }, 'a refusal is no proof')
+})
+
+t.test('after a timeout only the name itself is tried', async t => {
+  const { zone, reader } = machine()
+  const read = reader('db.example')
+  zone.set('db.example.a.test', { fault: 'ETIMEOUT' })
+  await t.rejects(read(), { code: 'ETIMEOUT' })
+  zone.set('db.example', { a: '10.0.0.1' })
+  t.equal(await read(), '10-0-0-1')
+})
+
+t.test('the servers of one name may never answer for SRV, although those of the search list do', async t => {
+  const { zone, resolver, clock, reader } = machine()
+  resolver.configuration = 'search a.test\noptions ndots:5'
+  zone.set('db.example', { a: '10.0.0.1', srvFault: 'ETIMEOUT' })
+  const read = reader('db.example')
+  await t.rejects(read(), { code: 'ETIMEOUT' })
+  clock.now = 30_000
+  t.equal(await read(), '10-0-0-1')
+})
+
+const service = { name: 'n1.localhost', port: 7001, priority: 0, weight: 0 }
+
+t.test('the name of a service has only SRV records, whatever a wildcard answers', async t => {
+  const { zone, reader } = machine()
+  const read = reader('_peer._tcp.db')
+  t.equal(await read(), '')
+  zone.set('_peer._tcp.db', { srv: service })
+  t.equal(await read(), 'n1')
+  zone.set('_peer._tcp.db.b.test', { srv: { ...service, name: 'n2.localhost' } })
+  t.equal(await read(), 'n2')
+})
+
+t.test('the hosts file has its turn', async t => {
+  const { zone, resolver, reader } = machine()
+  zone.set('db.a.test', { a: '10.0.0.1' }).set('db.', { a: '10.0.0.2' })
+  const read = reader('db')
+  resolver.hosts = '10.0.1.2 other DB\n#10.0.1.3 db\n10.0.1.4 db.a.test # db\nfd00::1 db\n 10.0.1.1\tdb\r\n10.0.1.1 db'
+  t.equal(await read(), '10-0-1-1 10-0-1-2')
+  t.equal(await reader('db.')(), '10-0-0-2')
+  resolver.sources = 'passwd: files\nhosts: dns files'
+  t.equal(await read(), '10-0-0-1')
+  resolver.configuration = ''
+  t.equal(await read(), '10-0-1-1 10-0-1-2')
+  resolver.sources = 'hosts: dns # files'
+  t.equal(await read(), '')
+})
+
+t.test('a node does not name itself after the answer of a wildcard', async t => {
+  const { zone, resolver } = machine()
+  const [port] = await freePorts(1)
+  const cluster = { ...example, host: 'db', port: port! }
+  const find = (waits: () => Promise<void>) =>
+    findOwnRecord(cluster, { id: undefined, isHeld: false, addresses: [] }, { resolver, pollMs: 1 }, waits)
+  resolver.hosts = '127.0.0.1 n1.localhost'
+  t.match(await find(async () => void zone.set('db.a.test', { srv: service })), { id: 'n1' })
+  zone.clear()
+  const member = createServer(socket => socket.destroy()).listen(port, '127.0.0.99')
+  t.teardown(() => member.close())
+  await once(member, 'listening')
+  t.match(await find(() => Promise.reject(new Error('waits'))), { id: '127-0-0-1' }, 'it joins a member that listens')
 })
 
 t.test('a node that DNS does not list takes the address by which it reaches the others', async t => {

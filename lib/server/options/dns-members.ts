@@ -4,10 +4,12 @@
 // instead, so that `n1.db.example` is the member n1. But platforms also publish SRV records that were never
 // requested: CoreDNS has one for each port of a service, and kube-dns has some with port 0. They count only if they
 // are plainly those of the nodes.
-import { promises as dns, type RecordWithTtl, type SrvRecord } from 'node:dns'
-import { readFileSync } from 'node:fs'
+import type { RecordWithTtl, SrvRecord } from 'node:dns'
 import type { NodeId } from '../../raft/types.ts'
 import { formatAddress } from './address.ts'
+import { addressesInHosts, type DnsResolver, fullNamesOf, SystemResolver, turnOfHosts } from './system-resolver.ts'
+
+export type { DnsResolver }
 
 export interface DnsCluster {
   readonly host: string
@@ -33,21 +35,11 @@ export interface DnsAnswer {
   readonly ttlMs: number
   /** The name has SRV records with a port, whether or not the members come from them. */
   readonly hasServices: boolean
+  /** An earlier name of the search list has no records, perhaps not yet. */
+  readonly isFallback?: boolean
 }
 
-/** The part of a resolver of `node:dns` that is used. */
-export interface DnsResolver {
-  /** The text of resolv.conf, whose search list completes a short name. */
-  readonly configuration?: string
-  resolveSrv(name: string): Promise<SrvRecord[]>
-  resolve4(name: string, options: { ttl: true }): Promise<RecordWithTtl[]>
-  resolve6(name: string, options: { ttl: true }): Promise<RecordWithTtl[]>
-  cancel(): void
-}
-
-type QueryKind = 'resolveSrv' | 'resolve4' | 'resolve6'
-
-/** A kind of query that has always failed for this time is one that these servers do not answer. */
+/** A query that has always failed for this time is one that these servers do not answer. */
 const failureMsMax = 30_000
 /** Platforms publish a changed record within about this time; caches add the time to live. */
 const publishMs = 3_000
@@ -79,80 +71,45 @@ export function currencyAfter(currency: DnsCurrency, { ttlMs }: DnsAnswer, now: 
   return { ...currency, currentAt, isCurrent: now >= currentAt }
 }
 
-/** The resolvers of Node.js ignore the search list of the system. */
-export function systemResolver(): DnsResolver {
-  // With the defaults, a silent server takes half a minute to fail.
-  const resolver = new dns.Resolver({ timeout: 2_000, tries: 2 })
-  try {
-    return Object.assign(resolver, { configuration: readFileSync('/etc/resolv.conf', 'utf8') })
-  } catch {
-    return resolver
-  }
-}
-
-/**
- * The full names that `host` may mean, in the order in which they are tried. A name with a dot is first taken as it is.
- */
-export function fullNamesOf(host: string, configuration = ''): string[] {
-  if (host.endsWith('.')) return [host]
-  const line = [...configuration.matchAll(/^(?:search|domain)[ \t]([^#;\n]*)/gm)].at(-1)?.[1] ?? ''
-  const domains = line.split(/\s+/).map(domain => domain.replace(/\.$/, ''))
-  const completed = domains.filter(domain => domain !== '').map(domain => `${host}.${domain}`)
-  const isTriedFirst = host.includes('.') || /^options\b.*\bndots:0\b/m.test(configuration)
-  return isTriedFirst ? [host, ...completed] : [...completed, host]
-}
-
 /** The members that DNS has for a name. */
 export class DnsMembers {
   readonly #cluster: DnsCluster
   readonly #resolver: DnsResolver
   readonly #failureMs: number
   readonly #now: () => number
-  readonly #since: number
-  readonly #answered = new Set<QueryKind>()
-  /** The full names that the option may mean. The first one that has had members stays the only one. */
-  #names: readonly string[]
+  /** For each name and kind of query, when it failed first; infinite once it has been answered. */
+  readonly #failingSince = new Map<string, number>()
 
   constructor(
     cluster: DnsCluster,
-    resolver: DnsResolver = systemResolver(),
+    resolver: DnsResolver = new SystemResolver(),
     failureMs = failureMsMax,
     now = (): number => performance.now()
   ) {
-    this.#names = fullNamesOf(cluster.host, resolver.configuration)
     this.#cluster = cluster
     this.#resolver = resolver
     this.#failureMs = failureMs
     this.#now = now
-    this.#since = now()
   }
 
-  /** Rejects if a query fails: without its answer, some members would be missing or have other ids. */
+  /**
+   * Resolves the name anew, whatever it meant before. Rejects if a query fails: without its answer, some members would
+   * be missing or have other ids.
+   */
   async read(): Promise<DnsAnswer> {
-    let failure: Error | null = null
-    for (const name of this.#names) {
-      try {
-        const answer = await this.#readName(name)
-        if (answer.members.length === 0) continue
-        this.#names = [name]
-        return { ...answer, members: answer.members.toSorted(byId) }
-      } catch (error) {
-        // Servers often refuse the names of the search list that are not theirs.
-        if (!['ESERVFAIL', 'EREFUSED'].includes(String((error as NodeJS.ErrnoException).code))) throw error
-        failure ??= error as Error
-      }
-    }
-    if (failure !== null) throw failure
-    return noAnswer
+    const { host, port } = this.#cluster
+    const members = this.#inHosts(host).map(address => memberAt(address, port))
+    if (members.length === 0) return this.#search()
+    const listed = { ...noAnswer, members: members.toSorted(byId) }
+    if (turnOfHosts(this.#resolver.sources) === 'before DNS') return listed
+    const answer = await this.#search().catch(() => noAnswer)
+    return answer.members.length > 0 ? answer : listed
   }
 
-  /** The addresses of a name. A node can have one of each kind, so those of IPv6 count only if there are no others. */
-  async addressesOf(name: string): Promise<RecordWithTtl[]> {
-    const [four, six] = await Promise.all([
-      this.#records('resolve4', this.#resolver.resolve4(name, { ttl: true })),
-      this.#records('resolve6', this.#resolver.resolve6(name, { ttl: true }))
-    ])
-    return four.length > 0 ? four : six
+  /** The addresses of the host of an SRV record. */
+  async addressesOf(host: string): Promise<string[]> {
+    const listed = this.#inHosts(host)
+    return listed.length > 0 ? listed : (await this.#addresses(host, 'hosts')).map(({ address }) => address)
   }
 
   /** Rejects the queries in progress, which would keep the process alive. */
@@ -160,11 +117,40 @@ export class DnsMembers {
     this.#resolver.cancel()
   }
 
+  #inHosts(host: string): string[] {
+    const { hosts, sources } = this.#resolver
+    return isServiceName(host) || turnOfHosts(sources) === 'never' ? [] : addressesInHosts(host, hosts)
+  }
+
+  /** Walks the search list as the C library does. */
+  async #search(): Promise<DnsAnswer> {
+    const { host } = this.#cluster
+    let failure: Error | null = null
+    let isListGivenUp = false
+    for (const [at, name] of fullNamesOf(host, this.#resolver.configuration).entries()) {
+      if (isListGivenUp && name !== host) continue
+      try {
+        const answer = await this.#readName(name)
+        if (answer.members.length > 0) return { ...answer, members: answer.members.toSorted(byId), isFallback: at > 0 }
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException
+        if (code === 'ECANCELLED') throw error
+        failure ??= error as Error
+        // Servers often refuse the names of the search list that are not theirs.
+        if (code !== 'ESERVFAIL' && code !== 'EREFUSED') isListGivenUp = true
+      }
+    }
+    if (failure !== null) throw failure
+    return noAnswer
+  }
+
   async #readName(name: string): Promise<DnsAnswer> {
     let services = await this.#services(name)
+    // A wildcard gives addresses also to the name of a service.
+    if (isServiceName(name)) return this.#answerOf(services)
     if (name.startsWith('_') && services.length > 0) return this.#answerOf(services)
     if (areOurs(services, this.#cluster)) return this.#answerOf(services)
-    const addresses = await this.addressesOf(name)
+    const addresses = await this.#addresses(name)
     // The servers may have begun to answer only now.
     if (services.length === 0 && addresses.length > 0) services = await this.#services(name)
     if (addresses.length === 0 || areOurs(services, this.#cluster)) return this.#answerOf(services)
@@ -172,8 +158,17 @@ export class DnsMembers {
     return { members, ttlMs: ttlMsOf(addresses), hasServices: services.length > 0 }
   }
 
+  /** A node can have one address of each kind, so those of IPv6 count only if there are no others. */
+  async #addresses(name: string, group = name): Promise<RecordWithTtl[]> {
+    const [four, six] = await Promise.all([
+      this.#records(`A ${group}`, this.#resolver.resolve4(name, { ttl: true })),
+      this.#records(`AAAA ${group}`, this.#resolver.resolve6(name, { ttl: true }))
+    ])
+    return four.length > 0 ? four : six
+  }
+
   async #services(name: string): Promise<SrvRecord[]> {
-    const records = await this.#records('resolveSrv', this.#resolver.resolveSrv(name))
+    const records = await this.#records(`SRV ${name}`, this.#resolver.resolveSrv(name))
     return records
       .map(record => ({ ...record, name: record.name.replace(/\.$/, '') }))
       .filter(record => record.port !== 0 && record.name !== '')
@@ -189,22 +184,33 @@ export class DnsMembers {
       address: formatAddress({ host: name, port })
     }))
     // Node.js does not report the TTL of SRV records. Platforms give the addresses of their hosts the same TTL.
-    const ttlMs = await this.addressesOf(services[0]!.name).then(ttlMsOf, () => unknownTtlMs)
+    const ttlMs = await this.#addresses(services[0]!.name, 'hosts').then(ttlMsOf, () => unknownTtlMs)
     return { members, ttlMs, hasServices: true }
   }
 
-  async #records<T>(kind: QueryKind, records: Promise<T[]>): Promise<T[]> {
+  async #records<T>(query: string, records: Promise<T[]>): Promise<T[]> {
+    let found: T[] = []
     try {
-      const found = await records
-      this.#answered.add(kind)
-      return found
+      found = await records
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException
-      if (code === 'ENODATA' || code === 'ENOTFOUND') this.#answered.add(kind)
-      else if (this.#answered.has(kind) || this.#now() - this.#since < this.#failureMs) throw error
-      return []
+      if (code === 'ECANCELLED') throw error
+      // A name of the search list may be too long to exist.
+      if (code !== 'ENODATA' && code !== 'ENOTFOUND' && code !== 'EBADNAME') {
+        const since = this.#failingSince.get(query) ?? this.#now()
+        this.#failingSince.set(query, since)
+        if (this.#now() - since < this.#failureMs) throw error
+        return []
+      }
     }
+    this.#failingSince.set(query, Number.POSITIVE_INFINITY)
+    return found
   }
+}
+
+/** Such as _stretto._tcp.db.example. */
+function isServiceName(name: string): boolean {
+  return /^_[^.]+\._/.test(name)
 }
 
 /** Whether the SRV records of a name without service labels describe the nodes, and not other ports of their hosts. */

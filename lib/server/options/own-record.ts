@@ -4,7 +4,7 @@
 // that is not listed takes the address by which it reaches those that are, and joins them.
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { isIP } from 'node:net'
+import { connect, isIP } from 'node:net'
 import { hostname, networkInterfaces } from 'node:os'
 import { setTimeout as pass } from 'node:timers/promises'
 import { isError } from '../../base/errors.ts'
@@ -43,6 +43,7 @@ export interface OwnRecordSources {
 
 /** A query that takes longer is reported as the reason of the wait. */
 const slowQueryMs = 500
+const connectMsMax = 1_000
 
 /**
  * Calls `waits` with the reason whenever the node has to wait.
@@ -107,8 +108,8 @@ async function listedRecord(
   const local = localAddresses()
   const isHere = async ({ address }: FoundMember): Promise<boolean> => {
     const { host } = parseAddress(address)
-    const records = isIP(host) === 0 ? await dns.addressesOf(host).catch(() => []) : []
-    return records.some(record => local.includes(record.address))
+    const addresses = isIP(host) === 0 ? await dns.addressesOf(host).catch(() => []) : []
+    return addresses.some(each => local.includes(each))
   }
   const verdicts = await Promise.all(members.map(isHere))
   const here = members.filter((_, at) => verdicts[at])
@@ -131,12 +132,27 @@ function mayJoinUnlisted(cluster: DnsCluster, hints: OwnHints, answer: DnsAnswer
   return answer.hasServices ? isCurrent && answer.members.length >= cluster.members : answer.members.length > 0
 }
 
-/** Null if there is no route to the members. */
+/** Null if there is no route to the members, or if they may be no nodes at all. */
 async function unlistedRecord(cluster: DnsCluster, hints: OwnHints, answer: DnsAnswer): Promise<FoundMember | null> {
+  // Until the name has records, a wildcard in the search list may answer. The id and the address are kept for good.
+  if (answer.isFallback && !hints.isHeld && !(await Promise.all(answer.members.map(isListening))).includes(true))
+    return null
   const other = parseAddress(answer.members[0]!.address)
   const given = hints.addresses.map(parseAddress).find(({ host }) => isIP(host) !== 0 && !isWildcard(host))
   const host = given?.host ?? (await addressToward(other))
   return host === null ? null : memberAt(host, answer.hasServices ? (cluster.statedPort ?? other.port) : cluster.port)
+}
+
+async function isListening({ address }: FoundMember): Promise<boolean> {
+  const socket = connect(parseAddress(address))
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(connectMsMax) })
+    return true
+  } catch {
+    return false
+  } finally {
+    socket.destroy()
+  }
 }
 
 /** The address of this machine that the routing table chooses. Connecting a UDP socket sends nothing. */
