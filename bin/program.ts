@@ -1,5 +1,6 @@
 // Runs one command line: parses arguments and environment, executes the command and returns its exit code.
 import { Command, CommanderError, type Option } from 'commander'
+import { shortenQuotations } from '../lib/base/message-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import { closestName } from '../lib/server/options/closest-name.ts'
 import { environmentNameOf } from '../lib/server/options/environment.ts'
@@ -71,7 +72,8 @@ export async function createProgram(streams: Streams, which: string): Promise<Co
     .configureOutput({
       writeOut: streams.out,
       writeErr: streams.err,
-      outputError: (text, write) => write(`stretto: ${oneLine(text.replaceAll(escape, ''))}${dashHint(text)}\n`)
+      outputError: (text, write) =>
+        write(`stretto: ${shortenQuotations(oneLine(text.replaceAll(escape, '')))}${dashHint(text)}\n`)
     })
     .addHelpText(
       'after',

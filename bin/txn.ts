@@ -1,5 +1,4 @@
 // `stretto txn [FILE]`: runs an atomic transaction given as JSON.
-import { readFile } from 'node:fs/promises'
 import type { Command } from 'commander'
 import { parseJson } from '../lib/base/json.ts'
 import { textOf } from '../lib/base/text.ts'
@@ -44,7 +43,7 @@ If all comparisons hold, the operations in "then" run, otherwise those in "else"
 async function runTxn(file: string, options: TxnOptions): Promise<void> {
   await useClient(options, async db => {
     // Not earlier: on a terminal, the password is typed first.
-    const parsedTxn = readTxnJson(parsed(file === '-' ? await readInput(inputBytesMax) : await readFile(file)))
+    const parsedTxn = readTxnJson(parsed(await readInput(inputBytesMax, file === '-' ? undefined : file)))
     const { timings, ...result } = await db
       .txn()
       .if(...parsedTxn.if)

@@ -1,4 +1,5 @@
 // Parses JSON that people write. A repeated name in an object is an error, whereas JSON.parse drops the first value.
+import { quotedLengthMax, shorten } from './message-text.ts'
 
 /** What reads the objects calls itself for each level. */
 const levelsMaxDefault = 100
@@ -16,7 +17,9 @@ export function parseJson(text: string, levelsMax = levelsMaxDefault): unknown {
   const value = parsed(text)
   const name = repeatedName(text, levelsMax)
   if (name === null) return value
-  throw new SyntaxError(`${JSON.stringify(name)} occurs twice in one object: keep one of them`)
+  throw new SyntaxError(
+    `${JSON.stringify(shorten(name, quotedLengthMax))} occurs twice in one object: keep one of them`
+  )
 }
 
 function parsed(text: string): unknown {

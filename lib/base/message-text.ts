@@ -2,7 +2,7 @@
 import { isError } from './errors.ts'
 
 /** Longer keys, names and values are truncated where a message quotes them. */
-const quotedLengthMax = 80
+export const quotedLengthMax = 80
 /** Longer texts of errors are truncated where a message repeats them. */
 const reasonLengthMax = 1000
 
@@ -15,6 +15,23 @@ export function shorten(text: string, lengthMax = reasonLengthMax): string {
 export function quote(text: string): string {
   // oxlint-disable-next-line no-control-regex -- replaces control characters
   return `'${shorten(text, quotedLengthMax).replaceAll(/[\u0000-\u001f\u007f]/g, '?')}'`
+}
+
+/** Paths and addresses are longer than keys, and an operator needs them whole. */
+const quotationLengthMax = 300
+const messageLengthMax = 2000
+
+/**
+ * Truncates the parts of a finished message that are in quotation marks. If the message is still too long, its middle
+ * is left out, because the end says how to correct the input.
+ */
+export function shortenQuotations(message: string): string {
+  if (message.length <= quotationLengthMax) return message
+  const text = message.replaceAll(/(?<!\w)(?:'[^']*'|"[^"]*")/g, quotation =>
+    quotation.length > quotationLengthMax ? shorten(quotation, quotedLengthMax) + quotation[0] : quotation
+  )
+  if (text.length <= messageLengthMax) return text
+  return shorten(text, quotationLengthMax) + text.slice(-quotationLengthMax)
 }
 
 /** Works like `String`, but never throws: a function can throw anything, even an object without a prototype. */

@@ -1,5 +1,6 @@
 // Errors that the user can fix: printed in one line on stderr without a stack trace, exit code 2.
 import { isError, StrettoError } from './errors.ts'
+import { shortenQuotations, stringOfThrown } from './message-text.ts'
 import { optionError, optionText, type TextPart } from './option-text.ts'
 
 /**
@@ -20,7 +21,7 @@ export class UsageError extends Error {
   readonly code: string
 
   constructor(message?: string, options?: { readonly cause?: unknown; readonly code?: string }) {
-    super(message, options)
+    super(message && shortenQuotations(message), options)
     this.code = options?.code ?? 'BAD_REQUEST'
   }
 }
@@ -32,7 +33,7 @@ export function usageError(literals: TemplateStringsArray, ...values: readonly T
 
 /** Returns the message of any thrown value as one line. A value that the message quotes may contain line breaks. */
 export function errorText(error: unknown): string {
-  const text = isError(error) ? error.message : String(error)
+  const text = shortenQuotations(isError(error) ? error.message : stringOfThrown(error))
   if (error instanceof UsageError || error instanceof StrettoError) return text.replaceAll(/\r?\n/g, '\\n')
   return text.split('\n', 1)[0]!
 }

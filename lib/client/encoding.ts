@@ -10,10 +10,12 @@ import {
   pooledBytesMax
 } from '../base/bytes.ts'
 import { type ErrorCode, refuseInput, StrettoError } from '../base/errors.ts'
-import { quote } from '../base/message-text.ts'
+import { quote, shorten, stringOfThrown } from '../base/message-text.ts'
+import { catchRejection, printFailureOf } from '../base/process/guard.ts'
 import type { KeyRange } from '../protocol/kv/fields.ts'
-import { checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
+import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
+import { checkJsonSize } from './json-size.ts'
 import { ownCopy } from './own-copy.ts'
 import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
 
@@ -102,12 +104,30 @@ export function encodeKey(key: Key): Uint8Array {
 
 /** The beginning or end of a range, which unlike a key may be empty. */
 export function encodeBound(key: Key): Uint8Array {
-  let bytes: Uint8Array
-  if (typeof key === 'string') bytes = encodeText(key)
-  else if (isBytes(key)) bytes = copyPooled(key)
-  else refuseInput('a key must be a string or a Uint8Array; for a prefix, use range or deleteRange')
+  if (typeof key !== 'string' && !isBytes(key)) {
+    refuseInput('a key must be a string or a Uint8Array; for a prefix, use range or deleteRange')
+  }
+  checkKeyLength(key.length)
+  const bytes = typeof key === 'string' ? encodeText(key) : copyPooled(key)
   checkSize('key', bytes.length, keyBytesMax)
   return bytes
+}
+
+/** Call it before any work on a key of this many characters or bytes. @throws StrettoError TOO_LARGE */
+export function checkKeyLength(length: number): void {
+  checkLeastSize('key', length, keyBytesMax)
+}
+
+/** Call it before any work on a value of this many characters or bytes. @throws StrettoError TOO_LARGE */
+export function checkValueLength(length: number): void {
+  checkLeastSize('value', length, valueBytesMax)
+}
+
+/** The JSON of a value that is to be stored. @throws StrettoError BAD_REQUEST, TOO_LARGE; TypeError for a cycle */
+export function jsonTextOf(value: unknown): string {
+  checkJsonSize('value', value, valueBytesMax)
+  const text = JSON.stringify(value) as string | undefined
+  return text ?? refuseInput(`the value is ${typeof value}, which JSON cannot represent`)
 }
 
 /** A key as a string with one character for each byte: usable in maps, and sorted like the bytes. */
@@ -130,7 +150,7 @@ export function encodeValue<V>(codec: Codec<V>, value: V): Uint8Array {
     bytes = codec.encode(value)
   } catch (cause) {
     if (cause instanceof StrettoError) throw cause
-    refuseInput(`the value cannot be encoded: ${String(cause).split('\n', 1)[0]}`, { cause })
+    refuseInput(`the value cannot be encoded: ${shorten(stringOfThrown(cause), 200).split('\n', 1)[0]}`, { cause })
   }
   checkSize('value', bytes.length, valueBytesMax)
   return bytes
@@ -143,6 +163,7 @@ export const utf8: Codec<string> = {
         "the value is not a string: for others, set valueEncoding: 'json' or 'bytes' in `connect`, or use sub(prefix, 'json')"
       )
     }
+    checkValueLength(value.length)
     return encodeText(value)
   },
   decode: decodeText
@@ -151,6 +172,7 @@ export const utf8: Codec<string> = {
 export const binary: Codec<Uint8Array> = {
   encode(value) {
     if (!isBytes(value)) refuseInput('the value is not a Uint8Array')
+    checkValueLength(value.length)
     return copyPooled(value)
   },
   decode: ownCopy
@@ -158,11 +180,7 @@ export const binary: Codec<Uint8Array> = {
 
 export const json: ValueCodec = {
   format: 'json',
-  encode(value) {
-    const text = JSON.stringify(value) as string | undefined
-    if (text === undefined) refuseInput(`the value is ${typeof value}, which JSON cannot represent`)
-    return encodeText(text)
-  },
+  encode: value => utf8.encode(jsonTextOf(value)),
   decode: bytes => JSON.parse(decodeText(bytes)) as unknown
 }
 
@@ -212,10 +230,16 @@ export function codecOf(encoding: unknown): ValueCodec {
     // An encoder may use its buffer again for the next value, before this one is sent.
     encode: value => {
       const bytes: unknown = encoding.encode(value)
-      if (isBytes(bytes)) return copyPooled(bytes)
+      if (isBytes(bytes)) return binary.encode(bytes)
+      catchRejection(bytes, printFailureOf('`encode`'))
       refuseInput('`encode` of the value encoding returned no Uint8Array')
     },
-    decode: bytes => encoding.decode(ownCopy(bytes))
+    decode: bytes => {
+      const value = encoding.decode(ownCopy(bytes))
+      // A promise is a value like any other, which the caller may never await.
+      catchRejection(value, printFailureOf('`decode`'))
+      return value
+    }
   }
 }
 

@@ -4,9 +4,11 @@ import { StrettoError } from '../base/errors.ts'
 import { jsonBytes, jsonValue } from '../base/json-bytes.ts'
 import { endedByReturn } from './core/queued-iterator.ts'
 import { resultLostText } from './encoding.ts'
+import { checkJsonSize } from './json-size.ts'
 import type { QueryOptions } from './machine-client.ts'
 import type { ChangeOptions } from './options.ts'
 import type { EventsOptions, PublishedEvent } from './watch/events.ts'
+import { commandBytesMax } from './write/write-batch.ts'
 
 /** The methods of a machine that give the types of its calls: those of `JsonMachine`. */
 interface TypedMachine {
@@ -52,12 +54,12 @@ export function jsonClient<M extends TypedMachine>(client: ByteClient): JsonClie
 export function jsonClient(client: ByteClient): JsonClient<TypedMachine> {
   const calls: JsonClient<TypedMachine> = {
     async propose(command, options) {
-      const result = await client.propose(jsonBytes(command), options)
+      const result = await client.propose(requestBytes('command', command), options)
       const answer = result === null || isBytes(result) ? result : result.answer
       if (answer !== null) return jsonValue(answer)
       throw new StrettoError('SESSION_EXPIRED', `applied, but ${resultLostText}`, { fate: 'unknown' })
     },
-    query: async (question, options) => jsonValue(await client.query(jsonBytes(question), options)),
+    query: async (question, options) => jsonValue(await client.query(requestBytes('question', question), options)),
     events(options) {
       // The subscription begins now, and not with the first `next`.
       const events = client.events(options)[Symbol.asyncIterator]()
@@ -65,6 +67,12 @@ export function jsonClient(client: ByteClient): JsonClient<TypedMachine> {
     }
   }
   return calls
+}
+
+/** @throws StrettoError TOO_LARGE */
+function requestBytes(what: string, value: unknown): Uint8Array {
+  checkJsonSize(what, value, commandBytesMax)
+  return jsonBytes(value)
 }
 
 async function* decodedEvents(

@@ -3,7 +3,7 @@
 import { isBytes } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
 import type { Consistency } from '../protocol/client.ts'
-import { checkSize } from '../protocol/kv/fields.ts'
+import { checkLeastSize, checkSize } from '../protocol/kv/fields.ts'
 import type { AsyncItems } from './core/queued-iterator.ts'
 import type { WithTimings } from './core/timings.ts'
 import { binary, Namespace } from './encoding.ts'
@@ -123,6 +123,7 @@ export class MachineClient extends SessionClient {
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 function bytesOf(value: Uint8Array | string, what: 'command' | 'question'): Uint8Array {
+  if (typeof value === 'string') checkLeastSize(what, value.length, commandBytesMax)
   const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value
   if (!isBytes(bytes)) {
     const hint = `for other values, send JSON.stringify(${what})`

@@ -1,6 +1,7 @@
 // The options of calls, and their validation.
 import { durationMsMax, millisecondsOf } from '../base/duration.ts'
 import { refuseInput } from '../base/errors.ts'
+import { quote } from '../base/message-text.ts'
 import type { ClientTls } from '../network/tls/client-tls.ts'
 import type { Consistency } from '../protocol/client.ts'
 import type { Bounds, Codec, Key } from './encoding.ts'
@@ -269,7 +270,7 @@ export function rejectUnknownOptions(options: object, names: readonly string[]):
   for (const name in options) {
     const value = (options as Readonly<Record<string, unknown>>)[name]
     if (value === undefined) continue
-    if (!names.includes(name)) refuseInput(`unknown option '${name}'; valid options: ${names.join(', ')}`)
+    if (!names.includes(name)) refuseInput(`unknown option ${quote(name)}; valid options: ${names.join(', ')}`)
     const kind = kinds.get(name)
     if (kind !== undefined && !kind.fits(value)) refuseInput(`${name} must be ${kind.name}`)
   }

@@ -1,6 +1,8 @@
 // Typed namespaces: a validator with the Standard Schema interface (zod, valibot, arktype, ...) as a value encoding.
 import { refuseInput } from '../base/errors.ts'
-import { codecOf, json, type ValueCodec } from './encoding.ts'
+import { shorten } from '../base/message-text.ts'
+import { catchRejection } from '../base/process/guard.ts'
+import { codecOf, encodeValue, json, type ValueCodec } from './encoding.ts'
 import { valueDifference } from './value-difference.ts'
 
 /** The Standard Schema interface, version 1: https://standardschema.dev. */
@@ -22,6 +24,8 @@ interface Issue {
 
 /** The most issues that an error message lists. */
 const issuesShown = 5
+/** Validators repeat the value in their messages, and its property names in their paths. */
+const issueLengthMax = 200
 
 /** The codec for a codec, the name of an encoding, or a schema. @throws StrettoError BAD_REQUEST */
 export function codecFor(described: unknown): ValueCodec {
@@ -37,12 +41,12 @@ function checked(schema: StandardSchema): ValueCodec {
     format: 'schema',
     encode(value) {
       const output = validate(schema, value)
-      const bytes = json.encode(output)
+      const bytes = encodeValue(json, output)
       const read = validateNow(schema, json.decode(bytes))
       const fault = read.issues === undefined ? valueDifference(output, read.value) : issuesText(read.issues)
       if (fault === null) return bytes
       refuseInput(
-        `the value could not be read back, since the schema must accept its own output as JSON and leave it unchanged: ${fault}`
+        `the value could not be read back, since the schema must accept its own output as JSON and leave it unchanged: ${shorten(fault, 2 * issueLengthMax)}`
       )
     },
     decode: bytes => validate(schema, json.decode(bytes))
@@ -59,9 +63,8 @@ function validate(schema: StandardSchema, value: unknown): unknown {
 /** @throws StrettoError BAD_REQUEST if the schema is asynchronous */
 function validateNow(schema: StandardSchema, value: unknown): Validated<unknown> {
   const validated = schema['~standard'].validate(value)
-  if (!('then' in validated)) return validated
-  // The call fails in any case: a rejection of this promise needs no handler.
-  Promise.resolve(validated).catch(() => {})
+  // The call fails in any case, so a rejection of the promise needs no report.
+  if (!catchRejection(validated, () => {})) return validated
   refuseInput('the schema validates asynchronously; use one that validates synchronously')
 }
 
@@ -74,7 +77,7 @@ function issuesText(issues: readonly Issue[]): string {
 /** "address.city: expected a string" */
 function issueText({ path = [], message }: Issue): string {
   const names = path.map(part => String(typeof part === 'object' ? part.key : part))
-  return names.length === 0 ? message : `${names.join('.')}: ${message}`
+  return (names.length === 0 ? '' : `${shorten(names.join('.'), issueLengthMax)}: `) + shorten(message, issueLengthMax)
 }
 
 function isSchema(described: unknown): described is StandardSchema {

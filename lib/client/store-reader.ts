@@ -18,7 +18,7 @@ import {
 import { history } from './read/history.ts'
 import { cursorAfter, type Page, rangeAfterCursor } from './read/page.ts'
 import { type Range, type RangeItem, RangeStream } from './read/range.ts'
-import { PendingRead, type ReadKind } from './read/read-queue.ts'
+import { checkReadSize, PendingRead, type ReadKind } from './read/read-queue.ts'
 import { atRevisionOf, emptyRangeSettings, parseRangeOptions, requirementsOf } from './request-options.ts'
 import type { Entry, Reading } from './results.ts'
 import { LiveMirror, type Mirror } from './watch/mirror.ts'
@@ -210,6 +210,7 @@ export class StoreReader<V> {
     for (const key of keys) {
       const encoded = this.storeNamespace.toStoredKey(key)
       bytes += encoded.length + 4
+      checkReadSize(bytes)
       requests.push(packGet(encoded, atRevision))
       texts.push(typeof key === 'string' ? key : undefined)
     }

@@ -7,6 +7,8 @@
 // The reads are in `store-reader.ts` and the writes in `store-writer.ts`. This file adds transactions, leases and
 // coordination. Nodes know nothing of `transact`, locks, semaphores or elections: the client builds them from
 // conditional transactions, leases and watches.
+
+import { quote } from '../base/message-text.ts'
 import { keyBytesMax } from '../protocol/kv/fields.ts'
 import type { Codec, Key, Namespace } from './encoding.ts'
 import { Election } from './lock/election.ts'
@@ -273,7 +275,7 @@ export class Store<V = string, In = V, CounterKey extends Key = Key> extends Sto
       env: context.env,
       kind,
       description: hasRoom ? description : '',
-      name: `${kind} '${name}'`,
+      name: `${kind} ${quote(name)}`,
       store: new Store<Uint8Array>(this.sessionClient, namespace),
       toStoredKey: key => namespace.toStoredKey(key),
       leases,

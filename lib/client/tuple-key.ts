@@ -4,7 +4,7 @@
 // one, and the key of a tuple is a prefix of exactly the keys that continue it. Applications store these keys: the
 // format must never change.
 import { refuseInput } from '../base/errors.ts'
-import { encodeText } from './encoding.ts'
+import { checkKeyLength, encodeText } from './encoding.ts'
 
 type Sortable = string | number | { getTime(): number }
 
@@ -28,8 +28,10 @@ export function tupleKey(...parts: readonly KeyPart[]): string {
   for (const part of parts) {
     const isDescending = typeof part === 'object' && part !== null && 'descending' in part
     const value = isDescending ? part.descending : part
-    if (typeof value === 'string') key += isDescending ? descendingText(value) : ascendingText(value)
-    else key += numberText(isDescending ? -numberOfPart(value) : numberOfPart(value))
+    if (typeof value === 'string') {
+      checkKeyLength(key.length + value.length)
+      key += isDescending ? descendingText(value) : ascendingText(value)
+    } else key += numberText(isDescending ? -numberOfPart(value) : numberOfPart(value))
     key += '#'
   }
   return key

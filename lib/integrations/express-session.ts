@@ -1,8 +1,10 @@
 // A session store for express-session and @fastify/session: all servers share the sessions.
-import { nextTick } from 'node:process'
 import { isDeepStrictEqual } from 'node:util'
 import { type SessionData, Store as SessionStoreBase } from 'express-session'
+import { textOfThrown } from '../base/message-text.ts'
+import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import { cmp, op, type Store } from '../client/client.ts'
+import { jsonTextOf } from '../client/encoding.ts'
 import type { AnyStore } from './any-store.ts'
 import { leaseTtl } from './lease-ttl.ts'
 
@@ -101,7 +103,7 @@ export class SessionStore extends SessionStoreBase {
       const before = this.#stored.get(session.cookie)
       const cookie = this.#toStoredCookie(session)
       if (this.#isEndedBy(cookie, before)) return void (await this.#sessions.delete(id))
-      const value = JSON.stringify({ ...session, cookie })
+      const value = jsonTextOf({ ...session, cookie })
       const ttl = leaseTtl(this.#timeLeft(cookie))
       if (before?.id === id) await this.#replace(id, value, ttl, before.cookie)
       else await this.#sessions.put(id, value, { ttl })
@@ -238,15 +240,14 @@ function attributesOf(cookie: StoredCookie): object {
   return { ...cookie, expires: null, originalMaxAge, browserExpires: Boolean(browserExpiresOf(cookie)) }
 }
 
-/** Calls `callback` outside of the promise: what it throws is not an error of the store. */
+/** Calls `callback` once: what it throws is not an error of the store. */
 function answer<T>(run: () => Promise<T>, callback: Callback<T> = warnOfFailure): void {
-  run().then(
-    result => nextTick(callback, null, result),
-    (error: unknown) => nextTick(callback, error)
-  )
+  const call = (...outcome: Parameters<Callback<T>>): void =>
+    callGuarded(() => callback(...outcome), printFailureOf('a callback of the session store'))
+  run().then(result => call(null, result), call)
 }
 
 /** Stands in for a missing callback: a logout that has failed must not go unnoticed. */
 function warnOfFailure(error: unknown): void {
-  if (error !== null) process.emitWarning(`the session store has failed: ${(error as Error).message}`)
+  if (error !== null) process.emitWarning(`the session store has failed: ${textOfThrown(error)}`)
 }

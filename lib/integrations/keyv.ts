@@ -1,5 +1,9 @@
 // A storage adapter for Keyv.
+
+import { quote } from '../base/message-text.ts'
+import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import { type Store, StrettoError } from '../client/client.ts'
+import { checkKeyLength } from '../client/encoding.ts'
 import type { AnyStore } from './any-store.ts'
 import { isPrivateKey, KeyvEntries, newestOf, withoutTag } from './keyv-entries.ts'
 import { ttlOption } from './lease-ttl.ts'
@@ -77,7 +81,7 @@ export class KeyvStore {
       return await this.#answer(() => Promise.all(keys.map(read)))
     } catch (error) {
       // Keyv itself takes a failed read for an absent key, and reports only failed writes.
-      for (const listener of this.#listeners) listener(error)
+      for (const listener of this.#listeners) callGuarded(() => listener(error), printFailureOf('a listener of Keyv'))
       throw error
     }
   }
@@ -134,6 +138,7 @@ export class KeyvStore {
    */
   #placesOf(given: string | number): [Place, ...Place[]] {
     const name = String(given)
+    checkKeyLength(name.length)
     const place = (namespace: string, at: string) => ({ entries: new KeyvEntries(this.#store, namespace), name: at })
     if (this.#isKeyv5) return [place(this.#namespaceOf(name), name)]
     const [, namespace = '', key = name] = /^(.*?)::(.*)$/s.exec(name) ?? []
@@ -153,7 +158,7 @@ export class KeyvStore {
     const namespaces = [...new Set(this.#namespaces)]
     if (namespaces.length === 1) return new KeyvEntries(this.#store, namespaces[0]!)
     const text =
-      `the namespaces ${namespaces.map(name => `'${name}'`).join(', ')} share one KeyvStore, which cannot tell which ` +
+      `the namespaces ${namespaces.map(quote).join(', ')} share one KeyvStore, which cannot tell which ` +
       'of them to clear or to list: create a KeyvStore for each Keyv'
     // Keyv 5 drops an error of `clear` if it has no listener.
     process.emitWarning(text)

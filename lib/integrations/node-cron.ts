@@ -1,5 +1,6 @@
 // Jobs of node-cron that run once: of all processes that schedule a job, one runs it.
 import type { ScheduledTask, TaskFn, TaskOptions } from 'node-cron'
+import { quote } from '../base/message-text.ts'
 import { type Lock, type Store, StrettoError } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
 import { leaseTtl } from './lease-ttl.ts'
@@ -118,7 +119,7 @@ class Coordinator implements StrettoRunCoordinator {
     this.#locks.delete(key)
     if (lock.signal.aborted) {
       process.emitWarning(
-        `the job '${jobOf(key)}' lost its lock while it ran, so another run may have overlapped with it`
+        `the job ${quote(jobOf(key))} lost its lock while it ran, so another run may have overlapped with it`
       )
     }
     // Does not fail if the cluster is unreachable: the lock then expires.

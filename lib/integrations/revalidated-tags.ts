@@ -4,6 +4,7 @@
 // takes effect on its own instance immediately, and is written again and again until the cluster has stored it.
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { textOfThrown } from '../base/message-text.ts'
 import { type ErrorCode, type Store, StrettoError } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
 import { ThrottledWarnings } from './throttled-warnings.ts'
@@ -170,7 +171,7 @@ export class RevalidatedTags {
       this.#currentUntil = 0
       this.#onFirstOutcome()
       if (error instanceof StrettoError && error.code === 'STOPPED') return
-      if (!this.#isReported) process.emitWarning(`the cache is not used: ${(error as Error).message}`)
+      if (!this.#isReported) process.emitWarning(`the cache is not used: ${textOfThrown(error)}`)
       this.#isReported = true
     }
     await delay(retryMs)

@@ -6,6 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type * as Library from 'socket.io-adapter'
 import type { BroadcastOptions, ClusterMessage, ClusterResponse, Session } from 'socket.io-adapter'
+import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import type { Store } from '../client/client.ts'
 import { leaseTtl } from './lease-ttl.ts'
 import type { MessageChannel, MessageListener } from './message-channel.ts'
@@ -141,9 +142,11 @@ export function defineAdapter(
     override broadcastWithAck(
       packet: ClientPacket,
       options: BroadcastOptions,
-      countClients: (count: number) => void,
-      acknowledge: (...args: unknown[]) => void
+      onCount: (count: number) => void,
+      onAcknowledgement: (...args: unknown[]) => void
     ): void {
+      // Either of them may call the function of the application.
+      const [countClients, acknowledge] = [guarded(onCount), guarded(onAcknowledgement)]
       if (options.flags?.local === true) {
         inMemory.broadcastWithAck.call(this, packet, options, countClients, acknowledge)
         // Socket.IO waits for a count from every instance, even if the others were not asked.
@@ -200,8 +203,8 @@ export function defineAdapter(
     }
 
     override async serverSideEmit(args: unknown[]): Promise<void> {
-      const acknowledge = args.at(-1) as Acknowledge
-      if (typeof acknowledge !== 'function') return super.serverSideEmit(args) as Promise<void>
+      if (typeof args.at(-1) !== 'function') return super.serverSideEmit(args) as Promise<void>
+      const acknowledge = guarded(args.at(-1) as Acknowledge)
       if (this.#introduction !== null) await this.#introduction
       // This works like `fetchSockets`, but the event is sent first so that it keeps its place
       // among the other messages.
@@ -334,6 +337,10 @@ export function defineAdapter(
       void write.then(() => this.#writes.delete(write))
     }
   }
+}
+
+function guarded<Args extends unknown[]>(acknowledge: (...args: Args) => unknown): (...args: Args) => void {
+  return (...args) => callGuarded(() => acknowledge(...args), printFailureOf('an acknowledgement of Socket.IO'))
 }
 
 function encodeOptions({ rooms, except = new Set(), flags = {} }: BroadcastOptions) {

@@ -1,5 +1,5 @@
 // Reports failures that have no caller to throw to as process warnings, without flooding the log during an outage.
-import { isError } from '../base/errors.ts'
+import { textOfThrown } from '../base/message-text.ts'
 
 const intervalMs = 10_000
 
@@ -12,7 +12,7 @@ export class ThrottledWarnings {
    * @param cause an error, or a sentence with the reason
    */
   warn(kind: string, cause: unknown): void {
-    const reason = isError(cause) ? cause.message : String(cause)
+    const reason = textOfThrown(cause)
     const suppressed = this.#suppressed.get(kind)
     if (suppressed === undefined) {
       this.#emit(kind, `${kind}: ${reason}`)

@@ -8,7 +8,7 @@ import { isUtf8 } from 'node:buffer'
 import { isAnyArrayBuffer } from 'node:util/types'
 import { refuseInput } from '../base/errors.ts'
 import { type Entry, op, type Store } from '../client/client.ts'
-import { decodeText, encodeText } from '../client/encoding.ts'
+import { checkValueLength, decodeText, encodeText } from '../client/encoding.ts'
 
 type Kind = 'text' | 'base64' | 'bytes'
 
@@ -65,6 +65,7 @@ export class UnstorageItems {
 }
 
 function encodeItem(value: unknown): [Kind, Uint8Array] {
+  if (typeof value === 'string' || Array.isArray(value)) checkValueLength(value.length)
   if (typeof value === 'string') return ['text', encodeText(value)]
   const bytes = bytesOf(value)
   return bytes.length > base64BytesMax

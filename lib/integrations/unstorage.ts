@@ -1,4 +1,6 @@
 // A driver for unstorage, also for the configuration of Nitro and Nuxt.
+
+import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import { type Client, type ClientOptions, connect, type Store, StrettoError, type Watch } from '../client/client.ts'
 import type { AnyStore } from './any-store.ts'
 import { ttlOption } from './lease-ttl.ts'
@@ -97,13 +99,8 @@ function connectTo({ endpoints, user, password, token, tls, timeout }: DriverOpt
 
 /** Returns when the watch has ended, or its client is closed. */
 async function report(watch: Watch<string>, callback: WatchCallback): Promise<void> {
-  const tell = (event: 'update' | 'remove', key: string): void => {
-    try {
-      callback(event, key)
-    } catch (error) {
-      console.error(error)
-    }
-  }
+  const tell = (event: 'update' | 'remove', key: string): void =>
+    callGuarded(() => callback(event, key), printFailureOf('a watcher of unstorage'))
   /** Keys whose last event was `update`. */
   const updated = new Set<string>()
   /** After a reset, the keys that have not appeared among the current entries yet. */

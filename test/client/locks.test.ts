@@ -196,6 +196,27 @@ void t.test('crashed clients leave the queue when their leases end', async t => 
   t.equal(order.at(-1), fourth.name)
 })
 
+void t.test('the errors of a lock name only causes that the client has seen', async t => {
+  const sim = await new SimClients(4).awaitBootstrap()
+  const [one, two] = (await sim.clients(2)) as [SimClient, SimClient]
+  const revoked = await sim.end(one.db.lock('l'))
+  t.match(await sim.rejection(one.db.lock('l', { wait: 0 })), { message: 'is held by this client' })
+  await sim.end(two.db.leases.revoke((await sim.end(two.db.holders('lock', 'l')))[0]!.leaseId))
+  await sim.rest(5000)
+  t.match(revoked.signal.reason, { code: 'LOCK_LOST', message: 'the lease was revoked or has expired' })
+
+  const closed = await sim.end(one.db.lock('l'))
+  const waiting = two.db.lock('l', { wait: '1s' })
+  await sim.rest(500)
+  sim.cluster.links.cut(
+    [two.name],
+    sim.cluster.nodes.map(({ id }) => id)
+  )
+  await sim.end(one.db.close())
+  t.match(closed.signal.reason, { code: 'LOCK_LOST', message: 'the client is closed' })
+  t.match(await sim.rejection(waiting), { message: /^the lock 'l' was not acquired within 1000 ms$/ })
+})
+
 void t.test('a wait ends by timeout, by signal or at once, and leaves the queue intact', async t => {
   const sim = await new SimClients(4).awaitBootstrap()
   const [one, two, three] = (await sim.clients(3)) as [SimClient, SimClient, SimClient]

@@ -151,6 +151,14 @@ void t.test('an error in the function ends the transaction, and nothing is writt
     fate: 'not-applied',
     message: /conflicts with other writes in \d+ attempts/
   })
+  const slow = db.transact(
+    async tx => {
+      await new Promise<void>(resolve => void sim.cluster.world.after(600, two.processRun, resolve))
+      tx.put('a', 'y')
+    },
+    { timeout: 500 }
+  )
+  t.match(await sim.rejection(slow), { code: 'TIMED_OUT', message: /at attempt 1, after no conflict/ })
   const controller = new AbortController()
   const stuck = db.update(
     'a',

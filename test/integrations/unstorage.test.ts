@@ -79,7 +79,7 @@ t.test('a listener that throws hears of later changes', async t => {
   const storage = createStorage({ driver: strettoDriver({ db: db! }) })
   const fault = new Error('a fault of the application')
   const printed: unknown[] = []
-  t.capture(console, 'error', (error: unknown) => printed.push(error))
+  t.capture(console, 'error', (...parts: unknown[]) => printed.push(parts.at(-1)))
   const second = new Promise(resolve => {
     void storage
       .watch((_, key) => {

@@ -50,7 +50,7 @@ export const locks: readonly Mutant[] = [
     name: 'keeps-a-lock-after-losing-its-lease',
     invariant: 'IF2',
     also: [],
-    patches: [without('lib/client/lock/lease-guard.ts', 'lease.onEnd(() => this.#lose())')],
+    patches: [without('lib/client/lock/lease-guard.ts', 'lease.onEnd(why => this.#lose(why))')],
     by: { faults: ['partition', 'isolate-leader', 'pause', 'delay'] }
   }
 ]

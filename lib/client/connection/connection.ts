@@ -158,7 +158,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   /** Closes the connection if this process was suspended, as serverless functions are: the node may have dropped it. */
   closeIfStopped(now: number): void {
     if (this.welcome !== null && now - this.#checkedAt > silenceCheckMs + stoppedMsMax)
-      this.close('this process was stopped')
+      this.close('this process was stopped or blocked')
   }
 
   /**

@@ -171,7 +171,8 @@ export class Connections implements ConnectionOwner {
     const sleptMs = this.#parts.env.sleptMs?.() ?? 0
     if (sleptMs - this.#sleptMs < sleepMsMin) return
     this.#sleptMs = sleptMs
-    for (const connection of [this.#warm, this.#active]) connection?.close('the computer was asleep')
+    for (const connection of [this.#warm, this.#active])
+      connection?.close('the computer was asleep, or its clock was set')
   }
 
   /**

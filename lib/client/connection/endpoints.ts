@@ -1,6 +1,7 @@
 // The endpoints of nodes: those that the caller gave and those that the cluster reports, each with its own back-off.
 import type { Env } from '../../base/env.ts'
 import { refuseInput } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
 import type { Welcome } from '../../protocol/client.ts'
 
 export const backOffMsMin = 10
@@ -45,7 +46,8 @@ export function parseEndpoint(text: string, given = true, scheme?: 'ws' | 'wss')
   const port = Number(match?.[3])
   if (match === null || port === 0 || port > 65_535) {
     // What can hold a password is not repeated.
-    const shown = text.includes('@') ? 'with a login' : `'${text}'`
+    const shown =
+      typeof text !== 'string' ? `of type ${typeof text}` : text.includes('@') ? 'with a login' : quote(text)
     refuseInput(`invalid endpoint ${shown}; write host:port, such as 127.0.0.1:7001, or wss://host:port`)
   }
   const host = match[2]!

@@ -80,7 +80,7 @@ export class LeaseGuard implements Held {
     this.#lease = lease
     this.key = key
     this.fencingToken = fencingToken
-    lease.onEnd(() => this.#lose())
+    lease.onEnd(why => this.#lose(why))
   }
 
   get signal(): AbortSignal {
@@ -104,9 +104,9 @@ export class LeaseGuard implements Held {
     return this.#lease[Symbol.asyncDispose]()
   }
 
-  #lose(): void {
+  #lose(why: string): void {
     this.#isLost ||= !this.#ended.isAborted
-    this.#end('its lease could not be renewed in time')
+    this.#end(why)
   }
 
   #end(why: string): void {

@@ -52,7 +52,8 @@ export class AutoRenewedLease implements Lease {
   isOfLock = false
   readonly #keeper: LeaseKeeper
   readonly #ended = new LazySignal()
-  #onEnd: (() => void) | null = null
+  #onEnd: ((why: string) => void) | null = null
+  #endText = ''
   /** When the last acknowledged renewal, or the grant, was sent. */
   #sentAt: number
 
@@ -99,13 +100,14 @@ export class AutoRenewedLease implements Lease {
   end(code: ErrorCode, text: string): void {
     if (this.#ended.isAborted) return
     this.#ended.abort(() => new StrettoError(code, text, { fate: 'unknown' }))
-    this.#onEnd?.()
+    this.#endText = text
+    this.#onEnd?.(text)
   }
 
   /** Sets the one listener that is called when `lost` aborts, without the cost of creating a signal. */
-  onEnd(listener: () => void): void {
+  onEnd(listener: (why: string) => void): void {
     this.#onEnd = listener
-    if (this.#ended.isAborted) listener()
+    if (this.#ended.isAborted) listener(this.#endText)
   }
 
   revoke(options: CallOptions = {}): Promise<void> {

@@ -218,9 +218,14 @@ export class Leases implements LeaseKeeper {
     return nowWithSleep(this.#env)
   }
 
+  /** Whether this client renews the lease. @internal */
+  isKept(leaseId: number): boolean {
+    return [...this.#kept].some(({ id }) => id === leaseId)
+  }
+
   /** For the leases of this client: ends one whose time is over. */
   expired(lease: AutoRenewedLease): void {
-    this.#lose(lease, 'it could not be renewed in time')
+    this.#lose(lease, 'could not be renewed in time')
   }
 
   /** For the leases of this client: ends the renewal, then the lease. */
@@ -304,7 +309,7 @@ export class Leases implements LeaseKeeper {
       const terms = { timeout: timeoutMs, signal: this.#closing.signal }
       const ttls = await this.#write<readonly number[]>(command, decodeRenewal, terms)
       for (const [at, lease] of leases.entries()) {
-        if (ttls[at] === -1) this.#lose(lease, 'it has ended')
+        if (ttls[at] === -1) this.#lose(lease, 'was revoked or has expired')
         else if (ttls[at] !== undefined) lease.renewed(sentAt)
       }
       return ttls.length === leases.length
@@ -313,14 +318,14 @@ export class Leases implements LeaseKeeper {
       if (error.code !== 'PERMISSION_DENIED') return false
       // One lease that the user may not renew is enough for the cluster to refuse the command.
       if (leases.length > 1) return this.#renewAll(leases, timeoutMs, 1)
-      this.#lose(leases[0]!, error.message)
+      this.#lose(leases[0]!, `cannot be renewed: ${error.message}`)
       return true
     }
   }
 
   #lose(lease: AutoRenewedLease, why: string): void {
     this.#kept.delete(lease)
-    lease.end('LEASE_NOT_FOUND', `the lease is lost: ${why}`)
+    lease.end('LEASE_NOT_FOUND', `the lease ${why}`)
   }
 
   /** Renewals use a session of their own, so that no other write delays them in the client or in the nodes. */

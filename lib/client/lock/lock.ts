@@ -11,7 +11,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { addAbortListener, removeAbortListener } from '../core/call.ts'
 import type { CallOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
-import { formatHolder, type LockKind, readHolders } from './holder.ts'
+import { formatHolder, type Holder, type LockKind, readHolders } from './holder.ts'
 import { LazySignal } from './lazy-signal.ts'
 import { type AutoRenewedLease, letExpire } from './lease.ts'
 import { type AcquireOptions, type AcquireSettings, type Held, LeaseGuard, parseAcquireOptions } from './lease-guard.ts'
@@ -93,8 +93,12 @@ export async function acquireInQueue(
     if (!(error instanceof StrettoError) || error !== wait.signal.reason || error === signal?.reason) throw error
     // An aborted request writes its own fate into the reason.
     // The wait was not applied, since the revocation deletes its keys.
-    const failure = new StrettoError(error.code, error.message, { fate: 'not-applied' })
-    throw failure.code === 'TIMED_OUT' ? await withHolders(failure, context, lease) : failure
+    const holders = error.code === 'TIMED_OUT' ? await describeHolders(context, lease) : null
+    const text =
+      holders === null
+        ? error.message
+        : `the ${context.name} is still held by ${holders.client} after ${waitMs} ms: ${holders.names}`
+    throw new StrettoError(error.code, text, { fate: 'not-applied' })
   } finally {
     endWait()
   }
@@ -108,12 +112,12 @@ function limitWait(
   waitMs: number,
   user: AbortSignal | undefined
 ): () => void {
-  lease.onEnd(() => wait.abort(() => lockLostError('its lease could not be renewed in time')))
+  lease.onEnd(why => wait.abort(() => lockLostError(why)))
   const onAbort = (): void => wait.abort(() => user?.reason)
   if (user !== undefined) addAbortListener(user, onAbort)
   if (user?.aborted === true) onAbort()
   const late = (): void => {
-    const text = `the ${name} is still held by another client after ${waitMs} ms`
+    const text = `the ${name} was not acquired within ${waitMs} ms`
     wait.abort(() => new StrettoError('TIMED_OUT', text, { fate: 'not-applied' }))
   }
   // A caller that does not wait learns from `acquire` that others hold it.
@@ -124,13 +128,11 @@ function limitWait(
   }
 }
 
-/** Returns the error for a caller that does not wait, when another client holds the lock. */
-export function heldError(context: LockContext, own?: AutoRenewedLease): Promise<StrettoError> {
-  return withHolders(
-    new StrettoError('CONDITION_FAILED', `the ${context.name} is held by another client`),
-    context,
-    own
-  )
+/** Returns the error for a caller that does not wait, when the lock is held. */
+export async function heldError(context: LockContext, own?: AutoRenewedLease): Promise<StrettoError> {
+  const holders = await describeHolders(context, own)
+  const by = holders === null ? '' : ` by ${holders.client}: ${holders.names}`
+  return new StrettoError('CONDITION_FAILED', `the ${context.name} is held${by}`)
 }
 
 /** With more clients in the queue, an error does not name the holder: each of them would read the whole queue. */
@@ -139,22 +141,21 @@ const entriesMax = 1000
 export const holdersMsMax = 500
 const namedMax = 3
 
-/** Adds the names of the current holders to an error. */
-async function withHolders(
-  held: StrettoError,
-  { kind, store }: LockContext,
+/** The current holders, for an error. Null if none is known, as when the cluster does not answer. */
+async function describeHolders(
+  { kind, store, leases }: LockContext,
   own?: AutoRenewedLease
-): Promise<StrettoError> {
-  let names: string[] = []
+): Promise<{ readonly client: string; readonly names: string } | null> {
+  let holders: readonly Holder[] = []
   try {
     const options = { limit: entriesMax, timeout: holdersMsMax, consistency: 'session' } as const
-    const holders = await readHolders(kind, store, options)
-    names = holders.filter(({ leaseId }) => leaseId !== own?.id).map(formatHolder)
+    holders = (await readHolders(kind, store, options)).filter(({ leaseId }) => leaseId !== own?.id)
   } catch (error) {
     if (!(error instanceof StrettoError)) throw error
   }
+  if (holders.length === 0) return null
+  const names = holders.map(formatHolder)
   if (names.length > namedMax) names.splice(namedMax, names.length, `${names.length - namedMax} more`)
-  return names.length === 0
-    ? held
-    : new StrettoError(held.code, `${held.message}: ${names.join('; ')}`, { fate: 'not-applied' })
+  const client = holders.every(({ leaseId }) => leases.isKept(leaseId)) ? 'this client' : 'another client'
+  return { client, names: names.join('; ') }
 }

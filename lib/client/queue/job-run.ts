@@ -1,5 +1,6 @@
 // One attempt at a job: calls the handler, and then completes or releases the claim.
 import { StrettoError } from '../../base/errors.ts'
+import { textOfThrown } from '../../base/message-text.ts'
 import { LazySignal } from '../lock/lazy-signal.ts'
 import { type CallOptions, checkFunction, knownOptions, rejectUnknownOptions } from '../options.ts'
 import type { Transaction } from '../txn/optimistic-txn.ts'
@@ -70,7 +71,9 @@ export class JobRun {
 
   /** The registration may have expired. The handler can still complete the job until another worker releases it. */
   warn(): void {
-    this.#signal.abort(() => claimLostError('the lease of its worker could not be renewed in time'))
+    this.#signal.abort(() =>
+      claimLostError(`the registration of its worker has ended (${textOfThrown(this.registration.lock.signal.reason)})`)
+    )
   }
 
   /** Stops waiting for the handler, and returns the job to the queue without counting a failure. */
@@ -123,12 +126,20 @@ export class JobRun {
   async #complete<T>(body: (tx: Transaction<Uint8Array>) => Promise<T> | T, options: CallOptions): Promise<T> {
     checkFunction(body, 'body')
     rejectUnknownOptions(options, knownOptions.call)
+    // `body` may be fenced out of a lock of its own, which says nothing about the job.
+    let hasReturned = false
+    const run = async (tx: Transaction<Uint8Array>): Promise<T> => {
+      hasReturned = false
+      const result = await body(tx)
+      hasReturned = true
+      return result
+    }
     try {
-      const result = await this.#context.jobs.completeWith(this.#claim, body, options)
+      const result = await this.#context.jobs.completeWith(this.#claim, run, options)
       this.#isCompleted = true
       return result
     } catch (error) {
-      if (!(error instanceof StrettoError && error.code === 'FENCED')) throw error
+      if (!(hasReturned && error instanceof StrettoError && error.code === 'FENCED')) throw error
       throw new StrettoError('FENCED', 'not applied: the job is completed, or has returned to the queue', {
         cause: error
       })

@@ -1,5 +1,7 @@
 // The options of queues and workers, and their validation.
 import { refuseInput } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
+import { callGuarded, catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import {
   type CallOptions,
   checkFunction,
@@ -136,8 +138,9 @@ export function parseWorkerOptions(
   random: (below: number) => number
 ): WorkerSettings {
   rejectUnknownOptions(options, ['concurrency', 'attempts', 'backoff', 'timeout', 'ttl', 'onError'])
+  const name = `queue ${quote(queue)}`
   const print: WorkerSettings['report'] = (error, job) => {
-    console.error('%s', `queue '${queue}'${job === null ? '' : `, job '${job.id}', attempt ${job.attempt}`}:`, error)
+    console.error('%s', `${name}${job === null ? '' : `, job ${quote(job.id)}, attempt ${job.attempt}`}:`, error)
   }
   const { concurrency = 1, attempts = 10, backoff = 1000, timeout, ttl = 30_000, onError = print } = options
   if (parseCount(concurrency, 'concurrency', 1) > concurrencyMax)
@@ -151,14 +154,17 @@ export function parseWorkerOptions(
     timeoutMs: timeout === undefined ? null : parseMs(timeout, 'timeout'),
     retryDelayMs(failures, error) {
       const delay = failures < attempts ? delayOf(failures, error) : null
+      catchRejection(delay, printFailureOf(`\`backoff\` of the ${name}`))
       return delay === null ? null : parseDelay(delay, 'the result of backoff')
     },
     report(error, job) {
-      try {
-        onError(error, job)
-      } catch (failure) {
-        print(failure, job)
+      const printBoth = (failure: unknown): void => {
+        const printFailure = printFailureOf(`\`onError\` of the ${name}`)
+        printFailure(failure)
+        // `onError` may have failed before it has recorded the error.
+        if (failure !== error) callGuarded(() => print(error, job), printFailure)
       }
+      callGuarded(() => onError(error, job), printBoth)
     }
   }
 }

@@ -1,5 +1,6 @@
 // What the parts of a worker share: its queue, its settings, and how it deals with errors of the cluster.
 import { StrettoError } from '../../base/errors.ts'
+import { stringOfThrown } from '../../base/message-text.ts'
 import type { Claim, JobTable, Release } from './job-table.ts'
 import type { WorkerSettings } from './queue-options.ts'
 import { Wakeup } from './wakeup.ts'
@@ -41,24 +42,15 @@ export class WorkerContext {
   /** Decides what becomes of a job whose attempt has failed. */
   releaseAfter(claim: Claim, error: unknown): Release {
     try {
-      return { error: textOfFailure(error), delayMs: this.settings.retryDelayMs(claim.record.failures + 1, error) }
+      return { error: stringOfThrown(error), delayMs: this.settings.retryDelayMs(claim.record.failures + 1, error) }
     } catch (fault) {
       // A dead job is kept, and can be retried once the function is corrected.
       this.reportAttempt(claim, fault)
-      return { error: `${textOfFailure(error)}; then backoff failed: ${textOfFailure(fault)}`, delayMs: null }
+      return { error: `${stringOfThrown(error)}; then backoff failed: ${stringOfThrown(fault)}`, delayMs: null }
     }
   }
 }
 
 export function claimLostError(why: string): StrettoError {
   return new StrettoError('LOCK_LOST', `the claim on the job is lost: ${why}`)
-}
-
-/** A handler can throw anything, even an object that cannot be converted to a string. */
-function textOfFailure(error: unknown): string {
-  try {
-    return String(error)
-  } catch {
-    return 'an error without a description'
-  }
 }

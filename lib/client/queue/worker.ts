@@ -140,7 +140,7 @@ export class RunningWorker<V> implements QueueWorker, Slots {
 
   /** It counts as a failure, so that a job which crashes its process ends as a dead job. */
   async #releaseAbandoned(claim: Claim): Promise<void> {
-    const error = claimLostError('its worker died, was paused, or could not reach the cluster for longer than its ttl')
+    const error = claimLostError('its worker died, was closed, or was paused or cut off for longer than its ttl')
     // All workers try this, and only the one that succeeds reports it.
     if (await this.#context.jobs.release(claim, this.#context.releaseAfter(claim, error)))
       this.#context.reportAttempt(claim, error)

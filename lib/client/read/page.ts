@@ -2,7 +2,7 @@
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
-import { boundAfter, encodeKey, fromBinaryString, type Namespace, toBinaryString } from '../encoding.ts'
+import { boundAfter, checkKeyLength, encodeKey, fromBinaryString, type Namespace, toBinaryString } from '../encoding.ts'
 import type { Entry } from '../results.ts'
 
 /** The result of `page`. */
@@ -30,6 +30,7 @@ export function rangeAfterCursor(
   reverse: boolean,
   namespace: Namespace
 ): KeyRange {
+  if (typeof cursor === 'string') checkKeyLength(Math.floor(cursor.length * 0.75))
   if (typeof cursor !== 'string' || !/^[\w-]+$/.test(cursor) || cursor.length % 4 === 1) {
     refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
   }

@@ -32,6 +32,16 @@ const requestBytesMax = clientMessageBytesMax - 1024
 /** With the smallest keys, a request has less than this times the bytes that are counted. */
 const smallKeyFactor = 4
 
+/** Call it while the keys of a read are encoded, with their bytes so far. @throws StrettoError TOO_LARGE */
+export function checkReadSize(bytes: number): void {
+  if (bytes > requestBytesMax) throw tooManyKeysError()
+}
+
+function tooManyKeysError(): StrettoError {
+  const text = `the keys take more than ${requestBytesMax} bytes; read fewer of them with one call`
+  return new StrettoError('TOO_LARGE', text)
+}
+
 /** The consistency and deadline of a read. */
 export interface ReadRequirements {
   readonly consistency: Consistency
@@ -255,12 +265,7 @@ export class ReadQueue {
   add(read: PendingRead, requirements: ReadRequirements): void {
     const { bytes } = read
     if (bytes > requestBytesMax / smallKeyFactor && pack(read.requests).length > requestBytesMax) {
-      read.fail(
-        new StrettoError(
-          'TOO_LARGE',
-          `the keys take more than ${requestBytesMax} bytes; read fewer of them with one call`
-        )
-      )
+      read.fail(tooManyKeysError())
       return
     }
     if (this.#bytes + bytes > readsBytesMax) {

@@ -1,4 +1,6 @@
 // Encodes transactions, checks their size, and decodes their responses.
+
+import { isBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import {
   type PackedComparison,
@@ -8,10 +10,11 @@ import {
   txnRangesMax,
   txnStepsMax
 } from '../../protocol/kv/commands.ts'
-import type { KeyRange } from '../../protocol/kv/fields.ts'
+import { checkLeastSize, type KeyRange } from '../../protocol/kv/fields.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Namespace } from '../encoding.ts'
 import { numberOf, readPackedList } from '../results.ts'
+import { commandBytesMax } from '../write/write-batch.ts'
 
 export interface PackableCompare {
   pack(namespace: Namespace): PackedComparison | PackedComparison[]
@@ -39,6 +42,9 @@ export interface TxnAnswer {
   readonly responses: readonly unknown[]
 }
 
+/** The header of an array, the number of the operation, and the length of a key. */
+const stepBytesMin = 4
+
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function packTxn(
   { compares, onTrue, onFalse }: TxnParts,
@@ -46,12 +52,33 @@ export function packTxn(
   depth = txnDepthMax
 ): TxnCommand {
   if (depth === 0) refuseInput(`transactions are nested more than ${txnDepthMax} levels deep`)
+  // Many steps may share one large value or one nested transaction, so the size is checked after each of them.
+  let bytes = 0
+  const counted = <Step extends TxnOperation | PackedComparison>(step: Step): Step => {
+    checkTxnSize((bytes += leastBytesOf(step)))
+    return step
+  }
   return {
     op: 'txn',
-    compares: compares.flatMap(each => each.pack(namespace)),
-    onTrue: onTrue.map(each => each.pack(namespace, depth - 1)),
-    onFalse: onFalse.map(each => each.pack(namespace, depth - 1))
+    compares: compares.flatMap(each => [each.pack(namespace)].flat().map(counted)),
+    onTrue: onTrue.map(each => counted(each.pack(namespace, depth - 1))),
+    onFalse: onFalse.map(each => counted(each.pack(namespace, depth - 1)))
   }
+}
+
+/** Call it while a transaction is built, with a lower bound of its bytes so far. @throws StrettoError TOO_LARGE */
+export function checkTxnSize(leastBytes: number): void {
+  checkLeastSize('transaction', leastBytes, commandBytesMax)
+}
+
+/** A lower bound of the bytes of a step in a command: its keys and values, and those of its nested steps. */
+export function leastBytesOf(step: TxnOperation | PackedComparison): number {
+  let bytes = stepBytesMin
+  for (const field of Object.values(step)) {
+    if (isBytes(field)) bytes += field.length
+    else if (Array.isArray(field)) for (const nested of field) bytes += leastBytesOf(nested)
+  }
+  return bytes
 }
 
 /** A transaction without comparisons, which runs the operations as one. */

@@ -40,7 +40,7 @@ export async function runOptimisticTxn<V, In, T>(
       } finally {
         attempt.over = true
       }
-      await attempts.rest(attempt.firstRead)
+      await attempts.rest(attempt.firstRead, !attempt.snapshotUnavailable)
     }
   } finally {
     attempts.end()

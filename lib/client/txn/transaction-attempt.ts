@@ -7,6 +7,7 @@
 
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { txnDepthMax } from '../../protocol/kv/commands.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import { boundAfter, fromBinaryString, type Key, type Namespace, toBinaryString } from '../encoding.ts'
 import {
@@ -17,6 +18,7 @@ import {
   rejectUnknownOptions,
   type TransactRangeOptions
 } from '../options.ts'
+import { checkReadSize } from '../read/read-queue.ts'
 import { leaseOf } from '../request-options.ts'
 import { reservedRangeOf } from '../reserved-keys.ts'
 import { type Entry, withKeyBytes } from '../results.ts'
@@ -24,7 +26,7 @@ import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, rawNamespace, readAll, readSnapshot, snapshotRequirements } from '../store-requests.ts'
 import type { OptimisticRetry } from '../write/optimistic-retry.ts'
 import { Comparison } from './comparisons.ts'
-import type { PackableOp } from './encode-txn.ts'
+import { checkTxnSize, leastBytesOf, type PackableOp } from './encode-txn.ts'
 import { type Op, op } from './operations.ts'
 import { sendTxn } from './send-txn.ts'
 
@@ -55,6 +57,8 @@ export class TransactionAttempt {
   readonly #ranges: RangeRead[] = []
   readonly #written = new Map<string, Written>()
   readonly #included = new Map<string, PackableOp>()
+  /** A lower bound of the size of the commit. */
+  #bytes = 0
 
   constructor(session: SessionClient, attempts: OptimisticRetry) {
     this.#client = session
@@ -68,7 +72,12 @@ export class TransactionAttempt {
 
   async get(namespace: Namespace, keys: readonly Key[]): Promise<(Entry<unknown> | null)[]> {
     this.#refuseIfOver()
-    const names = keys.map(key => toBinaryString(namespace.toStoredKey(key)))
+    let bytes = 0
+    const names = keys.map(key => {
+      const name = toBinaryString(namespace.toStoredKey(key))
+      checkReadSize((bytes += name.length))
+      return name
+    })
     // A read returns the writes before its call, not those that follow while it waits.
     const own = names.map(name => this.#written.get(name))
     const stored = new Map<string, RawEntry | null>()
@@ -131,15 +140,21 @@ export class TransactionAttempt {
     this.#refuseIfOver()
     rejectUnknownOptions(options, knownOptions.lease)
     leaseOf(options)
-    this.#written.set(toBinaryString(namespace.toWrittenKey(key)), {
-      value: namespace.value(value),
-      options
-    })
+    this.#write(namespace.toWrittenKey(key), { value: namespace.value(value), options })
   }
 
   delete(namespace: Namespace, key: Key): void {
     this.#refuseIfOver()
-    this.#written.set(toBinaryString(namespace.toStoredKey(key)), { value: null, options: {} })
+    this.#write(namespace.toStoredKey(key), { value: null, options: {} })
+  }
+
+  /** A write that exceeds the limit is kept, so that the commit fails even if the function catches the error. */
+  #write(key: Uint8Array, written: Written): void {
+    const name = toBinaryString(key)
+    const before = this.#written.get(name)
+    this.#written.set(name, written)
+    this.#bytes += (written.value?.length ?? 0) + (before === undefined ? key.length : -(before.value?.length ?? 0))
+    checkTxnSize(this.#bytes)
   }
 
   /**
@@ -149,8 +164,10 @@ export class TransactionAttempt {
   include(namespace: Namespace, key: Key, operation: Op): void {
     this.#refuseIfOver()
     const name = toBinaryString(namespace.toStoredKey(key))
-    if (!this.#included.has(name))
-      this.#included.set(name, { pack: (_, depth) => operation.pack(namespace, depth), read: () => null })
+    if (this.#included.has(name)) return
+    const packed = operation.pack(namespace, txnDepthMax - 1)
+    this.#included.set(name, { pack: () => packed, read: () => null })
+    checkTxnSize((this.#bytes += leastBytesOf(packed)))
   }
 
   /** False after a conflict with another write. */

@@ -1,6 +1,7 @@
 // A local copy of a key range, in key order. A watch keeps it up to date, also across reconnects and compacted history.
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
+import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { encodeText } from '../encoding.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from './watch.ts'
@@ -28,7 +29,7 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
   /** The entries whose keys begin with `prefix`, in key order. The iterator is invalid once the copy has changed. */
   entries(prefix?: string): IterableIterator<Entry<V>>
   /**
-   * Calls `listener` after each change of the copy. If `listener` throws, the mirror stops.
+   * Calls `listener` after each change of the copy. If `listener` throws or rejects, the mirror stops.
    *
    * @example
    * config.on('change', changes => console.log(changes))
@@ -112,8 +113,8 @@ export class LiveMirror<V> implements Mirror<V> {
     else {
       const onError = listener as MirrorErrorListener
       this.#errorListeners.add(onError)
-      for (const error of this.#undecodable.values()) onError(error)
-      if (this.failure !== null) onError(this.failure)
+      for (const error of this.#undecodable.values()) report([onError], error)
+      if (this.failure !== null) report([onError], this.failure)
     }
     return this
   }
@@ -148,12 +149,24 @@ export class LiveMirror<V> implements Mirror<V> {
     try {
       for await (const batch of this.#watch) this.#take(batch)
     } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  #fail(error: unknown): void {
+    if (this.failure === null) {
       this.failure = error
       // A caller that aborts the mirror ends it on purpose, as with `close`.
       this.#hasFailed = this.#signal?.aborted !== true
-      await this.close()
-      for (const listener of this.#errorListeners) listener(error)
+      void this.close()
     }
+    report(this.#errorListeners, error)
+  }
+
+  /** Without a listener for errors, an application that only listens to changes would never learn why they end. */
+  readonly #listenerFailed = (error: unknown): void => {
+    if (this.#errorListeners.size === 0) printFailure(error)
+    this.#fail(error)
   }
 
   #take({ revision, changes, reset, synced }: Batch<V>): void {
@@ -171,7 +184,7 @@ export class LiveMirror<V> implements Mirror<V> {
     this.#undecodable.delete(key)
     if (change.type === 'put' || change.undecodable === undefined) return
     this.#undecodable.set(key, change.undecodable)
-    for (const listener of this.#errorListeners) listener(change.undecodable)
+    report(this.#errorListeners, change.undecodable)
   }
 
   #change(revision: number, changes: readonly Change<V>[]): void {
@@ -180,7 +193,8 @@ export class LiveMirror<V> implements Mirror<V> {
       if (type === 'put') this.#put(entry)
       else this.#delete(nameOf(entry))
     }
-    if (changes.length > 0) for (const listener of this.#listeners) listener(changes, revision)
+    if (changes.length === 0) return
+    for (const listener of this.#listeners) callGuarded(() => listener(changes, revision), this.#listenerFailed)
   }
 
   /** All current entries have arrived: replaces the copy, and reports missing entries as deleted. */
@@ -206,6 +220,14 @@ export class LiveMirror<V> implements Mirror<V> {
   #delete(key: string): void {
     if (this.#entries.delete(key)) this.#keys.splice(lowerBound(this.#keys, key), 1)
   }
+}
+
+function printFailure(error: unknown): void {
+  printFailureOf('a listener of a mirror')(error)
+}
+
+function report(listeners: Iterable<MirrorErrorListener>, error: unknown): void {
+  for (const listener of listeners) callGuarded(() => listener(error), printFailure)
 }
 
 function deletionOf({ key, keyBytes }: Entry<unknown>, modRevision: number): Change<never> {

@@ -1,7 +1,7 @@
 // Error messages for commands that the state machine rejected, with the key, lease or limit concerned.
 import { isBytes } from '../../base/bytes.ts'
 import type { ErrorCode } from '../../base/errors.ts'
-import { quote } from '../../base/message-text.ts'
+import { quote, shorten } from '../../base/message-text.ts'
 import { commandOp, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
@@ -79,7 +79,7 @@ function fencedText(fields: readonly MsgpackValue[]): string {
 export function lostFenceText(key: MsgpackValue | undefined, token: MsgpackValue | undefined): string {
   // The keys of locks, semaphores and elections begin with their kind and name.
   const [, kind, name] = textOf(key).split('\0')
-  const held = kind === undefined || name === undefined ? shown(key) : `the ${kind} '${name}'`
+  const held = kind === undefined || name === undefined ? shown(key) : `the ${shorten(kind, 20)} ${quote(name)}`
   return `${held} is no longer held with fencing token ${String(token)}`
 }
 

@@ -22,7 +22,8 @@ export class OptimisticRetry {
   readonly #client: RetryingClient
   readonly #deadline: number
   readonly #signal: AbortSignal | undefined
-  #failed = 0
+  #attempt = 1
+  #conflicts = 0
   #rests = 0
   #hasEnded = false
   /** The key that this change has a turn for, see `Contention`; null before the first conflict. */
@@ -68,14 +69,16 @@ export class OptimisticRetry {
   /**
    * Waits after an attempt that failed because of a key: until other changes of this client have had their turn, and
    * after conflicts with other clients longer each time, with a random part.
+   * @param isConflict - False if the attempt has failed for another reason than a write.
    * @throws StrettoError TIMED_OUT if the deadline would pass during the wait; the reason of the signal
    */
-  async rest(key: string): Promise<void> {
+  async rest(key: string, isConflict = true): Promise<void> {
     const { contention, context } = this.#client
     const { env } = context
     const former = this.#contendedKey
     this.#contendedKey = null
-    this.#failed++
+    this.#attempt++
+    if (isConflict) this.#conflicts++
     const turn = contention.enter(
       key,
       former === key ? 'retrying' : 'waiting',
@@ -104,7 +107,9 @@ export class OptimisticRetry {
   }
 
   #late(): StrettoError {
-    return timeoutError('not-applied', `conflicts with other writes in ${this.#failed} attempts`)
+    const conflicts =
+      this.#conflicts === 0 ? 'no conflict' : `conflicts with other writes in ${this.#conflicts} attempts`
+    return timeoutError('not-applied', `the time ran out at attempt ${this.#attempt}, after ${conflicts}`)
   }
 }
 

@@ -189,7 +189,7 @@ export function readPermission([kinds, from, to]: readonly MsgpackValue[]): Perm
 /** @throws StrettoError BAD_REQUEST for anything but a name of a user, role or token */
 export function readName(value: MsgpackValue | undefined): string {
   // A colon ends the name in an Authorization header.
-  if (typeof value === 'string' && /^[^\s:\p{C}]+$/u.test(value) && value.length <= nameBytesMax) return value
+  if (typeof value === 'string' && value.length <= nameBytesMax && /^[^\s:\p{C}]+$/u.test(value)) return value
   const rule = `1 to ${nameBytesMax} characters without spaces, colons and control characters`
   refuseInput(`invalid name; write ${rule}`)
 }
@@ -197,9 +197,11 @@ export function readName(value: MsgpackValue | undefined): string {
 /** @throws StrettoError BAD_REQUEST */
 export function readPassword(value: unknown): string {
   if (typeof value !== 'string') refuseInput('the password must be a string, or null for none')
+  const rule = `a password must have 1 to ${passwordBytesMax} bytes`
+  if (value.length > 2 * passwordBytesMax) refuseInput(rule)
   const { length } = new TextEncoder().encode(value)
   if (length >= 1 && length <= passwordBytesMax) return value
-  refuseInput(`a password must have 1 to ${passwordBytesMax} bytes; this one has ${length}`)
+  refuseInput(`${rule}; this one has ${length}`)
 }
 
 function readPasswordHash(value: MsgpackValue): Uint8Array | null {

@@ -19,6 +19,15 @@ export function checkSize(what: string, length: number, most: number): void {
   if (length > most) throw new StrettoError('TOO_LARGE', `the ${what} has ${length} bytes; the limit is ${most}`)
 }
 
+/** A value of up to this many times its limit is encoded, so that `checkSize` can name its exact size. */
+export const leastSizeFactor = 2
+
+/** Refuses a value by a lower bound of its size, before it is encoded or copied. @throws StrettoError TOO_LARGE */
+export function checkLeastSize(what: string, leastLength: number, most: number): void {
+  if (leastLength > leastSizeFactor * most)
+    throw new StrettoError('TOO_LARGE', `the ${what} has at least ${leastLength} bytes; the limit is ${most}`)
+}
+
 /** Returns the value as an array; `fault` describes the error if it is not one. @throws StrettoError BAD_REQUEST */
 export function readList(value: MsgpackValue | undefined, fault: string): readonly MsgpackValue[] {
   if (!Array.isArray(value)) throw malformedError(fault)

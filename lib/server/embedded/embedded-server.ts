@@ -4,7 +4,9 @@ import cluster from 'node:cluster'
 import type { Server } from 'node:http'
 import { StrettoError } from '../../base/errors.ts'
 import { respell } from '../../base/option-text.ts'
+import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
+import { checkFunction } from '../../client/options.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import { closeSoon } from '../clients/own-node-net.ts'
@@ -72,11 +74,14 @@ export class EmbeddedServer implements AsyncDisposable {
    * store.on('ended', error => console.error('the node has stopped', error))
    */
   on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): this {
+    checkFunction(listener, 'listener')
+    const call = (fact: unknown): void =>
+      callGuarded(() => (listener as (fact: unknown) => unknown)(fact), printFailureOf(`a listener of '${event}'`))
     if (event !== 'ended') {
-      this.#server.on(event, listener)
+      this.#server.on(event, call)
       return this
     }
-    const ended: ServerEvents['ended'] = error => (listener as ServerEvents['ended'])(respell(error, asProperty))
+    const ended: ServerEvents['ended'] = error => call(respell(error, asProperty))
     this.#endListeners.push(ended)
     this.#server.on('ended', ended)
     return this

@@ -7,6 +7,7 @@ import type { AsyncItems } from '../../client/core/queued-iterator.ts'
 import { MachineClient, type Proposed, type QueryOptions } from '../../client/machine-client.ts'
 import { type ChangeOptions, parseMs } from '../../client/options.ts'
 import type { EventsOptions, PublishedEvent } from '../../client/watch/events.ts'
+import { commandBytesMax } from '../../client/write/write-batch.ts'
 import { usersWithToken } from '../auth/shared-token.ts'
 import { clientPartsOf, linksInMemory, otherEndpoints } from '../clients/own-node-net.ts'
 import { NodeServer } from '../server.ts'
@@ -110,7 +111,8 @@ export class EmbeddedNode extends EmbeddedServer {
    */
   propose(command: Uint8Array | string, options?: ChangeOptions): Promise<Proposed> {
     // The caller may use the buffer again before the command is sent.
-    return this.#client.propose(isBytes(command) ? new Uint8Array(command) : command, options)
+    const isCopied = isBytes(command) && command.length <= commandBytesMax
+    return this.#client.propose(isCopied ? new Uint8Array(command) : command, options)
   }
 
   /**

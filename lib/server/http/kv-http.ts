@@ -1,6 +1,7 @@
 // The key-value API over plain HTTP: GET, PUT and DELETE of /v1/kv/KEY.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type ErrorCode, StrettoError } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
 import type { RequestMemory } from '../../base/request-memory.ts'
 import { type Consistency, consistencies } from '../../protocol/client.ts'
@@ -82,7 +83,7 @@ async function answer(request: IncomingMessage, caller: Caller | null, { kv, log
   }
   const { 'content-encoding': encoding = 'identity' } = request.headers
   if (method === 'PUT' && encoding.toLowerCase() !== 'identity') {
-    const error = `content-encoding '${encoding}' is not supported: send the value as it is`
+    const error = `content-encoding ${quote(encoding)} is not supported: send the value as it is`
     return { status: 415, headers: { 'accept-encoding': 'identity' }, body: { error } }
   }
   const asked = parseRequest(method, request.url ?? '')

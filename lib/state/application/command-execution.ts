@@ -9,6 +9,7 @@ import type { Done, Env } from '../../base/env.ts'
 import { numberOfCode, StrettoError } from '../../base/errors.ts'
 import { soon } from '../../base/follow-ups.ts'
 import { textOfThrown } from '../../base/message-text.ts'
+import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import type { Outcome } from '../../protocol/command-result.ts'
 import { unpack } from '../../protocol/msgpack.ts'
 import { commandOffset } from '../../protocol/record.ts'
@@ -237,9 +238,9 @@ export function checkCommands(commands: Uint8Array, count: number): StrettoError
   return new StrettoError('BAD_REQUEST', 'commands that are not one array of byte strings')
 }
 
-/** What is wrong with the value that a method of a machine has returned. */
+/** What is wrong with the value that a method of a machine has returned. The rejection of a promise is printed. */
 export function invalidText(method: 'apply' | 'query' | 'save', value: unknown): string {
-  const isAsync = typeof value === 'object' && value !== null && 'then' in value
+  const isAsync = catchRejection(value, printFailureOf(`${method} of the state machine`))
   const found = isAsync ? 'a promise: it must answer at once, and' : `a value of type ${typeof value}: it must`
   const nothing = method === 'apply' ? ', or nothing' : ''
   return `${method} of the state machine returned ${found} return bytes, such as Buffer.from(JSON.stringify(value))${nothing}`

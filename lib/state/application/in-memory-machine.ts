@@ -14,10 +14,10 @@
 //   16  u64  revision
 //   24  u32  length of the sidecar
 //   28       the sidecar, then the saved state of the machine
-import { assert } from '../../base/assert.ts'
-import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
+import { AssertionError, assert } from '../../base/assert.ts'
+import { isBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { isError, StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
@@ -30,6 +30,7 @@ import {
   type CommandContext,
   CommandExecution,
   checkCommands,
+  invalidText,
   type QueryContext
 } from './command-execution.ts'
 import { InMemorySnapshotSink, InMemorySnapshotSource, type SavedMachine } from './in-memory-snapshot.ts'
@@ -177,16 +178,21 @@ class MemoryMachineAdapter implements StateMachine {
   }
 
   /** Saves the state. `newerForm` is the version of its form if that is above `active`; otherwise 0. */
-  #save(active: number): { readonly saved: Uint8Array; readonly newerForm: number } {
+  #save(active: number): { readonly saved: Uint8Array; readonly newerForm: number } | Error {
     assert(this.#unsupported === null, 'a state that was not loaded is not saved')
     let form = this.#machine.version ?? 1
-    const saved = this.#machine.save({
-      get version() {
-        form = active
-        return active
-      }
-    })
-    return { saved, newerForm: form > active ? form : 0 }
+    try {
+      const saved = this.#machine.save({
+        get version() {
+          form = active
+          return active
+        }
+      })
+      if (!isBytes(saved)) return new AssertionError(invalidText('save', saved))
+      return { saved, newerForm: form > active ? form : 0 }
+    } catch (cause) {
+      return isError(cause) ? cause : new Error(`the machine cannot save its state: ${textOfThrown(cause)}`, { cause })
+    }
   }
 
   check(commands: Uint8Array, count: number): StrettoError | null {
@@ -209,7 +215,9 @@ class MemoryMachineAdapter implements StateMachine {
 
   flush(upTo: LogId, sidecar: Uint8Array, done: Done): void {
     const begun = this.#env.now()
-    const { saved, newerForm } = this.#save(machineVersionIn(sidecar))
+    const result = this.#save(machineVersionIn(sidecar))
+    if (isError(result)) return this.#env.defer(() => done(result))
+    const { saved, newerForm } = result
     this.#flushPauseMs = restsPerSave * (this.#env.now() - begun)
     const state = saved.length > copiedBytesMax ? saved : new Uint8Array(saved)
     const bytes = new Uint8Array(headBytes + sidecar.length)

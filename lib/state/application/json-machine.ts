@@ -1,5 +1,6 @@
 // A state machine whose commands, answers, events and state are JSON values instead of bytes.
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
+import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import type { CommandContext, QueryContext } from './command-execution.ts'
 import { type MemoryMachine, newestForm, type StateContext } from './in-memory-machine.ts'
 
@@ -49,10 +50,19 @@ function wrap(machine: JsonMachine): MemoryMachine {
     },
     apply: (command, context) => {
       const publish = (event: unknown): void => context.publish(jsonBytes(event))
-      return jsonBytes(machine.apply(jsonValue(command), { ...context, publish }))
+      const result = machine.apply(jsonValue(command), { ...context, publish })
+      // Logs of earlier releases may have commands that an async `apply` has executed, so it cannot be refused.
+      catchRejection(result, printFailureOf('apply of the state machine'))
+      return jsonBytes(result)
     },
-    query: (question, context) => jsonBytes(machine.query(jsonValue(question), context)),
-    save: (context = newestForm(machine)) => jsonBytes(machine.save(context)),
+    query: (question, context) => resultBytes('query', machine.query(jsonValue(question), context)),
+    save: (context = newestForm(machine)) => resultBytes('save', machine.save(context)),
     load: (state, context = newestForm(machine)) => machine.load(jsonValue(state), context)
   }
+}
+
+/** The JSON of a promise is `{}`, which would replace the answer or the whole state. */
+function resultBytes(method: 'query' | 'save', result: unknown): Uint8Array {
+  if (!catchRejection(result, printFailureOf(`${method} of the state machine`))) return jsonBytes(result)
+  throw new TypeError(`${method} of the state machine returned a promise: it must answer at once`)
 }

@@ -1,0 +1,42 @@
+// Refuses a value whose JSON would be far too large, before `JSON.stringify` spends time and memory on it.
+//
+// A small object can have a huge JSON: a sparse array, a Buffer, or an object that is referred to many times. The
+// engine ends the process if it runs out of memory for that, so the size cannot be checked afterwards.
+import { checkLeastSize, leastSizeFactor } from '../protocol/kv/fields.ts'
+
+/** Deeper levels are not counted, so that only `JSON.stringify` decides which depth is too great. */
+const depthMax = 500
+
+/** Visits at most a few times `most` items, however large the value is. @throws StrettoError TOO_LARGE */
+export function checkJsonSize(what: string, value: unknown, most: number): void {
+  checkLeastSize(what, leastLengthOf(value, leastSizeFactor * most, []), most)
+}
+
+/**
+ * A lower bound of the length of the JSON. The count ends as soon as it exceeds `room`. It is NaN at a cycle, where
+ * `JSON.stringify` stops with an error that names it.
+ */
+function leastLengthOf(value: unknown, room: number, ancestors: object[]): number {
+  if (typeof value === 'string') return value.length
+  if (typeof value !== 'object' || value === null || ancestors.length === depthMax) return 0
+  const record = value as Readonly<Record<string, unknown>>
+  if (ArrayBuffer.isView(value)) return Number(record['length'] ?? 0)
+  if (typeof record['toJSON'] === 'function') return 0
+  if (ancestors.includes(value)) return Number.NaN
+  ancestors.push(value)
+  let length = 0
+  if (Array.isArray(value)) {
+    length = value.length
+    for (let at = 0; at < value.length && length <= room; at++)
+      length += leastLengthOf(value[at], room - length, ancestors)
+  } else {
+    for (const name in record) {
+      if (!(length <= room)) break
+      // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 removes this form of the check from a `for in` loop
+      const item = Object.prototype.hasOwnProperty.call(record, name) ? record[name] : undefined
+      length += item === undefined ? 1 : 1 + name.length + leastLengthOf(item, room - length, ancestors)
+    }
+  }
+  ancestors.pop()
+  return length
+}
