@@ -171,7 +171,8 @@ async function findLeader(endpoints: readonly string[]): Promise<string> {
 }
 
 function connectTo(endpoints: readonly string[]): Client {
-  return connect(endpoints, { valueEncoding: 'utf8' })
+  // The login and the certificates of the environment are for another cluster.
+  return connect(endpoints, { valueEncoding: 'utf8', user: undefined, tls: undefined })
 }
 
 function broken(text: string): CommandError {

@@ -8,7 +8,7 @@ import { checkWord } from '../lib/server/options/pasted-value.ts'
 import { readPath } from '../lib/server/options/paths.ts'
 import { packageVersion } from '../lib/server/package-version.ts'
 import { commands } from './commands.ts'
-import { describeVariables, readVariables } from './support/environment.ts'
+import { describeVariables, ignoredVariables, readVariables } from './support/environment.ts'
 import { errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { formatText } from './support/print.ts'
 import { expectWrite } from './support/process-end.ts'
@@ -79,12 +79,15 @@ export async function createProgram(streams: Streams, which: string): Promise<Co
       'after',
       "\n'stretto <command> --help' shows the options of a command. On a terminal, 'stretto' alone opens a prompt."
     )
-    .hook('preAction', (_program, command) => {
+    .hook('preAction', async (_program, command) => {
       command.processedArgs = command.processedArgs.map(unescapeDashes)
       for (const [name, value] of Object.entries(command.opts())) {
         if (unescapeDashes(value) !== value) command.setOptionValueWithSource(name, unescapeDashes(value), 'cli')
       }
       readVariables(command)
+      const allCommands = async () => (await createProgram(streams, 'every')).commands
+      for (const line of await ignoredVariables(command, allCommands))
+        streams.err(`stretto ${command.name()}: warning: ${line}\n`)
       checkWords(command)
     })
   for (const entry of commands) {

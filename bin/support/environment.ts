@@ -4,7 +4,7 @@
 // range because of it.
 import { Command, type Option } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { environmentNameOf, refuseMisspeltVariables } from '../../lib/server/options/environment.ts'
+import { environmentNameOf, ownVariables, refuseMisspeltVariables } from '../../lib/server/options/environment.ts'
 import { readSwitch } from '../../lib/server/options/switches.ts'
 import { addClientOptions } from './client-options.ts'
 import { replacedLogin } from './login-options.ts'
@@ -25,6 +25,10 @@ const readsAll: ReadonlyMap<string, readonly string[]> = new Map([
 const variablesElsewhere: ReadonlySet<string> = new Set(
   ['no-etcd-api', 'peer', 'peers', 'limit'].map(environmentNameOf)
 )
+/** They have a variable, and no flag. */
+const secrets = ['password', 'token']
+/** `lock` and `watch` set their variables for the programs that they start. */
+const setByCommands = ['lock-key', 'lock-fencing-token', 'watch-type', 'watch-key', 'watch-revision']
 /** The options that say where a backup is restored. */
 const restoreOptions = ['id', 'data-dir', 'cluster']
 
@@ -42,6 +46,53 @@ export function readVariables(command: Command): void {
     const name = option.attributeName()
     if (!isFlag(name) && !replaced.includes(name)) readVariable(command, option)
   }
+}
+
+/**
+ * One line for each variable that seems to be meant for this command, and has no effect. They are no errors, because
+ * other programs may use the same names. `allCommands` is called only if there is a doubt, since it loads them.
+ */
+export async function ignoredVariables(
+  command: Command,
+  allCommands: () => Promise<readonly Command[]>
+): Promise<string[]> {
+  const read = variableOptions(command).map(option => option.name())
+  if (read.includes('user')) read.push(...secrets)
+  const flags = command.options.filter(option => command.getOptionValueSource(option.attributeName()) === 'cli')
+  const all = [...read, ...command.options.map(option => option.name())]
+  const lines: string[] = []
+  let elsewhere: ReadonlySet<string> | undefined
+  for (const { label, option, isEmpty, isExact } of ownVariables(process.env, all)) {
+    if (isExact) {
+      const reason = flags.some(flag => flag.name() === option) ? null : whyIgnored(command, option!, read, isEmpty)
+      if (reason !== null) lines.push(`${label} is ignored, because ${reason}`)
+    } else if (option === null ? command.name() === 'start' : read.includes(option)) {
+      elsewhere ??= variablesOf(await allCommands())
+      if (elsewhere.has(label)) continue
+      const advice =
+        option === null ? `'stretto start --help' lists the options` : `did you mean ${environmentNameOf(option)}?`
+      lines.push(`the unknown variable ${label} is ignored: ${advice}`)
+    }
+  }
+  return lines
+}
+
+/** Null if the variable of this option of the command has its effect. */
+function whyIgnored(command: Command, option: string, read: readonly string[], isEmpty: boolean): string | null {
+  if (!read.includes(option)) return isEmpty ? null : `this command takes --${option} only as a flag`
+  if (isEmpty) return 'it is empty'
+  const sourceOfUser = command.getOptionValueSource('user')
+  if (option === 'token' && sourceOfUser === 'env') return 'STRETTO_USER is set too'
+  const hasLogin = sourceOfUser !== undefined || command.getOptionValue('tokenFile') !== undefined
+  return option === 'password' && !hasLogin && !process.env['STRETTO_TOKEN']
+    ? 'there is no --user or STRETTO_USER'
+    : null
+}
+
+/** All variables that some command reads or sets. A shell or a container has them for all commands. */
+function variablesOf(commands: readonly Command[]): ReadonlySet<string> {
+  const options = commands.flatMap(variableOptions).map(option => option.name())
+  return new Set([...[...options, ...secrets, ...setByCommands].map(environmentNameOf), ...variablesElsewhere])
 }
 
 /** For the help of a command; empty if it reads no variable. */

@@ -48,12 +48,12 @@ export const nodeEnvironment = {
 
 /** Set for a node that belongs to another cluster, or for the clients of one. */
 const ignoredVariables = {
-  STRETTO_JOIN: '',
-  STRETTO_LEARNER: '',
-  STRETTO_ADVERTISE: '',
-  STRETTO_TLS_CA: '',
-  STRETTO_TLS_CERT: '',
-  STRETTO_TLS_KEY: ''
+  STRETTO_JOIN: undefined,
+  STRETTO_LEARNER: undefined,
+  STRETTO_ADVERTISE: undefined,
+  STRETTO_TLS_CA: undefined,
+  STRETTO_TLS_CERT: undefined,
+  STRETTO_TLS_KEY: undefined
 }
 
 /** The child processes of a cluster on this machine. */

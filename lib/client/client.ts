@@ -2,6 +2,7 @@
 
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
 import { createNet, thisProcess } from './node-net.ts'
+import { warnOfClientVariables } from './unread-variables.ts'
 
 export { type ErrorCode, type Fate, StrettoError } from '../base/errors.ts'
 export type { ClientTls } from '../network/tls/client-tls.ts'
@@ -98,7 +99,7 @@ export type { UpdateOptions, UpdateResult } from './write/update.ts'
  * @example
  * const db = connect(['10.0.0.1:7001'], { valueEncoding: 'json' })
  */
-export const connect: Connect = connectOver(thisProcess(), createNet)
+export const connect: Connect = connectOver(thisProcess(), createNet, warnOfClientVariables)
 
 /**
  * Creates a client of nodes that were started with `startNode`.
@@ -108,4 +109,6 @@ export const connect: Connect = connectOver(thisProcess(), createNet)
  * @example
  * const orders = connectMachine(['10.0.0.1:7101'])
  */
-export const connectMachine: ConnectMachine = connectMachineOver(createNet)
+export const connectMachine: ConnectMachine = connectMachineOver(createNet, options =>
+  warnOfClientVariables(options, ['token', 'tls'])
+)

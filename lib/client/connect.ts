@@ -25,10 +25,15 @@ export interface Connect {
   <V>(endpoints: readonly string[], options: ClientOptions<V>): Client<V>
 }
 
-export function connectOver(place: ClientPlace, netOf: CreateNet): Connect {
+/** Sees the options of each client that has been created. */
+type OnCreated = (options: object) => void
+
+export function connectOver(place: ClientPlace, netOf: CreateNet, created?: OnCreated): Connect {
   return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}): Client<V> => {
     const env = clientEnv()
-    return new Client<V>({ env, net: netOf(env, options.tls, endpoints), place }, endpoints, options)
+    const client = new Client<V>({ env, net: netOf(env, options.tls, endpoints), place }, endpoints, options)
+    created?.(options)
+    return client
   }
 }
 
@@ -46,10 +51,12 @@ export type MachineConnection = Pick<
 export type ConnectMachine = (endpoints: readonly string[], options?: MachineOptions) => MachineConnection
 
 /** For the nodes of `startNode`, in any other process or web page. */
-export function connectMachineOver(netOf: CreateNet): ConnectMachine {
+export function connectMachineOver(netOf: CreateNet, created?: OnCreated): ConnectMachine {
   return (endpoints, options = {}) => {
     rejectUnknownOptions(options, ['timeout', 'name', 'tls', 'token'])
     const env = clientEnv()
-    return new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)
+    const client = new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)
+    created?.(options)
+    return client
   }
 }

@@ -276,6 +276,70 @@ t.test('a variable that one command reads is not misspelt for another one', asyn
   }
 })
 
+/** The warnings of a command line that ends before its action, with only these variables of stretto. */
+async function warningsOf(line: string, variables: Readonly<Record<string, string>>): Promise<string[]> {
+  const before = process.env
+  process.env = {
+    ...Object.fromEntries(Object.entries(before).filter(([name]) => !/^stretto/i.test(name))),
+    ...variables
+  }
+  try {
+    const { err } = await run(...line.split(' '), '--tls-key=~/key')
+    t.match(err, /~\/key|--tls-key/, 'no variable has ended the command')
+    return Array.from(err.matchAll(/^stretto \w+: warning: (.*)$/gm), ([, text]) => text!)
+  } finally {
+    process.env = before
+  }
+}
+
+t.test('a variable that was nearly set gets a warning', async t => {
+  const names = ['stretto_copy_to', 'Stretto_CopyTo', 'STRETO_COPY_TO', 'SRTETTO_COPY_TO', 'STRETTO-COPY-TO']
+  for (const name of [...names, 'STRETTOCOPY_TO', '_STRETTO_COPY_TO', 'stretto.copy.too'])
+    t.same(await warningsOf('start', { [name]: 'x' }), [
+      `the unknown variable ${name} is ignored: did you mean STRETTO_COPY_TO?`
+    ])
+  const rows: [line: string, name: string, value: string, warning: RegExp][] = [
+    ['start', ' STRETTO_ID', 'n1', /' STRETTO_ID' is ignored: did you mean STRETTO_ID/],
+    ['start', '\ufeffSTRETTO_ID', 'n1', /'\\ufeffSTRETTO_ID' is ignored/],
+    ['start', 'export STRETTO_ID', 'n1', /did you mean STRETTO_ID/],
+    ['start', 'STRETTO_COPY_TO', '', /^STRETTO_COPY_TO is ignored, because it is empty$/],
+    ['start', 'STRETTO_BUCKET', 'x', /unknown variable STRETTO_BUCKET/],
+    ['start', 'STRETTO_PORT', '7005', /unknown variable STRETTO_PORT/],
+    ['get k', 'STRETTO_PASWORD', 'x', /did you mean STRETTO_PASSWORD\?/],
+    ['get k', 'STRETTO_PASSWORD', 'x', /there is no --user/],
+    ['get k', 'stretto_endpoints', 'x', /did you mean STRETTO_ENDPOINTS/],
+    ['del k', 'STRETTO_PREFIX', 'true', /takes --prefix only as a flag/]
+  ]
+  for (const [line, name, value, warning] of rows)
+    t.match((await warningsOf(line, { [name]: value })).join('\n'), warning, name)
+  t.same(await warningsOf('get k', { STRETTO_USER: 'ada', STRETTO_TOKEN: 'x' }), [
+    'STRETTO_TOKEN is ignored, because STRETTO_USER is set too'
+  ])
+})
+
+t.test('variables of platforms, of other commands and of other programs get no warning', async t => {
+  const variables = {
+    STRETTO_SERVICE_HOST: '10.0.0.1',
+    STRETTO_SERVICE_PORT_PEER: '7001',
+    STRETTO_PORT: 'tcp://10.0.0.1:7001',
+    STRETTO_CLIENT_PORT: 'tcp://10.0.0.1:7001',
+    STRETTO_CLUSTER_PORT_7001_TCP_ADDR: '10.0.0.1',
+    STRETTO_NAME: '/shop/stretto',
+    STRETTO_ENV_NODE_VERSION: '22',
+    STRETTO_ENDPOINTS: '127.0.0.1:1',
+    STRETTO_USER: 'ada',
+    STRETTO_PASSWORD: 'x',
+    STRETTO_DATA_DIR: 'data',
+    STRETTO_NO_ETCD_API: 'true',
+    STRETTO_LOCK_KEY: 'x',
+    STREET_ID: 'x',
+    STRETCH_MEMORY: 'x'
+  }
+  for (const line of ['start', 'get k']) t.same(await warningsOf(line, variables), [], line)
+  t.same(await warningsOf('get k', { STRETTO_SHOP: 'x' }), [], 'a variable of an application')
+  t.same(await warningsOf('start --zone a', { STRETTO_ZONE: '' }), [], 'a flag overrides it')
+})
+
 t.test('a switch in the environment is read as in a configuration file', async t => {
   const before = { ...process.env }
   t.teardown(() => {

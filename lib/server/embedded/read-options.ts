@@ -2,8 +2,10 @@
 
 import { respell } from '../../base/option-text.ts'
 import { UsageError } from '../../base/usage-error.ts'
+import { warnOfClientVariables, warnOfUnreadVariable } from '../../client/unread-variables.ts'
 import { embeddedLog } from '../../node/run/log.ts'
 import { closestName } from '../options/closest-name.ts'
+import { ownVariables } from '../options/environment.ts'
 import { serverOptionTexts } from '../options/option-texts.ts'
 import { readServerOptions, type ServerOptions } from '../options/options.ts'
 import type { EmbeddedOptions } from './options.ts'
@@ -39,11 +41,22 @@ export async function readEmbeddedOptions(
     if (name !== undefined) flags[name] = textOf(value)
     else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
   }
+  warnOfVariables(flags)
+  warnOfClientVariables(options, others)
   try {
     const waitingLog = () => embeddedLog((options as EmbeddedOptions).log)
     return await readServerOptions({ flags, env: {}, directory: process.cwd(), waitingLog })
   } catch (error) {
     throw respell(error, asProperty)
+  }
+}
+
+/** An option that is given may well come from its variable, and would override it anyway. */
+function warnOfVariables(flags: Readonly<Record<string, string | undefined>>): void {
+  const known = serverOptionTexts.map(({ name }) => name)
+  for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
+    if (option === null || isEmpty || flags[option] !== undefined) continue
+    warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))
   }
 }
 
