@@ -22,7 +22,9 @@ const released = [
   'dd54fbcb9ac58ee69bea45cda2835e00cdbc886f',
   '362aa804ad774e6d3516f237488b8f5802c1f73e',
   '4507a6237ec0d386253494410c9026a2d53fa28a',
-  '43e806feb4ba452910f443fb42ade05e07d03d5d'
+  '8b2dbd4ffb90e21d95b5b3390cded981c0b6b81b',
+  '43e806feb4ba452910f443fb42ade05e07d03d5d',
+  '0e02a7e08dbd33f38bb729f28e12577dc4325001'
 ]
 
 const dayMs = 86_400_000
@@ -153,8 +155,13 @@ function isUsable(directory: string): boolean {
 }
 
 function hasSamePackages(directory: string): boolean {
-  const [released, present] = [directory, repository].map(each => readFileSync(join(each, 'package-lock.json')))
-  return released!.equals(present!)
+  return lockedPackages(directory) === lockedPackages(repository)
+}
+
+/** Leaves out the entry of the project itself, whose version differs between releases. */
+function lockedPackages(directory: string): string {
+  const { packages } = JSON.parse(readFileSync(join(directory, 'package-lock.json'), 'utf8')) as { packages: object }
+  return JSON.stringify({ ...packages, '': null })
 }
 
 async function build(release: string, directory: string): Promise<void> {

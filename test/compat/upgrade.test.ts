@@ -29,8 +29,8 @@ const latin1: Codec<string> = {
 /** The release that cannot read a log which has been compacted by a later one. */
 const firstFormat = 'f7437fb'
 
-/** The release whose leader leaves a node that joins a learner as long as no voter is missing. */
-const keepsVoterCount = '43e806fe'
+/** The releases whose leader leaves a node that joins a learner as long as no voter is missing. */
+const keepsVoterCount = /^(?:43e806fe|0e02a7e0)/
 
 /** Log events of a node that cannot go on with its data or its program. */
 const faultEvents = new Set(['fault', 'ended', 'fatal'])
@@ -150,7 +150,7 @@ for (const release of releases) {
     const node = new InProcessNode([...place, ...joins])
     t.teardown(() => node.stop())
     await node.ready()
-    if (release.startsWith(keepsVoterCount)) {
+    if (keepsVoterCount.test(release)) {
       await statusOnce(address, status => status.members.some(({ id, role }) => id === 'n2' && role === 'learner'))
       await cluster.client().cluster.promote('n2')
     }
