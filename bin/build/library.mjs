@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { builtinModules, createRequire } from 'node:module'
 import { basename, dirname, join, posix, relative, sep } from 'node:path'
 import { build, transform } from 'esbuild'
+import { packChunks } from './packs.mjs'
 
 const folder = 'dist/lib'
 /** These stay ES modules, because the program awaits its command at the top level. */
@@ -54,6 +55,7 @@ export async function buildLibrary(inserted) {
     name,
     Object.keys(createRequire(import.meta.url)(join(process.cwd(), folder, `${name}.js`)))
   ])
+  const files = new Map()
   for (const { path, text } of outputFiles) {
     const name = relative(process.cwd(), path).replaceAll(sep, '/')
     const code = withDirectImports(text)
@@ -62,8 +64,10 @@ export async function buildLibrary(inserted) {
     const body = name.startsWith('dist/bin/')
       ? asProgram(code, declared)
       : await asCommonJs(isShared ? withDirectExports(code) : code, declared)
-    write(path, body)
+    files.set(name, body)
   }
+  const entryFiles = [...entries, ...threadEntries].map(name => `dist/${name}.js`)
+  for (const [name, code] of packChunks(files, metafile.outputs, entryFiles)) write(name, code)
   for (const name of entries.filter(name => metafile.outputs[`dist/${name}.js`].exports.includes('default')))
     writeDefault(`dist/${name}`)
   return metafile
@@ -101,7 +105,8 @@ async function asCommonJs(text, globals) {
   const url = text.includes('importMetaUrl')
     ? 'const importMetaUrl = require("node:url").pathToFileURL(__filename).href;\n'
     : ''
-  return `"use strict";\n${globals}${url}(() => {\n${body}})();\n`
+  // V8 compiles a function in parentheses immediately, but would parse an arrow function twice.
+  return `"use strict";\n${globals}${url}(function () {\n${body}})();\n`
 }
 
 /**
