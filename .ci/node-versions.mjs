@@ -1,8 +1,9 @@
-// The built program on each supported version of Node, fetched from the registry: a node starts, serves a client and stops.
-import { execFile, spawn } from 'node:child_process'
+// The built package on each supported version of Node, fetched from the registry: the program starts a node, serves a client
+// and stops, and a store runs in each way in which people start a process.
+import { execFile, execFileSync, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 
 const versions = ['20.19', '22', '24', '26']
@@ -35,13 +36,16 @@ async function check(version) {
     const code = await ended
     if (code !== 0) throw new Error(`Node ${version}: the server stopped with exit code ${code}`)
     console.log(`Node ${(await run(node, ['--version'])).stdout.trim()} runs the program`)
+    return node
   } finally {
     server.kill('SIGKILL')
   }
 }
 
 try {
-  await Promise.all(versions.map(check))
+  const nodes = await Promise.all(versions.map(check))
+  const env = { ...process.env, NODES: nodes.join(delimiter) }
+  execFileSync('npm', ['test', '--silent', '--', 'test/package/process-starts.test.ts'], { env, stdio: 'inherit' })
 } finally {
   rmSync(folder, { recursive: true, force: true })
 }

@@ -1,9 +1,9 @@
-// The package where its users run it: in Bun, Deno, jest and vitest, and with the oldest supported TypeScript. All come from the registry.
-import { readFileSync } from 'node:fs'
+// The package where its users run it: in Bun, Deno, jest, vitest and Yarn PnP, and with the oldest supported TypeScript. All come from the registry.
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePort, UserFolder } from './user-folder.mjs'
 
-const packages = ['bun', 'deno', 'jest', 'jest-environment-jsdom', 'jsdom', 'vitest@3', 'typescript@5.0', '@types/node@20']
+const packages = ['bun', 'deno', 'jest', 'jest-environment-jsdom', 'jsdom', 'vitest@3', 'typescript@5.0', '@types/node@20', '@yarnpkg/cli-dist']
 const user = new UserFolder(...packages)
 const run = user.run.bind(user)
 const write = user.write.bind(user)
@@ -76,6 +76,18 @@ for (const environment of ['node', 'jsdom']) {
   run('npx', ['vitest', 'run', 'store.spec.mjs'])
   console.log(`jest and vitest run a store and its client, with faked timers and the global objects of ${environment}`)
 }
+// Plug'n'Play has no node_modules: a preloaded module reads the packages from archives, also for the thread of the node.
+const registry = run('npm', ['config', 'get', 'registry']).trim()
+const tarball = readdirSync(user.path).find(name => name.endsWith('.tgz'))
+write('pnp/package.json', JSON.stringify({ type: 'module', dependencies: { stretto: `file:../${tarball}` } }))
+write('pnp/yarn.lock', '')
+const yarnSettings = { npmRegistryServer: registry, unsafeHttpWhitelist: [new URL(registry).hostname], globalFolder: 'yarn' }
+write('pnp/.yarnrc.yml', JSON.stringify({ ...yarnSettings, enableTelemetry: false, enableImmutableInstalls: false }))
+write('pnp/use.mjs', readFileSync(join(user.path, 'use.mjs')))
+const yarn = (...args) => run(join(user.path, 'node_modules/.bin/yarn'), args, join(user.path, 'pnp')).trim()
+yarn('install')
+if (yarn('node', 'use.mjs') !== '2000 1') throw new Error('a store does not work with Yarn PnP')
+console.log(`Yarn ${yarn('--version')} runs a store and its thread from archives`)
 const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('README.md', 'utf8'))
 write('first.mts', `${program}\nimport 'stretto/node'`)
 run('npx', ['tsc', '--strict', '--noEmit', '--module', 'nodenext', '--target', 'es2022', 'first.mts'])

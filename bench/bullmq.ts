@@ -6,6 +6,7 @@
 // with the medians of all turns: jobs per second.
 import { Queue, Worker } from 'bullmq'
 import { LocalNodes } from '../examples/bullmq/local-nodes.ts'
+import { medianOf } from './measure.ts'
 
 type Connection = { readonly maxRetriesPerRequest: null } & Readonly<Record<string, unknown>>
 
@@ -78,8 +79,4 @@ async function measure(
   await worker.close()
   await queue.obliterate({ force: true })
   await queue.close()
-}
-
-function medianOf(figures: readonly number[]): number {
-  return figures.toSorted((a, b) => a - b)[figures.length >> 1]!
 }

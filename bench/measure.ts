@@ -105,3 +105,7 @@ function benchRun(
 export function rounded(value: number, digits: number): number {
   return Number(value.toFixed(digits))
 }
+
+export function medianOf(figures: readonly number[]): number {
+  return figures.toSorted((a, b) => a - b)[figures.length >> 1]!
+}

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Client, connect } from '../lib/client/client.ts'
+import { medianOf } from './measure.ts'
 import { TestCluster } from './test-cluster.ts'
 
 type Db = Client<Uint8Array>
@@ -53,10 +54,6 @@ async function measure(all: readonly Db[], { inFlight, call }: (typeof loads)[nu
   }
   await Promise.all(Array.from({ length: inFlight }, (_, caller) => work(caller)))
   return round((operations * 1_000) / (performance.now() - begun), 0)
-}
-
-function medianOf(figures: readonly number[]): number {
-  return figures.toSorted((a, b) => a - b)[figures.length >> 1]!
 }
 
 function round(figure: number, digits: number): number {

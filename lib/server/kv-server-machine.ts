@@ -17,11 +17,16 @@ import { memoryShare, type ServerOptions } from './options/options.ts'
 import type { ServerMachine } from './server-machine.ts'
 import { markOwner, refuseState } from './state-owner.ts'
 
-export function createKvMachine(folder: string, options: ServerOptions, log?: Pick<NodeLog, 'info'>): ServerMachine {
+export function createKvMachine(
+  folder: string,
+  options: ServerOptions,
+  log?: Pick<NodeLog, 'info' | 'warn'>
+): ServerMachine {
   refuseState(folder, memoryStateName, "an application's own machine")
   markOwner(folder, false)
   const store = createStateFiles(folder, {
     report: line => log?.info({ event: 'conversion' }, line),
+    warn: line => log?.warn({ event: 'finding' }, line),
     cacheBytesMax: memoryShare(options, Number.POSITIVE_INFINITY)
   })
   const limits: KvOptions = {

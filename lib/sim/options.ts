@@ -1,7 +1,7 @@
 // The options of `simulate`: their types and defaults, and the validation that makes a plan of them.
 import { StrettoError } from '../base/errors.ts'
 import { type Duration, parseMs, rejectUnknownOptions } from '../client/options.ts'
-import type { MemoryMachine } from '../state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../state/application/memory-machine.ts'
 import { isTableMachine, type TableMachine } from '../state/application/table-machine.ts'
 import { type Check, checkEqualStates, type NamedInvariant } from './application/checks.ts'
 import { tableModel } from './application/table-model.ts'

@@ -24,8 +24,8 @@ export { type ByteClient, type JsonClient, jsonClient } from '../client/json-cli
 export type { Duration } from '../client/options.ts'
 export type { EventsOptions, PublishedEvent } from '../client/watch/events.ts'
 export type { CommandContext, QueryContext } from '../state/application/command-execution.ts'
-export type { MemoryMachine, StateContext } from '../state/application/in-memory-machine.ts'
 export { type JsonContext, type JsonMachine, jsonMachine } from '../state/application/json-machine.ts'
+export type { MemoryMachine, StateContext } from '../state/application/memory-machine.ts'
 export type { Table, TableMachine, TableRange, TableView } from '../state/application/table-machine.ts'
 export type {
   Acknowledged,

@@ -8,7 +8,7 @@ import { API } from 'typescript/unstable/sync'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Files whose examples are not statements of an application: one is internal, the other is a method. */
-const withFragments = new Set(['base/option-text.ts', 'state/application/in-memory-machine.ts'])
+const withFragments = new Set(['base/option-text.ts', 'state/application/memory-machine.ts'])
 
 /** The names that an example may use without declaring them. */
 const scope = `

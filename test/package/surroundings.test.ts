@@ -96,7 +96,14 @@ t.test('library and program run the packages that npm installs with them, and np
     process.on('exit', () => console.log('loaded ' + ${JSON.stringify(names)}.filter(isLoaded)))`
   const run = (...args: readonly string[]): Promise<string> =>
     project.run(`--import=./${basename(project.write('loaded.mjs', loaded))}`, ...args)
-  t.equal(await run(project.write('imports.mjs', "import 'stretto/node'")), `loaded ${names.join()}\n`)
+  const starts = project.write(
+    'starts.mjs',
+    `import { startStore } from 'stretto/node'
+    const store = await startStore({ dataDir: 'loads', listen: '127.0.0.1:0', ballast: '0', thread: process.argv[2] === 'thread' })
+    await store.stop()`
+  )
+  t.equal(await run(starts), `loaded ${names.join()}\n`)
+  t.equal(await run(starts, 'thread'), 'loaded msgpackr,ws\n', 'only the thread that runs the node loads LevelDB')
   const program = 'node_modules/stretto/bin/stretto.js'
   t.match(await run(program, 'inspect', '.'), /loaded level,msgpackr\n/)
   t.match(await run(program, 'get', 'key', '--endpoints', '127.0.0.1:1', '--timeout', '1ms'), /loaded msgpackr,ws\n/)

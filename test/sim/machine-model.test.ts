@@ -5,7 +5,7 @@ import { Random } from '../../lib/base/random.ts'
 import { type MachineInput, type MachineResult, machineModel } from '../../lib/sim/application/model.ts'
 import { History, type HistoryOperation } from '../../lib/sim/history/history.ts'
 import { checkLinearizable } from '../../lib/sim/history/linearizable.ts'
-import type { MemoryMachine } from '../../lib/state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../../lib/state/application/memory-machine.ts'
 import { textBytes } from '../helpers/machine/machine-harness.ts'
 
 const decoder = new TextDecoder()

@@ -1,5 +1,4 @@
 // Reads how large a file system is, and how much of it is free.
-import { execFile } from 'node:child_process'
 import { statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { promisify } from 'node:util'
@@ -38,6 +37,7 @@ export async function blockUnit(
   if (bsize <= pageBytes || process.platform !== 'linux') return bsize
   let unit = knownUnits.get(path)
   if (unit === undefined) {
+    const { execFile } = await import('node:child_process')
     const asked = promisify(execFile)('stat', ['-f', '-c', '%S', path]).catch(() => ({ stdout: '' }))
     unit = Number((await asked).stdout) || bsize
     knownUnits.set(path, unit)

@@ -1,5 +1,6 @@
 // What a node logs to, and how much.
 import type { Env } from '../../base/env.ts'
+import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 
 /** Receives the log of a node: a pino logger, `console`, or any other object with these methods. */
 export interface NodeLog {
@@ -15,14 +16,30 @@ export interface NodeLog {
 
 export const silentLog: NodeLog = { info: () => {}, warn: () => {}, error: () => {} }
 
-/** Adapts the log of an application. `console` prints only the messages, because the fields are meant for machines. */
-export function embeddedLog(log: NodeLog | undefined): NodeLog {
-  if (log !== console) return log ?? silentLog
-  return {
-    info: (_, text) => console.info(text),
-    warn: (_, text) => console.warn(text),
-    error: (_, text) => console.error(text)
+export const logMethods = ['debug', 'info', 'warn', 'error'] as const
+
+const consoleLog: NodeLog = {
+  info: (_, text) => console.info(text),
+  warn: (_, text) => console.warn(text),
+  error: (_, text) => console.error(text)
+}
+
+/**
+ * Adapts the log of an application. `console` prints only the messages, because the fields are meant for machines. A
+ * log that fails does not disturb the node. Only its first failure is printed, since it probably fails at each line.
+ */
+export function embeddedLog(given: NodeLog | undefined): NodeLog {
+  const log = given === console ? consoleLog : given
+  let hasFailed = false
+  const report = (error: unknown): void => {
+    if (!hasFailed) printFailureOf('the log')(error)
+    hasFailed = true
   }
+  const guarded = { ...silentLog }
+  for (const level of logMethods.filter(each => typeof log?.[each] === 'function')) {
+    guarded[level] = (facts, text) => callGuarded(() => log![level]!(facts, text), report)
+  }
+  return guarded
 }
 
 /** Limits the lines of one kind within a time: one cause, or one client, can be the reason for many. */

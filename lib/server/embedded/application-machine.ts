@@ -5,7 +5,8 @@ import { realEnv } from '../../base/process/real-env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
 import { applicationVersionMax, invalidText } from '../../state/application/command-execution.ts'
-import { fromMemoryMachine, type MemoryMachine, newestForm } from '../../state/application/in-memory-machine.ts'
+import { fromMemoryMachine } from '../../state/application/in-memory-machine.ts'
+import { type MemoryMachine, newestForm } from '../../state/application/memory-machine.ts'
 import { memoryStateName } from '../../state/application/state-file.ts'
 import { isTableMachine, type TableMachine } from '../../state/application/table-machine.ts'
 import { fromTableMachine, tableMachineDefaults } from '../../state/application/table-machine-adapter.ts'
@@ -68,6 +69,7 @@ export class RunningMachine {
   replace(next: ApplicationMachine): string | null {
     const current = this.#current
     if (next === current) return null
+    checkMachine(next)
     if (typeof current === 'function' || typeof next === 'function') {
       if (typeof current !== 'function' || typeof next !== 'function') return 'with a machine of another kind'
       if (current.toString() !== next.toString()) return 'with another machine that has files of its own'

@@ -1,7 +1,7 @@
 // The log of an embedded node whose application has given it none.
 import { embeddedLog, type NodeLog, silentLog } from '../../node/run/log.ts'
 import { threadPoolCause } from '../thread-pool-watch.ts'
-import { reportOnStderr } from './start-once.ts'
+import { reportOnStderr } from './wait-report.ts'
 
 /**
  * Without `log`, a node is silent, except that it names a full thread pool once: no call and no status shows that

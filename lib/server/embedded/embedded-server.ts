@@ -1,43 +1,69 @@
 // A node in the process of an application: what the key-value store and the application's own state machine share.
 
-import cluster from 'node:cluster'
 import type { Server } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { StrettoError } from '../../base/errors.ts'
 import { respell } from '../../base/option-text.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
+import { requirePermissions } from '../../base/process/permissions.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
-import { checkFunction } from '../../client/options.ts'
+import { checkFunction, type Duration, knownOptions, parseMs, rejectUnknownOptions } from '../../client/options.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import { closeSoon } from '../clients/own-node-net.ts'
-import type { NodeStatus } from '../http/status.ts'
+import type { NodeStatus, Readiness } from '../http/status.ts'
 import { formatAddress } from '../options/address.ts'
+import { formatDuration } from '../options/durations.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { startErrorOf } from '../options/start-error.ts'
 import type { NodeServer, ServerEvents } from '../server.ts'
 import { endServer } from './end-server.ts'
 import { asProperty } from './read-options.ts'
+import type { WaitReport } from './wait-report.ts'
 
 /** Options of `stop`. */
 export interface StopOptions {
   readonly after?: Server | undefined
 }
 
+/** Options of `ready`. */
+export interface ReadyOptions {
+  /**
+   * How long to wait, in milliseconds or as a string such as `'1m'`.
+   * @defaultValue no limit
+   */
+  readonly timeout?: Duration | undefined
+  /** Cancels the wait, which then rejects with the reason of the signal. The node keeps running. */
+  readonly signal?: AbortSignal | undefined
+}
+
 /** A node in this thread or in another one. */
-export type ControlledServer = Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'>
+export interface ControlledServer extends Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'> {
+  /** Unlike `status`, it never blocks this thread. */
+  readiness(): Readiness | Promise<Readiness>
+}
+
+/** `ready` asks the node at intervals that double up to this. */
+const readyPollMsMax = 100
 
 /** A running node in this process: what `startStore` and `startNode` have in common. */
 export class EmbeddedServer implements AsyncDisposable {
   readonly #server: ControlledServer
   readonly #client: SessionClient
   readonly #endListeners: ServerEvents['ended'][] = []
+  readonly #wait: WaitReport
+  /** Why the node will never be ready again; null while it may. */
+  #end: Error | null = null
   #onStop = (): void => {}
 
   /** @internal */
-  constructor(server: ControlledServer, client: SessionClient) {
+  constructor(server: ControlledServer, client: SessionClient, wait: WaitReport) {
     this.#server = server
     this.#client = client
+    this.#wait = wait
     server.on('leader', () => this.#checkOneCluster())
+    server.on('ended', error => this.#ends(respell(error, asProperty)))
   }
 
   /**
@@ -50,11 +76,17 @@ export class EmbeddedServer implements AsyncDisposable {
     if (own === '' || own === used) return
     const text = `the client has used cluster ${used}, and the node belongs to cluster ${own}: start this instance again`
     const error = new StrettoError('STOPPED', text, { fate: 'not-applied' })
+    this.#ends(error)
     const listeners = this.#endListeners.splice(0)
     const report = (): void => {
       for (const listener of listeners) listener(error)
     }
     void this.#server.stop().then(report, report)
+  }
+
+  #ends(error: Error): void {
+    this.#end ??= error
+    this.#wait.end()
   }
 
   /** `host:port` at which the node listens. */
@@ -65,6 +97,33 @@ export class EmbeddedServer implements AsyncDisposable {
   /** What `/status` reports: role, leader, members, and `reasons` while the node is not ready. */
   status(): NodeStatus {
     return this.#server.status()
+  }
+
+  /**
+   * Resolves when this node serves: it has a leader and has caught up. If that takes longer than a few seconds, a line
+   * on standard error says what it waits for, such as the other instances.
+   *
+   * @throws StrettoError TIMED_OUT with the reasons, STOPPED after `stop`, or the error with which the node has ended
+   * @example
+   * await store.ready()
+   */
+  async ready(options: ReadyOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, knownOptions.call)
+    const { timeout, signal } = options
+    const timeoutMs = timeout === undefined ? Infinity : parseMs(timeout, 'timeout', Infinity)
+    const deadline = performance.now() + timeoutMs
+    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, readyPollMsMax)) {
+      const { ready, reasons } = await this.#server.readiness()
+      signal?.throwIfAborted()
+      if (this.#end !== null) throw this.#end
+      if (ready) return this.#wait.ready()
+      if (performance.now() >= deadline) {
+        const text = `the node is not ready after ${formatDuration(timeoutMs)}: ${reasons.join('; ')}`
+        throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied' })
+      }
+      this.#wait.begin()
+      await sleep(pauseMs)
+    }
   }
 
   /**
@@ -104,6 +163,7 @@ export class EmbeddedServer implements AsyncDisposable {
    */
   async stop(options: StopOptions = {}): Promise<void> {
     if (options.after !== undefined) await endServer(options.after)
+    this.#ends(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
     this.#onStop()
     await closeSoon(this.#client)
     await this.#server.stop()
@@ -114,12 +174,18 @@ export class EmbeddedServer implements AsyncDisposable {
   }
 }
 
+/** @throws UsageError if Node's permission model denies what a node with these options needs */
+export function requireNodePermissions({ dataDir, copyTo }: ServerOptions): void {
+  requirePermissions(copyTo?.startsWith('file:') === true ? [dataDir, fileURLToPath(copyTo)] : [dataDir])
+}
+
 /** Starts the node. @throws UsageError for an address or a directory that cannot be used, OpenError */
-export async function startEmbedded(server: ControlledServer, options: ServerOptions): Promise<void> {
+export async function startEmbedded(server: ControlledServer, options: ServerOptions, wait: WaitReport): Promise<void> {
+  wait.follow(() => server.readiness())
   try {
     await server.start()
   } catch (error) {
-    if (cluster.isWorker && isInUse(error)) throw workerError(error, options)
+    if (isInUse(error) && (await import('node:cluster')).default.isWorker) throw workerError(error, options)
     const explained = error instanceof StrettoError ? null : startErrorOf(error, options, true)
     throw respell(explained ?? error, asProperty)
   }

@@ -5,7 +5,7 @@ import { isBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
-import { type MemoryMachine, newestForm, type StateContext } from '../../state/application/in-memory-machine.ts'
+import { type MemoryMachine, newestForm, type StateContext } from '../../state/application/memory-machine.ts'
 
 /** The state of each machine before its first start: the log, which is replayed at the next one, begins there. */
 const initialStates = new WeakMap<MemoryMachine, Uint8Array>()

@@ -2,21 +2,20 @@
 import { isBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import { UsageError } from '../../base/usage-error.ts'
 import type { AsyncItems } from '../../client/core/queued-iterator.ts'
 import { MachineClient, type Proposed, type QueryOptions } from '../../client/machine-client.ts'
 import { type ChangeOptions, parseMs } from '../../client/options.ts'
 import type { EventsOptions, PublishedEvent } from '../../client/watch/events.ts'
 import { commandBytesMax } from '../../client/write/write-batch.ts'
-import { usersWithToken } from '../auth/shared-token.ts'
 import { clientPartsOf, linksInMemory, otherEndpoints } from '../clients/own-node-net.ts'
-import { NodeServer } from '../server.ts'
-import { type ApplicationMachine, checkMachine, machineFactory, RunningMachine } from './application-machine.ts'
+import type { NodeServer } from '../server.ts'
+import type { ApplicationMachine, RunningMachine } from './application-machine.ts'
 import { logOrDefault } from './default-log.ts'
-import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
+import { EmbeddedServer, requireNodePermissions, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { readEmbeddedOptions } from './read-options.ts'
 import { alreadyStarted, startOnce } from './start-once.ts'
+import type { WaitReport } from './wait-report.ts'
 
 /** Options of `startNode`. */
 export interface NodeOptions extends EmbeddedOptions {
@@ -33,7 +32,7 @@ export interface NodeOptions extends EmbeddedOptions {
 
 /**
  * Starts a node with the application's own state machine.
- * Resolves when its data is open, or when it begins to wait for other nodes.
+ * Resolves when its data is open, or when it begins to wait for other nodes; `node.ready()` waits for the cluster.
  *
  * A second call with the same options returns the same node. If that call has another machine of the same kind and
  * version, as after a hot reload, the new machine takes over the state.
@@ -45,34 +44,25 @@ export interface NodeOptions extends EmbeddedOptions {
  * const node = await startNode({ id: 'n1', dataDir: 'data', machine: jsonMachine(new Orders()) })
  */
 export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
-  const node = await startOnce('startNode', options, () => openNode(options))
+  const node = await startOnce('startNode', options, wait => openNode(options, wait))
   node.useMachine(options)
   return node
 }
 
-async function openNode(options: NodeOptions): Promise<EmbeddedNode> {
+async function openNode(options: NodeOptions, wait: WaitReport): Promise<EmbeddedNode> {
   // Applications may pass an object that has more than these options.
   const warn = ({ message }: Error): void => process.emitWarning(`startNode: ${message}`)
-  const known = await readEmbeddedOptions(options, ['log', 'machine', 'startTimeout', 'token'], warn)
+  const known = await readEmbeddedOptions(options, ['log', 'machine', 'startTimeout', 'token'], wait, warn)
   if (known.etcdApi) warn(new Error("'etcdApi' has no effect: etcd's API needs the key-value store of startStore"))
   const { machine, token } = options
-  checkMachine(machine)
-  if (typeof machine === 'function' && known.copyTo !== null)
-    throw new UsageError('`copyTo` needs a machine in memory or with tables: only this one can read its own files')
-  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
-    throw new UsageError('`token` must be a string of ASCII characters without spaces')
-  const users = token === undefined ? null : usersWithToken(token)
   const serverOptions = { ...known, etcdApi: false }
-  const running = new RunningMachine(machine)
-  const server = new NodeServer(
-    serverOptions,
-    logOrDefault('startNode', options.log),
-    machineFactory(running, known, users)
-  )
-  await startEmbedded(server, serverOptions)
+  requireNodePermissions(serverOptions)
+  const { createMachineServer } = await import('./local-server.ts')
+  const { server, running } = createMachineServer(machine, token, serverOptions, logOrDefault('startNode', options.log))
+  await startEmbedded(server, serverOptions, wait)
   const [parts, own] = clientPartsOf(linksInMemory(server), serverOptions)
   const endpoints = [...own, ...otherEndpoints(server, serverOptions)]
-  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }), running)
+  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }), wait, running)
 }
 
 /** A node with the application's own state machine in this process. */
@@ -82,8 +72,8 @@ export class EmbeddedNode extends EmbeddedServer {
   readonly #machine: RunningMachine
 
   /** @internal */
-  constructor(server: NodeServer, client: MachineClient, machine: RunningMachine) {
-    super(server, client)
+  constructor(server: NodeServer, client: MachineClient, wait: WaitReport, machine: RunningMachine) {
+    super(server, client, wait)
     this.#server = server
     this.#client = client
     this.#machine = machine
@@ -95,8 +85,6 @@ export class EmbeddedNode extends EmbeddedServer {
    * @internal
    */
   useMachine({ machine, dataDir }: NodeOptions): void {
-    if (machine === this.#machine.current) return
-    checkMachine(machine)
     const obstacle = this.#machine.replace(machine)
     if (obstacle !== null) throw alreadyStarted(dataDir, obstacle)
   }

@@ -3,12 +3,14 @@
 import { respell } from '../../base/option-text.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { warnOfClientVariables, warnOfUnreadVariable } from '../../client/unread-variables.ts'
-import { embeddedLog } from '../../node/run/log.ts'
+import { embeddedLog, type NodeLog, silentLog } from '../../node/run/log.ts'
 import { closestName } from '../options/closest-name.ts'
+import { isInDns } from '../options/dns-cluster.ts'
 import { ownVariables } from '../options/environment.ts'
 import { serverOptionTexts } from '../options/option-texts.ts'
 import { readServerOptions, type ServerOptions } from '../options/options.ts'
 import type { EmbeddedOptions } from './options.ts'
+import type { WaitReport } from './wait-report.ts'
 
 /** They belong to the process, not to the node. */
 const processOptions: ReadonlySet<string> = new Set(['config', 'log-level', 'log-file'])
@@ -29,6 +31,7 @@ const names: ReadonlyMap<string, string> = new Map(
 export async function readEmbeddedOptions(
   options: object,
   others: readonly string[],
+  wait: Pick<WaitReport, 'waitsFor'> = { waitsFor: () => {} },
   unknown = refuseOption
 ): Promise<ServerOptions> {
   if (typeof options !== 'object' || options === null)
@@ -44,7 +47,9 @@ export async function readEmbeddedOptions(
   warnOfVariables(flags)
   warnOfClientVariables(options, others)
   try {
-    const waitingLog = () => embeddedLog((options as EmbeddedOptions).log)
+    const { cluster } = flags
+    if (cluster !== undefined && isInDns(cluster)) wait.waitsFor(`waiting for DNS to answer for ${cluster}`)
+    const waitingLog = () => logWaits(embeddedLog((options as EmbeddedOptions).log), wait)
     return await readServerOptions({ flags, env: {}, directory: process.cwd(), waitingLog })
   } catch (error) {
     throw respell(error, asProperty)
@@ -58,6 +63,15 @@ function warnOfVariables(flags: Readonly<Record<string, string | undefined>>): v
     if (option === null || isEmpty || flags[option] !== undefined) continue
     warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))
   }
+}
+
+/** The log for the time in which the node looks for itself in DNS. */
+function logWaits(log: NodeLog, wait: Pick<WaitReport, 'waitsFor'>): NodeLog {
+  const info = (facts: { readonly reasons?: readonly string[] }, text: string): void => {
+    wait.waitsFor(facts.reasons?.join('; ') ?? text)
+    log.info(facts, text)
+  }
+  return { ...silentLog, info }
 }
 
 function refuseOption(error: UsageError): void {

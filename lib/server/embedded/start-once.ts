@@ -11,6 +11,10 @@ import { platformFinding } from '../../storage/log/directory.ts'
 import { formatDuration } from '../options/durations.ts'
 import { type EmbeddedServer, isInUse } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
+import { reportOnStderr, WaitReport } from './wait-report.ts'
+
+/** One attempt to start a node. It keeps `wait` informed of its steps. */
+type OpenNode<Node> = (wait: WaitReport) => Promise<Node>
 
 interface StartedNode {
   /** The data directory as it was given, made absolute. */
@@ -23,10 +27,6 @@ interface StartedNode {
 const callTerm = '()'
 const startTimeoutDefault = 30_000
 const retryMs = 100
-/** A wait that is longer is reported. */
-const quietMs = 3_000
-/** A node that is not ready by then says why: without a log, an instance that waits for the others would be silent. */
-const readyMsMax = 5_000
 
 /**
  * The running nodes by data directory. They are global, because frameworks evaluate this module for each page, and
@@ -45,10 +45,11 @@ const startedNodes = ((globalThis as Record<symbol, unknown>)[Symbol.for('strett
 export async function startOnce<Node extends EmbeddedServer>(
   kind: string,
   options: EmbeddedOptions,
-  open: () => Promise<Node>
+  open: OpenNode<Node>
 ): Promise<Node> {
+  const wait = new WaitReport(kind)
   // `open` refuses such options.
-  if (typeof options?.dataDir !== 'string') return open()
+  if (typeof options?.dataDir !== 'string') return open(wait)
   const path = resolve(options.dataDir)
   const folder = realFolderOf(path)
   const terms = termsOf(kind, options)
@@ -62,25 +63,21 @@ export async function startOnce<Node extends EmbeddedServer>(
     const refusal = alreadyStarted(folder, differences)
     // Within one process, LevelDB's lock holds only for the same path. There, the attempt also finds invalid options.
     if (known.path !== path) throw refusal
-    return open().catch((error: unknown) => {
+    return open(wait).catch((error: unknown) => {
       throw isInUse(error) ? refusal : error
     })
   }
-  const node = openWhenFree(kind, options, open)
+  wait.begin()
+  const node = openWhenFree(options, wait, open)
   const started = { path, terms, node }
   const forget = (): void => {
+    wait.end()
     if (startedNodes.get(folder) === started) startedNodes.delete(folder)
   }
   startedNodes.set(folder, started)
   const finding = platformFinding()
   if (finding !== null) reportOnStderr(`${kind}: ${finding}`)
-  node.then(opened => {
-    const timer = setTimeout(() => reportReasons(kind, opened), readyMsMax).unref()
-    opened.onStop(() => {
-      clearTimeout(timer)
-      forget()
-    })
-  }, forget)
+  node.then(opened => opened.onStop(forget), forget)
   return node
 }
 
@@ -109,29 +106,16 @@ function termsOf(kind: string, options: EmbeddedOptions): Readonly<Record<string
   return { ...(Object.fromEntries(terms) as Record<string, string>), [callTerm]: kind }
 }
 
-function reportReasons(kind: string, node: EmbeddedServer): void {
-  const { ready, reasons } = node.status()
-  if (!ready) reportOnStderr(`${kind}: the node is not ready yet: ${reasons.join('; ')}`)
-}
-
-/** In one line: a warning of Node has a second one. */
-export function reportOnStderr(text: string): void {
-  process.stderr.write(`${text}\n`)
-}
-
-async function openWhenFree<Node>(kind: string, options: EmbeddedOptions, open: () => Promise<Node>): Promise<Node> {
+async function openWhenFree<Node>(options: EmbeddedOptions, wait: WaitReport, open: OpenNode<Node>): Promise<Node> {
   const { startTimeout = startTimeoutDefault } = options
   const begunAt = performance.now()
   const waitMs = startTimeout === 0 ? 0 : parseMs(startTimeout, 'startTimeout')
-  for (let isReported = false; ; await sleep(retryMs)) {
+  for (; ; await sleep(retryMs)) {
     try {
-      return await open()
+      return await open(wait)
     } catch (error) {
-      const waitedMs = performance.now() - begunAt
-      if (!isInUse(error) || waitedMs >= waitMs) throw error
-      if (isReported || waitedMs < quietMs) continue
-      isReported = true
-      reportOnStderr(`${kind} retries for up to ${formatDuration(waitMs)}: ${errorText(error)}`)
+      if (!isInUse(error) || performance.now() - begunAt >= waitMs) throw error
+      wait.retries(`it retries for up to ${formatDuration(waitMs)}: ${errorText(error)}`)
     }
   }
 }

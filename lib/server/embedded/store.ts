@@ -9,8 +9,9 @@ import { logOrDefault } from './default-log.ts'
 import { type ControlledServer, EmbeddedServer, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { readEmbeddedOptions } from './read-options.ts'
-import { reportOnStderr, startOnce } from './start-once.ts'
+import { startOnce } from './start-once.ts'
 import { createStoreServer } from './store-server.ts'
+import { reportOnStderr, type WaitReport } from './wait-report.ts'
 
 /** Options of the client. Where the cluster has users, it logs in as one. */
 const clientNames = ['valueEncoding', 'timeout', 'user', 'password', 'token'] as const
@@ -47,7 +48,7 @@ export interface StartStore {
 
 /**
  * Starts a node of a key-value cluster in this process. Resolves when its data is open, or when it begins to wait for
- * other nodes; `store.db.cluster.members()` resolves once the cluster has a leader.
+ * other nodes; `store.ready()` waits for the cluster.
  *
  * A second call with the same options returns the same store. It then uses the functions of that call's
  * `valueEncoding`, which a hot reload may have changed.
@@ -60,11 +61,12 @@ export interface StartStore {
  * // One of three instances. Each passes its own id and the same cluster.
  * const cluster = { n1: '127.0.0.1:7001', n2: '127.0.0.1:7002', n3: '127.0.0.1:7003' }
  * const store = await startStore({ id: 'n1', dataDir: 'data/n1', cluster, valueEncoding: 'json' })
+ * await store.ready()
  * await store.db.put('config/theme', { name: 'dark' })
  * await store.stop()
  */
 export const startStore: StartStore = async <V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> => {
-  const store = await startOnce('startStore', options, () => openStore(options))
+  const store = await startOnce('startStore', options, wait => openStore(options, wait))
   store.useEncoding(options.valueEncoding)
   return store
 }
@@ -88,11 +90,12 @@ class LatestCodec<V> implements Codec<V> {
   }
 }
 
-async function openStore<V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> {
-  const known = await readEmbeddedOptions(options, ['log', 'startTimeout', 'thread', ...clientNames])
+async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise<EmbeddedStore<V>> {
+  const known = await readEmbeddedOptions(options, ['log', 'startTimeout', 'thread', ...clientNames], wait)
   const serverOptions = { ...known, mayStandBy: true }
   const { valueEncoding, timeout, user, password, token } = options
   const log = logOrDefault('startStore', options.log)
+  wait.waitsFor('loading its code')
   const { server, links, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
   // Before the start, which would be in vain with an invalid option.
   const [parts, own] = clientPartsOf(links, serverOptions)
@@ -112,13 +115,13 @@ async function openStore<V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>>
     await server.stop()
     throw error
   }
-  await startEmbedded(server, serverOptions)
+  await startEmbedded(server, serverOptions, wait)
   if (mainThreadReason !== null) {
     const text = `the node runs in the thread of the application, which can hold up the cluster: ${mainThreadReason}`
     if (options.thread === true && options.log === undefined) reportOnStderr(`startStore: ${text}`)
     log.warn({ event: 'finding' }, text)
   }
-  return new EmbeddedStore(server, db, codec)
+  return new EmbeddedStore(server, db, wait, codec)
 }
 
 class StoreClient<V> extends Client<V> {
@@ -141,8 +144,8 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
   readonly #codec: LatestCodec<V> | null
 
   /** @internal */
-  constructor(server: ControlledServer, client: StoreClient<V>, codec: LatestCodec<V> | null) {
-    super(server, client.session)
+  constructor(server: ControlledServer, client: StoreClient<V>, wait: WaitReport, codec: LatestCodec<V> | null) {
+    super(server, client.session, wait)
     this.db = client
     this.#codec = codec
   }

@@ -13,7 +13,6 @@ import type { HttpAccess, HttpPath } from '../auth/http-access.ts'
 import type { HotKeys } from '../clients/hot-keys.ts'
 import type { TrafficHistory } from '../clients/traffic-history.ts'
 import { type BackupOpener, createBackupHttp } from './backup-http.ts'
-import { serveConsole } from './console.ts'
 import { createEtcdApi, type EtcdSource, serveHttp2, serveWebSockets } from './etcd-port.ts'
 import { createKvHttp, type HttpKv, kvPath } from './kv-http.ts'
 import type { NodeReport } from './node-report.ts'
@@ -160,9 +159,9 @@ function createHttpHandler(
         .metrics()
         .then(text => send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', text))
         .catch((error: unknown) => replyWithError(request, response, error, report)),
-    '/': serveConsole,
-    '/console/console.js': serveConsole,
-    '/console/style.css': serveConsole
+    '/': serveConsoleFile,
+    '/console/console.js': serveConsoleFile,
+    '/console/style.css': serveConsoleFile
   }
   const serve = (request: IncomingMessage, response: ServerResponse, path: string, caller: Caller | null): unknown => {
     if (path.startsWith(kvPath)) return kv(request, response, caller)
@@ -205,6 +204,12 @@ function createHttpHandler(
       () => answer(request, response),
       () => response.destroy()
     )
+}
+
+/** The files of the console are loaded on demand, because most nodes never serve them. */
+async function serveConsoleFile(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  const { serveConsole } = await import('./console.ts')
+  serveConsole(request, response)
 }
 
 /** Answers a plain HTTP request for a WebSocket path. Upgrades do not reach this handler. */

@@ -13,7 +13,7 @@ import type { ServerOptions } from '../options/options.ts'
 import { packageVersion } from '../package-version.ts'
 import type { ServerMachine } from '../server-machine.ts'
 import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from './build-status.ts'
-import { createMetrics, type NodeUsage } from './metrics.ts'
+import type { MetricSource, NodeUsage } from './metrics.ts'
 import type { NodeStatus, Readiness } from './status.ts'
 
 export interface NodeReportParts {
@@ -46,7 +46,7 @@ export class NodeReport {
   constructor(parts: NodeReportParts) {
     this.#parts = parts
     this.#startedAt = parts.env.now()
-    this.metrics = createMetrics({
+    this.metrics = metricsOnDemand({
       status: () => this.status(),
       counters: () => this.counters(),
       requests: () => parts.observers.requestTimes.series(),
@@ -100,5 +100,15 @@ export class NodeReport {
     const { leases = 0, watches = 0 } = machine()?.counts?.() ?? {}
     const copyLagMs = copy?.lagMs ?? 0
     return { clients: clientService.count, sessions, leases, watches, lastBackupAt: lastBackup.at ?? 0, copyLagMs }
+  }
+}
+
+/** Loads the registry of metrics with the first request for them. */
+function metricsOnDemand(source: MetricSource): () => Promise<string> {
+  let read: (() => Promise<string>) | undefined
+  return async () => {
+    const { createMetrics } = await import('./metrics.ts')
+    read ??= createMetrics(source)
+    return read()
   }
 }

@@ -54,7 +54,7 @@ function isHost(text: string): boolean {
 }
 
 export function formatAddress({ host, port }: Address): string {
-  return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
+  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
 }
 
 /** True if only this machine can reach the host. Names other than `localhost` may resolve to any machine. */

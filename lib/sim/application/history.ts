@@ -2,7 +2,7 @@
 import { isBytes, toHex } from '../../base/bytes.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import type { QueryContext } from '../../state/application/command-execution.ts'
-import type { MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../../state/application/memory-machine.ts'
 import { storedAnswerBytesMax } from '../../state/result-store.ts'
 import { History, HistoryOperation } from '../history/history.ts'
 import { checkLinearizable } from '../history/linearizable.ts'

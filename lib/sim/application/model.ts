@@ -3,7 +3,7 @@ import { AssertionError } from '../../base/assert.ts'
 import { equalBytes, isBytes } from '../../base/bytes.ts'
 import { sessionIdBytes } from '../../protocol/record.ts'
 import type { CommandContext } from '../../state/application/command-execution.ts'
-import { type MemoryMachine, newestForm } from '../../state/application/in-memory-machine.ts'
+import { type MemoryMachine, newestForm } from '../../state/application/memory-machine.ts'
 import type { SequentialModel } from '../history/sequential-model.ts'
 import { latinTextOf } from '../latin-text.ts'
 

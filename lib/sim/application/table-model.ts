@@ -2,7 +2,7 @@
 // one is compared with.
 
 import { pack, unpack } from '../../protocol/msgpack.ts'
-import type { MemoryMachine } from '../../state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../../state/application/memory-machine.ts'
 import type { Table, TableMachine, TableRange, TableView } from '../../state/application/table-machine.ts'
 import { latinTextOf } from '../latin-text.ts'
 

@@ -2,7 +2,7 @@
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import type { CommandContext, QueryContext } from './command-execution.ts'
-import { type MemoryMachine, newestForm, type StateContext } from './in-memory-machine.ts'
+import { type MemoryMachine, newestForm, type StateContext } from './memory-machine.ts'
 
 /**
  * A machine in memory with JSON values: pass `jsonMachine(new Orders())` to `startNode`. The types of its methods are

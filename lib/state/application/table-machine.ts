@@ -1,6 +1,6 @@
 // The interface of an application's machine whose state is in sorted tables on disk.
 import type { CommandContext, QueryContext } from './command-execution.ts'
-import type { MemoryMachine } from './in-memory-machine.ts'
+import type { MemoryMachine } from './memory-machine.ts'
 
 /**
  * A state machine whose state is in sorted tables on disk. It can be larger than memory, and saving does not pause it.

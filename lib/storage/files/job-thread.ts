@@ -1,64 +1,101 @@
 // Runs the jobs of a tree in a thread of its own, so that they do not hold up the requests of the node.
-import { Worker } from 'node:worker_threads'
 import { StrettoError } from '../../base/errors.ts'
+import { OwnThread } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, type JobRunner, noResult } from '../lsm/jobs.ts'
 import type { JobAnswer } from './job-worker.ts'
-import { jobWorkerCode } from './job-worker-code.ts'
 
-/** A `JobRunner` that passes jobs to a worker thread. */
+export interface JobThreadParts {
+  /** The built `job-worker.ts`. */
+  readonly code: string
+  /** The directory of the tree. */
+  readonly path: string
+  /** Creates the runner for all further jobs if no thread can start. */
+  readonly fallback: (reason: Error) => JobRunner
+}
+
+/** A job keeps little on the heap, because rows and blocks are in buffers. A small limit makes V8 free those early. */
+const resourceLimits = { maxYoungGenerationSizeMb: 3, maxOldGenerationSizeMb: 256 }
+
+interface PendingJob {
+  readonly job: Job
+  readonly done: (error: Error | null, result: JobResult) => void
+}
+
+/** A `JobRunner` that passes jobs to a worker thread. The first job starts it. */
 export class JobThread implements JobRunner {
-  readonly #path: string
-  #worker: Worker | null = null
-  #done: ((error: Error | null, result: JobResult) => void) | null = null
+  readonly #parts: JobThreadParts
+  #thread: OwnThread<Job, JobAnswer | 'loaded'> | null = null
+  /** A job is not sent earlier, because its rows move to the thread, and the fallback would not have them. */
+  #isLoaded = false
+  #fallback: JobRunner | null = null
+  #pending: PendingJob | null = null
 
-  /** @param path - The directory of the tree. */
-  constructor(path: string) {
-    this.#path = path
+  constructor(parts: JobThreadParts) {
+    this.#parts = parts
   }
 
-  run(job: Job, done: (error: Error | null, result: JobResult) => void): void {
-    this.#done = done
-    try {
-      this.#worker ??= this.#start()
-    } catch (error) {
-      // The system has no thread left, for example. The next job tries again.
-      return void setImmediate(() => this.#finish(error as Error, noResult))
-    }
-    this.#worker.postMessage(job, job.kind === 'write' ? job.rows.chunks.map(chunk => chunk.buffer as ArrayBuffer) : [])
+  run(job: Job, done: PendingJob['done']): void {
+    if (this.#fallback !== null) return this.#fallback.run(job, done)
+    this.#pending = { job, done }
+    if (this.#thread === null) this.#start()
+    else this.#send()
   }
 
   close(done: () => void): void {
-    this.#done = null
-    const worker = this.#worker
-    this.#worker = null
-    if (worker === null) return void setImmediate(done)
-    const ended = (): void => done()
-    worker.terminate().then(ended, ended)
+    if (this.#fallback !== null) return this.#fallback.close(done)
+    this.#pending = null
+    const ended = done
+    if (this.#thread === null) setImmediate(ended)
+    else void this.#thread.terminate().then(ended)
   }
 
-  #start(): Worker {
-    // Options of the process, such as --input-type=module, would apply to the code of the thread.
-    const worker = new Worker(jobWorkerCode ?? '', { eval: true, execArgv: [], workerData: this.#path })
-    worker.on('message', ({ result, code, message = '' }: JobAnswer) => {
-      if (result === null) this.#finish(errorOf(code, message), noResult)
-      else this.#finish(null, result)
+  #start(): void {
+    const { code, path } = this.#parts
+    try {
+      this.#thread = new OwnThread({ code, data: path, resourceLimits, receive: message => this.#receive(message) })
+    } catch (error) {
+      return this.#fallBack(error as Error)
+    }
+    void this.#thread.exited.then(reason => {
+      const hasWorked = this.#isLoaded
+      this.#thread = null
+      this.#isLoaded = false
+      // After a fault in a job, such as a lack of memory, the next job starts another thread.
+      if (hasWorked) this.#finish(reason, noResult)
+      else this.#fallBack(reason)
     })
-    // The thread has ended, for example without memory. The next job begins another one.
-    worker.on('error', error => {
-      if (this.#worker === worker) this.#worker = null
-      this.#finish(error, noResult)
-    })
-    return worker
+  }
+
+  #fallBack(reason: Error): void {
+    const pending = this.#pending
+    if (pending === null) return
+    this.#pending = null
+    this.#fallback = this.#parts.fallback(reason)
+    this.#fallback.run(pending.job, pending.done)
+  }
+
+  #send(): void {
+    if (this.#pending === null) return
+    const { job } = this.#pending
+    this.#thread!.post(job, job.kind === 'write' ? job.rows.chunks.map(chunk => chunk.buffer as ArrayBuffer) : [])
+  }
+
+  #receive(message: JobAnswer | 'loaded'): void {
+    if (message === 'loaded') {
+      this.#isLoaded = true
+      this.#send()
+    } else if (message.result === null) this.#finish(errorOf(message), noResult)
+    else this.#finish(null, message.result)
   }
 
   #finish(error: Error | null, result: JobResult): void {
-    const done = this.#done
-    this.#done = null
-    done?.(error, result)
+    const pending = this.#pending
+    this.#pending = null
+    pending?.done(error, result)
   }
 }
 
-function errorOf(code: string | undefined, message: string): Error {
+function errorOf({ code, message = '' }: JobAnswer): Error {
   if (code === 'CORRUPT' || code === 'BAD_REQUEST') return new StrettoError(code, message, { fate: 'not-applied' })
   return Object.assign(new Error(message), { code })
 }

@@ -1,5 +1,6 @@
 // The thread that runs the jobs of one tree, one after the other.
-import { parentPort, workerData } from 'node:worker_threads'
+import { workerData } from 'node:worker_threads'
+import type { OwnThreadData } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, runJob } from '../lsm/jobs.ts'
 import { FileFolder } from './file-folder.ts'
 
@@ -10,11 +11,10 @@ export interface JobAnswer {
   readonly message?: string
 }
 
-const folder = new FileFolder(workerData as string)
-
-const port = parentPort
-// oxlint-disable-next-line unicorn/require-post-message-target-origin -- a thread has no origin
-port?.on('message', (job: Job) => port.postMessage(answer(job)))
+const { port, data: path } = workerData as OwnThreadData<string>
+const folder = new FileFolder(path)
+port.on('message', (job: Job) => port.postMessage(answer(job), []))
+port.postMessage('loaded', [])
 
 function answer(job: Job): JobAnswer {
   try {

@@ -2,7 +2,7 @@
 import { writeU32 } from '../../../lib/base/bytes.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import { commandHeadBytes, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
-import type { MemoryMachine } from '../../../lib/state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../../../lib/state/application/memory-machine.ts'
 
 /** A command is a text; executing it appends it to the list, and answers the list's length. */
 export class Tally implements MemoryMachine {

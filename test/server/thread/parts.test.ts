@@ -9,7 +9,7 @@ import type { QueryReply } from '../../../lib/protocol/client.ts'
 import { clientServiceLimits } from '../../../lib/server/clients/client-service-parts.ts'
 import { readEmbeddedOptions } from '../../../lib/server/embedded/read-options.ts'
 import { createSharedCounter, type LogLine } from '../../../lib/server/embedded/thread/messages.ts'
-import { findNodeWorker, placeNode } from '../../../lib/server/embedded/thread/placement.ts'
+import { nodeWorkerCode, placeNode } from '../../../lib/server/embedded/thread/placement.ts'
 import { PortClientLink, PortNodeLink } from '../../../lib/server/embedded/thread/port-link.ts'
 import { createPortLog, receiveLogLine, unreadLinesMax } from '../../../lib/server/embedded/thread/port-log.ts'
 import { fromSentError, toSentError } from '../../../lib/server/embedded/thread/sent-error.ts'
@@ -112,10 +112,11 @@ t.test('an error keeps its class, its properties and its cause', async t => {
 
 t.test('by default only a node with other nodes gets a thread, and only if it has the memory', async t => {
   const alone = { id: 'n1', cluster: new Map([['n1', 'a:1']]), join: [], dnsCluster: null }
-  const ample = { memoryLimit: 0 }
-  const small = { memoryLimit: 256 * 2 ** 20 }
+  const ample = { memoryLimit: 0, maySync: true }
+  const small = { memoryLimit: 256 * 2 ** 20, maySync: true }
   t.same(placeNode(undefined, alone, small), { isThread: false, reason: null })
   t.same(placeNode(true, alone, small), { isThread: true })
+  t.same(placeNode(undefined, alone, { ...small, maySync: false }), { isThread: true }, 'it cannot run without one')
   const dnsCluster = { host: 'nodes', port: 1, members: 3, statedPort: null, hasGivenId: false }
   for (const others of [{ cluster: new Map([['n2', 'b:1']]) }, { join: ['b:1'] }, { dnsCluster }]) {
     const options = { ...alone, ...others }
@@ -133,7 +134,7 @@ t.test('the client dials with the certificate that the node has taken over', asy
   const texts: string[] = []
   const keep = (_: object, text: string): void => void texts.push(text)
   const log = { info: keep, warn: keep, error: keep }
-  const server = await ThreadedServer.load(findNodeWorker(), await readEmbeddedOptions(given, []), log)
+  const server = await ThreadedServer.load(nodeWorkerCode(), await readEmbeddedOptions(given, []), log)
   const other = createServer({ ...(await authority.node('n2')), requestCert: true }).listen(0, '127.0.0.1')
   t.teardown(async () => {
     other.close()

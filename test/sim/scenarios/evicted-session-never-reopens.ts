@@ -3,7 +3,7 @@
 
 import { commandOffset } from '../../../lib/protocol/record.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import type { MemoryMachine } from '../../../lib/state/application/in-memory-machine.ts'
+import type { MemoryMachine } from '../../../lib/state/application/memory-machine.ts'
 import { proposalOf } from '../../helpers/machine/counting-machine.ts'
 import { memoryMachines } from '../../helpers/sim/memory-machines.ts'
 import { fateIn, Scenario } from '../../helpers/sim/scenario.ts'

@@ -2,9 +2,11 @@
 import type { MessagePort } from 'node:worker_threads'
 import type { NodeLog } from '../../../node/run/log.ts'
 import type { NodeId } from '../../../raft/types.ts'
-import type { NodeStatus } from '../../http/status.ts'
+import type { NodeStatus, Readiness } from '../../http/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { DialFacts } from '../../server.ts'
+import type { FetchCall } from './port-fetch.ts'
+import type { ProcessSettings } from './process-settings.ts'
 import type { SentError } from './sent-error.ts'
 
 /** A number in memory that both threads share. One thread can read it while the event loop of the other is blocked. */
@@ -29,13 +31,13 @@ export interface NodeWorkerData {
   readonly statusAnswers: SharedCounter
   /** Becomes 1 when the thread has obeyed `halt`. */
   readonly halted: SharedCounter
-  /** Settings of the process that a worker thread does not inherit. */
-  readonly argv: readonly string[]
-  readonly dnsResultOrder: 'ipv4first' | 'ipv6first' | 'verbatim'
+  readonly settings: ProcessSettings
+  /** Requests to the bucket go through the `fetch` of the application. */
+  readonly borrowsFetch: boolean
 }
 
 export type ToNode =
-  | { readonly kind: 'start' | 'status' | 'stop' | 'halt' }
+  | { readonly kind: 'start' | 'status' | 'readiness' | 'stop' | 'halt' }
   | { readonly kind: 'connect'; readonly port: MessagePort; readonly unreadBytes: SharedCounter }
 
 /** What a node reports without being asked. */
@@ -63,4 +65,9 @@ export interface StepResult {
   readonly status: NodeStatus
 }
 
-export type ToApplication = NodeNotice | LogLine | StepResult
+export interface ReadinessAnswer {
+  readonly kind: 'readiness'
+  readonly readiness: Readiness
+}
+
+export type ToApplication = NodeNotice | LogLine | StepResult | FetchCall | ReadinessAnswer

@@ -1,8 +1,9 @@
 // One worker thread with a node, as the thread of the application controls it. `node-worker.ts` is its counterpart.
-import { getDefaultResultOrder } from 'node:dns'
-import { MessageChannel, type MessagePort, receiveMessageOnPort, SHARE_ENV, Worker } from 'node:worker_threads'
+import { getHeapStatistics } from 'node:v8'
+import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads'
+import { OwnThread } from '../../../base/process/own-thread.ts'
 import type { NodeLog } from '../../../node/run/log.ts'
-import type { NodeStatus } from '../../http/status.ts'
+import type { NodeStatus, Readiness } from '../../http/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import { packageVersion } from '../../package-version.ts'
 import { haltAtExit } from './halt.ts'
@@ -15,18 +16,27 @@ import {
   type ToApplication,
   type ToNode
 } from './messages.ts'
+import { answerFetch, hasOwnDispatcher } from './port-fetch.ts'
 import { logLevelsOf, receiveLogLine } from './port-log.ts'
+import { proxyVariables, readProcessSettings } from './process-settings.ts'
 import { fromSentError } from './sent-error.ts'
 
 /** How long `status` may block the application. A thread that runs answers within a millisecond. */
 const statusMsMax = 1_000
 
-/** With V8's default of 48, the thread keeps about 25 MiB more after its first burst of requests. */
-const resourceLimits = { maxYoungGenerationSizeMb: 12 }
+/**
+ * The limits of the thread's heap. They decide how much garbage V8 allows, and change nothing in other threads.
+ * - With the default young generation of 48 MiB, the thread keeps about 25 MiB more after its first burst of requests.
+ * - From a limit of 2 GiB on, the old generation may grow to four times its live size. Below that, it may only double.
+ */
+function heapLimits(): ResourceLimits {
+  const processLimitMiB = Math.floor(getHeapStatistics().heap_size_limit / 1_048_576)
+  return { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: Math.min(processLimitMiB, 2_000) }
+}
 
 export interface NodeThreadParts {
-  /** The built `node-worker.ts`. */
-  readonly file: string
+  /** Loads the built `node-worker.ts`. */
+  readonly code: string
   readonly options: ServerOptions
   readonly log: NodeLog
   readonly notify: (notice: NodeNotice) => void
@@ -36,18 +46,20 @@ export interface NodeThreadParts {
 export class NodeThread {
   /** Resolves when the thread has ended and its files and sockets are closed, with the reason. */
   readonly exited: Promise<Error>
-  readonly #worker: Worker
+  readonly #thread: OwnThread<ToNode, ToApplication>
   readonly #statusPort: MessagePort
   readonly #statusAnswers = createSharedCounter()
   #statusQuestions = 0
   readonly #halted = createSharedCounter()
+  readonly #readinessListeners: ((readiness: Readiness) => void)[] = []
   readonly #awaited = new Map<StepResult['step'], (result: StepResult) => void>()
 
   /** @throws if this runtime cannot start a thread, or is not permitted to */
-  constructor({ file, options, log, notify }: NodeThreadParts) {
+  constructor({ code, options, log, notify }: NodeThreadParts) {
     const { port1, port2: statusPort } = new MessageChannel()
     const unreadLines = createSharedCounter()
-    const workerData: NodeWorkerData = {
+    const hasBucket = options.copyTo?.startsWith('s3:') === true
+    const data: NodeWorkerData = {
       version: packageVersion,
       options,
       logLevels: logLevelsOf(log),
@@ -55,28 +67,20 @@ export class NodeThread {
       statusPort,
       statusAnswers: this.#statusAnswers,
       halted: this.#halted,
-      argv: process.argv,
-      dnsResultOrder: getDefaultResultOrder()
+      settings: readProcessSettings(hasBucket),
+      borrowsFetch: hasBucket && hasOwnDispatcher()
     }
     this.#statusPort = port1
-    // Options of the process, such as --input-type or --import, are meant for the code of the application.
-    this.#worker = new Worker(file, {
-      workerData,
-      transferList: [statusPort],
-      execArgv: [],
-      env: SHARE_ENV,
-      resourceLimits
-    })
-    this.#worker.on('message', (message: ToApplication) => {
+    const receive = (message: ToApplication): void => {
       if (message.kind === 'log') receiveLogLine(log, unreadLines, message)
       else if (message.kind === 'result') this.#awaited.get(message.step)?.(message)
+      else if (message.kind === 'readiness') this.#readinessListeners.shift()!(message.readiness)
+      else if (message.kind === 'fetch') void answerFetch(message)
       else notify(message)
-    })
-    this.exited = new Promise(resolve => {
-      let failure: Error | null = null
-      this.#worker.on('error', (error: Error) => (failure ??= error))
-      this.#worker.once('exit', code => resolve(failure ?? new Error(`it has exited with code ${code}`)))
-    })
+    }
+    const [variables, resourceLimits] = [proxyVariables() ?? {}, heapLimits()]
+    this.#thread = new OwnThread({ code, data, variables, transferList: [statusPort], resourceLimits, receive })
+    this.exited = this.#thread.exited
   }
 
   /** Resolves when the thread has loaded its code. Call it before any other step. */
@@ -86,22 +90,22 @@ export class NodeThread {
 
   /** If the start fails, this rejects after the thread has ended. */
   start(): Promise<StepResult> {
-    void this.exited.then(haltAtExit(this.#halted, () => this.#post({ kind: 'halt' })))
-    this.#post({ kind: 'start' })
+    void this.exited.then(haltAtExit(this.#halted, () => this.#thread.post({ kind: 'halt' })))
+    this.#thread.post({ kind: 'start' })
     return this.#resultOf('start')
   }
 
   /** Stops the node, and ends the thread. */
   async stop(): Promise<StepResult> {
-    this.#post({ kind: 'stop' })
+    this.#thread.post({ kind: 'stop' })
     const result = await this.#resultOf('stop')
-    await this.#terminate()
+    await this.#thread.terminate()
     return result
   }
 
   /** Gives the node the other end of a link. */
   connect(port: MessagePort, unreadBytes: SharedCounter): void {
-    this.#worker.postMessage({ kind: 'connect', port, unreadBytes } satisfies ToNode, [port])
+    this.#thread.post({ kind: 'connect', port, unreadBytes }, [port])
   }
 
   /**
@@ -112,7 +116,7 @@ export class NodeThread {
     const answers = Atomics.load(this.#statusAnswers, 0)
     if (answers !== this.#statusQuestions || Atomics.load(this.#halted, 0) === 1) return null
     this.#statusQuestions = (answers + 1) | 0
-    this.#post({ kind: 'status' })
+    this.#thread.post({ kind: 'status' })
     // The notification of the previous answer may come late, and end this wait early.
     const deadline = performance.now() + statusMsMax
     while (Atomics.load(this.#statusAnswers, 0) === answers) {
@@ -123,8 +127,10 @@ export class NodeThread {
     return status
   }
 
-  #post(message: ToNode): void {
-    this.#worker.postMessage(message)
+  /** Asks the node without blocking. `listener` is not called if the thread exits first. */
+  askReadiness(listener: (readiness: Readiness) => void): void {
+    this.#readinessListeners.push(listener)
+    this.#thread.post({ kind: 'readiness' })
   }
 
   /** Rejects if the step fails or the thread exits. */
@@ -134,12 +140,7 @@ export class NodeThread {
       void this.exited.then(reject)
     })
     if (result.error === null) return result
-    await this.#terminate()
+    await this.#thread.terminate()
     throw fromSentError(result.error)
-  }
-
-  async #terminate(): Promise<void> {
-    void this.#worker.terminate()
-    await this.exited
   }
 }

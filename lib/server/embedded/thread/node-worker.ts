@@ -1,7 +1,7 @@
 // The program of the worker thread that runs the node of `startStore`. `node-thread.ts` is its counterpart.
-import { setDefaultResultOrder } from 'node:dns'
-import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
+import { workerData } from 'node:worker_threads'
 import { respell } from '../../../base/option-text.ts'
+import type { OwnThreadData } from '../../../base/process/own-thread.ts'
 import { realEnv } from '../../../base/process/real-env.ts'
 import { createKvMachine } from '../../kv-server-machine.ts'
 import { packageVersion } from '../../package-version.ts'
@@ -9,16 +9,17 @@ import { NodeServer } from '../../server.ts'
 import { asProperty } from '../read-options.ts'
 import { haltThisThread } from './halt.ts'
 import type { NodeWorkerData, StepResult, ToApplication, ToNode } from './messages.ts'
+import { createPortFetch } from './port-fetch.ts'
 import { PortNodeLink } from './port-link.ts'
 import { createPortLog } from './port-log.ts'
+import { applyProcessSettings } from './process-settings.ts'
 import { type SentError, toSentError } from './sent-error.ts'
 
-function runNode(port: MessagePort, data: NodeWorkerData): void {
+function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
   if (data.version !== packageVersion)
     throw new Error(`the application contains stretto ${data.version}, but ${packageVersion} is installed`)
-  // The credentials of a bucket are found through the packages beside the application's script.
-  process.argv = [...data.argv]
-  setDefaultResultOrder(data.dnsResultOrder)
+  applyProcessSettings(data.settings)
+  if (data.borrowsFetch) globalThis.fetch = createPortFetch(call => port.postMessage(call, [call.port]))
 
   const { options, statusPort, statusAnswers } = data
   const env = realEnv()
@@ -42,6 +43,8 @@ function runNode(port: MessagePort, data: NodeWorkerData): void {
         statusPort.postMessage(server.status())
         Atomics.add(statusAnswers, 0, 1)
         return void Atomics.notify(statusAnswers, 0)
+      case 'readiness':
+        return post({ kind, readiness: server.readiness() })
       case 'halt':
         return haltThisThread(data.halted)
       case 'start':
@@ -60,4 +63,4 @@ function toSent(error: unknown): SentError {
   return toSentError(respell(error, asProperty))
 }
 
-if (parentPort !== null) runNode(parentPort, workerData as NodeWorkerData)
+if (workerData != null) runNode(workerData as OwnThreadData<NodeWorkerData>)

@@ -17,6 +17,8 @@ const memoryLimitMin = 335_544_320
 export interface Surroundings {
   /** The memory limit of the container or service; 0 for none. */
   readonly memoryLimit: number
+  /** Whether the thread of the application may flush files to the disk. */
+  readonly maySync: boolean
 }
 
 /** `reason`: why the node stays in the thread of the application although it has other nodes to protect. */
@@ -24,16 +26,16 @@ export type Placement = { readonly isThread: true } | { readonly isThread: false
 
 /**
  * Chooses the thread for a node. By default, it gets a thread if other nodes depend on it. A single node keeps the
- * faster reads of the main thread.
+ * faster reads of the main thread, if it can run there.
  * @throws UsageError if `thread` is not a boolean
  */
 export function placeNode(
   thread: unknown,
   { id, cluster, join: joined, dnsCluster }: Pick<ServerOptions, 'id' | 'cluster' | 'join' | 'dnsCluster'>,
-  { memoryLimit }: Surroundings
+  { memoryLimit, maySync }: Surroundings
 ): Placement {
   if (thread !== undefined && typeof thread !== 'boolean') throw new UsageError('`thread` must be true or false')
-  if (thread === true) return { isThread: true }
+  if (thread ?? !maySync) return { isThread: true }
   const hasOthers = dnsCluster !== null || joined.length > 0 || [...cluster.keys()].some(each => each !== id)
   if (thread === false || !hasOthers) return { isThread: false, reason: null }
   if (memoryLimit > 0 && memoryLimit < memoryLimitMin)
@@ -42,10 +44,23 @@ export function placeNode(
 }
 
 /**
+ * The program of the thread.
+ * @throws if its file is not found
+ */
+export function nodeWorkerCode(): string {
+  const file = findNodeWorker()
+  const load = `process.getBuiltinModule('node:module').createRequire(${JSON.stringify(file)})`
+  // Yarn PnP keeps packages in archives, which Node.js reads only after this one of the application's preloads.
+  const pnp = process.versions['pnp'] === undefined ? null : createRequire(file).resolve('pnpapi')
+  const setup = pnp === null ? '' : `${load}(${JSON.stringify(pnp)}).setup();`
+  return `${setup}${load}(${JSON.stringify(file)})`
+}
+
+/**
  * The file of the thread. A bundler does not copy it, so a bundle uses that of the installed package, as for LevelDB.
  * @throws if there is none
  */
-export function findNodeWorker(): string {
+function findNodeWorker(): string {
   if (typeof ownNodeWorker === 'string' && existsSync(ownNodeWorker)) return ownNodeWorker
   for (const place of [process.argv[1] ?? '', `${process.cwd()}/`]) {
     try {

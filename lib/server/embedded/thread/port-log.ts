@@ -1,6 +1,5 @@
 // Passes the log of a node from its thread to the logger of the application.
-import type { NodeLog } from '../../../node/run/log.ts'
-import { silentLog } from '../../../node/run/log.ts'
+import { logMethods, type NodeLog, silentLog } from '../../../node/run/log.ts'
 import type { LogLine, SharedCounter } from './messages.ts'
 import { fromSentError, toSentError } from './sent-error.ts'
 
@@ -9,7 +8,7 @@ export const unreadLinesMax = 10_000
 
 /** The levels for which it is worth sending lines to this log. */
 export function logLevelsOf(log: NodeLog): (keyof NodeLog)[] {
-  return (['debug', 'info', 'warn', 'error'] as const).filter(level => log[level] !== silentLog[level])
+  return logMethods.filter(level => log[level] !== silentLog[level])
 }
 
 /** The log for the thread of the node. */

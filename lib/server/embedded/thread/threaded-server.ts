@@ -14,7 +14,7 @@ import type { NodeLog } from '../../../node/run/log.ts'
 import type { NodeId } from '../../../raft/types.ts'
 import { createDialNet, failedLink, type OwnLinks, type OwnReads } from '../../clients/own-node-net.ts'
 import { createFaultLog } from '../../http/reply.ts'
-import type { NodeStatus } from '../../http/status.ts'
+import type { NodeStatus, Readiness } from '../../http/status.ts'
 import { faultsMax, faultWindowMs } from '../../life-cycle/phases.ts'
 import { tlsDialling } from '../../node-tls.ts'
 import { parseAddress } from '../../options/address.ts'
@@ -26,6 +26,8 @@ import { PortClientLink } from './port-link.ts'
 import { fromSentError } from './sent-error.ts'
 
 const restartReason = 'the thread of the node restarts'
+const silence: Readiness = { ready: false, reasons: ['the thread of the node does not answer'] }
+const readinessMsMax = 500
 
 /** Runs a node in a worker thread, and replaces the thread if it fails. */
 export class ThreadedServer implements OwnLinks {
@@ -35,7 +37,7 @@ export class ThreadedServer implements OwnLinks {
   otherAddresses: readonly string[]
   /** See `OwnNode`. */
   endReason: string | null = null
-  readonly #file: string
+  readonly #code: string
   readonly #log: NodeLog
   readonly #env = realEnv()
   readonly #guard: Guard
@@ -53,14 +55,14 @@ export class ThreadedServer implements OwnLinks {
   #stopped: Promise<void> | null = null
 
   /** Resolves when a thread has loaded the node, which has not started yet. Rejects if no thread can. */
-  static async load(file: string, options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
-    const thread = new NodeThread({ file, options, log, notify: notice => server.#receive(notice) })
-    const server: ThreadedServer = new ThreadedServer(file, options, log, thread, await thread.loaded())
+  static async load(code: string, options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
+    const thread = new NodeThread({ code, options, log, notify: notice => server.#receive(notice) })
+    const server: ThreadedServer = new ThreadedServer(code, options, log, thread, await thread.loaded())
     return server
   }
 
-  private constructor(file: string, options: ServerOptions, log: NodeLog, thread: NodeThread, loaded: StepResult) {
-    this.#file = file
+  private constructor(code: string, options: ServerOptions, log: NodeLog, thread: NodeThread, loaded: StepResult) {
+    this.#code = code
     this.#options = options
     this.#log = log
     this.#guard = createGuard(createFaultLog(this.#env, log))
@@ -85,7 +87,20 @@ export class ThreadedServer implements OwnLinks {
     const status = this.#thread?.status() ?? null
     if (status !== null) return (this.#lastStatus = status)
     if (this.#thread === null) return this.#lastStatus
-    return { ...this.#lastStatus, ready: false, reasons: ['the thread of the node does not answer'] }
+    return { ...this.#lastStatus, ...silence }
+  }
+
+  readiness(): Promise<Readiness> {
+    const thread = this.#thread
+    if (thread === null) return Promise.resolve(this.#lastStatus)
+    return new Promise(resolve => {
+      // After the application has blocked its event loop, timers fire before the answers that have arrived.
+      const cancel = this.#env.after(readinessMsMax, () => this.#env.defer(() => resolve(silence)))
+      thread.askReadiness(readiness => {
+        cancel()
+        resolve(readiness)
+      })
+    })
   }
 
   on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): void {
@@ -177,7 +192,7 @@ export class ThreadedServer implements OwnLinks {
     if (this.#faultTimes.length >= faultsMax) return this.#end(error)
     try {
       const notify = (notice: NodeNotice): void => this.#receive(notice)
-      const thread = new NodeThread({ file: this.#file, options: this.#options, log: this.#log, notify })
+      const thread = new NodeThread({ code: this.#code, options: this.#options, log: this.#log, notify })
       await thread.loaded()
       await this.#startIn(thread)
     } catch (failure) {

@@ -1,0 +1,78 @@
+// Sends the requests of a node's thread to its bucket through the `fetch` of the application.
+//
+// An application can give `fetch` a dispatcher of its own, usually for a proxy. That object cannot be copied to another
+// thread. Only such an application lends its `fetch`, because the backup then waits whenever the application blocks.
+import { isDeepStrictEqual, types } from 'node:util'
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { proxyVariables } from './process-settings.ts'
+import { fromSentError, type SentError, toSentError } from './sent-error.ts'
+
+export interface FetchCall {
+  readonly kind: 'fetch'
+  readonly url: string
+  readonly init: RequestInit
+  /** Carries the answer. The caller closes it to abort the request. */
+  readonly port: MessagePort
+}
+
+type FetchAnswer = { readonly body: ArrayBuffer; readonly init: ResponseInit } | { readonly error: SentError }
+
+/** Whether `fetch` in this thread may reach other places than it does in a thread with the same process settings. */
+export function hasOwnDispatcher(): boolean {
+  const globals = globalThis as Record<symbol, object | undefined>
+  // Releases of Node.js differ in the key that they read.
+  return [1, 2].some(version => isCustom(globals[Symbol.for(`undici.globalDispatcher.${version}`)]))
+}
+
+function isCustom(dispatcher: object | undefined): boolean {
+  if (dispatcher === undefined) return false
+  if (types.isProxy(dispatcher)) return true
+  const Class = dispatcher.constructor as new () => object
+  // It only forwards to the dispatcher under the other key.
+  if (Class.name === 'Dispatcher1Wrapper') return false
+  if (Class.name === 'EnvHttpProxyAgent') return proxyVariables() === null
+  return Class.name !== 'Agent' || !isDeepStrictEqual(agentOptionsOf(dispatcher), agentOptionsOf(new Class()))
+}
+
+function agentOptionsOf(agent: object): unknown {
+  const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === 'options')
+  // Two agents whose options cannot be found do not count as equal.
+  return key === undefined ? Symbol('unknown') : (agent as Record<symbol, unknown>)[key]
+}
+
+/** The `fetch` for the thread of the node. */
+export function createPortFetch(post: (call: FetchCall) => void): typeof fetch {
+  return (url, { signal, headers, ...init } = {}) =>
+    new Promise((resolve, reject) => {
+      signal?.throwIfAborted()
+      const { port1: port, port2: otherEnd } = new MessageChannel()
+      const abort = (): void => {
+        port.close()
+        reject(signal!.reason as Error)
+      }
+      signal?.addEventListener('abort', abort)
+      port.once('message', (answer: FetchAnswer) => {
+        signal?.removeEventListener('abort', abort)
+        port.close()
+        if ('error' in answer) reject(fromSentError(answer.error))
+        else resolve(new Response(answer.body.byteLength === 0 ? null : answer.body, answer.init))
+      })
+      const plain = { ...init, headers: [...new Headers(headers)] }
+      post({ kind: 'fetch', url: (url as URL | string).toString(), init: plain, port: otherEnd })
+    })
+}
+
+/** Runs in the thread of the application, and never rejects. */
+export async function answerFetch({ url, init, port }: FetchCall): Promise<void> {
+  const request = new AbortController()
+  // A port reports its end only while somebody listens for messages.
+  port.on('message', () => {}).once('close', () => request.abort())
+  try {
+    const response = await fetch(url, { ...init, signal: request.signal })
+    const body = await response.arrayBuffer()
+    const answer: FetchAnswer = { body, init: { status: response.status, headers: [...response.headers] } }
+    port.postMessage(answer, [body])
+  } catch (error) {
+    port.postMessage({ error: toSentError(error) } satisfies FetchAnswer, [])
+  }
+}
