@@ -1,15 +1,17 @@
 // Runs a document, by default the README, in the order in which it is read. A block fenced ```sh runs in a shell of its own; `sh background` stays up
-// until the end; `sh install` is not run; a block fenced ```js NAME is written to the file NAME,
+// until the end; `sh install` is not run; `sh terminals` runs each line in a terminal of its own until each has printed a line, and then
+// presses Ctrl-C; a block fenced ```text after a command that runs a program of the document is what that must print; a block fenced ```js NAME is written to the file NAME,
 // and one without a name is an excerpt.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 
-const data = 'stretto-data'
+const dataFolders = ['stretto-data', 'data']
 const readyMsMax = 30_000
 const document = process.argv[2] ?? 'README.md'
 const readme = readFileSync(document, 'utf8')
-const blocks = [...readme.matchAll(/^```(sh|js)(?: ([\w.]+))?\n([\s\S]*?)^```$/gm)].map(match => match.slice(1))
+const blocks = [...readme.matchAll(/^```(sh|js)(?: ([\w.]+))?\n([\s\S]*?)^```$(?:\n\n```text\n([\s\S]*?)^```$)?/gm)].map(match => match.slice(1))
 const shells = []
 const written = []
 
@@ -43,7 +45,32 @@ const untilReady = ({ child, ended }) =>
     })
   })
 
-async function run(language, mode, text) {
+/** Starts the lines in reverse order, each after the one before has said that it waits. */
+async function runTerminals(lines) {
+  const terminals = []
+  for (const [at, line] of lines.toReversed().entries()) {
+    const terminal = startShell(`exec env ${line} 2>&1`)
+    let printed = ''
+    terminal.child.stdout.on('data', data => (printed += data))
+    const prints = async pattern => {
+      for (const end = Date.now() + readyMsMax; !pattern.test(printed); await sleep(50)) {
+        if (terminal.child.exitCode !== null || Date.now() > end) throw new Error(`${line} has printed:\n${printed}`)
+      }
+      return pattern.exec(printed)[0]
+    }
+    terminals.push({ ...terminal, prints })
+    if (at < lines.length - 1) console.log(await prints(/^startStore: the node is not ready yet: .*\bn1\b.*/m))
+  }
+  const results = await Promise.all(terminals.map(({ prints }) => prints(/^(?!startStore).+/m)))
+  console.log(results.join('\n'))
+  if (new Set(results).size < lines.length) throw new Error('two terminals have printed the same')
+  for (const { child, ended } of terminals) {
+    child.kill('SIGINT')
+    if ((await ended) !== 0) throw new Error('a program has failed at Ctrl-C')
+  }
+}
+
+async function run(language, mode, text, output) {
   if (language === 'js') {
     if (existsSync(mode)) throw new Error(`${mode} is there already`)
     writeFileSync(mode, text)
@@ -53,20 +80,28 @@ async function run(language, mode, text) {
   console.log(text.trim().replace(/^/gm, '$ '))
   if (mode === 'background') {
     await untilReady(startShell(`exec ${text.trim()}`))
+  } else if (mode === 'terminals') {
+    await runTerminals(text.trim().split('\n'))
   } else {
     const { child, ended } = startShell(text)
     child.stdout.pipe(process.stdout, { end: false })
+    let printed = ''
+    child.stdout.on('data', data => (printed += data))
     const code = await ended
     if (code !== 0) throw new Error(`it ended with ${code}`)
+    const isProgram = written.some(file => text.startsWith(`node ${file}`))
+    if (isProgram && output !== undefined && printed !== output) throw new Error(`the document promises:\n${output}`)
   }
 }
 
-if (existsSync(data)) throw new Error(`${data} is there already: it begins without it, and this removes it at its end`)
+for (const data of dataFolders) {
+  if (existsSync(data)) throw new Error(`${data} is there already: it begins without it, and this removes it at its end`)
+}
 let ran = 0
 try {
-  for (const [language, mode, text] of blocks) {
+  for (const [language, mode, text, output] of blocks) {
     if (mode === 'install' || (language === 'js' && mode === undefined)) continue
-    await Promise.race([run(language, mode, text), interruption])
+    await Promise.race([run(language, mode, text, output), interruption])
     ran++
   }
   if (ran === 0) throw new Error(`${document} has no commands`)
@@ -76,5 +111,5 @@ try {
   for (const { child } of shells) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, 'SIGINT')
   await Promise.all(shells.map(({ ended }) => ended))
   for (const file of written) rmSync(file)
-  rmSync(data, { recursive: true, force: true, maxRetries: 10, retryDelay: 500 })
+  for (const data of dataFolders) rmSync(data, { recursive: true, force: true, maxRetries: 10, retryDelay: 500 })
 }
