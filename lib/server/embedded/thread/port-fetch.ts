@@ -4,6 +4,7 @@
 // thread. Only such an application lends its `fetch`, because the backup then waits whenever the application blocks.
 import { isDeepStrictEqual, types } from 'node:util'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { isBytes } from '../../../base/bytes.ts'
 import { proxyVariables } from './process-settings.ts'
 import { fromSentError, type SentError, toSentError } from './sent-error.ts'
 
@@ -15,7 +16,10 @@ export interface FetchCall {
   readonly port: MessagePort
 }
 
-type FetchAnswer = { readonly body: ArrayBuffer; readonly init: ResponseInit } | { readonly error: SentError }
+/** The head of the answer, then the pieces of its body, so that the caller sees the progress of a slow download. */
+type FetchAnswer = { readonly head: ResponseInit } | Uint8Array | 'end' | { readonly error: SentError }
+
+const statusesWithoutBody = new Set([204, 205, 304])
 
 /** Whether `fetch` in this thread may reach other places than it does in a thread with the same process settings. */
 export function hasOwnDispatcher(): boolean {
@@ -46,17 +50,24 @@ export function createPortFetch(post: (call: FetchCall) => void): typeof fetch {
     new Promise((resolve, reject) => {
       signal?.throwIfAborted()
       const { port1: port, port2: otherEnd } = new MessageChannel()
-      const abort = (): void => {
-        port.close()
-        reject(signal!.reason as Error)
+      let pieces: ReadableStreamDefaultController<Uint8Array>
+      const body = new ReadableStream<Uint8Array>({ start: controller => void (pieces = controller) })
+      const end = (error: Error | null): void => {
+        signal?.removeEventListener('abort', abort)
+        port.off('message', receive).close()
+        if (error === null) return pieces.close()
+        pieces.error(error)
+        reject(error)
+      }
+      const abort = (): void => end(signal!.reason as Error)
+      const receive = (answer: FetchAnswer): void => {
+        if (answer === 'end') end(null)
+        else if (isBytes(answer)) pieces.enqueue(answer)
+        else if ('error' in answer) end(fromSentError(answer.error))
+        else resolve(new Response(statusesWithoutBody.has(answer.head.status!) ? null : body, answer.head))
       }
       signal?.addEventListener('abort', abort)
-      port.once('message', (answer: FetchAnswer) => {
-        signal?.removeEventListener('abort', abort)
-        port.close()
-        if ('error' in answer) reject(fromSentError(answer.error))
-        else resolve(new Response(answer.body.byteLength === 0 ? null : answer.body, answer.init))
-      })
+      port.on('message', receive)
       const plain = { ...init, headers: [...new Headers(headers)] }
       post({ kind: 'fetch', url: (url as URL | string).toString(), init: plain, port: otherEnd })
     })
@@ -67,12 +78,14 @@ export async function answerFetch({ url, init, port }: FetchCall): Promise<void>
   const request = new AbortController()
   // A port reports its end only while somebody listens for messages.
   port.on('message', () => {}).once('close', () => request.abort())
+  const post = (answer: FetchAnswer): void => port.postMessage(answer, [])
   try {
-    const response = await fetch(url, { ...init, signal: request.signal })
-    const body = await response.arrayBuffer()
-    const answer: FetchAnswer = { body, init: { status: response.status, headers: [...response.headers] } }
-    port.postMessage(answer, [body])
+    const { status, headers, body } = await fetch(url, { ...init, signal: request.signal })
+    post({ head: { status, headers: [...headers] } })
+    // A port copies the whole buffer behind a view.
+    for await (const piece of body ?? []) post(new Uint8Array(piece))
+    post('end')
   } catch (error) {
-    port.postMessage({ error: toSentError(error) } satisfies FetchAnswer, [])
+    post({ error: toSentError(error) })
   }
 }
