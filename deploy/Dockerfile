@@ -2,9 +2,12 @@
 FROM node:22-bookworm-slim AS build
 WORKDIR /src
 COPY . .
-# npm ci also builds stretto. npm prune keeps TypeScript as an optional peer dependency, so it is removed explicitly.
-RUN npm ci --no-audit --no-fund && npm prune --omit=dev --no-audit --no-fund && \
-  rm -rf node_modules/typescript node_modules/@typescript
+# npm ci also builds stretto. The image keeps its dependencies, and the provider for the roles of ECS, EKS and EC2, all in
+# the versions of the lock file.
+RUN npm ci --no-audit --no-fund && \
+  npm pkg delete devDependencies peerDependencies peerDependenciesMeta && \
+  npm pkg set 'dependencies.@aws-sdk/credential-provider-node=*' && \
+  npm prune --omit=dev --no-audit --no-fund
 
 FROM node:22-bookworm-slim
 ENV UV_THREADPOOL_SIZE=8 MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=1048576 MALLOC_TRIM_THRESHOLD_=4194304
@@ -16,7 +19,8 @@ COPY --from=build /src/dist/lib ./dist/lib
 COPY --from=build /src/dist/BUNDLED.md ./dist/BUNDLED.md
 COPY --from=build /src/bin/stretto.js ./bin/stretto.js
 RUN ln -s /app/bin/stretto.js /usr/local/bin/stretto && install -d -o node -g node -m 700 /data
-# The root file system may be read-only: everything is written to /data.
+# The root file system may be read-only: a node writes only to /data, also without --data-dir.
+RUN ln -s /data /app/stretto-data
 USER node
 VOLUME /data
 EXPOSE 7001

@@ -1,10 +1,13 @@
 // The container image and the Compose file: their commands in containers of this test, with a read-only file system.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { parse } from 'yaml'
 import { type Container, ContainerNetwork, noContainers, readImage } from '../helpers/deploy/containers.ts'
+import { awaited } from '../helpers/time/awaited.ts'
 import { TestAuthority } from '../helpers/tls/certificates.ts'
 
 const deploy = fileURLToPath(new URL('../../deploy', import.meta.url))
@@ -31,6 +34,38 @@ t.test('the health check of the image also reaches a node that only speaks TLS',
   const node = await new ContainerNetwork(t, image).start({ name: 'tls', command: [...image.command, ...tls], files })
   await node.healthy()
   t.notMatch(node.out, /"event":"insecure"/)
+})
+
+t.test('without --data-dir, the data are in /data too', options, async t => {
+  const node = await new ContainerNetwork(t, image).start({ name: 'plain', command: ['start'] })
+  await node.logged('ready')
+  t.match(await node.run('ls', '/data/n1'), { code: 0, out: /memory/ })
+  t.equal(await node.stop(), 0)
+})
+
+/** Plays the agent of ECS, and a bucket that prints the signature of each request. */
+const platform = `
+  const role = { AccessKeyId: 'TASK', SecretAccessKey: 'secret', Token: 'token', Expiration: new Date(Date.now() + 3.6e6) }
+  require('node:http').createServer(({ url, headers }, response) => {
+    if (url === '/role') response.end(JSON.stringify(role))
+    else console.log(headers.authorization)
+  }).listen(8000, '127.0.0.1', () => console.log('listening'))`
+
+t.test('the image uses the role of its task for the backup', options, async t => {
+  const network = new ContainerNetwork(t, image)
+  const services = spawn('nsenter', [...(await network.inside()), process.execPath, '-e', platform])
+  t.teardown(() => services.kill('SIGKILL'))
+  await awaited('the services of the platform listen', once(services.stdout, 'data'))
+  const request = once(services.stdout, 'data')
+  const environment = {
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: 'http://127.0.0.1:8000/role',
+    AWS_ENDPOINT_URL: 'http://127.0.0.1:8000',
+    AWS_EC2_METADATA_DISABLED: 'true'
+  }
+  const command = ['start', '--ephemeral', '--copy-to', 's3://bucket/shop']
+  const node = await network.start({ name: 'task', command, environment })
+  const first = Promise.race([request, node.ended().then(() => node.out)])
+  t.match(String(await awaited('a request to the bucket', first)), /Credential=TASK\//)
 })
 
 interface Service {

@@ -2,7 +2,7 @@
 // programs of this machine as the base image. All containers share one network, which only has a loopback interface.
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -24,6 +24,8 @@ export const noContainers: string | false =
 export interface Image {
   /** COPY and RUN, in their order. */
   readonly steps: readonly (readonly ['COPY' | 'RUN', string])[]
+  /** The folders of node_modules that the first stage leaves. */
+  readonly packages: readonly string[]
   readonly environment: readonly string[]
   readonly user: string
   readonly entrypoint: readonly string[]
@@ -38,12 +40,32 @@ export function readImage(file: string): Image {
   const list = (name: string): string[] => JSON.parse(of(name).replace(/^[^[]*/, '')) as string[]
   return {
     steps: stage.flatMap(([, name, rest]) => (name === 'COPY' || name === 'RUN' ? [[name, rest!] as const] : [])),
+    packages: packagesOf(Array.from(text.matchAll(/npm pkg set 'dependencies\.([^=]+)=/g), ([, name]) => name!)),
     environment: of('ENV').split(' '),
     user: of('USER'),
     entrypoint: list('ENTRYPOINT'),
     command: list('CMD'),
     healthCheck: list('HEALTHCHECK')
   }
+}
+
+type LockedPackage = Partial<Record<'dependencies' | 'optionalDependencies', Readonly<Record<string, string>>>>
+
+/** What `npm prune --omit=dev` leaves, if the package also depends on `added`. */
+function packagesOf(added: readonly string[]): string[] {
+  const { packages } = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')) as {
+    readonly packages: Readonly<Record<string, LockedPackage>>
+  }
+  const paths = new Set(['', ...added.map(name => `node_modules/${name}`)])
+  for (const path of paths) {
+    const { dependencies, optionalDependencies } = packages[path]!
+    for (const name of Object.keys({ ...dependencies, ...optionalDependencies })) {
+      const found = [`${path}/node_modules/${name}`, `node_modules/${name}`].find(each => each in packages)
+      if (found !== undefined) paths.add(found)
+    }
+  }
+  // Packages for other systems are not installed.
+  return [...paths].filter(path => path.lastIndexOf('node_modules/') === 0 && existsSync(join(root, path)))
 }
 
 export interface ContainerOptions {
@@ -170,7 +192,18 @@ function asUser({ user, environment }: Image, more: readonly string[] = []): str
   const id = userIds[user]
   const rights = ['--clear-groups', '--inh-caps=-all', '--bounding-set=-all', '--no-new-privs']
   const path = 'PATH=/usr/local/bin:/usr/bin:/bin'
-  return ['setpriv', `--reuid=${id}`, `--regid=${id}`, ...rights, 'env', '-i', path, ...environment, ...more]
+  return [
+    'setpriv',
+    `--reuid=${id}`,
+    `--regid=${id}`,
+    ...rights,
+    'env',
+    '-i',
+    '--chdir=/app',
+    path,
+    ...environment,
+    ...more
+  ]
 }
 
 /** Builds the file system of a container, makes it read-only, and becomes process 1. */
@@ -198,15 +231,19 @@ function startScript(image: Image, options: ContainerOptions, folder: string): s
     ...Object.entries(written).map(([path, text]) => {
       return `mkdir -p .$(dirname ${path}) && printf '%s\\n' ${quote(text)} > .${path} && chmod 444 .${path}`
     }),
-    ...image.steps.map(([kind, text]) => (kind === 'COPY' ? copy(text) : `chroot . sh -ec ${quote(text)}`)),
+    ...image.steps.map(([kind, text]) => (kind === 'COPY' ? copy(image, text) : `chroot . sh -ec ${quote(text)}`)),
     'mount -o remount,ro .',
-    `exec chroot . ${[...asUser(image, ['--chdir=/app', ...given]), ...image.entrypoint, ...command].map(quote).join(' ')}`
+    `exec chroot . ${[...asUser(image, given), ...image.entrypoint, ...command].map(quote).join(' ')}`
   ].join('\n')
 }
 
 /** Shows a file or folder of this repository in the container, in place of a copy from the first stage. */
-function copy(text: string): string {
+function copy({ packages }: Image, text: string): string {
   const [, from = '', to = ''] = /^--from=build \/src\/(\S+) \.\/(\S*)$/.exec(text) ?? []
+  if (from === 'node_modules') {
+    const binds = packages.map(path => `mount --bind ${join(root, path)} app/${path}`)
+    return [`mkdir -p ${packages.map(path => `app/${path}`).join(' ')}`, ...binds].join('\n')
+  }
   const source = join(root, from)
   const target = `app/${to === '' ? from : to}`
   const place = `mkdir -p $(dirname ${target}) && if [ -d ${source} ]; then mkdir ${target}; else touch ${target}; fi`
