@@ -12,6 +12,8 @@ export interface PublishedMessage {
   readonly origin?: string
   /** Numbers the messages of one adapter. */
   readonly sequence?: number
+  /** The lease that shows that the adapter runs; null if it sends heartbeats. Releases before 0.3.0 do not set it. */
+  readonly leaseId?: number | null
 }
 
 /** A slice of a serialized message. Earlier releases ignore it, because Socket.IO has no message of its type. */

@@ -14,6 +14,7 @@ import type { PublishedMessage } from './message-parts.ts'
 import { portableCopy } from './portable-copy.ts'
 import { type BroadcastData, type ClientPacket, isRecoverable, RecentBroadcasts } from './recent-broadcasts.ts'
 import { formatOffset, parseOffset } from './recovery-offset.ts'
+import { Peers } from './socket.io-peers.ts'
 import { decodeFrames, encodeFrames, type SocketServer } from './socket.io-server.ts'
 import type { ThrottledWarnings } from './throttled-warnings.ts'
 
@@ -53,6 +54,7 @@ const lingerMs = 5_000
 const closedNamespaceTtlMs = 60_000
 /** Other instances do not count a sender with this id as an instance, and expect no responses from it. */
 const anonymousUid = 'emitter'
+const heartbeatTimeoutDefault = 10_000
 const notSent = 'A Socket.IO message may not have reached the other instances'
 
 /** Returns the class for `io.adapter`. Its base class is passed in, because socket.io-adapter is loaded on demand. */
@@ -63,6 +65,8 @@ export function defineAdapter(
   const inMemory = Adapter.prototype
   const { ADAPTER_CLOSE, HEARTBEAT, INITIAL_HEARTBEAT } = MessageType
   const { BROADCAST_ACK, BROADCAST_CLIENT_COUNT, FETCH_SOCKETS_RESPONSE, SERVER_SIDE_EMIT_RESPONSE } = MessageType
+  // An application that sets the times of heartbeats gets heartbeats.
+  const usesLeases = heartbeats.heartbeatInterval === undefined && heartbeats.heartbeatTimeout === undefined
   const heartbeatTypes = new Set<number>([ADAPTER_CLOSE, HEARTBEAT, INITIAL_HEARTBEAT])
   const responseTypes = new Set<number>([
     BROADCAST_ACK,
@@ -82,11 +86,17 @@ export function defineAdapter(
     #isLatestStored = Promise.resolve(true)
     /** Null once the other instances are known. */
     #introduction: Promise<void> | null
+    readonly #peers: Peers
+    /** The lease in the last stored message; null if the other instances may be waiting for another heartbeat. */
+    #announcedLeaseId: number | null = null
+    /** This adapter may have missed the heartbeats of other instances, which send no more unless it asks. */
+    #hasMissedPeers = false
     #sequence = 0
     #isClosed = false
 
     constructor(namespace: Namespace) {
-      super(namespace, heartbeats)
+      // `Peers` decides which instances are gone.
+      super(namespace, { ...heartbeats, heartbeatTimeout: Infinity })
       // `io.adapter` does not close the adapter that it replaces.
       if (namespace.adapter instanceof ClusterAdapterWithHeartbeat) namespace.adapter.close()
       this.#name = namespace.name
@@ -97,6 +107,9 @@ export function defineAdapter(
         const keptMs = this.#recoveryMs + Math.max(unnoticedMsMin, pingInterval + pingTimeout)
         this.#recent = new RecentBroadcasts(this.uid, keptMs, from => channel.history(this.#name, from))
       }
+      this.#peers = new Peers(sessions, heartbeats.heartbeatTimeout ?? heartbeatTimeoutDefault, (uid, isUp) =>
+        this.onMessage({ type: isUp ? HEARTBEAT : ADAPTER_CLOSE, uid, nsp: this.#name })
+      )
       channel.subscribe(this.#name, this)
       super.init()
       this.#introduction = this.#introduce()
@@ -111,6 +124,7 @@ export function defineAdapter(
       if (!this.#isClosed) {
         super.close()
         this.#isClosed = true
+        this.#track(this.#peers.close())
         const unsubscribe = (): void => channel.unsubscribe(this.#name, this)
         // An empty child namespace is closed before the `disconnect` listeners of its last socket run.
         if (this.#server.opts.cleanupEmptyChildNamespaces === true) setTimeout(unsubscribe, lingerMs).unref()
@@ -189,6 +203,7 @@ export function defineAdapter(
 
     override async serverCount(): Promise<number> {
       await this.#introduction
+      await this.#peers.update()
       return super.serverCount()
     }
 
@@ -206,6 +221,9 @@ export function defineAdapter(
       if (typeof args.at(-1) !== 'function') return super.serverSideEmit(args) as Promise<void>
       const acknowledge = guarded(args.at(-1) as Acknowledge)
       if (this.#introduction !== null) await this.#introduction
+      // The request ends without the answer of an instance that turns out to be down, but must include one that is up.
+      const updated = this.#peers.update()
+      if (this.#peers.haveDoubtful) await updated
       // This works like `fetchSockets`, but the event is sent first so that it keeps its place
       // among the other messages.
       const confirm: Acknowledge = (error, responses) => {
@@ -240,6 +258,7 @@ export function defineAdapter(
 
     receive(message: PublishedMessage, revision: number): void {
       if (this.#isClosed && !responseTypes.has(message.type)) return
+      this.#notePeer(message)
       // The base class appends the offset to the packet, so the list of recent broadcasts needs a packet of its own.
       const isKept = this.#recent !== null && isRecoverable(message.data)
       try {
@@ -253,18 +272,46 @@ export function defineAdapter(
 
     skipTo(revision: number): void {
       this.#recent?.skipTo(revision)
+      this.#hasMissedPeers = true
     }
 
-    protected override doPublish(message: ClusterMessage | ClusterResponse): Promise<string> {
+    #notePeer(message: PublishedMessage): void {
+      if (message.uid === this.uid || message.uid === anonymousUid) return
+      const type: Library.MessageType = message.type
+      if (type === ADAPTER_CLOSE) this.#peers.closed(message.uid)
+      else this.#peers.heard(message)
+      if (type !== INITIAL_HEARTBEAT) return
+      // The base class answers with a heartbeat, which must be sent.
+      this.#announcedLeaseId = null
+      // Instances that have crashed would otherwise stay in the list of an application that never asks for it.
+      void this.#peers.update()
+    }
+
+    /** The base class asks for a heartbeat five seconds after each message. Null if no instance needs it. */
+    #neededHeartbeat(message: ClusterMessage | ClusterResponse): ClusterMessage | ClusterResponse | null {
+      if (this.#hasMissedPeers) return { type: INITIAL_HEARTBEAT, uid: message.uid, nsp: message.nsp }
+      if (usesLeases) void this.#peers.grantLease()
+      const { leaseId, needHeartbeats } = this.#peers
+      return leaseId === null || leaseId !== this.#announcedLeaseId || needHeartbeats ? message : null
+    }
+
+    protected override doPublish(given: ClusterMessage | ClusterResponse): Promise<string> {
+      const message = given.type === HEARTBEAT ? this.#neededHeartbeat(given) : given
+      if (message === null) return Promise.resolve('')
+      if (message.type === INITIAL_HEARTBEAT) this.#hasMissedPeers = false
+      const { leaseId } = this.#peers
       const sequence = ++this.#sequence
-      const published = this.#store(message, sequence)
+      const published = this.#store(message, sequence, leaseId)
       this.#isLatestStored = published.then(
         revision => {
           this.#recent?.confirm(sequence, revision)
+          this.#announcedLeaseId = leaseId
           return true
         },
         (error: unknown) => {
           this.#recent?.confirm(sequence, null)
+          this.#announcedLeaseId = null
+          if (message.type === INITIAL_HEARTBEAT) this.#hasMissedPeers = true
           if (!heartbeatTypes.has(message.type)) warnings.warn(notSent, error)
           return false
         }
@@ -277,11 +324,11 @@ export function defineAdapter(
       await this.doPublish(response)
     }
 
-    async #store(message: ClusterMessage | ClusterResponse, sequence: number): Promise<number> {
+    async #store(message: ClusterMessage | ClusterResponse, sequence: number, leaseId: number | null): Promise<number> {
       const uid = this.#isClosed ? anonymousUid : this.uid
       const data = this.#portableData(message)
       const options = message.type === ADAPTER_CLOSE ? { ttl: closedNamespaceTtlMs } : {}
-      return channel.publish({ ...message, data, uid, origin: this.uid, sequence }, options)
+      return channel.publish({ ...message, data, uid, origin: this.uid, sequence, leaseId }, options)
     }
 
     #portableData(message: ClusterMessage | ClusterResponse): unknown {

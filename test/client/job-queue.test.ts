@@ -229,6 +229,94 @@ void t.test('idle workers send no reads, one job wakes one of them, and busy one
   t.ok(ran.size === 301 && calls.writes < 300 * 3, `${calls.writes} writes for 300 jobs`)
 })
 
+/** The time from adding a job until one of `workers` starts it. */
+async function startDelayOf(
+  name: string,
+  workers: readonly ReturnType<typeof startWorker>[],
+  delay = 0
+): Promise<number> {
+  const dueAt = sim.now + delay
+  const { id } = await sim.end(createQueue(db, name).add(0, { delay }))
+  const runOf = () => workers.flatMap(({ runs }) => runs).find(({ job }) => job.id === id)
+  await sim.cluster.runAsync(delay + 40_000, () => runOf() !== undefined)
+  return runOf()!.at - dueAt
+}
+
+/** Workers that line up in this order. */
+async function startLine(name: string, count: number, handler: () => unknown = () => {}) {
+  const workers = []
+  while (workers.length < count) {
+    workers.push(startWorker(name, handler))
+    await sim.rest(300)
+  }
+  return workers
+}
+
+void t.test('another worker takes over from a dead or paused one, which then delays no further job', async t => {
+  for (const [fault, delay] of [
+    ['dead', 0],
+    ['paused', 0],
+    ['dead', 3000]
+  ] as const) {
+    const name = `takeover ${fault} ${delay}`
+    const workers = await startLine(name, 3)
+    if (fault === 'dead') sim.die(workers[0]!.client)
+    else sim.halt(workers[0]!.client, 20_000)
+    const firstMs = await startDelayOf(name, workers, delay)
+    t.ok(firstMs >= 900 && firstMs < 2500, `${name}: the first job waits ${firstMs} ms`)
+    await sim.rest(500)
+    t.ok((await startDelayOf(name, workers)) < 200, 'the next one starts immediately')
+    await sim.rest(25_000)
+    t.ok((await startDelayOf(name, workers)) < 200, 'also after the paused worker has returned')
+    t.same(
+      workers.flatMap(({ errors }) => errors),
+      []
+    )
+    for (const { client } of workers) sim.die(client)
+  }
+})
+
+void t.test('no job waits for five seconds while one worker of a line is alive', async t => {
+  const workers = await startLine('last', 5)
+  await startDelayOf('last', workers)
+  // The last worker is in the middle of its check now, so it sees the next job late.
+  for (const { client } of workers.slice(0, -1)) sim.die(client)
+  for (let count = 0; count < 6; count++) {
+    const ms = await startDelayOf('last', workers)
+    t.ok(ms < 4500, `${ms} ms`)
+  }
+  sim.die(workers.at(-1)!.client)
+})
+
+void t.test('a worker without a free slot passes the next job on, and a healthy one keeps its place', async t => {
+  const busy = await startLine('full', 3, () => never)
+  for (const _ of busy) t.ok((await startDelayOf('full', busy)) < 300)
+  const quick = await startLine('steady', 3)
+  for (let count = 0; count < 20; count++) {
+    await startDelayOf('steady', quick)
+    await sim.rest(300)
+  }
+  t.same(
+    quick.map(({ runs }) => runs.length),
+    [20, 0, 0]
+  )
+  for (const { client } of [...busy, ...quick]) sim.die(client)
+})
+
+void t.test('a job that is added while the last one is being claimed is not overlooked', async t => {
+  const [{ runs, client }] = (await startLine('close', 1)) as [ReturnType<typeof startWorker>]
+  const queue = createQueue(db, 'close')
+  for (let gapMs = 0; gapMs < 40; gapMs++) {
+    void queue.add(0)
+    await sim.rest(gapMs)
+    await sim.end(queue.add(0))
+    await sim.rest(300)
+    if (runs.length < 2 * (gapMs + 1)) break
+  }
+  t.equal(runs.length, 80)
+  sim.die(client)
+})
+
 void t.test('jobs that run together share their claim and their completion', async t => {
   const queue = createQueue(db, 'together')
   await sim.end(Promise.all(Array.from({ length: 640 }, (_, at) => queue.add(at))))

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { t } from 'tap'
 import type { createAdapter } from '../../lib/integrations/socket.io.ts'
-import { Deployment, untilAcquainted } from '../helpers/integrations/socket-instances.ts'
+import { beat, Deployment, untilAcquainted } from '../helpers/integrations/socket-instances.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 const release = '43e806feb4ba452910f443fb42ade05e07d03d5d'
@@ -102,4 +102,14 @@ t.test('a client of a released instance recovers on a current one, and gets a ne
   await deployment.drop(visitor)
   t.equal(await visitor.reconnect(released), false)
   t.equal(visitor.events.length, 3)
+})
+
+t.test('a current instance keeps sending the heartbeats that a released one needs', async t => {
+  const deployment = await Deployment.start(t)
+  const db = deployment.clients.at(-1)!
+  const current = await deployment.add()
+  await untilAcquainted([current])
+  await until('the end of the heartbeats', async () => (await beat(current, db)) === 0)
+  await untilAcquainted([current, await deployment.add({}, createReleased)])
+  for (let count = 0; count < 3; count++) t.ok((await beat(current, db)) > 0)
 })

@@ -4,7 +4,7 @@ import { deserialize, serialize } from 'node:v8'
 import { Server } from 'socket.io'
 import { t } from 'tap'
 import { createAdapter } from '../../lib/integrations/socket.io.ts'
-import { Deployment, type Instance, untilAcquainted } from '../helpers/integrations/socket-instances.ts'
+import { beat, Deployment, type Instance, untilAcquainted } from '../helpers/integrations/socket-instances.ts'
 import { awaited, until } from '../helpers/time/awaited.ts'
 
 const recovery = () => ({ connectionStateRecovery: {} })
@@ -275,4 +275,21 @@ t.test('a session is not recovered with text that is no offset, nor in another n
   await deployment.drop(visitor)
   await t.rejects(a.io.of('/admin').adapter.restoreSession(pid, offset as string), /cannot be recovered/)
   t.same(visitor.received('news'), [1, '1', 2])
+})
+
+t.test('idle instances stop their heartbeats, and still introduce themselves to a new one', async t => {
+  const deployment = await Deployment.start(t)
+  const db = deployment.clients.at(-1)!
+  const quiet = await deployment.addTwo()
+  for (const instance of quiet) await until('the end of the heartbeats', async () => (await beat(instance, db)) === 0)
+  await untilAcquainted([...quiet, await deployment.add()])
+  const leaseCount = async (): Promise<number> => {
+    let count = 0
+    for await (const _ of db.leases.list()) count++
+    return count
+  }
+  const before = await leaseCount()
+  await quiet[0].io.close()
+  // The key of the namespace gets a lease with the last message.
+  t.equal(await leaseCount(), before, 'a closed adapter has revoked its lease')
 })

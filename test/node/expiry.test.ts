@@ -124,7 +124,9 @@ t.test('the interval of time records follows the nearest expiry and the age of t
     return ms
   }
   t.equal(intervalOf(5_000, 1e6), unrecordedMsMin)
-  t.equal(intervalOf(110_000, 1e6), 10_000, 'a tenth of the time that is left by then')
+  t.equal(intervalOf(220_000, 1e6), 20_000, 'a tenth of the time that is left by then')
+  t.equal(intervalOf(16_500, 1e6), 1_500)
+  t.equal(intervalOf(30_000, 1e6), 12_000, 'none before the next renewal of an idle client')
   t.equal(intervalOf(3_600_000, 1e6), unrecordedMsMax)
   t.same([intervalOf(3_600_000, 0), intervalOf(3_600_000, 5_000)], [unrecordedMsMin, 20_000])
 })

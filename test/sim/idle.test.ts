@@ -1,9 +1,12 @@
 // What a cluster without requests does, counted in virtual time: heartbeats, log entries and flushes.
 import { t } from 'tap'
 import { Client } from '../../lib/client/kv-client.ts'
+import { createQueue } from '../../lib/client/queue.ts'
+import { Peers } from '../../lib/integrations/socket.io-peers.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import { SimulatedCaller } from '../../lib/sim/workload/workload.ts'
 import { Scenario } from '../helpers/sim/scenario.ts'
+import { SimClients } from '../helpers/sim/sim-clients.ts'
 
 async function clusterWithLease(nodes: number, ttl: number) {
   const scene = new Scenario({ seed: 7, nodes, machine: keyValueMachines })
@@ -50,4 +53,47 @@ t.test('an orderly stop records the time, and a crash loses less than a minute',
     const lostMs = clusterTime - leader.node!.clusterTime
     t.ok(isOrderly ? lostMs <= 0 : lostMs > 0 && lostMs < 60_000, `${lostMs} ms`)
   }
+})
+
+const lastIndexOf = ({ cluster }: SimClients): number =>
+  Math.max(...cluster.nodes.map(({ replicated }) => replicated!.applied.index))
+
+t.test('an idle client writes one log entry in ten seconds, however many workers and namespaces it has', async t => {
+  for (const clientCount of [1, 3]) {
+    const sim = await new SimClients(11).awaitBootstrap()
+    for (const { db } of await sim.clients(clientCount)) {
+      // They begin at different times, so their renewals must find each other.
+      for (const name of ['mail', 'mail', 'images', 'reports', 'hooks', 'exports']) {
+        createQueue(db, name).work(() => {}, { onError: error => t.error(error) })
+        await sim.end(new Peers(db, 10_000, () => {}).grantLease())
+        await sim.rest(1_100)
+      }
+    }
+    await sim.rest(20_000)
+    const before = lastIndexOf(sim)
+    await sim.rest(60_000)
+    t.equal(lastIndexOf(sim) - before, 6 * clientCount)
+  }
+})
+
+t.test('a single job takes three log entries and one read', async t => {
+  const sim = await new SimClients(12).awaitBootstrap()
+  const { db } = sim.client()
+  const queue = createQueue(db, 'mail')
+  let completed = 0
+  const pause = (): Promise<void> => new Promise(resolve => void db.internals.session.context.env.after(50, resolve))
+  queue.work(() => pause().then(() => completed++), { ttl: '1d', onError: error => t.error(error) })
+  // Comparisons of states are entries of the cluster, and not of the job.
+  for (const { limits } of sim.cluster.nodes) limits.hashAfterMs = Infinity
+  await sim.rest(30_000)
+  const readCount = (): number => sim.cluster.nodes.reduce((sum, { node }) => sum + node!.counters.reads, 0)
+  const [entries, reads] = [lastIndexOf(sim), readCount()]
+  for (let count = 0; count < 10; count++) {
+    await sim.end(queue.add(count))
+    await sim.rest(300)
+  }
+  t.same(
+    { completed, entries: lastIndexOf(sim) - entries, reads: readCount() - reads },
+    { completed: 10, entries: 30, reads: 10 }
+  )
 })

@@ -11,6 +11,7 @@ import type { Store } from '../store.ts'
 import type { TransactionAttempt } from '../txn/transaction-attempt.ts'
 import {
   dueFrom,
+  isDue,
   type JobCounts,
   type JobInfo,
   type JobRecord,
@@ -235,8 +236,7 @@ export class JobQueue<V = unknown, In = V> {
 
   #stateAt(position: string): JobState {
     if (position.startsWith('dead/')) return 'dead'
-    const { time, isImmediate } = parseDueKey(position)
-    return isImmediate || time <= this.#jobs.now() ? 'waiting' : 'delayed'
+    return isDue(parseDueKey(position), this.#jobs.now()) ? 'waiting' : 'delayed'
   }
 
   #info(id: string, { data, failures, error, time }: JobRecord, state: JobState): JobInfo<V> {

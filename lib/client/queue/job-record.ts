@@ -77,6 +77,11 @@ export interface DueJob {
   readonly isImmediate: boolean
 }
 
+/** @param now - Unix milliseconds. */
+export function isDue({ time, isImmediate }: DueJob, now: number): boolean {
+  return isImmediate || time <= now
+}
+
 export function dueKey({ id, time, isImmediate }: DueJob, order: number): string {
   return `${dueFrom(time)}${Math.min(order, orderMax).toString(16).padStart(5, '0')}${isImmediate ? '!' : '@'}${id}`
 }

@@ -46,6 +46,12 @@ export interface Candidate extends DueJob {
   readonly modRevision: number
 }
 
+/** The first jobs of the `due/` index at one revision, due or not. */
+export interface QueueHead {
+  readonly revision: number
+  readonly jobs: readonly Candidate[]
+}
+
 /** A worker, for as long as it holds `lock`. */
 export interface Registration {
   readonly name: string
@@ -131,10 +137,16 @@ export class JobTable {
     return { name, lock: await this.store.lock(`worker/${name}`, { ttl: ttlMs, signal }) }
   }
 
-  /** The first jobs of the index, due or not. */
-  async first(limit: number, options: CallOptions): Promise<Candidate[]> {
-    const entries = await this.store.range({ prefix: 'due/', limit, keysOnly: true, ...options }).toArray()
-    return entries.map(({ key, modRevision }) => ({ key, modRevision, ...parseDueKey(key) }))
+  async head(limit: number, options: CallOptions): Promise<QueueHead> {
+    const range = this.store.range({ prefix: 'due/', limit, keysOnly: true, ...options })
+    const jobs = (await range.toArray()).map(({ key, modRevision }) => ({ key, modRevision, ...parseDueKey(key) }))
+    return { revision: range.revision!, jobs }
+  }
+
+  /** Waits for the first jobs that enter the index after a revision. None if the history no longer has them. */
+  async firstAdded(revision: number, signal: AbortSignal): Promise<DueJob[]> {
+    for await (const keys of this.#changesAfter(revision, 'due/', 'put', signal)) return keys.map(parseDueKey)
+    return []
   }
 
   /**
@@ -241,6 +253,15 @@ export class JobTable {
     // A watch without a revision would delay the writes of the whole client until it has begun.
     const { revision } = await this.store.read(prefix, { signal })
     yield []
+    yield* this.#changesAfter(revision, prefix, type, signal)
+  }
+
+  async *#changesAfter(
+    revision: number,
+    prefix: string,
+    type: 'put' | 'delete',
+    signal: AbortSignal
+  ): AsyncGenerator<readonly string[], void> {
     try {
       for await (const { changes } of this.store.watch({
         prefix,

@@ -25,8 +25,14 @@ const nothing = new Uint8Array(0)
 /** Bounds for the cluster time that may pass without a record while a lease runs. It is lost if all nodes crash. */
 export const unrecordedMsMin = 1_000
 export const unrecordedMsMax = 60_000
-/** A crash of all nodes extends no lease by more than this part of its remaining time. */
+/** A crash of all nodes extends no lease by more than this part of its remaining time, or by `renewalGapMs`. */
 const extensionMax = 0.1
+/**
+ * An idle client renews its leases of 30 s every ten seconds. Those records have the time, so none is written in
+ * between, unless a lease has less time left than such a one.
+ */
+const renewalGapMs = 12_000
+const renewedLeftMsMin = 30_000 - renewalGapMs
 /** The first intervals of a term grow by this factor, so that a cluster which keeps crashing still counts its time. */
 const intervalGrowth = 4
 
@@ -93,7 +99,9 @@ export class LeaseExpiry {
     if (!this.#mayPropose || this.#dueAt === Number.POSITIVE_INFINITY || unrecordedMs < unrecordedMsMin) return false
     if (raft.status.isStopping) return true
     const recordedMs = machine.time - this.#ledSince
-    return unrecordedMs >= Math.min(unrecordedMsMax, extensionMax * (this.#dueAt - time), intervalGrowth * recordedMs)
+    const leftMs = this.#dueAt - time
+    const extensionMs = Math.max(extensionMax * leftMs, leftMs > renewedLeftMsMin ? renewalGapMs : 0)
+    return unrecordedMs >= Math.min(unrecordedMsMax, extensionMs, intervalGrowth * recordedMs)
   }
 
   /** After two more turns of the event loop all input that had arrived has been read. */

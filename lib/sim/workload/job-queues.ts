@@ -4,7 +4,7 @@
 // a counter `done/<id>`. At the end each added job must have the count 1 (invariant IF3).
 import { StrettoError } from '../../base/errors.ts'
 import { Client } from '../../client/kv-client.ts'
-import { type ActiveJob, createQueue, type JobQueue, type QueueWorker } from '../../client/queue.ts'
+import { type ActiveJob, type CreateQueue, createQueue, type JobQueue, type QueueWorker } from '../../client/queue.ts'
 import type { SimCluster } from '../cluster.ts'
 import { check } from '../oracle/violation.ts'
 import { CallerGroup } from './caller-group.ts'
@@ -12,6 +12,8 @@ import { CallTracker, callMsMax, SimulatedCaller, type Workload, type WorkloadPa
 
 const workerCount = 3
 const ttlMs = 1_500
+/** With this ttl, a dead worker keeps its place in the line of idle workers, and the others must get past it. */
+const longTtlMs = 12_000
 /** The wall clocks of the processes differ by up to this much. */
 const skewMsMax = 400
 const drainMsMax = 45_000
@@ -36,6 +38,7 @@ export class QueueWorkload implements Workload {
   /** How often each kind of event has occurred, so that a test can see what its seeds have covered. */
   readonly events = { completed: 0, fenced: 0, killed: 0, stalled: 0, stopped: 0, revived: 0 }
   readonly #cluster: SimCluster
+  readonly #releases: readonly CreateQueue[]
   readonly #calls: CallTracker
   readonly #producers: CallerGroup<Process>
   /** The ids of the jobs whose transaction was acknowledged. */
@@ -43,7 +46,9 @@ export class QueueWorkload implements Workload {
   #lastId = 0
   #finalReads = 0
 
-  constructor(parts: WorkloadParts) {
+  /** @param releases - Each process takes its `createQueue` from one of these. */
+  constructor(parts: WorkloadParts, releases: readonly CreateQueue[] = [createQueue]) {
+    this.#releases = releases
     this.#cluster = parts.cluster
     this.#calls = new CallTracker(parts)
     this.#producers = new CallerGroup(parts, this.#calls, {
@@ -115,7 +120,8 @@ export class QueueWorkload implements Workload {
     const wallClock = (): number => Math.floor(world.now) + skew
     const parts = { ...caller.parts, env: { ...caller.env, wallClock } }
     const db = new Client<string>(parts, caller.endpoints, { timeout: callMsMax })
-    return { caller, db, queue: createQueue<Work>(db, 'work'), wallClock, close: () => db.close() }
+    const queue = this.#releases[caller.random.below(this.#releases.length)]!<Work>(db, 'work')
+    return { caller, db, queue, wallClock, close: () => db.close() }
   }
 
   async #produce({ caller: { process, random }, db, queue, wallClock }: Process): Promise<void> {
@@ -165,7 +171,8 @@ export class QueueWorkload implements Workload {
       if (random.below(5) === 0) throw plannedFailure
       await this.#complete(db, job)
     }
-    return queue.work(handler, { concurrency, attempts: 3, backoff: 50, ttl: ttlMs, onError: this.#onError })
+    const ttl = random.below(4) === 0 ? longTtlMs : ttlMs
+    return queue.work(handler, { concurrency, attempts: 3, backoff: 50, ttl, onError: this.#onError })
   }
 
   async #complete(db: Client, job: ActiveJob<Work>): Promise<void> {

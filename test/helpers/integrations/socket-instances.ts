@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { Server, type ServerOptions, type Socket } from 'socket.io'
-import type { Adapter } from 'socket.io-adapter'
+import { type Adapter, MessageType } from 'socket.io-adapter'
 import { type Socket as ClientSocket, io as dial, type ManagerOptions } from 'socket.io-client'
 import type { Test } from 'tap'
 import type { Client } from '../../../lib/client/client.ts'
@@ -29,6 +29,15 @@ export async function startInstance(adapter?: typeof Adapter, options: Partial<S
 export async function untilAcquainted(instances: readonly Instance[], namespace = '/'): Promise<void> {
   const knowsAll = async ({ io }: Instance) => (await io.of(namespace).adapter.serverCount()) === instances.length
   for (const instance of instances) await until('the heartbeats of all instances', () => knowsAll(instance))
+}
+
+/** Does what the heartbeat timer of Socket.IO does every five seconds. Resolves with the number of messages sent. */
+export async function beat({ io }: Instance, db: Client): Promise<number> {
+  const versionOf = async (): Promise<number> => (await db.get('socket.io/messages//'))!.version
+  const before = await versionOf()
+  const adapter = io.of('/').adapter as unknown as { publishAndReturnOffset(message: object): Promise<string> }
+  await adapter.publishAndReturnOffset({ type: MessageType.HEARTBEAT })
+  return (await versionOf()) - before
 }
 
 /** A client that records the events it receives, and reconnects only when it is told to. */
