@@ -239,7 +239,12 @@ interface Kind {
 }
 
 const flag: Kind = { name: 'true or false', fits: value => typeof value === 'boolean' }
-const text: Kind = { name: 'a string', fits: value => typeof value === 'string' }
+/** A client sends its name and login with every connection. */
+const textLengthMax = 65_536
+const text: Kind = {
+  name: `a string of at most ${textLengthMax} characters`,
+  fits: value => typeof value === 'string' && value.length <= textLengthMax
+}
 const signal: Kind = { name: 'an AbortSignal', fits: isSignal }
 
 /** Options whose type is checked: a wrong one would count as true or false, or fail later with an unclear error. */

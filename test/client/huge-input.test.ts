@@ -110,6 +110,8 @@ const throwLong = (): never => {
 
 const quoting: Readonly<Record<string, () => unknown>> = {
   'an option': () => db.get('k', { [long]: 1 }),
+  'the name of a client': () => connect(['127.0.0.1:1'], { name: text }),
+  'the id of a cluster': () => db.watch({ fromRevision: 1, clusterId: long }).next(),
   'an endpoint': () => connect([long]),
   'a key': () => db.put(long, '', { ifRevision: 1 }),
   'a lock': () => db.withLock(long, () => db.lock(long, { wait: 0 })),

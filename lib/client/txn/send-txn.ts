@@ -8,6 +8,7 @@
 // `fencing` is a guard. So are the revisions of the counters in a namespace with a schema: nodes compute the new value
 // of a counter and know no schema, so the client validates the value in advance.
 import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { quotedLengthMax, shorten } from '../../base/message-text.ts'
 import {
   type NumberCommand,
   type PackedComparison,
@@ -170,7 +171,8 @@ function validateCounter(namespace: Namespace, { op, by }: NumberCommand, stored
   const before = stored === undefined ? null : Number(decodeText(stored))
   const after = before === null ? by : op === 'increment' ? before + by : Math[op](before, by)
   const output = decodeText(namespace.value(after))
-  if (output !== String(after)) refuseInput(`the schema turns the new value of the counter, ${after}, into ${output}`)
+  if (output !== String(after))
+    refuseInput(`the schema turns the new value of the counter, ${after}, into ${shorten(output, quotedLengthMax)}`)
 }
 
 function numberCommandsOf(operation: TxnOperation): NumberCommand[] {

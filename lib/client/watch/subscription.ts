@@ -3,6 +3,7 @@
 // Equal watches of one client share a subscription once they have reached the same revision. Its credit follows the
 // fastest of them, and a watch that falls behind gets its own subscription.
 import { StrettoError } from '../../base/errors.ts'
+import { quotedLengthMax, shorten } from '../../base/message-text.ts'
 import { clientFrameKind, type ErrorReply } from '../../protocol/client.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { packWatch } from '../../protocol/kv/watches.ts'
@@ -229,7 +230,7 @@ export class Subscription extends SubscriptionRequest {
   protected override transmit(connection: Connection, now: number): void {
     const { clusterId } = this.#settings
     if (clusterId !== null && connection.welcome?.clusterId !== clusterId) {
-      const text = `the client is not connected to cluster ${clusterId}, to which \`fromRevision\` belongs`
+      const text = `the client is not connected to cluster ${shorten(clusterId, quotedLengthMax)}, to which \`fromRevision\` belongs`
       this.connection = null
       return this.endWith(() => new StrettoError('BAD_REQUEST', text))
     }

@@ -1,5 +1,6 @@
 // Errors of etcd's API. Clients compare both their numbers and their messages.
 import { type ErrorCode, StrettoError } from '../../base/errors.ts'
+import { shorten } from '../../base/message-text.ts'
 
 export const grpcCode = {
   ok: 0,
@@ -33,7 +34,7 @@ export function knownError(code: keyof typeof grpcCode, text: string): EtcdError
 }
 
 export function unimplemented(what: string): EtcdError {
-  return new EtcdError('unimplemented', `this server does not implement ${what}`)
+  return new EtcdError('unimplemented', `this server does not implement ${shorten(what, 200)}`)
 }
 
 /** @param instead - What the user can do. */

@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http'
 import { TLSSocket } from 'node:tls'
+import { shorten } from '../../../base/message-text.ts'
 import { type Router, requestBytesMax, timeoutMsDefault } from '../endpoint.ts'
 import { EtcdError, grpcCode, toEtcdError } from '../errors.ts'
 import { etcdVersion, type NodeView } from '../node-view.ts'
@@ -88,7 +89,7 @@ export async function serveJson(
 export function callAt(url: string): string {
   const path = url.replace(query, '')
   const name = callOfPath.get(path.replace(prefix, ''))
-  if (name === undefined) throw new EtcdError('notFound', `this server does not implement ${path}`)
+  if (name === undefined) throw new EtcdError('notFound', `this server does not implement ${shorten(path, 200)}`)
   return name
 }
 
