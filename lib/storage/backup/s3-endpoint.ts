@@ -59,13 +59,16 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
     signal.throwIfAborted()
     const content = body && { body: body as Uint8Array<ArrayBuffer> }
     // The global `fetch` uses the proxy and the dispatcher of the process.
-    const response = await fetch(signed.url, {
-      method,
-      headers: signed.headers,
-      signal,
-      redirect: 'manual',
-      ...content
-    })
+    const response = await fetch(
+      signed.url,
+      overHttp1({
+        method,
+        headers: signed.headers,
+        signal,
+        redirect: 'manual',
+        ...content
+      })
+    )
     const pieces: Uint8Array[] = []
     for await (const piece of response.body ?? []) {
       pieces.push(piece)
@@ -75,6 +78,27 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
     const isMisdirected = [301, 307, 400].includes(response.status) && otherRegion !== region
     return { status: response.status, bytes: concatBytes(pieces), ...(isMisdirected && { otherRegion }) }
   }
+}
+
+interface Dispatcher {
+  dispatch(options: object, handler: object): boolean
+}
+
+/** Passes each request to the dispatcher of the process, which is kept under one key for each interface of handlers. */
+const http1Dispatcher: Dispatcher = {
+  dispatch(options, handler) {
+    const key = Symbol.for(`undici.globalDispatcher.${'onRequestStart' in handler ? 2 : 1}`)
+    return (globalThis as Record<symbol, Dispatcher>)[key]!.dispatch({ ...options, allowH2: false }, handler)
+  }
+}
+
+/**
+ * From Node.js 26 on, `fetch` prefers HTTP/2, and would repeat a request on the very connection that has fallen silent.
+ * The property is not enumerable, because a `fetch` that passes its options to another thread could not copy it.
+ */
+function overHttp1(init: RequestInit): RequestInit {
+  const prefersHttp2 = Number.parseInt(process.versions['undici'] ?? '0', 10) >= 8
+  return prefersHttp2 ? Object.defineProperty(init, 'dispatcher', { value: http1Dispatcher }) : init
 }
 
 const providerPackage = '@aws-sdk/credential-provider-node'

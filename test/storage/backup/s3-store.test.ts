@@ -1,11 +1,14 @@
 // What the store of a bucket does with the answers that S3 documents, and where it gets its credentials.
+import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage } from 'node:http'
+import { createSecureServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { type Test, t } from 'tap'
 import type { Env } from '../../../lib/base/env.ts'
 import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
@@ -14,9 +17,11 @@ import { signForGoogle } from '../../../lib/storage/backup/google-signature.ts'
 import { claimGeneration, readLineage } from '../../../lib/storage/backup/lineage.ts'
 import { bucketUrl, isGoogle } from '../../../lib/storage/backup/s3-endpoint.ts'
 import { type S3Answer, type S3Request, S3Store, type SendS3Request } from '../../../lib/storage/backup/s3-store.ts'
+import { builtProgram } from '../../helpers/cluster/built-program.ts'
 import { LoopbackBucket } from '../../helpers/cluster/loopback-bucket.ts'
 import { until } from '../../helpers/time/awaited.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
+import { TestAuthority } from '../../helpers/tls/certificates.ts'
 
 const bytes = Buffer.from('content')
 
@@ -259,6 +264,28 @@ t.test('over HTTP', async t => {
   await until('the request arrives', () => bucket.requests.at(-1)!.key === 'shop/b')
   requests.abort(new Error('stopped'))
   await aborted
+})
+
+t.test('a service that offers HTTP/2 gets HTTP/1.1, so that a repetition has its own connection', async t => {
+  const { cert, key, ca } = await (await TestAuthority.create()).node('n1', { hosts: ['127.0.0.1'] })
+  const versions = new Set<string>()
+  const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ httpVersion }, response) => {
+    versions.add(httpVersion)
+    response.writeHead(403).end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => server.close())
+  // Only a new process can be told to trust another authority.
+  const env = {
+    NODE_EXTRA_CA_CERTS: join(t.testdir({ ca }), 'ca'),
+    AWS_ENDPOINT_URL: `https://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    AWS_ACCESS_KEY_ID: 'key',
+    AWS_SECRET_ACCESS_KEY: 'secret',
+    AWS_EC2_METADATA_DISABLED: 'true'
+  }
+  const listing = promisify(execFile)(process.execPath, [builtProgram, 'snapshot', 'list', 's3://bucket'], { env })
+  await t.rejects(listing, { message: /refused GET: 403/ })
+  t.same([...versions], ['1.1'])
 })
 
 /**
