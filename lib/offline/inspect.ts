@@ -143,8 +143,7 @@ function baseFacts({ log }: DirectoryCheck): Inspection['base'] {
 function logFacts({ log: { recovered } }: DirectoryCheck): LogFacts | null {
   if (recovered === null) return null
   const { blockIndex } = recovered
-  const { start, tail } = blockIndex
-  const blocks = blockIndex.end - blockIndex.head
+  const { start, tail, blocks } = blockIndex
   return {
     firstIndex: blocks === 0 ? 0 : start.index + 1,
     lastIndex: tail.index,

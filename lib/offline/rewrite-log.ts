@@ -1,14 +1,16 @@
 // Writes the intact part of a log to a new database, and rescues a log whose database LevelDB cannot open.
 import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Block } from '../raft/types.ts'
+import { isError } from '../base/errors.ts'
+import { toPromise } from '../base/process/to-promise.ts'
+import { type Block, lastIndexOf } from '../raft/types.ts'
 import { withLogDatabase } from '../storage/leveldb/create-database.ts'
 import { LevelDatabase } from '../storage/leveldb/level-database.ts'
 import { stateDirectoryName, writeBase } from '../storage/log/base-record.ts'
-import { baseKey, blockKey, describeBlockInfo, readIndexedBlock } from '../storage/log/block-index.ts'
-import { corruptError } from '../storage/log/errors.ts'
+import { baseKey, blockKey } from '../storage/log/block-index.ts'
 import { type Level, type LevelOperation, synced } from '../storage/log/leveldb.ts'
 import type { Metadata } from '../storage/log/metadata/format.ts'
+import { readBlocks, type VerifyBlocks } from '../storage/log/read-blocks.ts'
 import { checkWithLog, type DirectoryCheck } from './check-directory.ts'
 import { type LogCheck, readLog } from './check-log.ts'
 import { exists, linkDatabase } from './temporary-folder.ts'
@@ -25,22 +27,13 @@ export type TakeBlocks = (blocks: readonly Block[]) => Promise<void>
 export function forEachBlockBatch(log: LogCheck, take: TakeBlocks): Promise<void> {
   const { blockIndex } = log.recovered!
   return withLogDatabase(log.copy, async level => {
-    let row = blockIndex.head
-    while (row < blockIndex.end) {
-      const rows: number[] = []
-      let bytes = 0
-      for (; row < blockIndex.end && (rows.length === 0 || bytes < pageBytesMax); row++) {
-        bytes += blockIndex.infoOf(row).length
-        rows.push(row)
-      }
-      const keys = rows.map(each => blockIndex.keyOf(each))
-      const values = await level.getMany(keys)
-      const blocks = rows.map((each, number) => {
-        const block = readIndexedBlock(keys[number]!, blockIndex.beforeOf(each).chain, values[number])
-        if (block === null) throw corruptError(`${describeBlockInfo(blockIndex.infoOf(each))} cannot be read again`)
-        return block
-      })
+    const upTo = blockIndex.tail.index
+    for (let from = blockIndex.start.index + 1; from <= upTo; ) {
+      const range = { from, upTo, bytesMax: pageBytesMax }
+      const blocks = (await toPromise<VerifyBlocks>(done => readBlocks(level, blockIndex, range, done)))()
+      if (isError(blocks)) throw blocks
       await take(blocks)
+      from = lastIndexOf(blocks.at(-1)!) + 1
     }
   })
 }

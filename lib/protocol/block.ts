@@ -26,6 +26,12 @@ const blockFormat = 1
 /** Largest block, except for a single record that is larger. */
 export const blockBytesMax = 262_144
 export const blockRecordsMax = 65_536
+/** The memory of a block beside its bytes: its object, its buffer, and what the allocator adds to both. */
+export const blockOverheadBytes = 448
+
+export function memoryOfBlock({ bytes }: Block): number {
+  return bytes.length + blockOverheadBytes
+}
 
 const blockOffset = { length: 0, format: 4, group: 6, chain: 8, term: 12, first: 16, count: 24, previous: 28 } as const
 

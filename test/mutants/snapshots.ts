@@ -33,8 +33,8 @@ export const snapshots: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/replication/snapshot-sender.ts',
-        find: 'const last = log.idAt(source.last.index)',
-        replace: 'const last = log.tail'
+        find: 'else this.#froze(source, last)',
+        replace: 'else this.#froze(source, this.#parts.log.tail)'
       },
       without('lib/node/replication/snapshot-sender.ts', ' || raft.status.commit < frozen.meta.last.index')
     ],

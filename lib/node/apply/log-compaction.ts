@@ -39,6 +39,7 @@ export class LogCompaction {
     this.#flushed = flushed
     const { log, limits, pin } = this.#parts
     const { logBytesMax, logRecordsMax } = limits
+    log.settle(this.#compactableIndex)
     this.#bytesMax = pin() === Number.POSITIVE_INFINITY ? logBytesMax : Number.POSITIVE_INFINITY
     const records = log.tail.index - log.base.index
     const over = log.bytes > logBytesMax || records > logRecordsMax

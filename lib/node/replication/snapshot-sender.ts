@@ -5,8 +5,9 @@ import { isDataLoss } from '../../base/data-loss.ts'
 import type { Cancel, Done } from '../../base/env.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import { chunksInFlightMax } from '../../network/transport.ts'
-import type { Index, MemberKey, SnapshotMeta } from '../../raft/types.ts'
+import type { ChainedLogId, Index, MemberKey, SnapshotMeta } from '../../raft/types.ts'
 import { describeSidecar } from '../../state/sidecar.ts'
+import { readLogId } from '../../storage/log/log.ts'
 import type { SnapshotSource } from '../../storage/snapshot.ts'
 import type { NodeContext } from '../node-run.ts'
 
@@ -190,9 +191,9 @@ export class SnapshotSender {
     if (this.#freezing || env.now() < this.#freezeAt || this.#parts.raft.status.awaitsSnapshot) return
     this.#freezing = true
     machine.snapshot((error, source) => {
+      if (error === null && source !== null && !this.#stopped) return this.#locate(source)
       this.#freezing = false
-      if (this.#stopped) return source?.close()
-      if (error === null) return this.#froze(source)
+      if (this.#stopped || error === null) return source?.close()
       this.#failed(`no snapshot can be taken: ${error.message}`, error)
       this.#freezeAt = env.now() + timeoutMs
     })
@@ -203,12 +204,19 @@ export class SnapshotSender {
     if (isDataLoss(error)) this.#parts.stateDamaged(error)
   }
 
-  #froze(source: SnapshotSource | null): void {
-    const { raft, log, env } = this.#parts
-    if (source === null) return
+  /** Finds the end of the snapshot in the log. The scrubber deals with a block that cannot be read. */
+  #locate(source: SnapshotSource): void {
+    readLogId(this.#parts.log, source.last.index, (_, last) => {
+      this.#freezing = false
+      if (this.#stopped) source.close()
+      else this.#froze(source, last)
+    })
+  }
+
+  #froze(source: SnapshotSource, last: ChainedLogId | null): void {
+    const { raft, env } = this.#parts
     this.#size = source.size
     this.#parts.counters.snapshotsTaken++
-    const last = log.idAt(source.last.index)
     const described = describeSidecar(source.sidecar)
     const isUsable = last !== null && last.term === source.last.term && described !== null
     if (this.#peer === null || !isUsable) return source.close()

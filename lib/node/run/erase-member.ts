@@ -2,7 +2,7 @@
 import { toPromise } from '../../base/process/to-promise.ts'
 import { logOrigin } from '../../raft/types.ts'
 import { isStateDirectoryName } from '../../storage/log/base-record.ts'
-import { baseKey, blockBound, blocksEnd } from '../../storage/log/block-index.ts'
+import { baseKey, blockBound, blocksEnd, summaryKey } from '../../storage/log/block-index.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { type Level, synced } from '../../storage/log/leveldb.ts'
 import type { MetadataStore } from '../../storage/log/metadata/metadata-store.ts'
@@ -15,7 +15,7 @@ export async function eraseMember(
   incarnation: string
 ): Promise<void> {
   const blocks = await level.keys({ gte: blockBound(0), lt: blocksEnd() }).all()
-  const deletions = [...blocks, baseKey()].map(key => ({ type: 'del', key }) as const)
+  const deletions = [...blocks, baseKey(), summaryKey()].map(key => ({ type: 'del', key }) as const)
   await level.batch(deletions, synced)
   const names = await toPromise<readonly string[]>(done => directory.list(done))
   for (const name of names.filter(isStateDirectoryName)) await toPromise(done => directory.remove(name, done))

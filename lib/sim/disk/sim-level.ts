@@ -190,10 +190,10 @@ export class SimLevel implements Level {
     return this.#cursor(range, row => [new Uint8Array(row.key), new Uint8Array(row.value)])
   }
 
-  #cursor<T>({ gte, lt, limit, highWaterMarkBytes }: LevelRange, give: (row: Row) => T): SimCursor<T> {
+  #cursor<T>({ gte, lt, limit, reverse, highWaterMarkBytes }: LevelRange, give: (row: Row) => T): SimCursor<T> {
     const rows = rowsIn(this.#parts.database.seen.clone(), latinTextOf(gte), latinTextOf(lt))
     return new SimCursor({
-      rows,
+      rows: reverse === true ? [...rows].toReversed().values() : rows,
       limit: limit ?? Number.POSITIVE_INFINITY,
       bytesMax: highWaterMarkBytes,
       rowsMax: this.#parts.rowsMax,

@@ -80,7 +80,11 @@ export function drawSmallLimits(random: Random, ofStateOnly: boolean): SmallLimi
     scrubEveryMs: from(500, 5_000)
   }
   const log = { hotBytesMax: from(1, 100_000), sweptBlocksMax: from(1, 8) }
-  return { disk: { state, log, logRowsMax: from(1, 8) }, node, lookMs: from(1, 50) / 10 }
+  const logRowsMax = from(1, 8)
+  const lookMs = from(1, 50) / 10
+  const span = { blocksMax: from(2, 32), bytesMax: from(500, 20_000) }
+  const summary = { afterBlocks: from(1, 64), afterBytes: from(1_000, 100_000), span }
+  return { disk: { state, log: { ...log, summary }, logRowsMax }, node, lookMs }
 }
 
 /**

@@ -1,6 +1,6 @@
 // The blocks of the log. The key of a block in LevelDB describes it, so that opening the log reads only few blocks:
 //
-//    0  u8   kind: 1 base record, 2 block
+//    0  u8   kind: 0 summary, 1 base record, 2 block
 //    1  u16  group, 0 today
 //    3  u64  index of the first record
 //   11  u32  number of records
@@ -9,20 +9,30 @@
 //   23  u32  length of the block in bytes
 //   27  u8   flags; 1: the block contains a membership
 //
-// The keys of all blocks, of 28 bytes, are in memory, and the most recent blocks themselves: replication and
-// apply usually read those.
+// The index in memory has rows of 32 bytes: such a key, and the u32 number of the blocks that it describes. A recent
+// block has a row of its own. Old blocks of one term share a row, a span, so that the index stays small however many
+// blocks the log has. Blocks that begin a term or contain a membership never share their row: each start reads them.
 import { assert } from '../../base/assert.ts'
 import { equalBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { blockRecordsMax, readBlock } from '../../protocol/block.ts'
 import { type Block, type ChainedLogId, type Index, type LogId, type Term } from '../../raft/types.ts'
 
 const group = 0
-const kind = { base: 1, block: 2 } as const
-const at = { kind: 0, group: 1, first: 3, count: 11, term: 15, chain: 19, length: 23, flags: 27 } as const
+// The summary sorts first. After the blocks, it would make LevelDB rewrite each new table.
+const kind = { summary: 0, base: 1, block: 2 } as const
+const at = { kind: 0, group: 1, first: 3, count: 11, term: 15, chain: 19, length: 23, flags: 27, blocks: 28 } as const
 const keyBytes = 28
+const rowBytes = 32
+const summedFields = [at.count, at.length, at.blocks]
 const rowsMin = 1024
 
-/** The description of a block in its key. */
+/** The size of a span. The log is compacted by whole rows, and a corrupt block costs the history of its row. */
+export interface SpanLimits {
+  readonly blocksMax: number
+  readonly bytesMax: number
+}
+
+/** The description of a block in its key, or that of a span. */
 export interface BlockInfo {
   readonly first: Index
   readonly count: number
@@ -34,6 +44,10 @@ export interface BlockInfo {
 
 export function baseKey(): Uint8Array {
   return keyOf(kind.base, at.first)
+}
+
+export function summaryKey(): Uint8Array {
+  return keyOf(kind.summary, at.first)
 }
 
 export function blockKey(block: Block): Uint8Array {
@@ -103,20 +117,17 @@ export function readIndexedBlock(key: Uint8Array, previousChain: number, bytes: 
   return equalBytes(blockKey(block), key) ? block : null
 }
 
-/** Rows are contiguous in index; terms never decrease. Row numbers are valid until the next `push` or `dropThrough`. */
+/** Rows are contiguous in index; terms never decrease. Row numbers are valid until the next change. */
 export class LogBlockIndex {
   #start: ChainedLogId
   /** Log id of the last record; `start` for an empty log. Only this class changes it. */
   tail: ChainedLogId
-  /** A key for each row. The rows in use are [head, end). */
-  #keys = new Uint8Array(rowsMin * keyBytes)
+  /** The rows in use are [head, end). */
+  #rows = new Uint8Array(rowsMin * rowBytes)
   #head = 0
   #end = 0
   #bytes = 0
-  /** The blocks of the rows from `#recentHead` on, by their first index. */
-  readonly #recent = new Map<Index, Block>()
-  #recentHead = 0
-  #recentBytes = 0
+  #condensed: Index = 0
 
   /** An empty index of a log that begins after `start`. */
   constructor(start: ChainedLogId) {
@@ -124,14 +135,36 @@ export class LogBlockIndex {
     this.tail = start
   }
 
+  /** The index after `start` from the result of `condensedRows`, below `limit`; null if none of the rows fit. */
+  static fromRows(start: ChainedLogId, rows: Uint8Array, limit: Index): LogBlockIndex | null {
+    const index = new LogBlockIndex(start)
+    index.#rows = new Uint8Array(rows)
+    index.#end = Math.floor(rows.length / rowBytes)
+    while (index.#end > 0 && index.#last(index.#end - 1) >= limit) index.#end--
+    if (index.rowOf(start.index + 1) === -1) return null
+    const row = index.rowOf(start.index)
+    if (row !== -1 && !index.#rowHolds(row, start)) return null
+    for (let each = 0; each < index.#end; each++) index.#bytes += index.#length(each)
+    index.dropThrough(start)
+    index.#condensed = index.tail.index
+    return index
+  }
+
   /** Total size of the blocks in bytes. */
   get bytes(): number {
     return this.#bytes
   }
 
-  /** Size of the blocks in memory. */
-  get recentBytes(): number {
-    return this.#recentBytes
+  /** Number of blocks. */
+  get blocks(): number {
+    let blocks = 0
+    for (let row = this.#head; row < this.#end; row++) blocks += this.#blocks(row)
+    return blocks
+  }
+
+  /** Rows up to this index may be spans. The log cannot be truncated there. */
+  get condensed(): Index {
+    return this.#condensed
   }
 
   get head(): number {
@@ -147,11 +180,17 @@ export class LogBlockIndex {
   }
 
   infoOf(row: number): BlockInfo {
-    return infoAt(this.#keys, row * keyBytes)
+    return infoAt(this.#rows, row * rowBytes)
+  }
+
+  /** True if the row describes several blocks, or what a compaction has left of them. */
+  isSpan(row: number): boolean {
+    return this.#blocks(row) > 1
   }
 
   keyOf(row: number): Uint8Array {
-    return this.#keys.slice(row * keyBytes, (row + 1) * keyBytes)
+    assert(!this.isSpan(row), 'only a single block has a key', { row })
+    return this.#rows.slice(row * rowBytes, row * rowBytes + keyBytes)
   }
 
   /** True when the block in `row` is the first of its term in this log. */
@@ -183,14 +222,26 @@ export class LogBlockIndex {
     return low
   }
 
-  /** Log id of the record at `index` if it is the last of a block or the start; else null. */
+  /** Log id of the record at `index` if it is the last of a row or the start; else null. */
   idAt(index: Index): ChainedLogId | null {
     if (index === this.#start.index) return this.#start
     const row = this.rowOf(index)
     return row !== -1 && this.#last(row) === index ? this.idOf(row) : null
   }
 
-  /** The end of the oldest blocks to remove so that at most `bytes` and `records` are left; never above `limit`. */
+  /** True if a block of the log ends with this record. Within a span, only the term can be compared. */
+  holds(id: ChainedLogId): boolean {
+    if (id.index === this.#start.index) return id.term === this.#start.term && id.chain === this.#start.chain
+    const row = this.rowOf(id.index)
+    return row !== -1 && this.#rowHolds(row, id)
+  }
+
+  #rowHolds(row: number, id: ChainedLogId): boolean {
+    const { index, term, chain } = this.idOf(row)
+    return term === id.term && (index === id.index ? chain === id.chain : this.isSpan(row))
+  }
+
+  /** The end of the oldest rows to remove so that at most `bytes` and `records` are left; never above `limit`. */
   endBefore(bytes: number, records: number, limit: Index): ChainedLogId {
     const { index } = this.tail
     let left = this.#bytes
@@ -220,93 +271,118 @@ export class LogBlockIndex {
     return terms
   }
 
-  /**
-   * The blocks in memory from the one with `from` on, up to `bytesMax` but at least one; null when that
-   * one is only on disk.
-   */
-  recentFrom(from: Index, bytesMax: number): readonly Block[] | null {
-    // Most reads begin where a block does.
-    let block = this.#recent.get(from) ?? this.#recent.get(this.#firstWith(from))
-    if (block === undefined) return null
-    const blocks: Block[] = []
-    let bytes = 0
-    do {
-      blocks.push(block)
-      bytes += block.bytes.length
-      block = this.#recent.get(block.first + block.count)
-    } while (block !== undefined && bytes + block.bytes.length <= bytesMax)
-    return blocks
-  }
-
-  /** Adds a block that follows the last one. `block`: null when the log is opened, and none is in memory. */
-  push(key: Uint8Array, block: Block | null): void {
-    const { first, count, term, chain } = block ?? infoAt(key, 0)
-    const length = readU32(key, at.length)
+  /** Adds the block with this key, which follows the last one. */
+  push(key: Uint8Array): void {
+    const { first, count, term, chain, length } = infoAt(key, 0)
     assert(first === this.tail.index + 1, 'the block index has no gaps', { first, tail: this.tail })
-    if (this.#end * keyBytes === this.#keys.length) this.#move()
-    this.#keys.set(key, this.#end++ * keyBytes)
+    if ((this.#end + 1) * rowBytes > this.#rows.length) this.#move()
+    this.#rows.set(key, this.#end * rowBytes)
+    this.#set(this.#end++, at.blocks, 1)
     this.#bytes += length
     this.tail = { index: first + count - 1, term, chain }
-    if (block === null) this.#recentHead = this.#end
-    else {
-      this.#recent.set(first, block)
-      this.#recentBytes += length
-    }
   }
 
-  /** Removes the rows above `index`, the end of a block. */
+  /** Removes the rows above `index`, the end of a row. */
   truncateAfter(index: Index): void {
-    while (this.#end > this.#head && this.#last(this.#end - 1) > index) this.#remove(--this.#end)
-    this.#recentHead = Math.min(this.#recentHead, this.#end)
+    while (this.#end > this.#head && this.#last(this.#end - 1) > index) this.#bytes -= this.#length(--this.#end)
+    this.#condensed = Math.min(this.#condensed, index)
     this.tail = this.beforeOf(this.#end)
   }
 
-  /** Removes the rows up to `start`, the last record of a block; the index then begins after `start`. */
+  /** Removes the blocks up to `start`, the last record of a block; the index then begins after `start`. */
   dropThrough(start: ChainedLogId): void {
-    while (this.#head < this.#end && this.#last(this.#head) <= start.index) this.#remove(this.#head++)
-    this.#recentHead = Math.max(this.#recentHead, this.#head)
+    while (this.#head < this.#end && this.#last(this.#head) <= start.index) this.#bytes -= this.#length(this.#head++)
+    if (this.#head < this.#end && this.#first(this.#head) <= start.index) this.#beginSpanAfter(this.#head, start.index)
     this.#start = start
     this.tail = this.beforeOf(this.#end)
   }
 
-  /** Frees the oldest blocks in memory above `bytesMax`, but none after `durable`: they are not on disk yet. */
-  trim(bytesMax: number, durable: Index): void {
-    while (this.#recentBytes > bytesMax && this.#last(this.#recentHead) <= durable) this.#free(this.#recentHead++)
+  /** The size of what remains is an estimate. */
+  #beginSpanAfter(row: number, index: Index): void {
+    const { count, length } = this.infoOf(row)
+    const left = this.#last(row) - index
+    const leftBytes = Math.ceil((length * left) / count)
+    writeU64(this.#rows, row * rowBytes + at.first, index + 1)
+    this.#set(row, at.count, left)
+    this.#set(row, at.length, leftBytes)
+    this.#bytes -= length - leftBytes
   }
 
-  #remove(row: number): void {
-    this.#bytes -= this.#length(row)
-    this.#free(row)
+  /** Number and size of the blocks that `condense` would handle. */
+  uncondensedBefore(limit: Index): { readonly blocks: number; readonly bytes: number } {
+    const first = this.#firstUncondensed
+    let bytes = 0
+    let row = first
+    for (; row < this.#end && this.#last(row) < limit; row++) bytes += this.#length(row)
+    return { blocks: row - first, bytes }
   }
 
-  #free(row: number): void {
-    if (this.#recent.delete(this.#first(row))) this.#recentBytes -= this.#length(row)
+  /** Joins the blocks that end before `limit` into spans. They must be committed. */
+  condense(limit: Index, limits: SpanLimits): void {
+    let next = this.#firstUncondensed
+    let end = next
+    for (; next < this.#end && this.#last(next) < limit; next++) {
+      this.#condensed = this.#last(next)
+      if (end > this.#head && this.#mayJoin(end - 1, next, limits)) this.#join(end - 1, next)
+      else this.#rows.copyWithin(end++ * rowBytes, next * rowBytes, (next + 1) * rowBytes)
+    }
+    this.#rows.copyWithin(end * rowBytes, next * rowBytes, this.#end * rowBytes)
+    this.#end -= next - end
   }
 
-  /** First index of the block that contains `index`; NaN for none. */
-  #firstWith(index: Index): Index {
-    const row = this.rowOf(index)
-    return row === -1 ? Number.NaN : this.#first(row)
+  /** The rows up to `condensed`, as a view that is valid until the next change. */
+  get condensedRows(): Uint8Array {
+    return this.#rows.subarray(this.#head * rowBytes, this.#firstUncondensed * rowBytes)
+  }
+
+  get #firstUncondensed(): number {
+    return this.#condensed <= this.#start.index ? this.#head : this.rowOf(this.#condensed) + 1
+  }
+
+  #mayJoin(row: number, next: number, { blocksMax, bytesMax }: SpanLimits): boolean {
+    const { term } = this.beforeOf(row)
+    if (this.#get(next, at.term) !== term || this.#hasMembership(row) || this.#hasMembership(next)) return false
+    return this.#blocks(row) < blocksMax && this.#length(row) + this.#length(next) <= bytesMax
+  }
+
+  #join(row: number, next: number): void {
+    for (const field of summedFields) this.#set(row, field, this.#get(row, field) + this.#get(next, field))
+    this.#set(row, at.chain, this.#get(next, at.chain))
   }
 
   #first(row: number): Index {
-    return readU64(this.#keys, row * keyBytes + at.first)
+    return readU64(this.#rows, row * rowBytes + at.first)
   }
 
   #last(row: number): Index {
-    return this.#first(row) + readU32(this.#keys, row * keyBytes + at.count) - 1
+    return this.#first(row) + this.#get(row, at.count) - 1
   }
 
   #length(row: number): number {
-    return readU32(this.#keys, row * keyBytes + at.length)
+    return this.#get(row, at.length)
+  }
+
+  #blocks(row: number): number {
+    return this.#get(row, at.blocks)
+  }
+
+  #hasMembership(row: number): boolean {
+    return this.#rows[row * rowBytes + at.flags] === 1
+  }
+
+  #get(row: number, field: number): number {
+    return readU32(this.#rows, row * rowBytes + field)
+  }
+
+  #set(row: number, field: number, value: number): void {
+    writeU32(this.#rows, row * rowBytes + field, value)
   }
 
   /** Makes space at the end: copies the rows to the front of a new array for twice as many rows as are in use. */
   #move(): void {
-    const keys = this.#keys.subarray(this.#head * keyBytes, this.#end * keyBytes)
-    this.#keys = new Uint8Array(Math.max(rowsMin * keyBytes, 2 * keys.length))
-    this.#keys.set(keys)
-    this.#recentHead -= this.#head
+    const rows = this.#rows.subarray(this.#head * rowBytes, this.#end * rowBytes)
+    this.#rows = new Uint8Array(Math.max(rowsMin * rowBytes, 2 * rows.length))
+    this.#rows.set(rows)
     this.#end -= this.#head
     this.#head = 0
   }

@@ -2,8 +2,10 @@
 //
 // `LevelLog` changes its view in memory immediately and lets the disk follow. Its parts are:
 //
-// - `LogBlockIndex` knows the position of every block and keeps the recent blocks in memory. A block leaves memory only
-//   after it is durable, so every block can always be read from one place or the other.
+// - `LogBlockIndex` knows the position of every recent block, and of every span of old ones. The summary stores the
+//   spans, so that neither memory nor the time for a start grows with the number of blocks.
+// - `RecentBlocks` keeps the latest blocks in memory. A block leaves memory only after it is durable, so every block
+//   can always be read from one place or the other.
 // - `BatchWriter` merges the writes that arrive during a sync into the next one (group commit).
 // - `MetadataStore` keeps term, vote and the last acknowledged log id outside LevelDB. LevelDB can drop recent writes
 //   without an error when it opens a corrupt file, and only a record kept elsewhere can reveal that loss.
@@ -11,35 +13,33 @@
 // - `BlockSweeper` deletes compacted blocks in the background, so that moving the base is one small write.
 import { assert } from '../../base/assert.ts'
 import { type Done, type Env, failCallback } from '../../base/env.ts'
+import { isError } from '../../base/errors.ts'
 import type { Persist } from '../../raft/interface.ts'
 import type { Block, ChainedLogId, Index, LogStart } from '../../raft/types.ts'
 import { writeBase } from './base-record.ts'
 import { BatchWriter } from './batch-writer.ts'
-import {
-  baseKey,
-  blockKey,
-  describeBlockInfo,
-  type LogBlockIndex,
-  readBlockKey,
-  readIndexedBlock
-} from './block-index.ts'
+import { baseKey, blockKey, type LogBlockIndex, summaryKey } from './block-index.ts'
 import { BlockSweeper } from './block-sweeper.ts'
 import type { Directory } from './directory.ts'
-import { corruptError, LogFailure, logReadError, OpenError, toOpenError, writeError } from './errors.ts'
+import { LogFailure, OpenError, toOpenError, writeError } from './errors.ts'
 import { type Level, type LevelOperation, synced, toCallback } from './leveldb.ts'
 import type { Log, OpenedLog } from './log.ts'
 import type { MetadataStore } from './metadata/metadata-store.ts'
+import { readBlocks } from './read-blocks.ts'
+import { RecentBlocks } from './recent-blocks.ts'
 import { type ReadAppliedId, type RecoveredLog, Recovery } from './recovery.ts'
+import { condenseIfDue, type SummaryLimits, writeSummary } from './summary.ts'
 
 const what = 'the log'
 export const hotBytesMaxDefault = 16_777_216
 
 /** Limits that tests can lower. Each defaults to its production value. */
 export interface LogLimits {
-  /** Maximum size of the recent blocks in memory, in bytes. */
+  /** Maximum memory of the recent blocks, in bytes. */
   readonly hotBytesMax?: number
   /** The number of blocks that one batch deletes after a compaction. */
   readonly sweptBlocksMax?: number | undefined
+  readonly summary?: SummaryLimits
 }
 
 export interface LevelLogParts extends LogLimits {
@@ -63,6 +63,7 @@ export class LevelLog implements Log {
   readonly #metadata: MetadataStore
   readonly #hotBytesMax: number
   readonly #failure: LogFailure
+  readonly #recent = new RecentBlocks()
   #level!: Level
   #writer!: BatchWriter
   #sweeper!: BlockSweeper
@@ -107,7 +108,7 @@ export class LevelLog implements Log {
 
   /** Opens the log. On failure it closes everything, then reports an `OpenError`. */
   open(done: Done<OpenedLog>): void {
-    const { directory, stateOf } = this.#parts
+    const { directory, stateOf, summary } = this.#parts
     const level = this.#parts.level()
     this.#level = level
     this.#writer = new BatchWriter({
@@ -145,7 +146,7 @@ export class LevelLog implements Log {
         if (deletes.length === 0) started(null)
         else toCallback(level.batch(deletes, synced), started)
       })
-      recovery.run()
+      recovery.run(summary)
     })
   }
 
@@ -159,6 +160,7 @@ export class LevelLog implements Log {
     this.#durable = blockIndex.tail.index
     const { tail } = blockIndex
     this.#writer.opened(logIntact, tail)
+    if (recovered.lacksSummary) this.#writeSummary()
     if (recovered.leftovers) this.#sweeper.sweep(base.index)
     const restored = {
       hardState,
@@ -185,7 +187,8 @@ export class LevelLog implements Log {
         return void this.#refused(done)
       }
       const key = blockKey(block)
-      this.#blockIndex.push(key, block)
+      this.#blockIndex.push(key)
+      this.#recent.push(block)
       operations.push({ type: 'put', key, value: block.bytes })
     }
     const { hardState, markIntact } = persist
@@ -202,6 +205,7 @@ export class LevelLog implements Log {
       operations.push({ type: 'del', key: blockIndex.keyOf(row) })
     }
     blockIndex.truncateAfter(index)
+    this.#recent.truncateAfter(index)
     this.#durable = Math.min(this.#durable, index)
     this.#unverified = Math.min(this.#unverified, index)
     this.#truncations++
@@ -215,10 +219,8 @@ export class LevelLog implements Log {
       to: base.index
     })
     const operations: LevelOperation[] = []
-    const held = this.#blockIndex.idAt(base.index)
-    const keeps = held !== null && held.term === base.term && held.chain === base.chain
     let cut: ChainedLogId | null = null
-    if (!keeps) {
+    if (!this.#blockIndex.holds(base)) {
       // Until the new base is durable, the old base is the only record in both logs, so it is the acknowledged log id.
       if (this.#metadata.metadata.acknowledged.index >= base.index) cut = this.#blockIndex.start
       this.#discardBlocks(base, operations)
@@ -228,6 +230,7 @@ export class LevelLog implements Log {
     operations.push({ type: 'put', key: baseKey(), value: writeBase({ base, clusterId: this.#clusterId, format }) })
     this.#base = base
     this.#blockIndex.dropThrough({ index: base.index, term: base.term, chain: base.chain })
+    this.#recent.trim(0, base.index)
     this.#durable = Math.max(this.#durable, base.index)
     this.#unverified = Math.max(this.#unverified, base.index)
     const { tail } = this.#blockIndex
@@ -245,14 +248,27 @@ export class LevelLog implements Log {
       if (blockIndex.idOf(row).index > base.index) operations.push({ type: 'del', key: blockIndex.keyOf(row) })
     }
     blockIndex.truncateAfter(blockIndex.start.index)
+    this.#recent.truncateAfter(0)
     this.#durable = base.index
     this.#unverified = base.index
     this.#truncations++
   }
 
+  settle(index: Index): void {
+    if (this.#failure.error !== null || this.#closing !== null) return
+    if (condenseIfDue(this.#blockIndex, Math.min(index, this.#durable), this.#parts.summary)) this.#writeSummary()
+  }
+
+  /** Nothing waits for the summary. If the write fails, the log stops as after any other. */
+  #writeSummary(): void {
+    const { condensedRows, tail } = this.#blockIndex
+    const operations: LevelOperation[] = [{ type: 'put', key: summaryKey(), value: writeSummary(condensedRows) }]
+    this.#writer.add({ operations, hardState: null, cut: null, tail, markIntact: false, done: () => {} })
+  }
+
   #written(durable: Index): void {
     this.#durable = Math.max(durable, this.#base.index)
-    this.#blockIndex.trim(this.#hotBytesMax, this.#durable)
+    this.#recent.trim(this.#hotBytesMax, this.#durable)
   }
 
   idAt(index: Index): ChainedLogId | null {
@@ -265,40 +281,24 @@ export class LevelLog implements Log {
 
   readCached(from: Index, bytesMax: number): readonly Block[] | null {
     if (from > this.#blockIndex.tail.index) return []
-    return this.#blockIndex.recentFrom(from, bytesMax)
+    return this.#recent.from(from, bytesMax)
   }
 
   readFromDisk(from: Index, bytesMax: number, done: Done<readonly Block[] | null>): void {
     if (this.#refused(error => done(error, null))) return
     const cached = from <= this.#base.index ? null : this.readCached(from, bytesMax)
     if (cached !== null || from <= this.#base.index) return this.#env.defer(() => done(null, cached))
-    const blockIndex = this.#blockIndex
     const { truncations } = this
-    const keys: Uint8Array[] = []
-    const head = blockIndex.rowOf(from)
-    let { chain } = blockIndex.beforeOf(head)
-    let bytes = 0
-    for (let row = head; row < blockIndex.end && blockIndex.idOf(row).index <= this.#durable; row++) {
-      bytes += blockIndex.infoOf(row).length
-      if (row > head && bytes > bytesMax) break
-      keys.push(blockIndex.keyOf(row))
-    }
-    assert(keys.length > 0, 'what is not in memory is on disk', { from, durable: this.#durable })
+    assert(from <= this.#durable, 'what is not in memory is on disk', { from, durable: this.#durable })
     this.#reading++
-    toCallback(this.#level.getMany(keys), (error, values) => {
+    readBlocks(this.#level, this.#blockIndex, { from, upTo: this.#durable, bytesMax }, (error, verify) => {
       this.#reading--
       this.#closeWhenIdle()
-      if (error) return done(logReadError(what, error), null)
+      if (error) return done(error, null)
       if (this.truncations !== truncations || from <= this.#base.index) return done(null, null)
-      const blocks: Block[] = []
-      for (const [number, key] of keys.entries()) {
-        const block = readIndexedBlock(key, chain, values[number])
-        if (block === null)
-          return done(corruptError(`${describeBlockInfo(readBlockKey(key)!)} is corrupt on disk`), null)
-        blocks.push(block)
-        chain = block.chain
-      }
-      done(null, blocks)
+      const blocks = verify()
+      if (isError(blocks)) done(blocks, null)
+      else done(null, blocks)
     })
   }
 

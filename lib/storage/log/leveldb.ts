@@ -32,6 +32,7 @@ export interface LevelRange {
   readonly gte: Uint8Array
   readonly lt: Uint8Array
   readonly limit?: number
+  readonly reverse?: boolean
   readonly fillCache?: boolean
   readonly highWaterMarkBytes?: number
 }

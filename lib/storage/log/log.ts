@@ -17,7 +17,14 @@
 // still syncing. `level-log.ts` is the implementation, in production and in the simulator.
 import type { Done } from '../../base/env.ts'
 import type { Persist } from '../../raft/interface.ts'
-import type { Block, ChainedLogId, Index, LogStart, RestoredState } from '../../raft/types.ts'
+import {
+  type Block,
+  type ChainedLogId,
+  type Index,
+  type LogStart,
+  lastIndexOf,
+  type RestoredState
+} from '../../raft/types.ts'
 
 /** The durable log of one node. */
 export interface Log {
@@ -34,6 +41,11 @@ export interface Log {
    * `truncations` increases. Disk space below the base is freed later.
    */
   advanceBase(base: LogStart, done: Done): void
+  /**
+   * Tells the log that the records up to `index` are committed, and in the state on disk. It may then describe them
+   * only coarsely, in memory and for the next start: `idAt` and `endBefore` know only some of their blocks.
+   */
+  settle(index: Index): void
   /** Whole blocks from the one with `from` on, up to `bytesMax` but at least one; null if it is no longer in memory. */
   readCached(from: Index, bytesMax: number): readonly Block[] | null
   /**
@@ -45,7 +57,7 @@ export interface Log {
   readonly base: LogStart
   /** The end of the log as written, durable or not. */
   readonly tail: ChainedLogId
-  /** Log id of the record at `index` if it is the last of a block or the base; else null. */
+  /** Log id of the record at `index` if it is the last of a block or the base; else null, as for most settled ones. */
   idAt(index: Index): ChainedLogId | null
   /**
    * Returns the base that would leave at most `bytes` and `records` in the log, but not above `limit`. Returns the
@@ -69,4 +81,19 @@ export interface OpenedLog {
   readonly tail: ChainedLogId
   /** A sentence for each problem that was found; empty when there is none. */
   readonly warnings: readonly string[]
+}
+
+/** Like `idAt`, but also for settled records. May call `done` inside the call. */
+export function readLogId(
+  log: Pick<Log, 'idAt' | 'readFromDisk'>,
+  index: Index,
+  done: Done<ChainedLogId | null>
+): void {
+  const known = log.idAt(index)
+  if (known !== null) return done(null, known)
+  log.readFromDisk(index, 0, (error, blocks) => {
+    const block = blocks?.[0]
+    const endsThere = block !== undefined && lastIndexOf(block) === index
+    done(error, endsThere ? { index, term: block.term, chain: block.chain } : log.idAt(index))
+  })
 }

@@ -1,5 +1,5 @@
-// Recovers a log when it is opened: reads its keys, verifies the blocks that the state does not contain yet, rejects
-// all from the first corrupt block on, and decides whether the rest is intact.
+// Recovers a log when it is opened: reads its summary and the keys after that, verifies the blocks that the state does
+// not contain yet, rejects all from the first corrupt block on, and decides whether the rest is intact.
 import { isDiskFull } from '../../base/disk-full.ts'
 import { type Done, failCallback } from '../../base/env.ts'
 import { readBlock } from '../../protocol/block.ts'
@@ -28,9 +28,11 @@ import { OpenError, toOpenError } from './errors.ts'
 import { integrityFaults, isOnlyVoterId, lastAcknowledged, missingStateFault } from './integrity.ts'
 import { type Level, readAheadBytesMax, readKeys, toCallback } from './leveldb.ts'
 import type { Metadata } from './metadata/format.ts'
+import { condenseIfDue, readSummary, type SummaryLimits } from './summary.ts'
 
 const what = 'the log'
 const blocksPerPage = 256
+const keysPerCondensation = 16_384
 const createCluster = 'create a new cluster from this data directory with stretto recover'
 
 /** The last record that a state contains, and the last membership, if the state has one. */
@@ -54,8 +56,10 @@ export interface RecoveredLog {
   /** Last index known to be committed, since the state contains it; the base if the log is corrupt. */
   readonly commit: Index
   readonly warnings: readonly string[]
-  /** Up to this index only the keys of the blocks were checked; the scrub reads the blocks later. */
+  /** Up to this index the blocks were not read; the scrub reads them later. */
   readonly unverified: Index
+  /** Many keys had to be read, which a new summary saves the next start. */
+  readonly lacksSummary: boolean
   /** There are blocks below the base, which must still be deleted. */
   readonly leftovers: boolean
   /**
@@ -84,9 +88,12 @@ export class Recovery {
   readonly #directory: Directory
   readonly #metadata: LogOwner
   readonly #stateOf: ReadAppliedId | null
-  readonly #warnings: string[] = []
-  readonly #memberships: MembershipAt[] = []
-  readonly #rejected: Uint8Array[] = []
+  #warnings: string[] = []
+  #memberships: MembershipAt[] = []
+  #rejected: Uint8Array[] = []
+  #summaryLimits: SummaryLimits | undefined
+  #isCondensed = false
+  #lacksSummary = false
   #isCutOff = false
   #leftovers = false
   #base!: LogStart
@@ -109,7 +116,8 @@ export class Recovery {
     this.#done = done
   }
 
-  run(): void {
+  run(summaryLimits?: SummaryLimits): void {
+    this.#summaryLimits = summaryLimits
     if (this.#metadata.clusterId === null) {
       return this.#fail(new OpenError('unfounded', 'this node belongs to no cluster yet'))
     }
@@ -122,8 +130,6 @@ export class Recovery {
         return this.#fail(new OpenError('foreign-cluster', 'the log belongs to a different cluster than this node'))
       }
       this.#base = record.base
-      this.#blockIndex = new LogBlockIndex(this.#base)
-      this.#memberships.push({ index: this.#base.index, membership: this.#base.membership })
       this.#openState()
     })
   }
@@ -159,17 +165,58 @@ export class Recovery {
       if (error !== null) this.#fail(error)
       else if (name !== undefined) this.#directory.remove(name, next)
       else if (fault !== null) this.#fail(fault)
-      else this.#readKeys()
+      else this.#readSummary()
     }
     next(null)
   }
 
-  /** First pass: checks by the keys alone that the log has no gaps. */
-  #readKeys(): void {
-    const take = (key: Uint8Array): void => this.#takeKey(key)
-    readKeys(this.#level, { gte: blockBound(0), lt: blocksEnd() }, take, error =>
-      error ? this.#fail(error) : this.#verify()
-    )
+  /** Up to here the records were acknowledged, and the state contains them. */
+  get #covered(): Index {
+    return this.#state === null ? 0 : Math.min(this.#state.index, this.#metadata.acknowledged.index)
+  }
+
+  #readSummary(): void {
+    const base = this.#base
+    const covered = this.#covered
+    if (covered <= base.index) return this.#readKeys(null, 0)
+    readSummary(this.#level, base, covered, summarized => {
+      if (summarized === null) return this.#readKeys(null, covered)
+      const below = { gte: blockBound(0), lt: blockBound(base.index + 1), limit: 1, fillCache: false }
+      toCallback(this.#level.keys(below).all(), (error, keys) => {
+        if (error) return this.#fail(error)
+        this.#leftovers = keys.length > 0
+        this.#readKeys(summarized, covered)
+      })
+    })
+  }
+
+  /**
+   * First pass: checks by the keys alone that the log has no gaps after the `summarized` part. The blocks before
+   * `settled` are condensed as they come.
+   */
+  #readKeys(summarized: LogBlockIndex | null, settled: Index): void {
+    const base = this.#base
+    this.#blockIndex = summarized ?? new LogBlockIndex(base)
+    this.#memberships = [{ index: base.index, membership: base.membership }]
+    this.#warnings = []
+    this.#rejected = []
+    this.#isCutOff = false
+    this.#isCondensed = summarized !== null
+    this.#lacksSummary = false
+    const condense = (): void => {
+      if (condenseIfDue(this.#blockIndex, settled, this.#summaryLimits)) this.#isCondensed = this.#lacksSummary = true
+    }
+    let count = 0
+    const take = (key: Uint8Array): void => {
+      this.#takeKey(key)
+      if (++count % keysPerCondensation === 0) condense()
+    }
+    const gte = blockBound(summarized === null ? 0 : summarized.tail.index + 1)
+    readKeys(this.#level, { gte, lt: blocksEnd() }, take, error => {
+      if (error) return this.#fail(error)
+      condense()
+      this.#verify()
+    })
   }
 
   #takeKey(key: Uint8Array): void {
@@ -180,7 +227,7 @@ export class Recovery {
       return
     }
     if (info !== null && !this.#isCutOff && info.first === tail.index + 1 && info.term >= tail.term) {
-      this.#blockIndex.push(key, null)
+      this.#blockIndex.push(key)
       return
     }
     if (!this.#isCutOff) this.#cutOff(this.#faultOf(info, tail))
@@ -195,7 +242,7 @@ export class Recovery {
 
   /** Second pass: reads each block above the end of the state or the last acknowledged log id, whichever is lower. */
   #verify(): void {
-    const covered = this.#state === null ? 0 : Math.min(this.#state.index, this.#metadata.acknowledged.index)
+    const covered = this.#covered
     const blockIndex = this.#blockIndex
     let row = covered < this.#base.index + 1 ? blockIndex.head : blockIndex.rowOf(covered)
     if (row === -1) row = blockIndex.end
@@ -269,7 +316,9 @@ export class Recovery {
     const other = bytes === undefined ? null : readBlock(bytes)
     const foreign = other !== null && other.previousChain !== before.chain
     this.#cutOff(foreign ? this.#faultOf(info, before) : `${describeBlockInfo(info)} is corrupt`)
-    for (let bad = row; bad < blockIndex.end; bad++) this.#rejected.push(blockIndex.keyOf(bad))
+    // A cut before a span leaves a corrupt log, whose keys are read again.
+    for (let bad = row; bad < blockIndex.end && !blockIndex.isSpan(bad); bad++)
+      this.#rejected.push(blockIndex.keyOf(bad))
     blockIndex.truncateAfter(before.index)
     return false
   }
@@ -283,6 +332,8 @@ export class Recovery {
     // Without the state, the log is only inspected.
     const faults = this.#state === null ? [] : this.#faults()
     if (gap === null && faults.length === 0) return this.#finish()
+    // A leader may truncate a corrupt log anywhere, which takes the key of each block.
+    if (this.#isCondensed) return this.#readKeys(null, 0)
     const decide = (logged: MembershipAt): void => {
       // The corrupt blocks may have held the latest membership, which the state has, too.
       const applied = this.#state?.membership ?? logged
@@ -312,6 +363,7 @@ export class Recovery {
       commit: faults.length === 0 ? Math.max(this.#state?.index ?? index, index) : index,
       warnings: [...this.#warnings, ...faults, ...(gap === null ? [] : [gap])],
       unverified: Math.min(this.#unverified, this.#blockIndex.tail.index),
+      lacksSummary: this.#lacksSummary,
       leftovers: this.#leftovers,
       rejected: this.#rejected
     })

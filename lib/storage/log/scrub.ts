@@ -19,10 +19,12 @@ export interface LogRange {
 /** A block that is unreadable or does not match its key. */
 export interface DamagedBlock {
   readonly error: Error
-  /** Index of the last record of the block. */
+  /** The log must be compacted up to here to be rid of it. */
   readonly last: Index
 }
 
+/** Small blocks cost more by their number than by their bytes, so the rest is longer after more than these. */
+const blocksPerRest = 512
 const paceDefault: ScrubPace = { bytesMax: 1_048_576, restMs: 100 }
 
 /**
@@ -55,7 +57,7 @@ export function scrub(
         from = lastIndexOf(blocks[blocks.length - 1]!) + 1
         read(blocks.reduce((sum, { bytes }) => sum + bytes.length, 0))
       }
-      rest = env.after(pace.restMs, next)
+      rest = env.after(pace.restMs * Math.max(1, (blocks?.length ?? 0) / blocksPerRest), next)
     })
   }
   rest = env.after(pace.restMs, next)
@@ -65,7 +67,7 @@ export function scrub(
   }
 }
 
-/** Index of the last record of the block that contains `index`. */
+/** Index of the last record of the block that contains `index`, or of its span if the block is old. */
 function endOf(log: Pick<Log, 'tail' | 'idAt'>, index: Index): Index {
   let last = index
   while (last < log.tail.index && log.idAt(last) === null) last++

@@ -17,6 +17,7 @@ import { blockKey, LogBlockIndex } from '../../../lib/storage/log/block-index.ts
 import { corruptError, LogFailure } from '../../../lib/storage/log/errors.ts'
 import { integrityFaults, lastAcknowledged, missingStateFault } from '../../../lib/storage/log/integrity.ts'
 import type { Log, OpenedLog } from '../../../lib/storage/log/log.ts'
+import { RecentBlocks } from '../../../lib/storage/log/recent-blocks.ts'
 import type { ReadAppliedId } from '../../../lib/storage/log/recovery.ts'
 
 const hotBytesMaxDefault = 33_554_432
@@ -63,6 +64,7 @@ export class InMemoryLog implements Log {
   readonly #stateOf: ReadAppliedId | null
   readonly #hotBytesMax: number
   readonly #failure: LogFailure
+  readonly #recent = new RecentBlocks()
   #base: LogStart
   #blockIndex: LogBlockIndex
   #truncations = 0
@@ -106,7 +108,7 @@ export class InMemoryLog implements Log {
     image.boot++
     const memberships: MembershipAt[] = [{ index: image.base.index, membership: image.base.membership }]
     for (const block of image.blocks) {
-      this.#blockIndex.push(blockKey(block), null)
+      this.#blockIndex.push(blockKey(block))
       if (block.membership !== null) memberships.push({ index: block.first, membership: block.membership })
     }
     this.#durable = this.tail.index
@@ -154,7 +156,8 @@ export class InMemoryLog implements Log {
         this.fail(corruptError(`a block that begins at ${block.first} does not continue the log`))
         return void this.#refused(done)
       }
-      this.#blockIndex.push(blockKey(block), block)
+      this.#blockIndex.push(blockKey(block))
+      this.#recent.push(block)
       const cutFirst = first ? cut : null
       steps.push(image => {
         if (cutFirst !== null) cutBlocks(image, cutFirst.index)
@@ -163,7 +166,7 @@ export class InMemoryLog implements Log {
       first = false
     }
     if (first && cut !== null) steps.push(image => cutBlocks(image, cut.index))
-    this.#blockIndex.trim(this.#hotBytesMax, this.#durable)
+    this.#recent.trim(this.#hotBytesMax, this.#durable)
     this.#enqueue({ steps, tail: this.tail, markIntact, done }, cut)
   }
 
@@ -182,6 +185,7 @@ export class InMemoryLog implements Log {
     })
     this.#base = base
     this.#blockIndex.dropThrough({ index: base.index, term: base.term, chain: base.chain })
+    this.#recent.trim(0, base.index)
     this.#durable = Math.max(this.#durable, base.index)
     this.#enqueue({ steps, tail: this.tail, markIntact: false, done }, cut)
   }
@@ -192,6 +196,7 @@ export class InMemoryLog implements Log {
     const left = this.#blockIndex.idAt(index)
     assert(left !== null, 'a log is cut between two blocks')
     this.#blockIndex.truncateAfter(index)
+    this.#recent.truncateAfter(index)
     this.#durable = Math.min(this.#durable, index)
     this.#truncations++
     return left
@@ -223,12 +228,14 @@ export class InMemoryLog implements Log {
     let durable = tail.index
     for (const { cut } of this.#waiting) if (cut !== null) durable = Math.min(durable, cut.index)
     this.#durable = Math.max(durable, this.#base.index)
-    this.#blockIndex.trim(this.#hotBytesMax, this.#durable)
+    this.#recent.trim(this.#hotBytesMax, this.#durable)
     if (jobs.some(job => job.markIntact)) this.#logIntact = true
     if (this.#logIntact || compareLogIds(tail, image.acknowledged) > 0) image.acknowledged = tail
     this.#run()
     for (const job of jobs) job.done(null)
   }
+
+  settle(): void {}
 
   idAt(index: Index): ChainedLogId | null {
     return this.#blockIndex.idAt(index)
@@ -240,7 +247,7 @@ export class InMemoryLog implements Log {
 
   readCached(from: Index, bytesMax: number): readonly Block[] | null {
     if (from > this.tail.index) return []
-    return this.#blockIndex.recentFrom(from, bytesMax)
+    return this.#recent.from(from, bytesMax)
   }
 
   readFromDisk(from: Index, bytesMax: number, done: Done<readonly Block[] | null>): void {

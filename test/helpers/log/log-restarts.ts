@@ -8,7 +8,7 @@ import { createLogDatabase } from '../../../lib/storage/leveldb/create-database.
 import { createLog } from '../../../lib/storage/log/create-log.ts'
 import type { Directory } from '../../../lib/storage/log/directory.ts'
 import { FileDirectory } from '../../../lib/storage/log/directory.ts'
-import { LevelLog } from '../../../lib/storage/log/level-log.ts'
+import { LevelLog, type LogLimits } from '../../../lib/storage/log/level-log.ts'
 import type { Level } from '../../../lib/storage/log/leveldb.ts'
 import { FileSlots } from '../../../lib/storage/log/metadata/file-slots.ts'
 import type { MetadataSlots } from '../../../lib/storage/log/metadata/format.ts'
@@ -53,12 +53,13 @@ export function openMetadataOf(parts: Parts): Promise<MetadataStore> {
 export async function mountLog(
   parts: Parts,
   stateOf: ReadAppliedId | null = null,
-  hotBytesMax = 1_000_000
+  hotBytesMax = 1_000_000,
+  limits: LogLimits = {}
 ): Promise<LevelLog> {
   const store = await openMetadataOf(parts)
   const { level, directory, env = realEnv } = parts
   if (store.metadata.clusterId === null) {
     await call<void>(done => createLog({ level, metadata: store, directory }, bootstrapResult, done))
   }
-  return new LevelLog({ level, metadata: store, directory, env, stateOf, hotBytesMax })
+  return new LevelLog({ level, metadata: store, directory, env, stateOf, hotBytesMax, ...limits })
 }

@@ -144,6 +144,8 @@ export class FakeLog implements Log {
     this.rebased.push(base)
   }
 
+  settle(): void {}
+
   idAt(): ChainedLogId | null {
     return null
   }

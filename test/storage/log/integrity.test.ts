@@ -7,7 +7,7 @@ import { chainOf, endOf } from '../../helpers/log/log-blocks.ts'
 const start = { index: 10, term: 1, chain: 5 }
 const blocks = chainOf(start, 2, 3)
 const catalogue = new LogBlockIndex(start)
-for (const block of blocks) catalogue.push(blockKey(block), block)
+for (const block of blocks) catalogue.push(blockKey(block))
 const mark = endOf(blocks[1]!)
 
 t.test('the last acknowledged id', async t => {

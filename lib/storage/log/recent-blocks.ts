@@ -1,0 +1,65 @@
+// The most recent blocks of the log, in memory: replication and apply usually read those.
+import { memoryOfBlock } from '../../protocol/block.ts'
+import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
+
+/** Contiguous blocks up to the end of the log. */
+export class RecentBlocks {
+  /** The places before `#head` are empty, so that a dropped block can be collected. */
+  #blocks: (Block | undefined)[] = []
+  #head = 0
+  #bytes = 0
+
+  /** The memory that the blocks occupy. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** The blocks from the one with `index` on, up to `bytesMax` but at least one; null when that one is not here. */
+  from(index: Index, bytesMax: number): readonly Block[] | null {
+    let at = this.#placeOf(index)
+    let block = this.#blocks[at]
+    if (block === undefined || index < block.first || index > lastIndexOf(block)) return null
+    const blocks: Block[] = []
+    let bytes = 0
+    do {
+      blocks.push(block)
+      bytes += block.bytes.length
+      block = this.#blocks[++at]
+    } while (block !== undefined && bytes + block.bytes.length <= bytesMax)
+    return blocks
+  }
+
+  push(block: Block): void {
+    this.#blocks.push(block)
+    this.#bytes += memoryOfBlock(block)
+  }
+
+  truncateAfter(index: Index): void {
+    while ((this.#blocks.at(-1)?.first ?? 0) > index) this.#bytes -= memoryOfBlock(this.#blocks.pop()!)
+  }
+
+  /** Drops the oldest blocks above `bytesMax`, but none after `limit`. */
+  trim(bytesMax: number, limit: Index): void {
+    while (this.#bytes > bytesMax && lastIndexOf(this.#blocks[this.#head]!) <= limit) {
+      this.#bytes -= memoryOfBlock(this.#blocks[this.#head]!)
+      this.#blocks[this.#head++] = undefined
+    }
+    if (2 * this.#head <= this.#blocks.length) return
+    this.#blocks = this.#blocks.slice(this.#head)
+    this.#head = 0
+  }
+
+  /** The place of the last block that begins at or before `index`, or of the first block. */
+  #placeOf(index: Index): number {
+    let low = this.#head
+    let high = this.#blocks.length - 1
+    // Most reads begin at the newest block.
+    if (high >= low && this.#blocks[high]!.first <= index) return high
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1
+      if (this.#blocks[middle]!.first <= index) low = middle
+      else high = middle - 1
+    }
+    return low
+  }
+}
