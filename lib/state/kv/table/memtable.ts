@@ -2,6 +2,7 @@
 // log does not contain.
 import { isBytes } from '../../../base/bytes.ts'
 import { ShardedMap } from '../../../base/sharded-map.ts'
+import { memoryOfBlock } from '../../../protocol/block.ts'
 import type { Block, Index } from '../../../raft/types.ts'
 import { type StateLimits, stateLimits } from '../../../storage/rows/limits.ts'
 import { OrderedKeys } from '../../../storage/rows/memtable-keys.ts'
@@ -34,6 +35,10 @@ export interface RecordEffects {
 const versionBytes = 200
 const keyBytes = 100
 const effectBytes = 24
+/** Memory for the effects of a record beside its commands, for a buffer beside its bytes, and for one change. */
+const recordEffectsBytes = 260
+const bufferBytes = 200
+const changeBytes = 100
 
 /** The versions of a key in one memtable. */
 export class VersionChain {
@@ -123,7 +128,7 @@ export class Memtable {
   pin(block: Block): void {
     if (block === this.#block) return
     this.#block = block
-    this.#valueBytes += block.bytes.length
+    this.#valueBytes += memoryOfBlock(block)
   }
 
   /**
@@ -163,7 +168,7 @@ export class Memtable {
   /** Adds the effects of a record, so far only numbers. */
   addEffects(effects: RecordEffects): void {
     this.effects.set(effects.index, effects)
-    this.#bytes += effectBytes * (2 + effects.each.length)
+    this.#bytes += recordEffectsBytes + effectBytes * effects.each.length
   }
 
   /** Adds the effect of the next command of the record. */
@@ -174,10 +179,10 @@ export class Memtable {
 }
 
 function bytesOf(effect: Uint8Array | readonly EffectChange[]): number {
-  if (isBytes(effect)) return effect.length
+  if (isBytes(effect)) return bufferBytes + effect.length
   let bytes = 0
   for (const [key, value] of effect) {
-    bytes += effectBytes + key.length + (isBytes(value) ? value.length : 0)
+    bytes += changeBytes + key.length + (isBytes(value) ? bufferBytes + value.length : 0)
   }
   return bytes
 }

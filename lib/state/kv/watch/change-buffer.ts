@@ -7,8 +7,8 @@ import { type MsgpackValue, pack } from '../../../protocol/msgpack.ts'
 import { keyBytes } from '../../../storage/rows/row-format.ts'
 import type { ChangeCause, KeyChange, PreviousEntry, Revision } from '../history/changes.ts'
 
-/** Approximate memory for a change without its key and values. */
-const changeBytes = 250
+/** Memory for a change without its key and values, as measured. */
+const changeBytes = 600
 
 /** The changes of the latest revisions, without gaps. */
 export class ChangeBuffer {
