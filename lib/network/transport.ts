@@ -39,6 +39,8 @@ export interface Transport {
    * unknown.
    */
   bytesReceived?(from: MemberKey): number | null
+  /** Whether this member is connected, and accepts a snapshot that ends with the recent log. */
+  takesRecentLog?(peer: MemberKey): boolean
   receive(handler: TransportHandler): void
   close(done: Done): void
 }

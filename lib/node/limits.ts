@@ -33,6 +33,12 @@ export const nodeLimits = {
    */
   logBytesMax: 1_073_741_824,
   logRecordsMax: 16_777_216,
+  /**
+   * A snapshot comes with the end of the log, up to this many bytes and records: a quarter of an hour at ten writes a
+   * second. A member that lacks much more than that and the state gets a snapshot instead of the log.
+   */
+  recentLogBytes: 3_145_728,
+  recentLogRecords: 10_000,
   /** Rate limit for sending a snapshot, so that client commands are hardly delayed. */
   snapshotBytesPerSecond: 33_554_432,
   /** No snapshot is sent to a peer whose last message is older than this. */

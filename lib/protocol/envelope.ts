@@ -17,13 +17,14 @@
 //   5 timeout-now
 //   6 read-index        number
 //   7 read-index-reply  number, index or null
-//   8 snapshot          last.term, last.index, last.chain, membership (bytes), machine version, size, hash
+//   8 snapshot          last.term, last.index, last.chain, membership (bytes), machine version, size, hash;
+//                       to a member that takes it, the size of the recent log at its end (`recent-log.ts`)
 //   9 snapshot-reply    installed
 
 import { assert, unreachable } from '../base/assert.ts'
 import { readU16, readU32, writeU32 } from '../base/bytes.ts'
 import { appendBlocksMax, type Envelope, type Message, type Reject } from '../raft/message.ts'
-import type { Block, SnapshotMeta } from '../raft/types.ts'
+import type { Block, ChainedLogId, SnapshotMeta } from '../raft/types.ts'
 import { blockHeaderBytes, readBlock } from './block.ts'
 import { FieldReader, malformedField } from './fields.ts'
 import { readMembership, writeMembership } from './membership.ts'
@@ -32,6 +33,8 @@ import { versionMax } from './protocol-version.ts'
 
 const prefixBytes = 8
 const membershipBytesMax = 65_536
+/** The receiver of a snapshot keeps the recent log in memory. */
+export const recentLogBytesMax = 67_108_864
 
 const reasons = [null, 'self', 'log', 'leader', 'voted'] as const
 const noBlocks: readonly Block[] = []
@@ -107,8 +110,9 @@ function fieldsOf(message: Message): MsgpackValue[] {
     case 'read-index-reply':
       return [7, message.number, message.index]
     case 'snapshot': {
-      const { last, membership, machineVersion, size, hash } = message.meta
-      return [8, last.term, last.index, last.chain, writeMembership(membership), machineVersion, size, hash]
+      const { last, membership, machineVersion, size, hash, recentLogBytes } = message.meta
+      const fields = [8, last.term, last.index, last.chain, writeMembership(membership), machineVersion, size, hash]
+      return recentLogBytes === undefined ? fields : [...fields, recentLogBytes]
     }
     case 'snapshot-reply':
       return [9, message.installed]
@@ -143,7 +147,7 @@ function readMessage(fields: FieldReader, blocks: Uint8Array): Message {
       const time = fields.integer()
       const count = fields.integer(appendBlocksMax)
       const silence = fields.left === 0 ? {} : { quorumSilentMs: fields.integer() }
-      return { kind: 'append', prev, blocks: readBlocks(blocks, count), commit, round, time, ...silence }
+      return { kind: 'append', prev, blocks: readJoinedBlocks(blocks, count), commit, round, time, ...silence }
     }
     case 4: {
       const match = fields.integer()
@@ -179,17 +183,22 @@ function readReject(value: MsgpackValue | undefined): Reject | null {
 }
 
 function readMeta(fields: FieldReader): SnapshotMeta {
-  return {
-    last: { ...fields.logId(), chain: fields.integer(u32Max) },
+  const meta = {
+    last: readChainedLogId(fields),
     membership: readMembership(fields.bytes(1, membershipBytesMax)),
     machineVersion: fields.integer(versionMax),
     size: fields.integer(),
     hash: fields.integer(u32Max)
   }
+  return fields.left === 0 ? meta : { ...meta, recentLogBytes: fields.integer(Math.min(meta.size, recentLogBytesMax)) }
+}
+
+export function readChainedLogId(fields: FieldReader): ChainedLogId {
+  return { ...fields.logId(), chain: fields.integer(u32Max) }
 }
 
 /** One copy for all blocks of a message: they are released together. */
-function readBlocks(received: Uint8Array, count: number): readonly Block[] {
+export function readJoinedBlocks(received: Uint8Array, count: number): readonly Block[] {
   if (count === 0) {
     if (received.length !== 0) throw malformedField('bytes after a message')
     return noBlocks

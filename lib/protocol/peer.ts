@@ -8,7 +8,8 @@
 //               Term and index: the last entry that the sender knows to be committed.
 //               Earlier releases end before the start ids. A node with --zone or --ephemeral, or one with --learner
 //               that searches for its cluster, adds its zone or null, whether it is ephemeral, and whether it stays
-//               a learner. A hello may grow at its end; its first two fields never change.
+//               a learner. A member that takes the recent log with a snapshot adds these too, and then true.
+//               A hello may grow at its end; its first two fields never change.
 //   2 proof     32 bytes: HMAC-SHA256 over both hellos, see `network/handshake.ts`
 //   3 refusal   msgpack [code, text]: why the sender closes the link next. Codes: positions in `refusalCodes`, from 0.
 //               For `outdated-directory` perhaps also boot number, start id, term and index, see `Succession`
@@ -125,6 +126,8 @@ export interface Hello {
   readonly isEphemeral?: true
   /** The sender never votes, so it is no founder. Only during the bootstrap. */
   readonly staysLearner?: true
+  /** The sender accepts a snapshot that ends with the recent log. */
+  readonly takesRecentLog?: true
 }
 
 /** A call of `stretto init`, which the nodes pass on to each other. */
@@ -178,8 +181,9 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
   switch (frame.kind) {
     case 'hello': {
       const { protocol, clusterId, from, to, boot, machine, nonce, committed = logOrigin } = frame.hello
-      const { zone = null, isEphemeral = false, staysLearner = false } = frame.hello
-      const traits = zone !== null || isEphemeral || staysLearner ? [zone, isEphemeral, staysLearner] : []
+      const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false } = frame.hello
+      const hasTraits = zone !== null || isEphemeral || staysLearner || takesRecentLog
+      const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...(takesRecentLog ? [true] : [])] : []
       const startIds = frame.hello.startIds ?? (traits.length === 0 ? undefined : [])
       const priority = frame.hello.priority ?? (startIds === undefined ? undefined : defaultPriority)
       return packed(peerFrameKind.hello, [
@@ -311,7 +315,8 @@ function readHello(bytes: Uint8Array): Hello {
     ...member,
     ...(zone !== null && { zone }),
     ...(fields.boolean() && { isEphemeral: true }),
-    ...(fields.boolean() && { staysLearner: true })
+    ...(fields.boolean() && { staysLearner: true }),
+    ...(fields.next() === true && { takesRecentLog: true })
   }
 }
 

@@ -128,6 +128,11 @@ export function lastIndexOf(block: Block): Index {
   return block.first + block.count - 1
 }
 
+/** Log id of the last record of a block. */
+export function endOfBlock(block: Block): ChainedLogId {
+  return { index: lastIndexOf(block), term: block.term, chain: block.chain }
+}
+
 /** The latest known term and the vote cast in it. Both must survive a crash (paper figure 2). */
 export interface HardState {
   readonly term: Term
@@ -177,6 +182,8 @@ export interface SnapshotMeta {
   /** Size in bytes, and CRC-32, of the whole stream. */
   readonly size: number
   readonly hash: number
+  /** This many bytes at the end of the stream are the recent log; absent for none. */
+  readonly recentLogBytes?: number
 }
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'learner'

@@ -29,6 +29,8 @@ export interface SimClusterOptions {
   readonly versionMax?: number
   /** Default: those of production. */
   readonly limits?: LimitsMode
+  /** With small limits, those of the log are always small. Default: by chance. */
+  readonly isOld?: boolean
   /** The nodes have leases for reads. Default: with small limits in half of the seeds, else not. */
   readonly leaseReads?: boolean
   /** Receives what happens, in addition to the checks. */
@@ -162,8 +164,8 @@ export class SimCluster {
   #parts(id: string, address: string, cluster: ReadonlyMap<string, string>): SimNodeParts {
     const { machine, limits = 'production', versionMax = null, syncMsMin = 0.1, syncMsMax = 1 } = this.#options
     const { world, memoryNetwork, checks } = this
-    const small =
-      limits === 'small' ? drawSmallLimits(world.random(`limits ${id}`), world.random('limits').chance(0.5)) : null
+    const ofStateOnly = (): boolean => this.#options.isOld !== true && world.random('limits').chance(0.5)
+    const small = limits === 'small' ? drawSmallLimits(world.random(`limits ${id}`), ofStateOnly()) : null
     const observer = this.#observer
     const disk: SimDisk = new SimDisk({
       random: part => world.random(`disk ${id} ${part}`),

@@ -78,6 +78,8 @@ const stallNoticedMs = 200
 /** The time within which that node is healthy again. */
 const healthyMsMax = 8_000
 const settleMsMax = 5_000
+/** With small limits, the log then has a summary, and is far longer than what a snapshot brings along. */
+const agingMs = 4_000
 
 export async function runSeed(options: RunOptions): Promise<RunReport> {
   const { signal } = options
@@ -105,6 +107,10 @@ function violationOf(error: Error): { readonly invariant: string; readonly messa
   return { invariant: 'IX1', message: text }
 }
 
+function beginsOld({ limits, seed }: RunOptions): boolean {
+  return limits === 'small' && seed % 3 === 0
+}
+
 class Run {
   readonly cluster: SimCluster
   readonly #options: RunOptions
@@ -119,7 +125,16 @@ class Run {
     const tracer = trace === null ? null : new ClusterTracer(trace, () => this.cluster)
     const { limits = 'production' } = options
     const durations = { delayMsMax: 4, syncMsMax: 4 }
-    this.cluster = new SimCluster({ seed, nodes, limits, machine, ...durations, observer: tracer, steps })
+    this.cluster = new SimCluster({
+      seed,
+      nodes,
+      limits,
+      machine,
+      isOld: beginsOld(options),
+      ...durations,
+      observer: tracer,
+      steps
+    })
     const { world } = this.cluster
     this.#random = world.random('healing')
     this.#schedule = options.schedule ?? scheduleFaults(name => world.random(name), options.faults, nodes, durationMs)
@@ -132,8 +147,13 @@ class Run {
   async all(): Promise<void> {
     const { cluster } = this
     await this.#awaitFirstLeader()
-    this.#nemesis.follow(this.#schedule)
-    this.#workload.start()
+    if (beginsOld(this.#options)) {
+      await this.#age()
+      this.#nemesis.follow(this.#schedule)
+    } else {
+      this.#nemesis.follow(this.#schedule)
+      this.#workload.start()
+    }
     await cluster.runAsync(this.#options.durationMs)
     const core = this.#heal()
     await this.#awaitStalledNodes(core)
@@ -173,6 +193,16 @@ class Run {
   async #awaitFirstLeader(): Promise<void> {
     const met = await this.cluster.runAsync(electionMsMax, () => this.cluster.leader !== null)
     check(met, 'IL1', () => `no leader within ${electionMsMax} ms of the start`)
+  }
+
+  /** The clients work without faults. A node that can be spared misses all of it, and returns as the faults begin. */
+  async #age(): Promise<void> {
+    const { cluster } = this
+    const absent = cluster.nodes.find(node => node !== cluster.leader && cluster.canSpare([node]))
+    absent?.crash('killed')
+    this.#workload.start()
+    await cluster.runAsync(agingMs)
+    absent?.start()
   }
 
   /** Ends all faults for a random majority of the nodes and returns it. The other nodes may stay down or cut off. */

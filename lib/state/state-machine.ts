@@ -81,6 +81,11 @@ export interface StateMachine
    */
   snapshot(done: Done<SnapshotSource | null>): void
   /**
+   * Roughly the size of the next snapshot, rather too little than too much. With it, a member that is far behind gets a
+   * snapshot where that is much cheaper than the log. When absent or null, it gets the log as long as that reaches.
+   */
+  estimateSnapshotBytes?(): number | null
+  /**
    * Installs a snapshot; called instead of `open`, on a machine with an empty directory. The machine then supports only
    * `close`, after `end` or to abort, and a new machine opens the directory. An incomplete snapshot is never opened as
    * a state.

@@ -1,6 +1,6 @@
 // A snapshot of a state on its way to another node or into a file: a stream of bytes with its own checksum.
 import type { Done } from '../base/env.ts'
-import type { LogId } from '../raft/types.ts'
+import type { Block, LogId } from '../raft/types.ts'
 
 /** A snapshot as a stream of bytes: every read returns the same bytes. */
 export interface SnapshotSource {
@@ -18,8 +18,27 @@ export interface SnapshotSource {
    * corrupt: the snapshot must not be sent, and no further read succeeds.
    */
   read(offset: number, bytesMax: number, done: Done<Uint8Array>): void
+  /**
+   * For a machine that reads the log: returns what the receiver needs beside the state to use the last blocks. Without
+   * this call, the receiver of such a machine's snapshot gets no blocks. May call `done` inside the call.
+   */
+  history?(request: RecentHistoryRequest, done: Done<RecentHistory>): void
   /** Releases the snapshot. A pending read fails. */
   close(): void
+}
+
+export interface RecentHistoryRequest {
+  /** The record before the first block. */
+  readonly base: LogId
+  /** They end with the last record of the snapshot. */
+  readonly blocks: readonly Block[]
+  readonly bytesMax: number
+}
+
+export interface RecentHistory {
+  /** It covers this many blocks, the last ones. */
+  readonly blocks: number
+  readonly bytes: Uint8Array
 }
 
 /** Receives the bytes of a `SnapshotSource`. After an error only `close` of the machine may be called. */
@@ -32,6 +51,7 @@ export interface SnapshotSink {
   /**
    * Completes the snapshot. When `done` is called without an error, state and sidecar are on stable storage and can be
    * opened. Returns the last record and the sidecar. CORRUPT if the stream is incomplete or differs from its source.
+   * `history`: the bytes from `SnapshotSource.history`, if they have come along.
    */
-  end(done: Done<{ readonly last: LogId; readonly sidecar: Uint8Array }>): void
+  end(done: Done<{ readonly last: LogId; readonly sidecar: Uint8Array }>, history?: Uint8Array): void
 }

@@ -33,8 +33,8 @@ export const snapshots: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/replication/snapshot-sender.ts',
-        find: 'else this.#froze(source, last)',
-        replace: 'else this.#froze(source, this.#parts.log.tail)'
+        find: 'else this.#froze(source, last, withLog)',
+        replace: 'else this.#froze(source, this.#parts.log.tail, null)'
       },
       without('lib/node/replication/snapshot-sender.ts', ' || raft.status.commit < frozen.meta.last.index')
     ],
@@ -85,10 +85,10 @@ export const snapshots: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/replication/snapshot-receiver.ts',
-        find: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state })',
+        find: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state }, recent)',
         replace: `this.#parts.received({
         ...last, membership: { ...membership, voters: [], learners: [], members: [] }, machineVersion, state: this.#state
-      })`
+      }, null)`
       }
     ],
     by: contents
@@ -135,8 +135,8 @@ export const snapshots: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/replication/snapshot-receiver.ts',
-        find: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state })',
-        replace: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state - 1 })'
+        find: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state }, recent)',
+        replace: 'this.#parts.received({ ...last, membership, machineVersion, state: this.#state - 1 }, recent)'
       }
     ],
     by: contents

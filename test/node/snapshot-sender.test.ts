@@ -5,6 +5,7 @@ import { StrettoError } from '../../lib/base/errors.ts'
 import { LogCompaction } from '../../lib/node/apply/log-compaction.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { NodeRun } from '../../lib/node/node-run.ts'
+import { LaggingPeers } from '../../lib/node/replication/lagging-peers.ts'
 import { SnapshotSender, type SnapshotSenderParts } from '../../lib/node/replication/snapshot-sender.ts'
 import type { Envelope } from '../../lib/raft/message.ts'
 import type { Index, MemberKey, SnapshotMeta } from '../../lib/raft/types.ts'
@@ -73,6 +74,7 @@ class Leader {
       transport,
       limits,
       counters,
+      lagging: new LaggingPeers({ raft, log, machine, transport, limits }),
       warn,
       stateDamaged
     })

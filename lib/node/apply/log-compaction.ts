@@ -37,9 +37,10 @@ export class LogCompaction {
   /** The state up to `flushed` is on disk: this node no longer needs the log up to there. */
   onFlushed(flushed: LogId): void {
     this.#flushed = flushed
-    const { log, limits, pin } = this.#parts
+    const { raft, log, limits, pin } = this.#parts
     const { logBytesMax, logRecordsMax } = limits
-    log.settle(this.#compactableIndex)
+    // Not only what is flushed: the log of a member that catches up may be far ahead of its state.
+    if (raft.status.logIntact) log.settle(raft.status.commit)
     this.#bytesMax = pin() === Number.POSITIVE_INFINITY ? logBytesMax : Number.POSITIVE_INFINITY
     const records = log.tail.index - log.base.index
     const over = log.bytes > logBytesMax || records > logRecordsMax

@@ -1,9 +1,11 @@
 // Replication by a leader: entries to peers whose log matches, limited by the bytes in flight; a snapshot to a peer
-// that needs compacted entries.
+// that needs compacted entries, or is far behind.
 
+import { blockOverheadBytes } from '../../protocol/block.ts'
 import { appendBlocksMax, type Envelope } from '../../raft/message.ts'
 import { type Block, type Index, lastIndexOf, type MemberKey, type Term } from '../../raft/types.ts'
 import type { NodeContext } from '../node-run.ts'
+import { LaggingPeers } from './lagging-peers.ts'
 import { SnapshotSender, type SnapshotSenderParts } from './snapshot-sender.ts'
 
 export interface ReplicatorParts
@@ -13,17 +15,19 @@ export interface ReplicatorParts
   readonly logReadFailed: (error: Error, from: Index) => void
 }
 
-type ReplicationParts = Omit<ReplicatorParts, 'send'> & SnapshotSenderParts
+type ReplicationParts = Omit<ReplicatorParts, 'send'> & Omit<SnapshotSenderParts, 'lagging'>
 
 /** Supplies the appends of the core with blocks from the log, and sends them. */
 export class Replication {
   readonly snapshotSender: SnapshotSender
   readonly #parts: ReplicationParts
+  readonly #lagging: LaggingPeers
   readonly #replicators = new Map<MemberKey, Replicator>()
 
   constructor(parts: ReplicationParts) {
     this.#parts = parts
-    this.snapshotSender = new SnapshotSender(parts)
+    this.#lagging = new LaggingPeers(parts)
+    this.snapshotSender = new SnapshotSender({ ...parts, lagging: this.#lagging })
   }
 
   /** Runs in each turn of a leader, after its Ready. */
@@ -35,14 +39,26 @@ export class Replication {
         replicator = new Replicator(peer, { ...this.#parts, send: envelope => transport.send(envelope) })
         this.#replicators.set(peer, replicator)
       }
-      if (!replicator.sendPending(now)) raft.step({ kind: 'unreachable', peer }, now)
+      this.#lagging.review(peer)
+      if (!replicator.sendPending(now, this.#lagging.awaitsSnapshot(peer)))
+        raft.step({ kind: 'unreachable', peer }, now)
     }
+    if (this.#replicators.size > raft.status.peers.length) this.#keepOnly(raft.status.peers)
     this.snapshotSender.sendPending(now)
   }
 
   onLeadershipLost(): void {
-    this.#replicators.clear()
+    this.#keepOnly([])
     this.snapshotSender.reset()
+  }
+
+  #keepOnly(peers: readonly MemberKey[]): void {
+    for (const peer of this.#replicators.keys()) {
+      if (peers.includes(peer)) continue
+      this.#replicators.delete(peer)
+      this.#lagging.forget(peer)
+      this.snapshotSender.forget(peer)
+    }
   }
 
   stop(): void {
@@ -62,7 +78,7 @@ interface ColdRead {
 export class Replicator {
   readonly peer: MemberKey
   readonly #parts: ReplicatorParts
-  /** Last index and bytes of each append that is not yet acknowledged, oldest first. */
+  /** Last index of each unacknowledged append, oldest first, and the memory that it occupies at the peer. */
   #inFlight: { readonly last: Index; readonly bytes: number }[] = []
   #inFlightBytes = 0
   #cold: ColdRead | null = null
@@ -80,7 +96,7 @@ export class Replicator {
   }
 
   /** Sends the appends that are due; false if the transport did not accept one. */
-  sendPending(now: number): boolean {
+  sendPending(now: number, withholdsEntries = false): boolean {
     const { raft, limits, clusterTime } = this.#parts
     if (this.#inFlight.length > 0) this.#acknowledge()
     for (;;) {
@@ -88,7 +104,7 @@ export class Replicator {
       if (due === null) return true
       // The core has moved back: appends beyond `next` count as lost, and no longer as in flight.
       if (due.next <= (this.#inFlight.at(-1)?.last ?? 0)) this.#forget()
-      const room = limits.inFlightBytesMax - this.#inFlightBytes
+      const room = withholdsEntries ? 0 : limits.inFlightBytesMax - this.#inFlightBytes
       const blocks = due.canSendEntries && room > 0 ? this.#blocksFrom(due.next, now) : none
       if (blocks.length === 0 && !due.sendEvenIfEmpty) return true
       if (!this.#send(raft.append(this.peer, blocks, now, clusterTime.time), blocks)) return false
@@ -105,9 +121,11 @@ export class Replicator {
     counters.appendsSent++
     const last = blocks.at(-1)
     if (last === undefined) return true
-    let bytes = 0
-    for (const block of blocks) bytes += block.bytes.length
-    counters.appendBytesSent += bytes
+    let bytes = blocks.length * blockOverheadBytes
+    for (const block of blocks) {
+      bytes += block.bytes.length
+      counters.appendBytesSent += block.bytes.length
+    }
     this.#inFlight.push({ last: lastIndexOf(last), bytes })
     this.#inFlightBytes += bytes
     return true

@@ -1,9 +1,10 @@
-// Receives a snapshot, beside the active state, on a follower that needs entries which its leader has compacted.
+// Receives a snapshot, beside the active state, on a follower that is far behind or has lost its state.
 import { crc32 } from 'node:zlib'
-import { writeU64 } from '../../base/bytes.ts'
+import { concatBytes, writeU64 } from '../../base/bytes.ts'
 import type { Done } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import type { ChunkAnswer } from '../../network/transport.ts'
+import { type RecentLog, readRecentLog } from '../../protocol/recent-log.ts'
 import type { SnapshotOffer } from '../../raft/interface.ts'
 import {
   compareLogIds,
@@ -40,7 +41,7 @@ export interface SnapshotReceiverParts {
   /** Whether a state of this size fits on the disk beside the active one. */
   readonly hasSpaceFor: (bytes: number) => boolean
   /** A complete state is on disk beside the active one, and may now replace it. */
-  readonly received: (base: LogStart) => void
+  readonly received: (end: LogStart, recent: RecentLog | null) => void
   readonly warn: (line: string) => void
 }
 
@@ -141,6 +142,8 @@ class IncomingSnapshot {
   #target: SnapshotTarget | null = null
   #sink: SnapshotSink | null = null
   readonly #waiting: { readonly chunk: SnapshotChunk; readonly answer: ChunkAnswer }[] = []
+  /** The bytes that follow the state. */
+  #recentLog: Uint8Array[] = []
   #offset = 0
   #hash = 0
   /** Something is being written or removed; until `begin`, the snapshot before this one. */
@@ -195,14 +198,14 @@ class IncomingSnapshot {
     const next = this.#waiting.shift()
     if (next === undefined) return
     const { chunk, answer } = next
-    const { size } = this.offer.meta
+    const { size, recentLogBytes = 0 } = this.offer.meta
     // A repeated chunk, or one after a lost chunk: the answer tells the sender where to continue.
     if (chunk.offset !== this.#offset || this.#offset + chunk.bytes.length > size) {
       this.#replyWithOffset(answer)
       return this.#next()
     }
     this.#busy = true
-    this.#sink!.write(chunk.bytes, error => {
+    this.#write(chunk.bytes, Math.max(0, size - recentLogBytes - this.#offset), error => {
       this.#busy = false
       if (error !== null) return this.#refuse(error, answer)
       this.#offset += chunk.bytes.length
@@ -213,11 +216,28 @@ class IncomingSnapshot {
     })
   }
 
+  #write(bytes: Uint8Array, stateBytesLeft: number, done: Done): void {
+    if (bytes.length > stateBytesLeft) this.#recentLog.push(bytes.subarray(stateBytesLeft))
+    if (stateBytesLeft === 0) done(null)
+    else this.#sink!.write(bytes.subarray(0, stateBytesLeft), done)
+  }
+
   #end(answer: ChunkAnswer): void {
-    const { last, membership, machineVersion, hash } = this.offer.meta
+    const { last, hash } = this.offer.meta
     if (this.#hash !== hash) return this.#refuse(new Error('the snapshot does not match its announced hash'), answer)
+    let recent: RecentLog | null = null
+    try {
+      if (this.#recentLog.length > 0) recent = readRecentLog(concatBytes(this.#recentLog.splice(0)), last)
+    } catch (error) {
+      return this.#refuse(asStrettoError(error), answer)
+    }
+    this.#complete(recent, answer)
+  }
+
+  #complete(recent: RecentLog | null, answer: ChunkAnswer): void {
+    const { last, membership, machineVersion } = this.offer.meta
     this.#busy = true
-    this.#sink!.end((error, contained) => {
+    const ended: Parameters<SnapshotSink['end']>[0] = (error, contained) => {
       this.#busy = false
       if (error !== null) return this.#refuse(error, answer)
       if (compareLogIds(contained.last, last) !== 0)
@@ -233,10 +253,11 @@ class IncomingSnapshot {
       this.#busy = true
       target.keep(error => {
         if (error !== null) this.#fail(error)
-        else this.#parts.received({ ...last, membership, machineVersion, state: this.#state })
+        else this.#parts.received({ ...last, membership, machineVersion, state: this.#state }, recent)
         this.#free()
       })
-    })
+    }
+    this.#sink!.end(ended, recent?.history ?? undefined)
   }
 
   #replyWithOffset(answer: ChunkAnswer): void {
@@ -271,6 +292,7 @@ class IncomingSnapshot {
 
   #close(): void {
     if (this.#busy) return
+    this.#recentLog = []
     const target = this.#target
     if (target !== null) {
       this.#target = null

@@ -1,7 +1,8 @@
-// Sends a snapshot to a follower that needs compacted entries: to one follower at a time, at a limited rate.
+// Sends a snapshot to a follower that needs compacted entries or is far behind: to one follower at a time, at a limited
+// rate.
 
 import { readU64 } from '../../base/bytes.ts'
-import { isDataLoss } from '../../base/data-loss.ts'
+import { isDamage, isDataLoss } from '../../base/data-loss.ts'
 import type { Cancel, Done } from '../../base/env.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import { chunksInFlightMax } from '../../network/transport.ts'
@@ -10,15 +11,24 @@ import { describeSidecar } from '../../state/sidecar.ts'
 import { readLogId } from '../../storage/log/log.ts'
 import type { SnapshotSource } from '../../storage/snapshot.ts'
 import type { NodeContext } from '../node-run.ts'
+import type { LaggingPeers } from './lagging-peers.ts'
+import { addRecentLog, type SnapshotWithLog } from './snapshot-with-log.ts'
 
 export interface SnapshotSenderParts
   extends Pick<NodeContext, 'env' | 'raft' | 'log' | 'machine' | 'transport' | 'limits' | 'counters' | 'warn'> {
+  readonly lagging: LaggingPeers
   readonly stateDamaged: (error: StrettoError) => void
+  /** See `NodeParts`. */
+  readonly backedUpTo?: () => Index
 }
 
 interface FrozenSnapshot {
   readonly source: SnapshotSource
   readonly meta: SnapshotMeta
+  /** The size of the state alone. */
+  readonly stateBytes: number
+  /** The log of the receiver begins after this record. */
+  readonly base: Index
 }
 
 /** A peer has not accepted a byte of the last snapshots, perhaps for lack of disk space. */
@@ -118,8 +128,30 @@ export class SnapshotSender {
     else this.#send()
   }
 
+  /** The member has left. */
+  forget(peer: MemberKey): void {
+    this.#refusals.delete(peer)
+  }
+
+  #wantsSnapshot(peer: MemberKey): boolean {
+    const { raft, lagging } = this.#parts
+    return raft.status.needsSnapshot(peer) || lagging.awaitsSnapshot(peer)
+  }
+
+  #takesRecentLog(peer: MemberKey): boolean {
+    const { lagging, transport } = this.#parts
+    return lagging.awaitsSnapshot(peer) || transport.takesRecentLog?.(peer) === true
+  }
+
+  /** No snapshot can be had for now: all peers for which the log is enough get that. */
+  #useLog(): void {
+    const { raft, lagging } = this.#parts
+    for (const peer of raft.status.peers) lagging.useLog(peer)
+  }
+
   /** The peer may need a later snapshot immediately. If it does not accept that one either, the pauses double. */
   #noteRefusal(peer: MemberKey, now: number): void {
+    this.#parts.lagging.useLog(peer)
     const count = (this.#refusals.get(peer)?.count ?? 0) + 1
     const pauseMs = count === 1 ? 0 : Math.min(timeoutMs * 2 ** (count - 2), refusalPauseMsMax)
     this.#refusals.set(peer, { count, until: now + pauseMs, boot: this.#parts.raft.status.bootNumber(peer) })
@@ -137,7 +169,7 @@ export class SnapshotSender {
     const delivered = this.#delivered
     if (delivered === null) return
     const { status } = this.#parts.raft
-    const isReplicating = status.mode(delivered.peer) === 'replicate' && !status.needsSnapshot(delivered.peer)
+    const isReplicating = status.mode(delivered.peer) === 'replicate' && !this.#wantsSnapshot(delivered.peer)
     if (isReplicating || now >= delivered.until) this.#delivered = null
   }
 
@@ -149,7 +181,7 @@ export class SnapshotSender {
       return refusal !== undefined && now < refusal.until && refusal.boot === status.bootNumber(peer)
     }
     const isPresent = (peer: MemberKey): boolean => now - status.lastContactAt(peer) < silenceMsMax
-    return status.peers.filter(peer => status.needsSnapshot(peer) && isPresent(peer) && !refuses(peer))
+    return status.peers.filter(peer => this.#wantsSnapshot(peer) && isPresent(peer) && !refuses(peer))
   }
 
   /** This node no longer leads: it needs neither the snapshot nor the log that it has kept for a peer. */
@@ -170,6 +202,8 @@ export class SnapshotSender {
 
   #turnTo(waiting: readonly MemberKey[], now: number): void {
     const next = waiting.find(peer => peer !== this.#served) ?? waiting[0]!
+    if (this.#frozen !== null && (this.#frozen.meta.recentLogBytes !== undefined) !== this.#takesRecentLog(next))
+      this.#release()
     this.#served = next
     this.#peer = next
     this.#lastAnswerAt = now
@@ -187,16 +221,20 @@ export class SnapshotSender {
   }
 
   #freeze(): void {
-    const { machine, env } = this.#parts
-    if (this.#freezing || env.now() < this.#freezeAt || this.#parts.raft.status.awaitsSnapshot) return
+    const { machine, env, raft } = this.#parts
+    if (this.#freezing) return
+    if (env.now() < this.#freezeAt || raft.status.awaitsSnapshot) return this.#useLog()
     this.#freezing = true
-    machine.snapshot((error, source) => {
-      if (error === null && source !== null && !this.#stopped) return this.#locate(source)
+    const taken: Done<SnapshotSource | null> = (error, source) => {
+      if (error === null && source !== null && !this.#stopped) return this.#complete(source)
       this.#freezing = false
+      this.#useLog()
       if (this.#stopped || error === null) return source?.close()
       this.#failed(`no snapshot can be taken: ${error.message}`, error)
       this.#freezeAt = env.now() + timeoutMs
-    })
+    }
+    // The last flush may be too old to save a lagging peer anything.
+    machine.snapshot(taken, raft.status.needsSnapshot(this.#peer!) ? 0 : machine.applied.index)
   }
 
   #failed(text: string, error: Error): void {
@@ -204,26 +242,42 @@ export class SnapshotSender {
     if (isDataLoss(error)) this.#parts.stateDamaged(error)
   }
 
-  /** Finds the end of the snapshot in the log. The scrubber deals with a block that cannot be read. */
-  #locate(source: SnapshotSource): void {
+  /** Finds the end of the snapshot in the log, and adds the recent log. The scrubber deals with an unreadable block. */
+  #complete(source: SnapshotSource): void {
     readLogId(this.#parts.log, source.last.index, (_, last) => {
-      this.#freezing = false
-      if (this.#stopped) source.close()
-      else this.#froze(source, last)
+      const completed = (withLog: SnapshotWithLog | null): void => {
+        this.#freezing = false
+        if (this.#stopped) source.close()
+        else this.#froze(source, last, withLog)
+      }
+      if (this.#stopped || last === null || this.#peer === null || !this.#takesRecentLog(this.#peer)) completed(null)
+      else addRecentLog(this.#parts, source, completed)
     })
   }
 
-  #froze(source: SnapshotSource, last: ChainedLogId | null): void {
-    const { raft, env } = this.#parts
-    this.#size = source.size
+  #froze(state: SnapshotSource, last: ChainedLogId | null, withLog: SnapshotWithLog | null): void {
+    const { raft, log, env } = this.#parts
+    this.#size = state.size
     this.#parts.counters.snapshotsTaken++
-    const described = describeSidecar(source.sidecar)
-    const isUsable = last !== null && last.term === source.last.term && described !== null
-    if (this.#peer === null || !isUsable) return source.close()
+    const described = describeSidecar(state.sidecar)
+    const isUsable =
+      last !== null && last.term === state.last.term && last.index >= log.base.index && described !== null
+    if (!isUsable) this.#useLog()
+    if (this.#peer === null || !isUsable || (withLog !== null && !this.#takesRecentLog(this.#peer)))
+      return state.close()
+    const { source = state, base = last.index } = withLog ?? {}
     const { size, hash } = source
     const { machineVersion } = described
     const membership = raft.membershipAt(last.index)
-    this.#frozen = { source, meta: { last, membership, machineVersion, size, hash } }
+    const meta = {
+      last,
+      membership,
+      machineVersion,
+      size,
+      hash,
+      ...(withLog && { recentLogBytes: withLog.recentLogBytes })
+    }
+    this.#frozen = { source, meta, stateBytes: state.size, base }
     this.#lastAnswerAt = env.now()
     this.#announceAt = this.#lastAnswerAt
     this.#begin()
@@ -236,7 +290,8 @@ export class SnapshotSender {
     if (frozen === null || peer === null) return
     const { env, raft, transport, limits } = this.#parts
     // The state of a new leader may contain more than the leader knows to be committed.
-    if (!raft.status.needsSnapshot(peer) || raft.status.commit < frozen.meta.last.index) return
+    if (!this.#wantsSnapshot(peer) || raft.status.commit < frozen.meta.last.index) return
+    if (!raft.status.needsSnapshot(peer) && this.#sent === 0 && !this.#mayReplaceLog(frozen, peer)) return
     const now = env.now()
     if (now >= this.#announceAt) {
       this.#announceAt = now + retryMs
@@ -247,6 +302,15 @@ export class SnapshotSender {
     if (now < this.#nextAt) return this.#wait(this.#nextAt - now)
     this.#nextAt = Math.max(now - burstMs, this.#nextAt) + (1000 * chunkBytes) / limits.snapshotBytesPerSecond
     this.#read(frozen, peer)
+  }
+
+  /** Whether the transfer may begin to a peer that could have the log instead. If it never may, the peer gets that. */
+  #mayReplaceLog({ meta, stateBytes, base }: FrozenSnapshot, peer: MemberKey): boolean {
+    const { raft, lagging, backedUpTo } = this.#parts
+    const hasHistory = meta.recentLogBytes !== undefined
+    if (!hasHistory || base <= raft.status.match(peer) || !lagging.isCheaper(peer, stateBytes)) lagging.useLog(peer)
+    // The peer may be the next leader, and could not continue a backup that ends before its log.
+    return lagging.awaitsSnapshot(peer) && (backedUpTo?.() ?? base) >= base
   }
 
   #wait(ms: number): void {
@@ -295,6 +359,7 @@ export class SnapshotSender {
           this.#delivered = { peer, index: last.index, until: now + logRetentionMs }
         }
       } else {
+        if (isDamage(error)) this.#parts.lagging.useLog(peer)
         this.#rewinding = true
         this.#nextAt = now + retryMs
       }

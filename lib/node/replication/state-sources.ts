@@ -6,7 +6,8 @@
 // (docs/internals/decisions.md, "A node restarts").
 
 import type { Done } from '../../base/env.ts'
-import type { Index, LogStart } from '../../raft/types.ts'
+import type { RecentLog } from '../../protocol/recent-log.ts'
+import type { Block, Index, LogStart } from '../../raft/types.ts'
 import type { NodeContext } from '../node-run.ts'
 import { RepairRequests, type RepairRequestsParts } from './repair-requests.ts'
 import { SnapshotReceiver, type SnapshotTarget } from './snapshot-receiver.ts'
@@ -41,7 +42,7 @@ export class StateSources {
     let number = parts.stateNumber
     const newStateNumber = (): number => ++number
     const { createSnapshotTarget, hasSpaceFor = () => true, warn, run } = parts
-    const received = run.whileRunning((base: LogStart) => this.#installSnapshot(base))
+    const received = run.whileRunning((end: LogStart, recent: RecentLog | null) => this.#installSnapshot(end, recent))
     const install = run.whileRunning((base: LogStart) => this.#install(base))
     this.receiver = new SnapshotReceiver({ newStateNumber, createSnapshotTarget, hasSpaceFor, received, warn })
     this.requests = new RepairRequests(parts)
@@ -83,11 +84,14 @@ export class StateSources {
     this.receiver.stop(() => this.repair.stop(done))
   }
 
-  #installSnapshot(base: LogStart): void {
-    const { raft, counters } = this.#parts
-    if (this.#ended || raft.status.role === 'leader' || !this.#needsSnapshot(base.index)) return
+  /** @param end - Where the state ends. */
+  #installSnapshot(end: LogStart, recent: RecentLog | null): void {
+    const { raft, log, counters } = this.#parts
+    if (this.#ended || raft.status.role === 'leader' || !this.#needsSnapshot(end.index)) return
     counters.snapshotsInstalled++
-    this.#install(base)
+    // The base never moves down. The machine then drops the history that has come along, as after any compaction.
+    if (recent === null || recent.base.index < log.base.index) this.#install(end)
+    else this.#install({ ...end, ...recent.base, membership: recent.membership }, recent.blocks)
   }
 
   /** The run has ended for a new state. `stateReplaced` or `failed` follows, or has been called. */
@@ -102,12 +106,12 @@ export class StateSources {
     return commit < last || (requestsSnapshot && last >= log.base.index)
   }
 
-  #install(base: LogStart): void {
+  #install(base: LogStart, blocks: readonly Block[] = []): void {
     if (this.#ended) return
     this.#ended = this.#isInstalling = true
     const { log, machine, counters, end, stateReplaced, failed } = this.#parts
     if (machine.hash.diverged !== null) counters.hasUnconfirmedReplacement = true
     end()
-    log.advanceBase(base, error => (error === null ? stateReplaced() : failed(error)))
+    log.advanceBase(base, error => (error === null ? stateReplaced() : failed(error)), blocks)
   }
 }

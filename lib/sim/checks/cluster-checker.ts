@@ -78,13 +78,24 @@ export class ClusterChecker {
     record.runs++
     record.boot = node.boot
     record.forgetRun()
-    record.log.reset(base, ends)
+    record.log.reset(base, [...this.#summarizedBlocks(node), ...ends])
     record.truncations = node.log!.truncations
     record.rejections = node.disk.rejectedWrites
     record.state = node.log!.base.state
     this.#checkBase(record, node.log!.base)
     this.configurations.runStarted(record, node.log!.base.membership)
     this.#checkRestoredState(record)
+  }
+
+  /** A summary may describe only committed blocks. */
+  #summarizedBlocks({ id, durable: { base, summarized } }: SimNode): readonly BlockEnd[] {
+    if (summarized === null) return []
+    if (!this.#committed.hasEnd(summarized))
+      throw new Violation(
+        'IS9',
+        `${id}: its summary ends at ${summarized.index}@${summarized.term}, which was never committed`
+      )
+    return this.#committed.between(base!.index, summarized.index)
   }
 
   runEnded(node: SimNode): void {

@@ -2,13 +2,14 @@
 import type { ChainedLogId, Index, Term } from '../../raft/types.ts'
 import { lowerBoundOf } from '../lower-bound.ts'
 import type { SimNode } from '../node/sim-node.ts'
+import type { BlockEnd } from '../oracle/log.ts'
 import { Violation } from '../oracle/violation.ts'
 import type { NodeRecord } from './node-record.ts'
 
 /** The one true sequence of committed entries, against which every node is compared. */
 export class CommittedLog {
   /** The end of each committed block, in order. */
-  readonly #ends: ChainedLogId[] = []
+  readonly #ends: BlockEnd[] = []
   readonly #endAt = new Map<Index, ChainedLogId>()
   /** The last commit index of the leader of each term. */
   readonly #commits = new Map<Term, Index>()
@@ -19,7 +20,7 @@ export class CommittedLog {
   }
 
   /** The leader of this term has committed these blocks, which follow all earlier ones. */
-  append(blocks: Iterable<ChainedLogId>, leaderTerm: Term): void {
+  append(blocks: Iterable<BlockEnd>, leaderTerm: Term): void {
     for (const end of blocks) {
       this.#ends.push(end)
       this.#endAt.set(end.index, end)
@@ -31,6 +32,11 @@ export class CommittedLog {
   hasEnd({ index, term, chain }: ChainedLogId): boolean {
     const end = this.#endAt.get(index)
     return end !== undefined && end.chain === chain && end.term === term
+  }
+
+  /** The blocks that end in (after, upTo]. */
+  between(after: Index, upTo: Index): readonly BlockEnd[] {
+    return this.#ends.filter(({ index }) => index > after && index <= upTo)
   }
 
   /** The end of the committed block that contains this index. */

@@ -1,16 +1,26 @@
 // What would remain of a node after a power failure now. The checks use it after every event, so it is updated
 // incrementally.
 
+import { readBlock } from '../../protocol/block.ts'
 import type { ChainedLogId, HardState, Index, LogStart, Term } from '../../raft/types.ts'
 import { type BaseRecord, readBase } from '../../storage/log/base-record.ts'
-import { type BlockInfo, baseKey, blockBound, blocksEnd, readBlockKey } from '../../storage/log/block-index.ts'
+import {
+  type BlockInfo,
+  baseKey,
+  blockBound,
+  blocksEnd,
+  readBlockKey,
+  summaryKey
+} from '../../storage/log/block-index.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import { type Metadata, readMetadata, type SlotContent } from '../../storage/log/metadata/format.ts'
+import { parseSummary } from '../../storage/log/summary.ts'
 import { latinTextOf } from '../latin-text.ts'
 import type { DatabaseObserver, DatabaseWrite, Row, SimDatabase } from './sim-database.ts'
 import type { SlotImage } from './sim-slots.ts'
 
 const baseText = latinTextOf(baseKey())
+const summaryText = latinTextOf(summaryKey())
 const endText = latinTextOf(blocksEnd())
 const noHard: HardState = { term: 0, vote: null }
 const nothingRead: SlotRead = { bytes: null, content: null }
@@ -68,7 +78,18 @@ export class PowerCutView implements DatabaseObserver {
     return this.#base
   }
 
-  /** The last entry that is reached from the base without a gap. */
+  /** The end of the summary, if the next block continues it. A node tolerates missing blocks up to there. */
+  get summarized(): ChainedLogId | null {
+    const { durable } = this.#database
+    const bytes = durable.get(summaryText)?.value
+    const end = bytes && this.#base && parseSummary(bytes, this.#base, Number.POSITIVE_INFINITY)?.tail
+    if (!end) return null
+    const next = durable.getPairOrNextHigher(latinTextOf(blockBound(end.index + 1)))
+    const block = next === undefined ? null : readBlock(next[1].value)
+    return block?.first === end.index + 1 && block.previousChain === end.chain ? end : null
+  }
+
+  /** The last entry that is reached from the base, or from the end of the summary, without a gap. */
   get last(): ChainedLogId | null {
     return this.#last
   }
@@ -150,6 +171,8 @@ export class PowerCutView implements DatabaseObserver {
       pair = this.#database.durable.nextHigherPair(pair[0])
     }
     this.#last = last
+    const summarized = pair === undefined ? null : this.summarized
+    if (summarized !== null && summarized.index > last.index) this.#extend(summarized)
   }
 }
 

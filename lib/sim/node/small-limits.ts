@@ -84,7 +84,8 @@ export function drawSmallLimits(random: Random, ofStateOnly: boolean): SmallLimi
   const lookMs = from(1, 50) / 10
   const span = { blocksMax: from(2, 32), bytesMax: from(500, 20_000) }
   const summary = { afterBlocks: from(1, 64), afterBytes: from(1_000, 100_000), span }
-  return { disk: { state, log: { ...log, summary }, logRowsMax }, node, lookMs }
+  const recent = { recentLogBytes: from(200, 20_000), recentLogRecords: from(1, 100) }
+  return { disk: { state, log: { ...log, summary }, logRowsMax }, node: { ...node, ...recent }, lookMs }
 }
 
 /**

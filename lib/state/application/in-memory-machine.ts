@@ -55,6 +55,7 @@ class MemoryMachineAdapter implements StateMachine {
   readonly #env: Omit<Env, 'random'>
   readonly #execution: CommandExecution
   #unflushedBytes = 0
+  #savedBytes = 0
   #flushPauseMs = 0
   /** Number of snapshots that are being read from the state file, and the save that waits for them. */
   #loads = 0
@@ -97,6 +98,7 @@ class MemoryMachineAdapter implements StateMachine {
   open(done: Done<{ readonly durable: LogId; readonly sidecar: Uint8Array | null }>): void {
     this.#stateFile.load((error, bytes) => {
       if (error !== null || bytes === null) return done(error, { durable: logOrigin, sidecar: null })
+      this.#savedBytes = bytes.length
       const saved = readSaved(bytes)
       if (saved === null) return done(unreadable(bytes), { durable: logOrigin, sidecar: null })
       const fault = unknownFormError(bytes, this.versionMax) ?? this.#load(bytes, saved)
@@ -174,6 +176,7 @@ class MemoryMachineAdapter implements StateMachine {
     writeU32(bytes, 24, sidecar.length)
     bytes.set(sidecar, headBytes)
     this.#unflushedBytes = 0
+    this.#savedBytes = state.length
     const repaired = this.#repaired
     this.#repaired = null
     const save = (): void =>
@@ -200,6 +203,10 @@ class MemoryMachineAdapter implements StateMachine {
       if (saved === null) done(unreadable(bytes), null)
       else InMemorySnapshotSource.of(saved, bytes, this.#env, snapshot => done(null, snapshot))
     })
+  }
+
+  estimateSnapshotBytes(): number {
+    return this.#savedBytes
   }
 
   restore(): SnapshotSink {

@@ -140,6 +140,10 @@ class TableMachineAdapter implements TableStateMachine {
     this.#state.snapshot(done)
   }
 
+  estimateSnapshotBytes(): number | null {
+    return this.#state.estimateSnapshotBytes()
+  }
+
   restore(): SnapshotSink {
     return this.#state.restore()
   }

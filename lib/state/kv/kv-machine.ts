@@ -37,6 +37,7 @@ import { mayGrow, readCommands } from './commands/command-table.ts'
 import { ChangeScan } from './history/change-scan.ts'
 import type { ChangeCursor, ChangesQuery } from './history/changes.ts'
 import { HistoryCompaction } from './history/compaction.ts'
+import { collectRecentHistory } from './history/recent-history.ts'
 import { RecordReader } from './history/record-reader.ts'
 import { findCompactionRevision, type RetentionPolicy } from './history/retention.ts'
 import { VersionLookup } from './history/version-lookup.ts'
@@ -230,7 +231,16 @@ export class KvMachine implements StateMachine {
   }
 
   snapshot(done: Done<SnapshotSource | null>): void {
-    this.#state.snapshot(done)
+    const revision = this.#table.flushedRevision
+    this.#state.snapshot((error, source) => {
+      if (source !== null)
+        source.history = (request, done) => collectRecentHistory(this.#parts, revision, request, done)
+      done(error, source)
+    })
+  }
+
+  estimateSnapshotBytes(): number | null {
+    return this.#state.estimateSnapshotBytes()
   }
 
   restore(): SnapshotSink {

@@ -15,7 +15,7 @@ import { assert } from '../../base/assert.ts'
 import { type Done, type Env, failCallback } from '../../base/env.ts'
 import { isError } from '../../base/errors.ts'
 import type { Persist } from '../../raft/interface.ts'
-import type { Block, ChainedLogId, Index, LogStart } from '../../raft/types.ts'
+import { type Block, type ChainedLogId, endOfBlock, type Index, type LogStart } from '../../raft/types.ts'
 import { writeBase } from './base-record.ts'
 import { BatchWriter } from './batch-writer.ts'
 import { baseKey, blockKey, type LogBlockIndex, summaryKey } from './block-index.ts'
@@ -180,19 +180,25 @@ export class LevelLog implements Log {
     if (this.#refused(done)) return
     const operations: LevelOperation[] = []
     const cut = persist.truncateAfter === null ? null : this.#truncate(persist.truncateAfter, operations)
-    for (const block of persist.blocks) {
+    if (!this.#append(persist.blocks, operations)) return void this.#refused(done)
+    const { hardState, markIntact } = persist
+    this.#writer.add({ operations, hardState, cut, tail: this.#blockIndex.tail, markIntact, done })
+  }
+
+  /** Stops the log and returns false if a block does not continue it. */
+  #append(blocks: readonly Block[], operations: LevelOperation[]): boolean {
+    for (const block of blocks) {
       const { tail } = this.#blockIndex
       if (block.first !== tail.index + 1 || block.previousChain !== tail.chain || block.term < tail.term) {
         this.#fail(new OpenError('diverged', `a block that begins at ${block.first} does not continue the log`))
-        return void this.#refused(done)
+        return false
       }
       const key = blockKey(block)
       this.#blockIndex.push(key)
       this.#recent.push(block)
       operations.push({ type: 'put', key, value: block.bytes })
     }
-    const { hardState, markIntact } = persist
-    this.#writer.add({ operations, hardState, cut, tail: this.#blockIndex.tail, markIntact, done })
+    return true
   }
 
   /** Returns the new end of the log; null when there is nothing above `index`. */
@@ -212,7 +218,7 @@ export class LevelLog implements Log {
     return left
   }
 
-  advanceBase(base: LogStart, done: Done): void {
+  advanceBase(base: LogStart, done: Done, blocks: readonly Block[] = []): void {
     if (this.#refused(done)) return
     assert(base.index >= this.#base.index, 'the base of a log only moves up', {
       from: this.#base.index,
@@ -225,6 +231,8 @@ export class LevelLog implements Log {
       if (this.#metadata.metadata.acknowledged.index >= base.index) cut = this.#blockIndex.start
       this.#discardBlocks(base, operations)
     }
+    const lacking = blocks.slice(blocks.findLastIndex(block => this.#blockIndex.holds(endOfBlock(block))) + 1)
+    if (lacking.length > 0) cut = this.#truncate(lacking[0]!.first - 1, operations) ?? cut
     // A log that starts at index 0 can rebuild the state in any format.
     const format = base.index === 0 ? 1 : (this.#parts.stateFormat?.() ?? 1)
     operations.push({ type: 'put', key: baseKey(), value: writeBase({ base, clusterId: this.#clusterId, format }) })
@@ -233,6 +241,7 @@ export class LevelLog implements Log {
     this.#recent.trim(0, base.index)
     this.#durable = Math.max(this.#durable, base.index)
     this.#unverified = Math.max(this.#unverified, base.index)
+    if (!this.#append(lacking, operations)) return void this.#refused(done)
     const { tail } = this.#blockIndex
     const written = (error: Error | null): void => {
       done(error)

@@ -20,6 +20,7 @@ import type { Persist } from '../../raft/interface.ts'
 import {
   type Block,
   type ChainedLogId,
+  endOfBlock,
   type Index,
   type LogStart,
   lastIndexOf,
@@ -39,11 +40,14 @@ export interface Log {
    * Moves the beginning of the log up to `base`, whose state is already durable, in order with the writes. If the log
    * has that record, the later ones stay (compaction); else all records are removed (an installed snapshot), and
    * `truncations` increases. Disk space below the base is freed later.
+   *
+   * `blocks` are committed, and continue `base`. The same atomic write adds those that the log lacks, and removes
+   * records that conflict with them.
    */
-  advanceBase(base: LogStart, done: Done): void
+  advanceBase(base: LogStart, done: Done, blocks?: readonly Block[]): void
   /**
-   * Tells the log that the records up to `index` are committed, and in the state on disk. It may then describe them
-   * only coarsely, in memory and for the next start: `idAt` and `endBefore` know only some of their blocks.
+   * Tells the log that the records up to `index` are committed. It may then describe them only coarsely, in memory and
+   * for the next start: `idAt` and `endBefore` know only some of their blocks.
    */
   settle(index: Index): void
   /** Whole blocks from the one with `from` on, up to `bytesMax` but at least one; null if it is no longer in memory. */
@@ -94,6 +98,6 @@ export function readLogId(
   log.readFromDisk(index, 0, (error, blocks) => {
     const block = blocks?.[0]
     const endsThere = block !== undefined && lastIndexOf(block) === index
-    done(error, endsThere ? { index, term: block.term, chain: block.chain } : log.idAt(index))
+    done(error, endsThere ? endOfBlock(block) : log.idAt(index))
   })
 }

@@ -2,7 +2,7 @@
 import { equalBytes } from '../../base/bytes.ts'
 import type { Done } from '../../base/env.ts'
 import { blockOverheadBytes, readBlock } from '../../protocol/block.ts'
-import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
+import { type Block, endOfBlock, type Index, lastIndexOf } from '../../raft/types.ts'
 import {
   blockBound,
   blockKey,
@@ -76,9 +76,9 @@ function searchBlocks(
   const { from, upTo, bytesMax } = range
   const { first } = blockIndex.infoOf(blockIndex.rowOf(from))
   const upToFrom = { gte: blockBound(first), lt: blockBound(from + 1), reverse: true, limit: 1, fillCache: false }
-  toCallback(level.keys(upToFrom).all(), (error, keys) => {
-    const gte = error === null ? keys[0] : undefined
-    if (gte === undefined) return done(error, () => missingError(from))
+  toCallback(level.iterator(upToFrom).all(), (error, found) => {
+    const [gte, value] = (error === null ? found[0] : undefined) ?? []
+    if (gte === undefined || value!.length >= bytesMax) return done(error, () => verifyFound(blockIndex, range, found))
     const highWaterMarkBytes = Math.min(bytesMax, readAheadBytesMax)
     const rows = level.iterator({ gte, lt: blockBound(upTo + 1), highWaterMarkBytes, fillCache: false })
     toCallback(rows.nextv(Math.min(blocksMax, readAheadBytesMax)), (error, found) =>
@@ -114,8 +114,7 @@ function blockIn(blockIndex: LogBlockIndex, [key, value]: Row, previous: Block |
   if (block === null || !equalBytes(blockKey(block), key)) return null
   if (previous !== undefined && block.first !== lastIndexOf(previous) + 1) return null
   const { chain = block.previousChain } = previous ?? blockIndex.idAt(block.first - 1) ?? {}
-  const end = { index: lastIndexOf(block), term: block.term, chain: block.chain }
-  return block.previousChain === chain && blockIndex.holds(end) ? block : null
+  return block.previousChain === chain && blockIndex.holds(endOfBlock(block)) ? block : null
 }
 
 function missingError(index: Index): Error {

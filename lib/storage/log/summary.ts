@@ -59,16 +59,16 @@ export function readSummary(
   done: (blockIndex: LogBlockIndex | null) => void
 ): void {
   toCallback(level.get(summaryKey()), (error, bytes) => {
-    const rows = error || bytes === undefined ? null : rowsIn(bytes)
-    const blockIndex = rows === null ? null : LogBlockIndex.fromRows(base, rows, limit)
+    const blockIndex = error || bytes === undefined ? null : parseSummary(bytes, base, limit)
     if (blockIndex === null) return done(null)
     isContinued(level, blockIndex.tail, (error, isOwn) => done(error === null && isOwn ? blockIndex : null))
   })
 }
 
-function rowsIn(bytes: Uint8Array): Uint8Array | null {
+/** Null if the bytes are corrupt, or describe no block after `base`. */
+export function parseSummary(bytes: Uint8Array, base: ChainedLogId, limit: Index): LogBlockIndex | null {
   if (bytes.length < at.rows || crc32(bytes.subarray(at.format)) !== readU32(bytes, at.crc)) return null
-  return readU16(bytes, at.format) === format ? bytes.subarray(at.rows) : null
+  return readU16(bytes, at.format) === format ? LogBlockIndex.fromRows(base, bytes.subarray(at.rows), limit) : null
 }
 
 function isContinued(level: Level, { index, chain }: ChainedLogId, done: Done<boolean>): void {

@@ -117,6 +117,11 @@ export class SortedTable {
     return last >= 0 && index.firstKey(last).equals(key) ? last : last + 1
   }
 
+  /** The size of the blocks that begin in [from, to). */
+  bytesBetween(from: Buffer, to: Buffer): number {
+    return this.#open().index.bytesBetween(this.blocksBefore(from), this.blocksBefore(to))
+  }
+
   /** The first key of the block, not copied. */
   firstKey(number: number): Buffer {
     return this.#open().index.firstKey(number)

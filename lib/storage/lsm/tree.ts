@@ -120,6 +120,10 @@ export class Tree {
     return this.#version.bytes
   }
 
+  estimateBytes(from: Buffer, to: Buffer): number {
+    return this.#version.estimateBytes(from, to)
+  }
+
   /**
    * Corruption that a merge or a check has found, even if a second copy of the block covered for it; otherwise null.
    */

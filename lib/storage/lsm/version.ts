@@ -87,6 +87,17 @@ export class TreeVersion {
     return bytes
   }
 
+  /** Roughly the size of the rows in [from, to). Runs often repeat the same keys, so only the largest counts. */
+  estimateBytes(from: Buffer, to: Buffer): number {
+    const [first, last] = [this.partitionOf(from), this.partitionOf(to)]
+    let bytes = 0
+    for (let at = first; at <= last; at++) {
+      const { base, baseBytes } = this.partitions[at]!
+      bytes += at > first && at < last ? baseBytes : (base?.bytesBetween(from, to) ?? 0)
+    }
+    return Math.max(bytes, ...this.runs.map(({ table }) => table.bytesBetween(from, to)))
+  }
+
   /** The size of each table, by its number. */
   get tableSizes(): ReadonlyMap<number, number> {
     const sizes = new Map<number, number>()

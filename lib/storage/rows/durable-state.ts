@@ -10,7 +10,7 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink, SnapshotSource } from '../snapshot.ts'
-import { headKey, readHead, type StateHeader, writeHead } from './row-format.ts'
+import { entryBounds, headKey, readHead, type StateHeader, writeHead } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { RowSnapshotSink } from './snapshot-sink.ts'
 import { takeSnapshot } from './snapshot-source.ts'
@@ -146,6 +146,17 @@ export class DurableState {
     if (this.#ended !== null) return env.defer(() => done(this.#ended, null))
     const view = store.view()
     env.defer(() => takeSnapshot(view, { env, limits: store.limits, ended: this.ended }, done))
+  }
+
+  /** See `StateMachine.estimateSnapshotBytes`. */
+  estimateSnapshotBytes(): number | null {
+    try {
+      return this.#parts.store.estimateBytes(entryBounds(Buffer.alloc(0), null))
+    } catch (error) {
+      // A state that cannot be read gives no snapshot either.
+      asStrettoError(error)
+      return null
+    }
   }
 
   /** See `StateMachine.restore`. */

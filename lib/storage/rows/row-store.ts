@@ -49,6 +49,14 @@ export class RowStore {
     return this.#tree?.bytes ?? 0
   }
 
+  /**
+   * Roughly the size of the rows in the range.
+   * @throws StrettoError CORRUPT; UNAVAILABLE if the disk refuses to read
+   */
+  estimateBytes({ from, to }: RowRange): number {
+    return this.#opened.estimateBytes(from, to)
+  }
+
   /** @throws StrettoError CORRUPT */
   get isEmpty(): boolean {
     const rows = this.rows(allRows)

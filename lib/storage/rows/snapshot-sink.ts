@@ -7,8 +7,9 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink } from '../snapshot.ts'
-import { headKey, readHead, type StateHeader } from './row-format.ts'
+import { headKey, readHead, type StateHeader, writeHead } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
+import { readSnapshotHistory } from './snapshot-history.ts'
 import { StreamReader } from './snapshot-stream.ts'
 
 const nothing = { last: logOrigin, sidecar: new Uint8Array(0) } as const
@@ -53,14 +54,18 @@ export class RowSnapshotSink implements SnapshotSink {
     })
   }
 
-  end(done: Done<{ readonly last: LogId; readonly sidecar: Uint8Array }>): void {
+  end(done: Done<{ readonly last: LogId; readonly sidecar: Uint8Array }>, history?: Uint8Array): void {
     this.#begin(error => {
       const received = this.#head
       if (error !== null || received === null || !this.#reader.ended) {
         return done(this.#end(error ?? new StrettoError('CORRUPT', 'the snapshot is incomplete')), nothing)
       }
       const batch = new RowBatch()
-      batch.put(headKey, received.row)
+      try {
+        batch.put(headKey, history === undefined ? received.row : addHistory(batch, received.head, history))
+      } catch (error) {
+        return done(this.#end(asStrettoError(error)), nothing)
+      }
       const { applied, sidecar } = received.head
       this.#parts.store.write(batch, true, error => done(this.#end(error), { last: applied, sidecar }))
     })
@@ -95,6 +100,13 @@ export class RowSnapshotSink implements SnapshotSink {
     else batch.put(key, value)
     return true
   }
+}
+
+/** Adds the rows of the history to the batch, and returns the head that makes them readable. */
+function addHistory(batch: RowBatch, head: StateHeader, history: Uint8Array): Uint8Array {
+  const { compacted, rows } = readSnapshotHistory(history)
+  for (const [key, value] of rows) batch.put(key, value)
+  return writeHead({ ...head, compacted })
 }
 
 function notEmptyError(store: RowStore): StrettoError | null {

@@ -1,0 +1,79 @@
+// Chooses the peers that get a snapshot although the log has their entries, because that is much cheaper.
+//
+// The choice is made when the leader has found where the log of a peer ends, before it sends any entry. The Raft core
+// knows nothing of it: the peer gets only heartbeats until it restarts with the snapshot. So whenever a snapshot fails,
+// the leader can simply continue with the log.
+import type { MemberKey } from '../../raft/types.ts'
+import type { NodeContext } from '../node-run.ts'
+
+type LaggingPeersParts = Pick<NodeContext, 'raft' | 'log' | 'machine' | 'transport' | 'limits'>
+
+interface Choice {
+  /** The run of the peer for which it holds. */
+  readonly boot: number
+  /** `log` is chosen again after a lost connection, `log-only` is not. */
+  source: 'log' | 'snapshot' | 'log-only'
+}
+
+/** The log must cost this many times as much as the snapshot. */
+const advantageMin = 1.5
+/** Receiving and applying a record takes about as long as installing this much state. */
+const stateBytesPerRecord = 1_024
+
+/** The choices of one leader in one term. */
+export class LaggingPeers {
+  readonly #parts: LaggingPeersParts
+  readonly #choices = new Map<MemberKey, Choice>()
+
+  constructor(parts: LaggingPeersParts) {
+    this.#parts = parts
+  }
+
+  /** True while the peer gets no entries. */
+  awaitsSnapshot(peer: MemberKey): boolean {
+    return this.#choices.get(peer)?.source === 'snapshot'
+  }
+
+  /** Runs in each turn of a leader, before entries are sent to the peer. */
+  review(peer: MemberKey): void {
+    const { status } = this.#parts.raft
+    const boot = status.bootNumber(peer)
+    const choice = this.#choices.get(peer)
+    const isReplicating = status.mode(peer) === 'replicate'
+    if (choice?.boot === boot && (isReplicating || choice.source !== 'log')) return
+    if (isReplicating) this.#choices.set(peer, { boot, source: this.#prefersSnapshot(peer) ? 'snapshot' : 'log' })
+    else this.#choices.delete(peer)
+  }
+
+  /** Whether a state of this size, with the recent log, is much cheaper than the entries that the peer lacks. */
+  isCheaper(peer: MemberKey, stateBytes: number): boolean {
+    const { raft, log, limits } = this.#parts
+    const bytesMax = advantageMin * (limits.recentLogBytes + stateBytes)
+    const recordsMax = advantageMin * (limits.recentLogRecords + stateBytes / stateBytesPerRecord)
+    return raft.status.match(peer) < log.endBefore(bytesMax, recordsMax, raft.status.commit).index
+  }
+
+  /** The peer gets its entries from the log after all. */
+  useLog(peer: MemberKey): void {
+    const choice = this.#choices.get(peer)
+    if (choice?.source === 'snapshot') choice.source = 'log-only'
+  }
+
+  forget(peer: MemberKey): void {
+    this.#choices.delete(peer)
+  }
+
+  #prefersSnapshot(peer: MemberKey): boolean {
+    const { raft, log, machine, transport } = this.#parts
+    const { commit, awaitsSnapshot } = raft.status
+    const match = raft.status.match(peer)
+    // A snapshot costs the peer its history, so one that has more than it lacks keeps it.
+    if (match - log.base.index >= commit - match) return false
+    // A state beyond the commit index cannot be offered, and the commit may be waiting for this peer.
+    if (awaitsSnapshot || machine.applied.index > commit || transport.takesRecentLog?.(peer) !== true) return false
+    // The log alone often decides, and the estimate may have to read from the disk.
+    if (!this.isCheaper(peer, 0)) return false
+    const stateBytes = machine.inner.estimateSnapshotBytes?.() ?? null
+    return stateBytes !== null && this.isCheaper(peer, stateBytes)
+  }
+}
