@@ -1,5 +1,7 @@
-// `stretto bench --grow`: measures how the cost of an operation scales with nodes, value size, keys and connections.
+// `stretto bench --grow`: measures how the cost of an operation scales with nodes, value size, keys and connections,
+// and that of a start with the age of the cluster.
 import { tmpdir } from 'node:os'
+import { ageColumns, measureAge, rowsOfAgeResults } from '../bench/age.ts'
 import { describeMachine } from '../bench/host.ts'
 import { measureScaling, rowOfScalingResult, type ScalingSettings, scalingColumns } from '../bench/scaling.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
@@ -7,19 +9,28 @@ import { printJson, printTable } from './support/print.ts'
 import { stopOnSignal } from './support/process-end.ts'
 import { createProgress } from './support/progress.ts'
 
-export async function runGrowth(settings: Omit<ScalingSettings, 'progress'>, json: boolean): Promise<void> {
+export interface GrowthSettings extends Omit<ScalingSettings, 'progress'> {
+  readonly measuresAge: boolean
+}
+
+export async function runGrowth(settings: GrowthSettings, json: boolean): Promise<void> {
   // The clusters end with this process.
   stopOnSignal(() => process.exit(exitCode.interrupted))
   const progress = await createProgress()
   try {
     const machine = describeMachine(tmpdir())
-    const report = await measureScaling({ ...settings, progress: progress.show })
+    const scaling = await measureScaling({ ...settings, progress: progress.show })
+    const age = await measureAge({ ...settings, progress: progress.show }, settings.measuresAge ? undefined : [])
+    const report = { ...scaling, aged: age.aged, leftOut: [...scaling.leftOut, ...age.leftOut] }
     progress.stop()
     for (const { dimension, at, why } of report.leftOut) {
       process.stderr.write(`Skipped ${dimension} = ${at.toLocaleString('en')}: ${why}.\n`)
     }
     if (json) printJson({ machine, ...report })
-    else await printTable(scalingColumns, report.grown.map(rowOfScalingResult))
+    else {
+      if (settings.dimensions.length > 0) await printTable(scalingColumns, report.grown.map(rowOfScalingResult))
+      if (settings.measuresAge) await printTable(ageColumns, rowsOfAgeResults(report.aged))
+    }
     refuseErrors(report.grown)
   } finally {
     progress.stop()

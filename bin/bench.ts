@@ -57,6 +57,7 @@ interface BenchOptions extends TlsOptions, LoginOptions {
   readonly fillMax: string
 }
 
+const growthNames = [...dimensions, 'age'] as const
 const quickMs = 1_000
 const quickWarmUpMs = 300
 const quickTrialMs = 300
@@ -102,7 +103,7 @@ export function bench(command: Command): void {
       '--peer <list>',
       `also measure these stores, alternating run by run: ${peerNames.join(', ')} (see bench/peers/README.md)`
     )
-    .option('--grow <list>', `instead, measure how cost scales with: ${dimensions.join(', ')}; each run takes 2s`)
+    .option('--grow <list>', `instead, measure how cost scales with: ${growthNames.join(', ')}; each run takes 2s`)
     .option('--fill-max <duration>', 'with --grow: skip data sets that would take longer to fill', '5m')
     .option('--quick', 'a selection of runs in less than 45 s')
     .option('--json', 'print one JSON object instead of a table')
@@ -219,8 +220,10 @@ function readGrowth(grow: string, options: BenchOptions): Parameters<typeof runG
   }
   const conflict = Object.entries(others).find(([, value]) => value !== undefined)
   if (conflict !== undefined) throw new UsageError(`--grow and --${conflict[0]} cannot be used together`)
+  const names = grow.split(',').map(text => readName('grow', text, growthNames))
   return {
-    dimensions: grow.split(',').map(text => readName('grow', text, dimensions)),
+    dimensions: names.filter(name => name !== 'age'),
+    measuresAge: names.includes('age'),
     durationMs: parseDuration(duration),
     // Each step starts new processes, which are slow until they are warm.
     warmUpMs: 5 * warmUpMs,

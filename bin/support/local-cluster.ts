@@ -80,9 +80,12 @@ export class LocalCluster {
     await Promise.all([...this.#settings.nodes.keys()].map(id => this.startNode(id)))
   }
 
-  /** Starts one stopped node; resolves when it is ready, or rejects with its last error message. */
-  async startNode(id: string): Promise<void> {
-    const node = this.#spawn(id)
+  /**
+   * Starts one stopped node; resolves when it is ready, or rejects with its last error message.
+   * @param joinsAt - The address of a node that is not one of the founders.
+   */
+  async startNode(id: string, joinsAt?: string): Promise<void> {
+    const node = this.#spawn(id, joinsAt)
     this.#processes.set(id, node)
     await node.ready
   }
@@ -105,7 +108,7 @@ export class LocalCluster {
     }
   }
 
-  #spawn(id: string): NodeProcess {
+  #spawn(id: string, joinsAt?: string): NodeProcess {
     const {
       dataDir,
       nodes,
@@ -123,8 +126,9 @@ export class LocalCluster {
       process.execPath,
       // biome-ignore format: an option and its value on one line
       [
-        launcherFile, 'start', '--id', id, '--listen', nodes.get(id)!, '--data-dir', join(dataDir, id),
-        '--cluster', cluster, '--peer-secret-file', secret, '--ballast', '0',
+        launcherFile, 'start', '--id', id, '--listen', joinsAt ?? nodes.get(id)!, '--data-dir', join(dataDir, id),
+        ...(joinsAt === undefined ? ['--cluster', cluster] : ['--join', this.endpoints.join(',')]),
+        '--peer-secret-file', secret, '--ballast', '0',
         ...(etcdApi ? ['--etcd-api'] : []),
         ...(allowOrigin === undefined ? [] : ['--allow-origin', allowOrigin]),
         ...(tls === null ? [] : ['--tls-cert', tls.cert, '--tls-key', tls.key, '--tls-ca', tls.ca])
