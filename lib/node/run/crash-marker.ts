@@ -3,7 +3,8 @@
 //
 // A corrupt key of a table fails an assertion inside LevelDB, which ends the process without a clear message, and again
 // after each start. So a marker file exists until some seconds after the state is open. A start that finds the marker
-// of a run which did not end regularly checks the tables.
+// of a run which did not end regularly checks the tables. A start does not read the keys of an old log, so the marker
+// also exists while the scrubber first reads them.
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Cancel, Env } from '../../base/env.ts'
@@ -15,7 +16,7 @@ import { checkLevelFiles, isLevelTableName } from '../../storage/leveldb/check-f
  * about a second for each 100 MiB, which a process that was killed later, for other reasons, should not have to wait.
  */
 const crashWindowMs = 10_000
-/** The content of the marker until the log is open. Later crashes do not concern the log. */
+/** The content of the marker until the log is open, and during a first read of old keys. */
 const openingLog = 'log'
 
 /** The marker file of one run. */
@@ -27,6 +28,7 @@ export class CrashMarker {
   /** The previous run crashed while it opened the log. */
   #isLogSuspect = false
   #isLogDamaged = false
+  #written = Promise.resolve()
 
   /** @param directory - The data directory. */
   constructor(env: Pick<Env, 'after'>, folder: string) {
@@ -60,9 +62,17 @@ export class CrashMarker {
     return this.#write('')
   }
 
+  /** Marks a crash during `read` as one that concerns the log. One call at a time. */
+  whileReadingLog(read: (ended: (then: () => void) => void) => void): void {
+    const ended = (then: () => void): void =>
+      void (this.#cancelTimer === null ? this.end() : this.logOpened()).then(then)
+    void this.#write(openingLog).then(() => read(ended))
+  }
+
   /** A disk that cannot store the marker causes errors elsewhere, which say more. */
   #write(text: string): Promise<void> {
-    return writeFile(this.#markerPath, text, { mode: 0o600 }).catch(() => {})
+    this.#written = writeFile(this.#markerPath, text, { mode: 0o600 }).catch(() => {})
+    return this.#written
   }
 
   /** The state is open. Removes the marker after `crashWindowMs`. */
@@ -78,6 +88,7 @@ export class CrashMarker {
     this.#cancelTimer?.()
     this.#cancelTimer = null
     if (this.#isLogDamaged) return
+    await this.#written
     await rm(this.#markerPath, { force: true }).catch(() => {})
   }
 

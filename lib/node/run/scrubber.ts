@@ -8,14 +8,16 @@ import type { Cancel, Env } from '../../base/env.ts'
 import type { Index } from '../../raft/types.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { Log } from '../../storage/log/log.ts'
-import { type DamagedBlock, type LogRange, scrub } from '../../storage/log/scrub.ts'
+import { type DamagedBlock, type LogRange, type ScrubbedLog, scrub } from '../../storage/log/scrub.ts'
 import type { Node } from '../node.ts'
+import type { CrashMarker } from './crash-marker.ts'
 
 export interface ScrubberParts {
   readonly env: Env
   readonly node: Node
   /** `unverified`: blocks up to here were not read when the log was opened. */
-  readonly log: Log & { readonly unverified: Index }
+  readonly log: Log & { readonly unverified: Index; readonly summarized: Index }
+  readonly crashMarker?: CrashMarker | undefined
   readonly machine: ReplicatedMachine
   readonly warn: (line: string) => void
 }
@@ -44,7 +46,25 @@ export class Scrubber {
 
   start(): void {
     const { log, node } = this.#parts
-    this.#scrubLog({ from: 1, upTo: log.unverified }, () => this.#rest(node.limits.scrubAfterMs))
+    this.#scrubLog({ from: 1, upTo: log.unverified }, () => this.#rest(node.limits.scrubAfterMs), this.#markedLog())
+  }
+
+  /** The log for the first check. LevelDB may end the process at a corrupt key, and the next start has to say why. */
+  #markedLog(): ScrubbedLog {
+    const { log, crashMarker } = this.#parts
+    return {
+      get base() {
+        return log.base
+      },
+      get tail() {
+        return log.tail
+      },
+      idAt: index => log.idAt(index),
+      readFromDisk: (from, bytesMax, done) => {
+        if (crashMarker === undefined || from > log.summarized) return log.readFromDisk(from, bytesMax, done)
+        crashMarker.whileReadingLog(ended => log.readFromDisk(from, bytesMax, (...read) => ended(() => done(...read))))
+      }
+    }
   }
 
   /**
@@ -93,8 +113,8 @@ export class Scrubber {
     })
   }
 
-  #scrubLog(range: LogRange, done: () => void): void {
-    const { env, log, node } = this.#parts
+  #scrubLog(range: LogRange, done: () => void, log: ScrubbedLog = this.#parts.log): void {
+    const { env, node } = this.#parts
     if (this.#stopped) return
     const report = (damage: DamagedBlock | null): void => {
       if (damage === null) return done()
@@ -102,7 +122,7 @@ export class Scrubber {
       this.#parts.warn(`the log is corrupt: ${damage.error.message}`)
       // A node with the whole log can send entries to lagging followers; this one would have to send its state.
       if (node.raft.status.role === 'leader') node.transferLeadership(null)
-      this.#mendLog(damage, triesMax, mended => (mended ? this.#scrubLog(range, done) : done()))
+      this.#mendLog(damage, triesMax, mended => (mended ? this.#scrubLog(range, done, log) : done()))
     }
     this.#stopLog = scrub(log, range, env, report, bytes => {
       node.counters.scrubbedBytes += bytes

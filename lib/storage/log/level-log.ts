@@ -106,6 +106,11 @@ export class LevelLog implements Log {
     return this.#unverified
   }
 
+  /** A start may not even have read the keys of the blocks up to this index. */
+  get summarized(): Index {
+    return this.#blockIndex.condensed
+  }
+
   /** Opens the log. On failure it closes everything, then reports an `OpenError`. */
   open(done: Done<OpenedLog>): void {
     const { directory, stateOf, summary } = this.#parts

@@ -4,6 +4,8 @@ import { StrettoError } from '../../base/errors.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import type { Log } from './log.ts'
 
+export type ScrubbedLog = Pick<Log, 'base' | 'tail' | 'readFromDisk' | 'idAt'>
+
 export interface ScrubPace {
   /** Bytes per read, and the pause after each read in milliseconds. */
   readonly bytesMax: number
@@ -33,7 +35,7 @@ const paceDefault: ScrubPace = { bytesMax: 1_048_576, restMs: 100 }
  * log was closed. `read` receives the number of valid bytes after each read.
  */
 export function scrub(
-  log: Pick<Log, 'base' | 'tail' | 'readFromDisk' | 'idAt'>,
+  log: ScrubbedLog,
   range: LogRange,
   env: Env,
   report: (damage: DamagedBlock | null) => void,
