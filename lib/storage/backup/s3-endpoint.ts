@@ -96,7 +96,7 @@ const http1Dispatcher: Dispatcher = {
  * From Node.js 26 on, `fetch` prefers HTTP/2, and would repeat a request on the very connection that has fallen silent.
  * The property is not enumerable, because a `fetch` that passes its options to another thread could not copy it.
  */
-function overHttp1(init: RequestInit): RequestInit {
+export function overHttp1(init: RequestInit): RequestInit {
   const prefersHttp2 = Number.parseInt(process.versions['undici'] ?? '0', 10) >= 8
   return prefersHttp2 ? Object.defineProperty(init, 'dispatcher', { value: http1Dispatcher }) : init
 }
