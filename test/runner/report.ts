@@ -14,7 +14,7 @@ export class Report {
   readonly #showsTimes: boolean
   #passed = 0
   #failed = 0
-  #skipped = 0
+  readonly #skipped: string[] = []
 
   /** `showsTimes`: prints the processor time of each file, the processes that it started included. */
   constructor(showsTimes: boolean) {
@@ -48,10 +48,15 @@ export class Report {
     if (name !== '') this.#files.set(name, false)
   }
 
+  /** Notes a test or a file that has not run, and so has not passed. */
+  skip(name: string, why: string): void {
+    this.#skipped.push(`${name}: ${why}`)
+  }
+
   print(): void {
     for (const failure of this.#failures) console.log(`\nFAIL ${failure}`)
     if (this.#showsTimes) console.log(`\n${processorSeconds().toFixed(1)} s of processor time in all`)
-    if (this.#skipped > 0) console.log(`\n${this.#skipped} skipped`)
+    if (this.#skipped.length > 0) console.log(`\n${this.#skipped.length} skipped:\n  ${this.#skipped.join('\n  ')}`)
     console.log(`\n${this.#passed} passed, ${this.#failed} failed`)
   }
 
@@ -71,7 +76,8 @@ export class Report {
       last = undefined
       if (path.length === 0) this.#endFile(result)
       if (result.skip || result.todo) {
-        if (path.length > 0) this.#skipped++
+        const why = [result.skip, result.todo].find(each => typeof each === 'string') ?? 'no reason given'
+        if (path.length > 0) this.skip([...path, result.name].join(' > '), why)
         return
       }
       if (result.ok) return

@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import { bundle } from './bundle.ts'
 import { root } from './compile.ts'
 import { Report } from './report.ts'
-import { chooseFiles, isQuick } from './suites.ts'
+import { chooseFiles, isQuick, takesTurns } from './suites.ts'
 
 /** Files that one process runs. Their modules stay in its memory. */
 const filesOfProcess = 50
@@ -23,12 +23,17 @@ const program = await bundle(files)
 const report = new Report(args.includes('--times'))
 // The long ones first, so that no processor has nothing to do at the end.
 const queue = [...files.filter(file => !isQuick(file)), ...files.filter(isQuick)]
+// `--until=SECONDS`, in Unix time: the files that take turns come last, and begin only before that time.
+const until = Number(args.map(arg => /^--until=(\d+)$/.exec(arg)?.[1]).find(Boolean) ?? Number.NaN) * 1_000
+const fillers = Number.isNaN(until) ? [] : queue.filter(takesTurns)
+for (const file of fillers) queue.splice(queue.indexOf(file), 1)
 const begunFolders = new Set<string>()
 await Promise.all(
   Array.from({ length: availableParallelism() }, async () => {
-    while (queue.length > 0) await runSome()
+    for (let first; (first = nextFile()) !== undefined; ) await runSome(first)
   })
 )
+for (const file of fillers) report.skip(file, 'no time was left for its turn')
 report.print()
 process.exitCode = report.ok ? 0 : 1
 
@@ -43,15 +48,15 @@ function nextFile(last?: string): string | undefined {
     (file: string): boolean => !begunFolders.has(dirname(file)),
     (): boolean => true
   ].find(test => queue.some(test))
-  if (isNext === undefined) return undefined
+  if (isNext === undefined) return Date.now() < until ? fillers.shift() : undefined
   const [file] = queue.splice(queue.findIndex(isNext), 1)
   begunFolders.add(dirname(file!))
   return file
 }
 
 /** Runs files of the queue in one process, which asks for the next file whenever it has ended one. */
-async function runSome(): Promise<void> {
-  const own = [nextFile()!]
+async function runSome(first: string): Promise<void> {
+  const own = [first]
   const child = spawn(process.execPath, ['--enable-source-maps', oneCollector, program, ...own], {
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     env: { ...process.env, TAP: '1', TAP_ONLY: args.includes('--only') ? '1' : '0' }

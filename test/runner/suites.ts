@@ -17,6 +17,10 @@ const turns = [
   'cluster/lost-disks offline/recover cluster/faults deploy/kubernetes bin/process-end cluster/console integrations/etcd/import'
 ].map(group => group.split(' ').map(name => `test/${name}.test.ts`))
 
+export function takesTurns(file: string): boolean {
+  return turns.some(group => group.includes(file))
+}
+
 export function isQuick(file: string): boolean {
   return quick.includes(file.split('/')[1]!) && !slow.some(directory => file.startsWith(directory))
 }
