@@ -30,9 +30,17 @@ t.test('`console` gets the texts alone, another log also the facts', async t => 
   const printed = t.capture(console, 'info', () => {})
   embeddedLog(console).info({ event: 'ready' }, 'n1 is ready')
   t.match(printed(), [{ args: ['n1 is ready'] }])
-  const { log } = recorder()
-  t.equal(embeddedLog(log), log)
-  t.equal(embeddedLog(undefined), silentLog)
+  const calls: unknown[] = []
+  const log = {
+    ...silentLog,
+    info(facts: object, text: string): void {
+      calls.push([this === log, facts, text])
+    }
+  }
+  embeddedLog(log).info({ event: 'ready' }, 'n1 is ready')
+  t.same(calls, [[true, { event: 'ready' }, 'n1 is ready']])
+  t.same([embeddedLog(log).debug, embeddedLog(console).debug], [undefined, undefined])
+  t.equal(embeddedLog(undefined).info, silentLog.info)
 })
 
 t.test('counters are logged by their growth, and not to the console', async t => {
