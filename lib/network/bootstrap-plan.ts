@@ -3,6 +3,13 @@
 import type { BootstrapStatus, InitCall } from '../protocol/peer.ts'
 import type { NodeId } from '../raft/types.ts'
 
+/**
+ * A list of founders does not name the nodes that have joined later. If those are all that is left of a cluster, each
+ * of their voters probes one listed address at this interval, and a founder listens for `probeWaitMs` before it agrees.
+ */
+export const probeEveryMs = 250
+export const probeWaitMs = 400
+
 /** Who is to create the cluster if there is none. It may change while the node waits. */
 export interface BootstrapPlan {
   /** Id -> address, the same on every node; empty while they are not known. This node need not be among them. */
@@ -19,6 +26,12 @@ export interface BootstrapPlan {
   readonly wantedVoters?: number
   /** A closed backup proves that no cluster runs, and its next claim lets only one founder through. */
   readonly needsNoConsent?: true
+  /**
+   * The owner of the backup is silent, so a silent address that is no longer named is given up, even that of a member.
+   */
+  readonly forgetsMembers?: true
+  /** Members that the options do not name may run. */
+  readonly awaitsProbes?: true
 }
 
 /** What the addresses have answered so far. */

@@ -4,7 +4,7 @@
 // Every such node reports its list of founders to all others. A founder is cleared when each other address has
 // reported that it creates no cluster without this founder; silence, a timeout or a refused handshake is no such
 // report. A node that gets the report of a founder asks that founder in turn from then on, so two groups with
-// different views of DNS find each other.
+// different views of DNS find each other. It also asks a member that has probed it, whose address no list may have.
 //
 // A cleared founder adds its view to the report: the incarnations of the founders that it has heard from. It is done
 // when the last report of each founder equals its own. So no two nodes can finish with different memberships, since
@@ -26,7 +26,7 @@ import {
   writePeerFrame
 } from '../protocol/peer.ts'
 import { type Member, type Membership, memberKey, type NodeId, nodeIdOf } from '../raft/types.ts'
-import { type Contact, Contacts, clustersAt } from './bootstrap-contacts.ts'
+import { type Contact, Contacts, clustersAt, goneAfterMs } from './bootstrap-contacts.ts'
 import {
   type AwaitedNode,
   type BootstrapPlan,
@@ -34,7 +34,8 @@ import {
   byNodeId,
   foundersOf,
   laterInit,
-  listDifference
+  listDifference,
+  probeWaitMs
 } from './bootstrap-plan.ts'
 import { Handshake, type Identity } from './handshake.ts'
 import type { Link, LinkHandler, Listener, Net } from './net.ts'
@@ -92,6 +93,8 @@ export class Bootstrap {
   #report: BootstrapStatus = { list: [], view: [] }
   #surveyText = ''
   #hasFirstAnswers = false
+  /** Null once the node has listened for long enough to be probed. */
+  #probeTimer: Cancel | null = null
   #closed = false
 
   constructor(options: BootstrapOptions, plan: BootstrapPlan) {
@@ -124,6 +127,7 @@ export class Bootstrap {
         this.#listener = listener
         if (this.#closed) return listener.close(() => {})
         listening?.(listener.port)
+        if (this.#plan.awaitsProbes === true) this.#awaitProbes()
         this.follow(this.#plan)
         this.#scheduleReports()
       }
@@ -148,21 +152,36 @@ export class Bootstrap {
     this.#closed = true
     this.#done = null
     this.#timer?.()
+    this.#probeTimer?.()
     this.#contacts.stop()
     for (const link of this.#links.keys()) link.close()
     if (this.#listener === null) this.#options.env.defer(() => done(null))
     else this.#listener.close(done)
   }
 
+  #awaitProbes(): void {
+    this.#probeTimer = this.#options.env.after(probeWaitMs, () => {
+      this.#probeTimer = null
+      this.#update()
+    })
+  }
+
   #accept(link: Link): LinkHandler {
     const { id } = this.#options
+    const noMember = { code: 'not-bootstrapped', text: `${id} is not bootstrapped yet` } as const
     return Handshake.accept(this.#identity, link, {
-      admit: ({ clusterId, from }) => {
-        if (clusterId !== '') return { code: 'not-bootstrapped', text: `${id} is not bootstrapped yet` }
+      admit: ({ clusterId, from, address }) => {
+        // The address in a probe is dialled only if its sender proves that it knows the secret.
+        if (clusterId !== '') return address !== undefined && this.#plan.hasFixedIds ? null : noMember
         if (nodeIdOf(from) !== id) return null
         return { code: 'cluster-differs', text: `two nodes have the id ${id}: give each node its own id` }
       },
-      checkProven: hello => this.#checkOnlyIncarnation(hello),
+      checkProven: hello => {
+        if (hello.clusterId === '') return this.#checkOnlyIncarnation(hello)
+        if (this.#done !== null) this.#contacts.add(hello.address!)
+        this.#options.env.defer(() => this.#update())
+        return noMember
+      },
       proven: (proven, hello) => this.#add(proven, hello, null),
       failed: () => {}
     })
@@ -296,7 +315,8 @@ export class Bootstrap {
     const clusters = clustersAt(contacts)
     // Even then, a cluster that runs gets its chance to answer.
     const others = needsNoConsent && this.#hasFirstAnswers ? [] : this.#awaitedOthers(contacts)
-    const isCleared = founders.has(this.#options.id) && !isPassive && clusters.length + others.length === 0
+    const mayFound = founders.has(this.#options.id) && !isPassive && this.#probeTimer === null
+    const isCleared = mayFound && clusters.length + others.length === 0
     const view = [...this.#view].map(([id, incarnation]) => ({ id, incarnation })).toSorted(byNodeId)
     const report = { list: foundersOf(this.#plan), view: isCleared ? view : [], ...(init !== null && { init }) }
     const isNews = JSON.stringify(report) !== JSON.stringify(this.#report)
@@ -325,7 +345,11 @@ export class Bootstrap {
 
   #awaitedOthers(contacts: readonly Contact[]): AwaitedNode[] {
     const overruled = this.#plan.init?.overruled ?? []
+    const now = this.#options.env.now()
+    const isForgotten = ({ isNamed, silentSince }: Contact): boolean =>
+      this.#plan.forgetsMembers === true && !isNamed && now - (silentSince ?? now) >= goneAfterMs
     return contacts
+      .filter(contact => !isForgotten(contact))
       .filter(({ address, clusterId }) => this.#founderAt(address) === undefined || clusterId !== null)
       .filter(({ address, silentSince }) => silentSince === null || !overruled.includes(address))
       .filter(({ consents, silentSince }) => !consents && (this.#expectsReports || silentSince !== null))

@@ -42,7 +42,7 @@ export interface Identity {
   readonly machine: VersionRange
   /** Leader priority. Absent: the default. */
   readonly priority?: number
-  readonly traits?: Pick<Hello, 'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog'>
+  readonly traits?: Pick<Hello, 'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address'>
   /** The id of the current start, followed by those of earlier starts. */
   readonly startIds?: readonly number[]
   /** The last entry that this node knows to be committed. */

@@ -6,6 +6,7 @@ import type { DiskSpace } from './health/disk-space.ts'
 import type { LeadershipTransferPolicy } from './health/leadership-transfer.ts'
 import type { VersionUpgrade } from './health/version-upgrade.ts'
 import type { VoterPolicy } from './health/voter-policy.ts'
+import type { BackupGate } from './node-parts.ts'
 import type { NodeContext } from './node-run.ts'
 import type { StateSources } from './replication/state-sources.ts'
 import type { Sweeper } from './sweeper.ts'
@@ -18,6 +19,7 @@ export interface PeerEventParts extends Pick<NodeContext, 'env' | 'raft' | 'step
     readonly upgrade: VersionUpgrade
     readonly sweeper: Sweeper
   }
+  readonly backup: BackupGate | undefined
   readonly diskSpace: DiskSpace
   readonly transferPolicy: LeadershipTransferPolicy
   readonly forwarded: TransportHandler['forwarded']
@@ -32,6 +34,8 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
     },
     forwarded,
     asked: (from, { topic, bytes }, answer) => {
+      // This question is asked in an idle cluster too, and must not wake it.
+      if (topic === 'backup') return answer(parts.backup?.report() ?? new Uint8Array(0))
       sweeper.noteActivity()
       if (topic === 'repair') return stateSources.requests.onRequest(bytes, answer)
       if (topic === 'hash') stateHashExchange.onPeerReport(from, bytes)

@@ -29,6 +29,8 @@ export interface AdoptedState {
   /** 0 for a state machine of an application. */
   readonly revision: number
   readonly machineVersion: number
+  /** The cluster time of its last record. */
+  readonly time: number
 }
 
 export interface AdoptionOptions {
@@ -65,7 +67,7 @@ async function adoptStore(location: StateLocation, options: AdoptionOptions): Pr
     if (users === 'removed') batch.del(authKey)
     if (users === 'lost') batch.put(authKey, writePacked(authKey, packOnlyRoot()))
     await toPromise(done => store.write(batch, true, done))
-    return { revision, machineVersion: sidecar.machineVersion }
+    return { revision, machineVersion: sidecar.machineVersion, time: sidecar.time }
   } finally {
     await toPromise(done => store.close(done))
   }
@@ -79,7 +81,7 @@ async function adoptApplication(location: StateLocation, options: AdoptionOption
     const sidecar = bytes === null ? null : decodeSidecar(bytes)
     if (sidecar === null) throw incomplete()
     await toPromise(done => machine.flush(last, adoptSidecar(sidecar, options), done))
-    return { revision: 0, machineVersion: sidecar.machineVersion }
+    return { revision: 0, machineVersion: sidecar.machineVersion, time: sidecar.time }
   } finally {
     await toPromise(done => machine.close(done))
   }

@@ -7,7 +7,7 @@ import type { CopiedState } from '../storage/backup/copy-names.ts'
 import { damagedObjectError } from '../storage/backup/lineage.ts'
 import type { ObjectStore } from '../storage/backup/object-store.ts'
 import { checkBackup } from './backup-file.ts'
-import type { RestorePlan } from './restore-plan.ts'
+import { type RestorePlan, stagesOf } from './restore-plan.ts'
 import { type MachineKind, machineKindOf } from './state-folder.ts'
 
 /** Small objects are limited by their number, large ones by their size. */
@@ -30,9 +30,10 @@ export interface OpenCopiedState {
 /** @throws StrettoError CORRUPT */
 export async function openCopiedState(
   store: ObjectStore,
-  { generation, state }: Pick<RestorePlan, 'generation' | 'state'>,
+  { generation, state, earlier }: Pick<RestorePlan, 'generation' | 'state' | 'earlier'>,
   objectRead: ObjectRead = () => {}
 ): Promise<OpenCopiedState> {
+  if (earlier !== undefined) return openCopiedState(store, earlier, objectRead)
   const damaged = (): Error => damagedObjectError(store, state.parts[0]!.replace(/[^/]+$/, ''))
   const file = checkBackup(partsOf(store, state, objectRead))
   const nextPart = async (): Promise<Uint8Array | null> => {
@@ -83,15 +84,27 @@ export interface CopiedBlocks {
 }
 
 /**
- * The blocks after the full backup, in order and without a gap in their chain.
+ * The blocks after the full backup, in order and without a gap. They may be those of several generations.
  * @throws StrettoError CORRUPT
  */
 export async function* copiedBlocks(
   store: ObjectStore,
-  { state, logs, index }: RestorePlan,
+  plan: RestorePlan,
   objectRead: ObjectRead = () => {}
 ): AsyncGenerator<CopiedBlocks> {
-  let end = { index: state.index, chain: state.chain }
+  for (const stage of stagesOf(plan)) yield* blocksOfGeneration(store, stage, objectRead)
+}
+
+/**
+ * The blocks of the plan without those of the earlier one, in order and without a gap in their chain.
+ * @throws StrettoError CORRUPT
+ */
+export async function* blocksOfGeneration(
+  store: ObjectStore,
+  { earlier, state, logs, index }: RestorePlan,
+  objectRead: ObjectRead = () => {}
+): AsyncGenerator<CopiedBlocks> {
+  let end = earlier === undefined ? { index: state.index, chain: state.chain } : { index: earlier.index, chain: null }
   for await (const [log, all] of readAhead(
     logs,
     ({ bytes }) => bytes,

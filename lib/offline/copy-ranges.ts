@@ -2,7 +2,14 @@
 import type { Index } from '../raft/types.ts'
 import { followLog, listLogs, listStates } from '../storage/backup/copy-catalog.ts'
 import type { CopiedLog, CopiedState } from '../storage/backup/copy-names.ts'
-import { type Generation, generationOf, type Head, type Lineage, readCopyHead } from '../storage/backup/lineage.ts'
+import {
+  type Generation,
+  generationOf,
+  type Head,
+  type Lineage,
+  readCopyHead,
+  unlessCorrupt
+} from '../storage/backup/lineage.ts'
 import type { ObjectStore } from '../storage/backup/object-store.ts'
 
 /** What can be restored without a gap. Field names are a contract: `stretto snapshot list -o json`. */
@@ -40,7 +47,7 @@ export async function listGeneration(
   generation: Generation
 ): Promise<GenerationContent> {
   // The head is read first: while the cluster runs, a later one would promise more than the listing shows.
-  const head = await readCopyHead(store, generation)
+  const head = (await unlessCorrupt(readCopyHead(store, generation))) ?? null
   const states = await listStates(store, generation)
   const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
   const next = lineage[lineage.indexOf(generation) + 1]

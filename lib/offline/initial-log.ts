@@ -22,15 +22,25 @@ export interface EarlierLog {
   readonly forEachBatch: (take: TakeBlocks) => Promise<void>
 }
 
+/** The time between the last record of the old cluster and the start of the new one. */
+export interface Pause {
+  readonly ms: number
+  /** The cluster time of the state. */
+  readonly stateTime: number
+  /** The state has leases. Those that the pause has used up end before the first read. */
+  readonly endsLeases: boolean
+}
+
 /**
  * Writes the log and returns its end. The earlier blocks keep their old memberships. The last record has that of the
- * new cluster, which becomes active as soon as a node opens the log.
+ * new cluster, which becomes active as soon as a node opens the log. Its time includes the pause.
  */
 export async function writeInitialLog(
   level: Level,
   base: LogStart,
   { clusterId, membership }: BootstrappedCluster,
-  earlier: EarlierLog | null
+  earlier: EarlierLog | null,
+  pause: Pause | null = null
 ): Promise<ChainedLogId> {
   // An interrupted attempt may have left blocks, perhaps of another history.
   const left = await level.keys({ gte: blockBound(0), lt: blocksEnd() }).all()
@@ -39,16 +49,19 @@ export async function writeInitialLog(
   await level.batch([...deletions, { type: 'put', key: baseKey(), value }], synced)
   const { index, term, chain } = base
   let tail: ChainedLogId = { index, term, chain }
-  if (earlier === null) return tail
-  let time = 0
-  await earlier.forEachBatch(async blocks => {
+  if (earlier === null && pause === null) return tail
+  let time = pause?.stateTime ?? 0
+  await earlier?.forEachBatch(async blocks => {
     await writeBlocks(level, blocks)
     const last = blocks.at(-1)!
     tail = { index: lastIndexOf(last), term: last.term, chain: last.chain }
     time = readU64(last.bytes, blockHeaderBytes + recordOffset.time)
   })
-  const proposal = encodeProposal(recordKind.membership, writeMembership(membership))
-  const last = cutBlock(0, tail.term + 1, tail, time, [proposal])
+  const proposal =
+    earlier === null
+      ? encodeProposal(pause?.endsLeases === true ? recordKind.expiry : recordKind.noop, new Uint8Array())
+      : encodeProposal(recordKind.membership, writeMembership(membership))
+  const last = cutBlock(0, tail.term + 1, tail, time + (pause?.ms ?? 0), [proposal])
   await writeBlocks(level, [last])
   return { index: last.first, term: last.term, chain: last.chain }
 }

@@ -52,6 +52,10 @@ export interface InitialContent {
   readonly origin: ClusterOrigin
   /** The first revision of a key-value store. Default: 2^32 above that of the state. */
   readonly revision?: number
+  /**
+   * Cluster time leaps forward by this many milliseconds, for which no cluster has run. Default: it has stood still.
+   */
+  readonly pauseMs?: number | undefined
 }
 
 export interface NewClusterOptions extends InitialContent {
@@ -122,7 +126,7 @@ export async function fillMember(
   disk: StateDisk,
   level: Level,
   cluster: BootstrappedCluster,
-  { snapshot, earlier = null, users = 'kept', origin, revision }: InitialContent
+  { snapshot, earlier = null, users = 'kept', origin, revision, pauseMs }: InitialContent
 ): Promise<Pick<NewCluster, 'machine' | 'revision'> & { readonly tail: ChainedLogId }> {
   const { clusterId } = cluster
   const membership = earlier?.membership ?? cluster.membership
@@ -132,7 +136,9 @@ export async function fillMember(
   const adopted =
     restored === null ? nothing : await adoptState(state, { ...restored, membership, users, origin, revision })
   const start = earlier?.start ?? { ...last, chain: crc32(clusterId), machineVersion: adopted.machineVersion }
-  const tail = await writeInitialLog(level, { ...start, membership, state: stateNumber }, cluster, earlier)
+  const pause =
+    pauseMs === undefined ? null : { ms: pauseMs, stateTime: adopted.time, endsLeases: kind === 'key-value' }
+  const tail = await writeInitialLog(level, { ...start, membership, state: stateNumber }, cluster, earlier, pause)
   return { machine: kind === 'key-value' ? kind : 'application', revision: adopted.revision, tail }
 }
 
@@ -147,7 +153,7 @@ export async function emptyMember(disk: StateDisk, level: Level, cluster: Bootst
 }
 
 const stateNumber = 1
-const nothing: AdoptedState = { revision: 0, machineVersion: 1 }
+const nothing: AdoptedState = { revision: 0, machineVersion: 1, time: 0 }
 const metadataName = 'memory'
 /** Begins the name of an incomplete directory; the process id follows. */
 const partialName = 'making-'

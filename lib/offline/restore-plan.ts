@@ -7,8 +7,18 @@ import { UsageError } from '../base/usage-error.ts'
 import { type Index, lastIndexOf } from '../raft/types.ts'
 import { advanceMsMax } from '../state/cluster-time.ts'
 import { clusterTimeOf, followLog, listLogs, listStates, readLogObject } from '../storage/backup/copy-catalog.ts'
-import type { CopiedLog, CopiedState } from '../storage/backup/copy-names.ts'
-import { type Branch, type Generation, generationOf, type Lineage, readCopyHead } from '../storage/backup/lineage.ts'
+import type { CopiedLog, CopiedPosition, CopiedState } from '../storage/backup/copy-names.ts'
+import {
+  type Branch,
+  findParent,
+  findPrevious,
+  type Generation,
+  type Head,
+  type Lineage,
+  readCopyHead,
+  readLineage,
+  unlessCorrupt
+} from '../storage/backup/lineage.ts'
 import type { ObjectStore } from '../storage/backup/object-store.ts'
 import { revisionOffset } from './adopt-state.ts'
 import { formatMoment, type GenerationContent, listCopies, listGeneration } from './copy-ranges.ts'
@@ -24,6 +34,9 @@ export interface RestoreLimit {
 /** A full backup and the log after it. */
 export interface RestorePlan {
   readonly generation: Generation
+  /** If the generation has no full backup: the plan of what it began with, which `logs` continue. */
+  readonly earlier?: RestorePlan
+  /** With `earlier`, that of the earliest plan. */
   readonly state: CopiedState
   readonly logs: readonly CopiedLog[]
   /** No block that ends after this record is applied. */
@@ -47,53 +60,123 @@ export function planRestore(
   return revision === undefined ? planNewest(store, lineage, newest) : planRevision(store, lineage, revision)
 }
 
-/** Plans everything that the generation has, or what it began with if it has never had a full backup. */
+/** The plan and those that it continues, earliest first. */
+export function stagesOf(plan: RestorePlan): RestorePlan[] {
+  return [...(plan.earlier === undefined ? [] : stagesOf(plan.earlier)), plan]
+}
+
+/** Where the log of a generation begins that needs no full backup of its own; null for any other. */
+export function baseOf({ isEphemeral, parent }: Generation): CopiedPosition | null {
+  return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
+}
+
+/** Plans everything that the generation has, or what it began with if it has never had anything restorable. */
 export async function planNewest(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<RestorePlan> {
-  const { cluster, parent, hasFirstLayout } = generation
+  return planAll(store, lineage, await readLastOwner(store, lineage, generation), false)
+}
+
+/**
+ * Plans what an ephemeral cluster takes over, with nobody there to decide. So it ends at a gap after all that was ever
+ * reported as restorable, which an owner leaves if it is killed soon after an outage of the store. Null if the backup
+ * has begun empty and has promised nothing since, as after a first release that has crashed at its start.
+ */
+export async function planTakeover(
+  store: ObjectStore,
+  lineage: Lineage,
+  newest: Generation
+): Promise<RestorePlan | null> {
+  const owner = await readLastOwner(store, lineage, newest)
+  const { generation, head, state } = owner
+  const hasNothing = state === undefined && generation.parent === null
+  if (hasNothing && generation.record === 'complete' && generation.revision === 0 && head?.promised === 0) return null
+  return planAll(store, lineage, owner, true)
+}
+
+interface LastOwner {
+  readonly generation: Generation
+  readonly head: Head | null
+  /** The newest full backup. */
+  readonly state: CopiedState | undefined
+}
+
+/** Skips the claims that have never become a cluster with data: the generation before them may have gone on. */
+async function readLastOwner(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<LastOwner> {
   const head = await readCopyHead(store, generation)
+  const state = (await listStates(store, generation)).at(-1)
+  const isVoid =
+    generation.record === 'first-layout'
+      ? state === undefined && generation.parent === null && (head?.promised ?? 0) === 0
+      : generation.isEphemeral === true && head?.nonce === 0
+  const previous = isVoid ? await findPrevious(store, lineage, generation) : null
+  return previous === null ? { generation, head, state } : readLastOwner(store, lineage, previous)
+}
+
+async function planAll(
+  store: ObjectStore,
+  lineage: Lineage,
+  { generation, head, state }: LastOwner,
+  endsAtGap: boolean
+): Promise<RestorePlan> {
+  const { cluster, parent, hasFirstLayout } = generation
   const promised = head?.promised ?? 0
   if (head === null && !hasFirstLayout)
-    throw await incomplete(store, lineage, `the head of cluster ${cluster} is missing, so its last record is unknown`)
-  const state = (await listStates(store, generation)).at(-1)
-  if (state === undefined) {
+    throw await incomplete(store, `the head of cluster ${cluster} is missing, so its last record is unknown`)
+  const start = state ?? baseOf(generation)
+  if (start === null) {
     if (promised === 0 && parent !== null) return planBranch(store, lineage, parent)
     const fault = promised === 0 ? 'has not completed a full backup' : 'had a full backup, which is missing'
-    throw await incomplete(store, lineage, `cluster ${cluster} ${fault}`)
+    throw await incomplete(store, `cluster ${cluster} ${fault}`)
   }
-  const listed = await listLogs(store, generation, state.index)
-  const logs = followLog(listed, state)
-  const { index } = logs.at(-1) ?? state
-  const highest = listed.reduce((most, log) => Math.max(most, log.index), promised)
+  const listed = await listLogs(store, generation, start.index)
+  const logs = followLog(listed, start)
+  const { index } = logs.at(-1) ?? start
+  const highest =
+    endsAtGap && head !== null ? promised : listed.reduce((most, log) => Math.max(most, log.index), promised)
   if (highest > index) {
     const fault = `the log of cluster ${cluster} has a gap after record ${index}, and had reached record ${highest}`
-    throw await incomplete(store, lineage, fault)
+    throw await incomplete(store, fault)
   }
-  return { generation, state, logs, index }
+  return state === undefined
+    ? planOnParent(store, lineage, { generation, logs, index })
+    : { generation, state, logs, index }
 }
 
-/** Plans what a generation began with. */
-export async function planBranch(store: ObjectStore, lineage: Lineage, branch: Branch): Promise<RestorePlan> {
+async function planOnParent(
+  store: ObjectStore,
+  lineage: Lineage,
+  own: Pick<RestorePlan, 'generation' | 'logs' | 'index'>
+): Promise<RestorePlan> {
+  const earlier = await planBranch(store, lineage, own.generation.parent!, own.generation.number)
+  return own.logs.length === 0 ? earlier : { ...own, state: earlier.state, earlier }
+}
+
+/**
+ * Plans what a generation began with. `before`: the number of that generation, which ends a cycle of corrupt records.
+ */
+export async function planBranch(
+  store: ObjectStore,
+  lineage: Lineage,
+  branch: Branch,
+  before = Number.POSITIVE_INFINITY
+): Promise<RestorePlan> {
   const { cluster, index } = branch
-  const generation = generationOf(lineage, branch)
-  // In the first layout, index 0 says that the parent had no full backup either.
-  if (index === 0 && generation?.parent != null) {
-    const earlier = lineage.slice(0, lineage.indexOf(generation))
-    return planBranch(store, earlier, generation.parent)
+  const generation = await findParent(store, lineage, branch)
+  if (generation !== null && generation.number < before) {
+    // In the first layout, index 0 says that the parent had no full backup either.
+    if (index === 0 && generation.parent !== null)
+      return planBranch(store, lineage, generation.parent, generation.number)
+    const state = (await listStates(store, generation)).findLast(each => each.index <= index)
+    const start = state ?? baseOf(generation)
+    const listed = start === null ? [] : followLog(await listLogs(store, generation, start.index), start)
+    const own = { generation, logs: listed.filter(log => log.first <= index), index }
+    if (start !== null && (own.logs.at(-1) ?? start).index >= index)
+      return state === undefined ? planOnParent(store, lineage, own) : { ...own, state }
   }
-  const state = generation && (await listStates(store, generation)).findLast(each => each.index <= index)
-  if (generation !== null && state != null) {
-    const logs = followLog(await listLogs(store, generation, state.index), state).filter(log => log.first <= index)
-    if ((logs.at(-1) ?? state).index >= index) return { generation, state, logs, index }
-  }
-  throw await incomplete(
-    store,
-    lineage,
-    `record ${index} of cluster ${cluster}, with which the next cluster began, is missing`
-  )
+  throw await incomplete(store, `record ${index} of cluster ${cluster}, with which the next cluster began, is missing`)
 }
 
-async function incomplete(store: ObjectStore, lineage: Lineage, fault: string): Promise<StrettoError> {
-  const last = (await listCopies(store, lineage)).at(-1)
+async function incomplete(store: ObjectStore, fault: string): Promise<StrettoError> {
+  const last = (await listCopies(store, await readLineage(store))).at(-1)
   const advice =
     last === undefined
       ? 'nothing can be restored from it; to begin without its data, empty it or choose another location'
@@ -179,7 +262,7 @@ export async function highestRevision(store: ObjectStore, lineage: Lineage): Pro
     lineage.findLastIndex(({ record }) => record === 'complete')
   )
   for (const generation of lineage.slice(from)) {
-    const head = await readCopyHead(store, generation)
+    const head = await unlessCorrupt(readCopyHead(store, generation))
     const known = head?.revision ?? (await listStates(store, generation)).at(-1)?.revision
     highest = Math.max(generation.revision, known ?? highest + revisionOffset, highest)
   }

@@ -33,7 +33,7 @@ export interface StateLocation {
 
 /** A directory that holds states. */
 export interface StateDisk {
-  readonly directory: Pick<Directory, 'create' | 'remove'>
+  readonly directory: Directory
   readonly state: (name: string) => StateLocation
 }
 

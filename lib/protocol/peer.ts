@@ -128,6 +128,8 @@ export interface Hello {
   readonly staysLearner?: true
   /** The sender accepts a snapshot that ends with the recent log. */
   readonly takesRecentLog?: true
+  /** Where the sender can be dialled. Only in a probe, and from protocol version 5 on. */
+  readonly address?: string
 }
 
 /** A call of `stretto init`, which the nodes pass on to each other. */
@@ -181,9 +183,10 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
   switch (frame.kind) {
     case 'hello': {
       const { protocol, clusterId, from, to, boot, machine, nonce, committed = logOrigin } = frame.hello
-      const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false } = frame.hello
-      const hasTraits = zone !== null || isEphemeral || staysLearner || takesRecentLog
-      const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...(takesRecentLog ? [true] : [])] : []
+      const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false, address } = frame.hello
+      const more = address === undefined ? (takesRecentLog ? [true] : []) : [takesRecentLog, address]
+      const hasTraits = zone !== null || isEphemeral || staysLearner || more.length > 0
+      const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...more] : []
       const startIds = frame.hello.startIds ?? (traits.length === 0 ? undefined : [])
       const priority = frame.hello.priority ?? (startIds === undefined ? undefined : defaultPriority)
       return packed(peerFrameKind.hello, [
@@ -316,8 +319,13 @@ function readHello(bytes: Uint8Array): Hello {
     ...(zone !== null && { zone }),
     ...(fields.boolean() && { isEphemeral: true }),
     ...(fields.boolean() && { staysLearner: true }),
-    ...(fields.next() === true && { takesRecentLog: true })
+    ...(fields.next() === true && { takesRecentLog: true }),
+    ...addressIn(fields.next())
   }
+}
+
+function addressIn(field: unknown): Pick<Hello, 'address'> {
+  return typeof field === 'string' && addressPattern.test(field) ? { address: field } : {}
 }
 
 function readVersions(fields: FieldReader): VersionRange {

@@ -73,6 +73,11 @@ export function isOnlyVoter({ voters, outgoing }: Membership, key: MemberKey): b
   return outgoing === null && voters.length === 1 && voters[0] === key
 }
 
+/** The number of voters; during a change, that of the smaller half. */
+export function fewestVoters({ voters, outgoing }: Membership): number {
+  return Math.min(voters.length, (outgoing ?? voters).length)
+}
+
 /** All voters of both halves, each once. */
 export function votersOf(membership: Membership): MemberKey[] {
   return [...new Set([...membership.voters, ...(membership.outgoing ?? [])])]

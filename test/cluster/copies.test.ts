@@ -1,5 +1,5 @@
 // The copy of a cluster outside of it: written by the leader, listed, and restored at a time or revision.
-import { readdirSync, renameSync, rmSync, truncateSync } from 'node:fs'
+import { mkdirSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/server/embed.ts'
@@ -244,4 +244,75 @@ t.test("an application's backup is restored when a new term begins right after t
   const next = await start('second')
   t.teardown(() => next.stop())
   t.equal(Buffer.from(await next.query('')).toString(), 'a b')
+})
+
+/** Stops an ephemeral node, and removes its full backups as if they had never been complete. */
+async function stopWithoutState(copy: string, node: EmbeddedStore | EmbeddedNode): Promise<void> {
+  const cluster = join(copy, node.status().clusterId)
+  await node.stop()
+  rmSync(join(cluster, readdirSync(cluster)[0]!, 'state'), { recursive: true, force: true })
+}
+
+t.test('generations without a full backup are restored from their logs', async t => {
+  const folder = t.testdir({ store: {}, application: {} })
+  const terms = (copy: string, name: string) => ({
+    ...options,
+    dataDir: join(folder, name),
+    copyTo: `file://${folder}/${copy}`,
+    ephemeral: true
+  })
+
+  t.test('by the key-value store, which then has the state that the cluster had', async t => {
+    let revision = 0
+    for (const word of ['a', 'b', 'c']) {
+      const store = await startStore({ ...terms('store', word), waitForCopy: true })
+      await store.db.put(word, 'old')
+      await store.db.delete(word === 'c' ? 'a' : 'none')
+      await store.db.increment('count')
+      revision = (await store.db.put(word, 'new')).revision
+      await (word === 'a' ? store.stop() : stopWithoutState(join(folder, 'store'), store))
+    }
+    const { copyTo } = terms('store', '')
+    const verified = await runCommand(['snapshot', 'verify', copyTo, '-o', 'json'])
+    t.match(JSON.parse(verified.out), { keys: 3, restored: { revision } })
+    const entries = await (await restored(t, copyTo)).db.getMany(['a', 'b', 'c', 'count'])
+    t.same(
+      entries.map(entry => entry?.value),
+      [undefined, 'new', 'new', '3']
+    )
+  })
+
+  t.test('by the machine of an application', async t => {
+    for (const word of ['x', 'y', 'z']) {
+      const node = await startNode({ ...terms('application', word), machine: new List() })
+      await node.propose(word)
+      await (word === 'x' ? node.stop() : stopWithoutState(join(folder, 'application'), node))
+    }
+    const last = await startNode({ ...terms('application', 'last'), machine: new List() })
+    t.teardown(() => last.stop())
+    t.equal(Buffer.from(await last.query('')).toString(), 'x y z')
+  })
+})
+
+t.test('a node that starts before its backup is mounted writes nothing into the mount point', async t => {
+  const folder = t.testdir({ copy: {} })
+  const copy = join(folder, 'copy')
+  const start = () => startStore({ ...options, dataDir: join(folder, 'n1'), copyTo: `file://${copy}` })
+  const first = await start()
+  await copied(`file://${copy}`, first)
+  await first.stop()
+  renameSync(copy, join(folder, 'share'))
+  mkdirSync(copy)
+  const second = await start()
+  await until('the node refuses the location', () => second.status().backup!.refused)
+  t.match(second.status().backup, { restorableUpTo: null, problem: /no longer has the backup of this cluster/ })
+  await second.stop()
+  t.same(readdirSync(copy), [])
+
+  const share = join(folder, 'share')
+  const [cluster] = readdirSync(share).filter(name => name.length === 32)
+  const generation = readdirSync(join(share, 'owner'))[0]!
+  for (const name of [`owner/${generation}`, `owner/${'9'.padStart(16, '0')}`, `${cluster}/${generation}/head`])
+    writeFileSync(join(share, name), 'odd')
+  t.match(await listed(`file://${share}`), [{ backups: 1 }], 'odd records and heads hide nothing')
 })

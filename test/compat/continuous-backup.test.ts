@@ -1,9 +1,10 @@
-// The continuous backup of the release that wrote its first layout is restored, and continued after an upgrade.
+// The continuous backups of earlier releases are restored, and continued after an upgrade.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
 import { startStore } from '../../lib/server/embed.ts'
+import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 import { releasedProgram, releases } from './released-program.ts'
@@ -63,4 +64,51 @@ t.test('a backup of 43e806fe', { skip: release === undefined && 'another release
   t.teardown(() => next.stop())
   t.equal((await next.db.get('step'))?.value, 'release again')
   t.ok((await next.db.put('a', '1')).revision > last + 2 ** 31)
+})
+
+const ephemeralRelease = releases.find(commit => commit.startsWith('0e02a7e0'))
+const skip = ephemeralRelease === undefined && 'another release is tried today'
+
+t.test('an ephemeral cluster of 0e02a7e0', { skip }, async t => {
+  const { directory } = await releasedProgram(ephemeralRelease!)
+  const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
+  const released = (await import(entry)) as { readonly startStore: typeof startStore }
+  const folder = t.testdir({ copy: {} })
+  let starts = 0
+  const start = async (startWith: typeof startStore, more: { readonly join?: string[] } = {}) => {
+    const id = `n${++starts}`
+    const terms = { id, dataDir: join(folder, id), ephemeral: true, copyTo: `file://${folder}/copy` }
+    const store = await startWith({ ...options, listen: `127.0.0.1:${await freeBasePort(1)}`, ...terms, ...more })
+    t.teardown(() => store.stop())
+    return store
+  }
+  const count = async (store: Awaited<ReturnType<typeof start>>): Promise<unknown> => {
+    await until('the instance is ready', () => store.status().ready)
+    return (await store.db.increment('starts')).value
+  }
+
+  const old = await start(released.startStore)
+  t.equal(await count(old), 1)
+  const stranger = await start(startStore)
+  await until('the running owner is seen', () =>
+    /writes into .* has not reached it/.test(stranger.status().reasons[0]!)
+  )
+  await stranger.stop()
+
+  const upgraded = await start(startStore, { join: [old.status().members[0]!.address] })
+  t.equal(await count(upgraded), 2)
+  await old.stop()
+  t.equal(await count(upgraded), 3)
+  await upgraded.stop()
+
+  for (const [at, startWith] of [released.startStore, startStore, released.startStore].entries()) {
+    const store = await start(startWith)
+    t.equal(await count(store), 4 + at, 'each release restores what the other one has closed')
+    await until('it has a full backup', () =>
+      readdirSync(join(folder, 'copy', store.status().clusterId), { recursive: true, encoding: 'utf8' }).some(name =>
+        name.endsWith('-end')
+      )
+    )
+    await store.stop()
+  }
 })

@@ -2,7 +2,8 @@
 // with the wrong data.
 import type { Mutant, Patch } from './mutant.ts'
 
-const uploader = 'lib/server/maintenance/copy-uploader.ts'
+const leader = 'lib/server/maintenance/leader-uploads.ts'
+const schedule = 'lib/server/maintenance/upload-schedule.ts'
 const writer = 'lib/server/maintenance/generation-writer.ts'
 const claim = 'lib/server/maintenance/copy-claim.ts'
 const start = 'lib/server/maintenance/copy-start.ts'
@@ -19,15 +20,11 @@ function acrossClusters(name: string, ...patches: readonly Patch[]): Mutant {
 }
 
 export const clusterCopies: readonly Mutant[] = [
-  inOneCluster(
-    'copies-records-before-they-are-committed',
-    {
-      file: uploader,
-      find: '    const applied = await appliedAfterReadIndex(runtime)\n',
-      replace: '    const applied = runtime.log.tail.index\n'
-    },
-    { file: uploader, find: 'term, applied: node.applied,', replace: 'term, applied: log.tail.index,' }
-  ),
+  inOneCluster('copies-records-before-they-are-committed', {
+    file: leader,
+    find: 'await (this.#commitsAfterUpload ? this.#awaitUploadable() : appliedAfterReadIndex(runtime))',
+    replace: 'runtime.log.tail.index'
+  }),
   inOneCluster(
     'continues-a-copy-behind-a-gap-of-the-log',
     {
@@ -73,9 +70,9 @@ export const clusterCopies: readonly Mutant[] = [
     replace: ''
   }),
   acrossClusters('takes-the-backup-from-a-running-cluster', {
-    file: 'lib/server/maintenance/owner-watch.ts',
-    find: 'const silentIntervals = 3',
-    replace: 'const silentIntervals = 0'
+    file: 'lib/server/maintenance/copy-pace.ts',
+    find: 'silence: 3,',
+    replace: 'silence: 0,'
   }),
   acrossClusters('continues-the-backup-of-an-abandoned-history', {
     file: claim,
@@ -83,14 +80,14 @@ export const clusterCopies: readonly Mutant[] = [
     replace: 'return false'
   }),
   acrossClusters('never-checks-the-objects-again', {
-    file: uploader,
-    find: 'env.now() + pages * pace.checkMs',
+    file: schedule,
+    find: 'now + event.pages * pace.checkMs',
     replace: 'Number.POSITIVE_INFINITY'
   }),
   acrossClusters('does-not-continue-the-backup-after-a-recovery', {
     file: claim,
-    find: 'origin?.replaces.includes(owner.cluster) !== true',
-    replace: 'true'
+    find: 'if (!isSuccessor)',
+    replace: 'if (true)'
   }),
   acrossClusters('restores-up-to-a-missing-object', {
     file: 'lib/offline/restore-plan.ts',
@@ -113,9 +110,9 @@ export const clusterCopies: readonly Mutant[] = [
     replace: 'term'
   }),
   acrossClusters('uploads-at-a-stop-only-as-leader', {
-    file: uploader,
-    find: 'if (runtime.node.applied === 0) return',
-    replace: "if (runtime.node.raft.status.role !== 'leader') return"
+    file: 'lib/server/maintenance/last-upload.ts',
+    find: 'if (this.#end === 0) return null',
+    replace: "if (runtime.node.raft.status.role !== 'leader') return null"
   }),
   acrossClusters('repeats-revisions-after-a-second-restore', {
     file: restore,
@@ -124,15 +121,18 @@ export const clusterCopies: readonly Mutant[] = [
   }),
   acrossClusters(
     'removes-old-objects-only-after-a-full-backup',
+    { file: schedule, find: 'checkAt: 0, retentionAt: 0, faults }', replace: 'checkAt: 0, faults }' },
+    { file: schedule, find: '[{ ...schedule, retentionAt: 0 }]', replace: '[schedule]' },
+    { file: schedule, find: 'now + pace.retentionMs', replace: 'Number.POSITIVE_INFINITY' },
     {
-      file: uploader,
-      find: 'if (env.now() >= leadership.retentionAt) this.#removeOld(leadership, writer)',
-      replace: ''
+      file: schedule,
+      find: '  retentionAt: 0,\n  stateAt: 0,',
+      replace: '  retentionAt: Number.POSITIVE_INFINITY,\n  stateAt: 0,'
     },
     {
-      file: uploader,
-      find: 'this.#stateFaults = 0\n',
-      replace: 'this.#stateFaults = 0\nthis.#removeOld(leadership, writer)\n'
+      file: schedule,
+      find: 'stateAt, checkAt: 0, retentionAt: 0 }',
+      replace: 'stateAt, checkAt: 0, ...(!event.hasFailed && { retentionAt: 0 }) }'
     }
   ),
   acrossClusters('refuses-members-that-restore-later', {

@@ -105,7 +105,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'acknowledges-writes-during-the-last-upload',
     invariant: 'ID1',
     also: ['IL1'],
-    patches: [{ file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: '' }],
+    patches: [{ file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: 'return' }],
     by: { scenario: 'scaling-to-zero-loses-no-write' }
   },
   {
@@ -115,7 +115,7 @@ export const lifeCycle: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/server/maintenance/copy-uploader.ts',
-        find: 'current !== null && holdsOnlyReplica(current)',
+        find: 'current !== null && this.#heads.lease !== null && hasVote(current.node)',
         replace: 'false'
       }
     ],
@@ -134,9 +134,9 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/maintenance/copy-uploader.ts',
-        find: 'commitLimit, isInHurry }',
-        replace: 'commitLimit, isInHurry: true }'
+        file: 'lib/server/maintenance/last-upload.ts',
+        find: 'surveyGeneration(store, generation, isInHurry)',
+        replace: 'surveyGeneration(store, generation, true)'
       }
     ],
     by: { scenario: 'scaling-to-zero-loses-no-write' }
@@ -155,8 +155,8 @@ export const lifeCycle: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/server/maintenance/old-directory.ts',
-        find: 'if (owner === own) return false',
-        replace: 'return false'
+        find: 'owner!.number === own!.number ||',
+        replace: 'true ||'
       }
     ],
     by: { scenario: 'old-disk-begins-no-second-cluster' }
@@ -179,7 +179,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'departs-before-it-has-connected',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/node/run/departure.ts', find: '!isConnecting && ', replace: '' }],
+    patches: [{ file: 'lib/node/run/departure.ts', find: 'now >= connectsUntil && ', replace: '' }],
     by: { scenario: 'stop-between-runs-passes-the-vote' }
   },
   {
@@ -189,8 +189,8 @@ export const lifeCycle: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/server/membership/upkeep.ts',
-        find: 'return this.#parts.expelled(clusterEndedError(this.#clusterId))',
-        replace: 'return'
+        find: 'await survival.review(this.#parts.runtime, () => this.#isDeserted())',
+        replace: 'null'
       }
     ],
     by: { scenario: 'scaling-to-zero-loses-no-write' }

@@ -282,11 +282,11 @@ let storedHardState: HardState = { term: 0, vote: null }`
       },
       {
         file: 'lib/raft/leader.ts',
-        find: `  const index = quorumValue(state.memberships.current, key =>
+        find: `  const replicated = quorumValue(state.memberships.current, key =>
     key === state.self ? log.durable : (leaderState.progress.get(key)?.match ?? 0)
   )`,
         replace: `  const matches = [log.durable, ...[...leaderState.progress.values()].map(({ match }) => match)].toSorted((a, b) => b - a)
-  const index = matches[state.memberships.current.voters.length >> 1]!`
+  const replicated = matches[state.memberships.current.voters.length >> 1]!`
       }
     ],
     by: { scenario: 'non-members-not-counted' }

@@ -2,12 +2,13 @@
 // first case that fails.
 import { parseArgs } from 'node:util'
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
-import { drawCase, type PlatformCase } from '../helpers/sim/platform/steps.ts'
+import { drawCase, drawStormCase, type PlatformCase } from '../helpers/sim/platform/steps.ts'
 
 const usage = `npm run deploys -- [options]
   --seeds N    how many clusters (1000)
   --seed N     the first seed (1)
   --steps N    steps of the platform for each seed (3)
+  --storms     only ephemeral clusters whose faults overlap
   --case JSON  runs this case, as a failure has printed it, and prints all that happens`
 
 const { values } = parseArgs({
@@ -15,6 +16,7 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '1000' },
     seed: { type: 'string', default: '1' },
     steps: { type: 'string', default: '3' },
+    storms: { type: 'boolean', default: false },
     case: { type: 'string' },
     help: { type: 'boolean', default: false }
   }
@@ -32,7 +34,7 @@ async function runSeeds(first: number, count: number, steps: number): Promise<bo
   let writes = 0
   const gaps: number[] = []
   for (let seed = first; seed < first + count; seed++) {
-    const drawn = drawCase(seed, steps)
+    const drawn = (values.storms ? drawStormCase : drawCase)(seed, steps)
     const report = await runPlatform(drawn).catch((cause: unknown) => {
       throw new Error(`seed ${seed} has crashed`, { cause })
     })

@@ -251,6 +251,7 @@ t.test('the type of the options has all that a node takes', async t => {
     copyTo: true,
     keep: true,
     restoreFromCopy: true,
+    waitForCopy: true,
     history: true,
     ballast: true,
     priority: true,

@@ -37,6 +37,8 @@ t.test('zone and ephemeral', async t => {
   t.equal((await read({ zone: '' })).zone, null, 'a platform may not know the zone')
   const backedUp = { ephemeral: true, 'copy-to': 'file:///mnt/backup' }
   t.equal((await read(backedUp)).restoreFromCopy, true)
+  t.equal((await read({ ...backedUp, 'wait-for-copy': 'true' })).waitForCopy, true)
+  await t.rejects(async () => read({ 'wait-for-copy': 'true' }), /requires --ephemeral and --copy-to/)
   t.equal((await read({ ...backedUp, 'restore-from-copy': 'false' })).restoreFromCopy, false)
 })
 
@@ -63,6 +65,7 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     copyTo: null,
     keepMs: 604_800_000,
     restoreFromCopy: false,
+    waitForCopy: false,
     history: null,
     ballastBytes: null,
     priority: 100,

@@ -63,6 +63,7 @@ class Home {
       copyTo: null,
       keepMs: 604_800_000,
       restoreFromCopy: false,
+      waitForCopy: false,
       history: null,
       ballastBytes: 0,
       priority: 100,

@@ -71,7 +71,7 @@ function startUpkeep(
     access: new ClusterAccess(env, () => net, options),
     addresses: new NamedAddresses(env, options, undefined),
     standing,
-    backup: null,
+    survival: null,
     ownAddress: () => self!.address,
     warn: line => seen.lines.push(line),
     markRemoved: () => {

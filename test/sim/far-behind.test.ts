@@ -155,7 +155,7 @@ t.test('it waits for the continuous backup, and gets the log if that stays behin
     for (const node of cluster.nodes) {
       node.crash('killed')
       Object.assign(node.limits, { recentLogRecords: 5 })
-      Object.assign(node.parts, { backup: () => ({ vacancy: null, runParts, halt: () => {}, stop: async () => {} }) })
+      Object.assign(node.parts, { backup: () => ({ ephemeral: null, runParts, halt: () => {}, stop: async () => {} }) })
       node.start()
     }
     await cluster.runAsync(5_000, () => cluster.leader !== null)

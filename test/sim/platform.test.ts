@@ -6,7 +6,9 @@ import { Fleet } from '../helpers/sim/platform/fleet.ts'
 import { firstRelease } from '../helpers/sim/platform/instance.ts'
 import { Ledger } from '../helpers/sim/platform/ledger.ts'
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
+import { checkSite } from '../helpers/sim/platform/site.ts'
 import { drawCase, type PlatformCase, plainCase, type Step } from '../helpers/sim/platform/steps.ts'
+import { addGenerations } from '../helpers/sim/platform/storm.ts'
 
 t.test('each kind of step keeps the cluster and its writes, twice in a row', async t => {
   const steps: PlatformCase['steps'] = [
@@ -116,24 +118,20 @@ t.test('an ephemeral node whose disk has survived', async t => {
     })
   }
 
-  t.test('keeps the writes that it has accepted since the close', async t => {
-    const { fleet, instance, complete } = await stopped(4)
+  t.test('keeps its data and waits while the location is empty', async t => {
+    const { fleet, instance, findLosses } = await stopped(4)
     const { objects } = instance.traits.bucket!
+    const { last } = instance.node.durable
     const closed = new Map(objects)
     objects.clear()
     instance.start()
-    await fleet.cluster.runAsync(60_000, () => instance.wasReady)
-    t.match(fleet.lines.join('\n'), /has no backup of cluster \w+, so the node continues/)
-    const ledger = new Ledger(fleet.cluster)
-    await fleet.cluster.runAsync(1_000)
-    await complete(instance.stop())
-    ledger.pause()
-    const { clusterId } = instance.node.durable.metadata!
-    objects.clear()
+    await fleet.cluster.runAsync(60_000)
+    t.match(instance.readiness.reasons[0], /no longer has the backup of cluster/)
+    t.same(instance.node.durable.last, last)
+    t.equal(objects.size, 0)
     for (const [name, bytes] of closed) objects.set(name, bytes)
-    instance.start()
     t.ok(await fleet.cluster.runAsync(60_000, () => instance.wasReady))
-    t.equal(instance.node.durable.metadata!.clusterId, clusterId)
+    t.same(await findLosses(), [])
   })
 
   t.test('knows that the backup is closed, even if an earlier head arrives late', async t => {
@@ -157,6 +155,51 @@ t.test('the last ephemeral voter fails its stop if the bucket stays away', async
   void instance.stop(300_000).then(() => (hasEnded = true))
   await fleet.cluster.runAsync(300_000, () => hasEnded)
   t.match(fleet.lines.join('\n'), /exits with code 1: the backup may be missing the last writes/)
+})
+
+t.test('with waitForCopy, a cold start is no slower, and writes that arrive together share an upload', async t => {
+  const measure = (waitsForCopy: boolean) =>
+    checkSite(
+      async site => {
+        const { world } = site.fleet.cluster
+        let uploads = 0
+        site.bucket.onRequest = ({ method, key }) => {
+          if (method === 'PUT' && key.includes('/log/')) uploads++
+          return 100
+        }
+        await site.stop(await site.start())
+        const startedAt = world.now
+        const instance = await site.start()
+        const startMs = world.now - startedAt
+        uploads = 0
+        const write = (key: number) => site.call(instance, db => db.put(String(key), ''))
+        await Promise.all(Array.from({ length: 20 }, (_, key) => write(key)))
+        return { startMs, uploads }
+      },
+      { waitsForCopy }
+    )
+  const [usual, waiting] = [await measure(false), await measure(true)]
+  t.ok(waiting.startMs < usual.startMs + 1_500, `${waiting.startMs} ms and ${usual.startMs} ms`)
+  t.ok(waiting.uploads >= 1 && waiting.uploads <= 4, `${waiting.uploads} uploads`)
+})
+
+t.test('a cold start after 1,000 earlier ones makes at most 1.2 times the requests of the second', async t => {
+  const requestsAfter = (generations: number) =>
+    checkSite(async site => {
+      addGenerations(site.bucket, generations - 1)
+      await site.stop(await site.start())
+      let requests = 0
+      site.bucket.onRequest = () => {
+        requests++
+        return 0
+      }
+      const instance = await site.start()
+      await site.fleet.pass(1_000)
+      await site.stop(instance)
+      return requests
+    })
+  const [second, late] = [await requestsAfter(1), await requestsAfter(1_000)]
+  t.ok(late <= 1.2 * second, `${late} and ${second}`)
 })
 
 t.test('a seed gives the same run again', async t => {

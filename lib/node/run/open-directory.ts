@@ -15,6 +15,7 @@ import { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { stateDirectoryName } from '../../storage/log/base-record.ts'
 import { createLog } from '../../storage/log/create-log.ts'
+import type { Directory } from '../../storage/log/directory.ts'
 import { corruptError, damagedFilesError, OpenError, toOpenError } from '../../storage/log/errors.ts'
 import { readFirstCommands } from '../../storage/log/first-commands.ts'
 import { isOnlyVoterId } from '../../storage/log/integrity.ts'
@@ -39,6 +40,7 @@ interface OpenedState {
 
 /** The opened data directory of a node, locked for this process. */
 export interface OpenedDirectory extends OpenedState {
+  readonly directory: Directory
   readonly metadataStore: MetadataStore
   readonly openedLog: OpenedLog
   readonly log: LevelLog
@@ -108,7 +110,7 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     const foreign = clusterMismatch(options, openedLog.restored.memberships.at(-1)!.membership)
     if (foreign !== null && (await parts.listsOtherCluster(metadataStore.metadata.clusterId!)))
       throw optionError(foreign, message => new OpenError('foreign-cluster', message))
-    return { metadataStore, openedLog, log, ...state! }
+    return { directory, metadataStore, openedLog, log, ...state! }
   } catch (error) {
     await Promise.allSettled([
       level.close(),

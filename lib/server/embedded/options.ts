@@ -66,6 +66,11 @@ export interface EmbeddedOptions {
   /** With `copyTo`, a new cluster begins by restoring the continuous backup. */
   readonly restoreFromCopy?: boolean | undefined
   /**
+   * With `ephemeral` and `copyTo`: below three voters, a write is applied and answered only when it is in the backup,
+   * so that a killed instance loses nothing.
+   */
+  readonly waitForCopy?: boolean | undefined
+  /**
    * The size of the file that is deleted when the disk is full, such as `16MiB`; `0` disables it.
    * @defaultValue up to 64 MiB
    */

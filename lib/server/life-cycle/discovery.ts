@@ -18,7 +18,12 @@ import type { ServerOptions } from '../options/options.ts'
 export type DiscoveryOptions = Pick<
   ServerOptions,
   'id' | 'advertise' | 'cluster' | 'join' | 'dnsCluster' | 'waitForInit' | 'learner' | 'ephemeral' | 'copyTo'
->
+> & {
+  readonly peerSecret?: ServerOptions['peerSecret']
+  readonly tls?: ServerOptions['tls']
+  /** No cluster can have run before, as in a new simulation. */
+  readonly isFirstCluster?: boolean
+}
 
 /** One such node creates the cluster, and the others join it: the backup ensures that there is only one. */
 export function beginsAlone({ ephemeral, copyTo }: Pick<DiscoveryOptions, 'ephemeral' | 'copyTo'>): boolean {
@@ -139,8 +144,17 @@ export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan
       (waitForInit || (!currency.isCurrent && !needsNoConsent && founders.some(node => node.id === id))),
     init,
     ...(founders.length > 0 && founders.length < wantedVoters && { wantedVoters }),
-    ...(needsNoConsent && { needsNoConsent })
+    ...(needsNoConsent && { needsNoConsent }),
+    ...(awaitsProbes(options) && { awaitsProbes: true }),
+    ...(vacancy?.state === 'free' && { forgetsMembers: true })
   }
+}
+
+/** A backup shows a running cluster by itself. And no other machine can have joined a sole node without a secret. */
+function awaitsProbes(options: DiscoveryOptions): boolean {
+  const { cluster, dnsCluster, peerSecret = null, tls = null, isFirstCluster = false } = options
+  if (isFirstCluster || dnsCluster !== null || beginsAlone(options)) return false
+  return cluster.size > 1 || peerSecret !== null || tls !== null
 }
 
 /** The named nodes, without those that are known to stay learners. */

@@ -1,4 +1,17 @@
-// The intervals and sizes of the continuous backup. The simulator uses smaller ones.
+// The intervals and sizes of the continuous backup, and how they depend on each other. The simulator uses smaller ones.
+//
+// All waits are multiples of the interval of the head, 4 s:
+//
+//    2 intervals  <  lease, 10 s  <  silence, 12 s  <  silence after a sign of life, 60 s
+//
+// - Safety needs only that the silence exceeds the lease. The difference allows for clocks that run at different rates.
+// - The lease exceeds two intervals, so that one renewal may hang without effect.
+// - A takeover that an operator has ordered by a restore waits for less than the lease, since that cluster serves
+//   already.
+//
+// A platform allows a stop 30 s. An ephemeral voter waits up to 20 s to pass on its vote (`node/run/departure.ts`),
+// which leaves 10 s for the last upload. In that time the store repeats a request twice, after 2 s and 6 s
+// (`s3-store.ts`).
 
 export interface CopyPace {
   /** Between two uploads of the log. */
@@ -29,9 +42,23 @@ export const usualPace: CopyPace = {
   stopMs: 4_000
 }
 
+/** In intervals of the head. */
+export const intervals = {
+  /** From the sending of a head until the end of the lease that it gives. */
+  lease: 2.5,
+  /** An owner whose head stays the same for this long has stopped. */
+  silence: 3,
+  /** A cluster that an operator has created to replace the owner has no backup while it waits. */
+  silenceIfReplaced: 1.5,
+  /**
+   * An observer that waits for weeks beside a running owner would otherwise take over during its first short outage.
+   */
+  silenceOnceSeen: 15
+}
+
 /**
- * How long the last voter may take for its last upload if it is ephemeral. What it does not upload is lost, so it uses
- * all the time that a platform may grant: ECS waits for up to two minutes.
+ * How long an ephemeral voter may take for its last upload. What it does not upload is lost, so it uses all the time
+ * that a platform may grant: ECS waits for up to two minutes.
  */
 export const finalUploadMs = 120_000
 

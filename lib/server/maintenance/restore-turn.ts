@@ -12,7 +12,7 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { type RestoreMark, readRestoreMark, writeRestoreMark } from '../../storage/backup/lineage.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
-import type { CopyPace } from './copy-pace.ts'
+import { type CopyPace, intervals } from './copy-pace.ts'
 
 export interface RestoreTurnParts {
   readonly env: Env
@@ -24,7 +24,7 @@ export interface RestoreTurnParts {
 }
 
 /** A founder waits for this many signs of life from each founder before it, and for as long without a leader. */
-export const silentIntervals = 3
+export const silentIntervals = intervals.silence
 const readsPerInterval = 8
 
 /**

@@ -57,6 +57,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   },
   { name: 'keep', placeholder: 'DURATION', summary: 'with --copy-to: how long to keep restore points (default: 7d)' },
   {
+    name: 'wait-for-copy',
+    placeholder: null,
+    summary: 'with --ephemeral: below three voters, answer a write only when it is in the backup'
+  },
+  {
     name: 'restore-from-copy',
     placeholder: null,
     summary: 'with --copy-to: restore a new cluster from the continuous backup'

@@ -66,6 +66,8 @@ export interface ServerOptions {
   readonly keepMs: number
   /** A new cluster begins with what the copy has. */
   readonly restoreFromCopy: boolean
+  /** Below three voters, a write is applied only when it is in the continuous backup. */
+  readonly waitForCopy: boolean
   /** Null: history goes back as far as the log. */
   readonly history: HistoryRetention | null
   /** Size of the ballast file, which is deleted when the disk is full; 0 disables it, null derives it from the disk. */
@@ -262,7 +264,9 @@ function readLogMax(text: string | undefined): number {
   return bytes
 }
 
-function readCopy(values: ReadonlyMap<string, string>): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy'> {
+function readCopy(
+  values: ReadonlyMap<string, string>
+): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy' | 'waitForCopy'> {
   const copyTo = values.get('copy-to') ?? null
   const restoreFromCopy = isOn('restore-from-copy', values)
   if (copyTo !== null) openObjectStore(copyTo, process.env)
@@ -273,7 +277,10 @@ function readCopy(values: ReadonlyMap<string, string>): Pick<ServerOptions, 'cop
     keep === undefined ? keepMsDefault : parseOption('keep', keep, text => parseDuration(text, Number.MAX_SAFE_INTEGER))
   // Where disks do not stay, the backup is all that a new cluster can begin with.
   const isImplied = copyTo !== null && isOn('ephemeral', values) && !values.has('restore-from-copy')
-  return { copyTo, keepMs, restoreFromCopy: restoreFromCopy || isImplied }
+  const waitForCopy = isOn('wait-for-copy', values)
+  if (waitForCopy && (copyTo === null || !isOn('ephemeral', values)))
+    throw usageError`--wait-for-copy requires --ephemeral and --copy-to`
+  return { copyTo, keepMs, restoreFromCopy: restoreFromCopy || isImplied, waitForCopy }
 }
 
 function readHistory(text: string | undefined): HistoryRetention | null {

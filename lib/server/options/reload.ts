@@ -27,6 +27,7 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   copyTo: 'copy-to',
   keepMs: 'keep',
   restoreFromCopy: 'restore-from-copy',
+  waitForCopy: 'wait-for-copy',
   history: 'history',
   ballastBytes: 'ballast',
   priority: 'priority',

@@ -1,8 +1,9 @@
 // A simulated bucket that answers the requests of S3: slowly, and with every fault that its callers must bear.
+import { setMaxListeners } from 'node:events'
 import type { Env } from '../../base/env.ts'
 import type { Random } from '../../base/random.ts'
 import type { ObjectStore } from '../../storage/backup/object-store.ts'
-import { type S3Answer, type S3Request, S3Store } from '../../storage/backup/s3-store.ts'
+import { type S3Answer, type S3Request, S3Store, type SendS3Request } from '../../storage/backup/s3-store.ts'
 import type { Scheduler } from './scheduler.ts'
 
 const url = 's3://simulated'
@@ -46,7 +47,7 @@ export class MemoryBucket {
   /** A store that answers immediately, for checks. */
   reader(env: Pick<Env, 'after' | 'random'>): ObjectStore {
     const send = (request: S3Request): Promise<S3Answer> => Promise.resolve(this.answer(request))
-    return new S3Store({ url, prefix: '', send, env, signal: new AbortController().signal })
+    return storeOf(send, env, new AbortController().signal)
   }
 
   #list(query: NonNullable<S3Request['query']>): S3Answer {
@@ -72,6 +73,12 @@ export class MemoryBucket {
   }
 }
 
+function storeOf(send: SendS3Request, env: Pick<Env, 'after' | 'random'>, signal: AbortSignal): ObjectStore {
+  // A restore has many requests in progress, and each listens to the signal.
+  setMaxListeners(0, signal)
+  return new S3Store({ url, prefix: '', send, env, signal })
+}
+
 export function s3Fault(status: number, code: string): S3Answer {
   return { status, bytes: Buffer.from(`<Error><Code>${code}</Code></Error>`) }
 }
@@ -86,6 +93,13 @@ export class SimBucket extends MemoryBucket {
   isAway = false
   /** Every listing breaks off. */
   cutsListings = false
+  /** The hosts whose requests all fail. */
+  readonly cutHosts = new Set<string>()
+  /** Share of the requests that get no answer. Half of them still take effect, up to `lateMs` later. */
+  hangChance = 0
+  lateMs = 30_000
+  /** Called with each request that a host sends. Returns its additional delay in milliseconds. */
+  onRequest: (request: S3Request, host: string) => number = () => 0
   readonly #world: Scheduler
   readonly #random: Random
 
@@ -96,18 +110,27 @@ export class SimBucket extends MemoryBucket {
   }
 
   /** The production store of one process. A request takes effect even if the process dies before the answer. */
-  connect(env: Env, signal: AbortSignal): ObjectStore {
+  connect(env: Env, signal: AbortSignal, host = ''): ObjectStore {
     const send = (request: S3Request): Promise<S3Answer> =>
       new Promise((resolve, reject) => {
         signal.throwIfAborted()
+        const delayMs = this.onRequest(request, host)
+        if (this.hangChance > 0 && this.#random.chance(this.hangChance)) {
+          if (this.#random.chance(0.5))
+            this.#world.after(this.#random.below(this.lateMs), null, () => void this.answer(request))
+          return
+        }
         const fault = this.#random.chance(this.faultChance) ? faults[this.#random.below(faults.length)]! : null
-        this.#world.after(1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
+        this.#world.after(delayMs + 1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
           const isCut = this.cutsListings && request.query !== undefined
-          const answer = this.#answerWith(this.isAway ? 'busy' : isCut ? 'lost answer' : fault, request)
+          const answer = this.#answerWith(
+            this.isAway || this.cutHosts.has(host) ? 'busy' : isCut ? 'lost answer' : fault,
+            request
+          )
           env.defer(() => (answer === null ? reject(new Error('the connection was lost')) : resolve(answer)))
         })
       })
-    return new S3Store({ url, prefix: '', send, env, signal })
+    return storeOf(send, env, signal)
   }
 
   /** Null if no answer arrives. */

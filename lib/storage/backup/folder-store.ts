@@ -16,6 +16,8 @@ let written = 0
 export class FolderStore implements ObjectStore {
   readonly url: string
   readonly #folder: string
+  /** The device and inode of the directory, since it was seen with content. */
+  #identity: string | null = null
 
   constructor(url: string, folder: string) {
     this.url = url
@@ -117,6 +119,10 @@ export class FolderStore implements ObjectStore {
   async #requireFolder(): Promise<void> {
     const stats = await nullIfAbsent(stat(this.#folder))
     if (stats?.isDirectory() !== true) throw new UsageError(`there is no directory ${this.#folder}: create or mount it`)
+    const identity = `${stats.dev} ${stats.ino}`
+    if (identity === this.#identity) return
+    if ((await this.#entries('', () => true)).length > 0) this.#identity = identity
+    else if (this.#identity !== null) throw new Error(`an empty directory has replaced ${this.#folder}: mount it again`)
   }
 }
 

@@ -1,5 +1,5 @@
 // The stores for copies of a cluster behave alike: a folder, and a real S3 server.
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { openObjectStore } from '../../../lib/server/options/backup-url.ts'
@@ -46,6 +46,17 @@ t.test('a folder', async t => {
   await t.rejects(open('two').list(''), { message: /there is no directory/ }, 'no disk is no empty one')
   mkdirSync(join(folder, 'two'))
   t.strictSame(await open('two').list(''), [])
+  const mounted = open('one')
+  await mounted.put('mark', bytesOf('a'))
+  renameSync(join(folder, 'one'), join(folder, 'away'))
+  mkdirSync(join(folder, 'one'))
+  await t.rejects(
+    mounted.put('mark', bytesOf('a')),
+    { message: /an empty directory has replaced/ },
+    'a mount point is left'
+  )
+  renameSync(join(folder, 'away'), join(folder, 'one'))
+  t.ok(await mounted.get('mark'))
 })
 
 t.test('a bucket', { skip: withoutS3 }, async t => {

@@ -23,6 +23,9 @@ export interface Traits {
   readonly learner: boolean
   /** Where an ephemeral instance keeps its backup; null for an instance that is not ephemeral. */
   readonly bucket: SimBucket | null
+  readonly waitForCopy?: boolean
+  /** Id -> address of the nodes in `--cluster`. Absent: the option names DNS. */
+  readonly list?: ReadonlyMap<string, string>
 }
 
 export const usualGraceMs = 30_000
@@ -114,13 +117,14 @@ export class Instance {
 
   #partsAt(id: string, advertise: string): Partial<SimNodeParts> {
     const { secret, oldSecret, waitForInit } = this.release
-    const { zone, learner, bucket } = this.traits
+    const { zone, learner, bucket, waitForCopy, list } = this.traits
     const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text)
     const options = {
       listen: parseAddress(advertise),
       advertise,
-      cluster: new Map([[id, advertise]]),
-      dnsCluster: this.#dns.cluster,
+      cluster: list ?? new Map([[id, advertise]]),
+      dnsCluster: list === undefined ? this.#dns.cluster : null,
+      isFirstCluster: false,
       waitForInit,
       zone,
       learner,
@@ -135,6 +139,6 @@ export class Instance {
       isProvenJoin: (...join) => isProvenJoin(options, ...join),
       needsProofOfMoves: needsProofOfMoves(options)
     }
-    return { options, admission, ...(bucket && { backup: backupInto(bucket) }) }
+    return { options, admission, ...(bucket && { backup: backupInto(bucket, waitForCopy) }) }
   }
 }

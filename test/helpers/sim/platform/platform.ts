@@ -4,11 +4,11 @@ import { isVoter } from '../../../../lib/raft/membership.ts'
 import { nodeIdOf } from '../../../../lib/raft/types.ts'
 import { criticalZonesOf } from '../../../../lib/server/http/build-status.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
-import { drainPromises } from '../../../../lib/sim/world/drain-promises.ts'
 import { Fleet, probeMs, zoneName, zones } from './fleet.ts'
 import { firstRelease, type Instance, type Release } from './instance.ts'
 import { Ledger } from './ledger.ts'
 import type { PlatformCase, Step } from './steps.ts'
+import { runStorm } from './storm.ts'
 
 export interface PlatformReport {
   readonly violation: Violation | null
@@ -36,7 +36,9 @@ const orderlySteps: readonly Step['kind'][] = ['rolling-update', 'blue-green', '
 
 /** Rejects only for errors that are no violation of an invariant. */
 export function runPlatform(platformCase: PlatformCase): Promise<PlatformReport> {
-  return new Platform(platformCase).run()
+  return platformCase.storm === undefined
+    ? new Platform(platformCase).run()
+    : runStorm(platformCase, platformCase.storm)
 }
 
 /** Leaves out one step after the other, for as long as the case breaks the same invariant. */
@@ -48,6 +50,10 @@ export async function shrinkPlatformCase(
   let smallest = found
   for (let at = found.steps.length - 1; at >= 0; at--) {
     const smaller = { ...smallest, steps: smallest.steps.toSpliced(at, 1) }
+    if ((await run(smaller)).violation?.invariant === invariant) smallest = smaller
+  }
+  for (let at = (found.storm?.events.length ?? 0) - 1; at >= 0; at--) {
+    const smaller = { ...smallest, storm: { ...found.storm!, events: smallest.storm!.events.toSpliced(at, 1) } }
     if ((await run(smaller)).violation?.invariant === invariant) smallest = smaller
   }
   return smallest
@@ -63,7 +69,7 @@ class Platform {
 
   constructor(platformCase: PlatformCase) {
     this.#case = platformCase
-    this.#fleet = new Fleet(platformCase)
+    this.#fleet = Object.assign(new Fleet(platformCase), { isCalm: true })
     this.#release = { ...firstRelease, waitForInit: platformCase.waitForInit }
     this.#size = platformCase.instances
   }
@@ -155,6 +161,11 @@ class Platform {
         return this.#loseZone(fleet.random.below(zones))
       case 'cut-zone':
         return this.#cutZone(step.isEmpty ? this.#unusedZone++ : fleet.random.below(zones), step.starts, step.ms)
+      case 'replace-listed':
+        fleet.terminate(fleet.instances.filter(each => fleet.isListed(each)))
+        await fleet.awaitTerminated()
+        await fleet.pass(fleet.random.below(noticedMsMax))
+        return this.#fill()
       case 'change-secret': {
         const { secret } = this.#release
         for (const oldSecret of [secret, null]) {
@@ -392,17 +403,8 @@ class Platform {
     return [voters === undefined ? 'no leader' : `voters ${voters}`, ...waiting].join('\n  ')
   }
 
-  /** Advances virtual time until the promise has settled. */
-  async #complete<T>(promise: Promise<T>): Promise<T> {
-    let isOver = false
-    const end = (): void => {
-      isOver = true
-    }
-    promise.then(end, end)
-    await drainPromises()
-    if (!isOver) await this.#fleet.cluster.runAsync(stepMsMax, () => isOver)
-    check(isOver, 'IL5', () => 'the platform waits for ever')
-    return promise
+  #complete<T>(promise: Promise<T>): Promise<T> {
+    return this.#fleet.complete(promise, stepMsMax)
   }
 }
 

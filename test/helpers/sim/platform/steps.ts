@@ -1,5 +1,6 @@
 // What a platform does in a run, as data: drawn from a seed, and shrunk by leaving steps out.
 import { Random } from '../../../../lib/base/random.ts'
+import { drawStorm, type Storm } from './storm-events.ts'
 
 export type Step =
   /** Kubernetes' rolling update. `surge` and `unavailable` are shares of the instances. */
@@ -41,6 +42,8 @@ export type Step =
   | { readonly kind: 'cut-zone'; readonly starts: number; readonly ms: number; readonly isEmpty: boolean }
   /** Two rolling updates, as the manual describes them. */
   | { readonly kind: 'change-secret' }
+  /** The listed instances stop while further ones run, and all return with empty disks. */
+  | { readonly kind: 'replace-listed' }
 
 export interface PlatformCase {
   readonly seed: number
@@ -71,12 +74,47 @@ export interface PlatformCase {
   readonly isEphemeral: boolean
   /** The instances are those of `startStore`, and stand by beyond this many members. Absent: all of them join. */
   readonly membersMax?: number
+  /** `--cluster` lists the first instances, and a new instance takes a listed address if one is free. */
+  readonly isListed?: boolean
+  /** The instances have no `--cluster`, so they know of each other only through the bucket. */
+  readonly isIsolated?: boolean
+  /** The instances have `--wait-for-copy`. */
+  readonly waitsForCopy?: boolean
   readonly steps: readonly Step[]
+  /** Takes the place of the steps. */
+  readonly storm?: Storm
 }
 
 const instancesMax = 9
 
+/** A fifth of the seeds are storms, and a few have a list of nodes. */
 export function drawCase(seed: number, stepCount = 3): PlatformCase {
+  const random = new Random(seed, 'kind of case')
+  if (random.chance(0.2)) return drawStormCase(seed, stepCount)
+  const drawn = drawCalmCase(seed, stepCount)
+  if (!random.chance(0.04)) return drawn
+  const { voters, syncMsMax, delayMsMax } = drawn
+  const list = { voters, instances: voters + (voters + 1) / 2 + random.below(2), syncMsMax, delayMsMax, isListed: true }
+  return plainCase(seed, [{ kind: 'replace-listed' }], list)
+}
+
+export function drawStormCase(seed: number, stepCount = 3): PlatformCase {
+  const random = new Random(seed, 'storm case')
+  const isListed = random.chance(0.15)
+  return plainCase(seed, [], {
+    isEphemeral: true,
+    instances: 1 + random.below(3),
+    syncMsMax: 1 + random.below(40),
+    delayMsMax: 1 + random.below(10),
+    reuseChance: random.chance(0.4) ? 0.7 : 0,
+    newSortFirst: random.chance(0.4),
+    isListed,
+    waitsForCopy: random.chance(0.35),
+    storm: drawStorm(random, 4 * stepCount)
+  })
+}
+
+function drawCalmCase(seed: number, stepCount: number): PlatformCase {
   const random = new Random(seed, 'platform case')
   const voters = random.chance(0.2) ? 5 : 3
   const lasting = {

@@ -1,0 +1,218 @@
+// Runs a storm (`storm-events.ts`). Afterwards all faults end, and the service must return without a person, with every
+// write that the manual promises. Throughout, one cluster serves at a time, and no process reads many generations.
+import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
+import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
+import { headName, newestName, ownerFolder, ownerName } from '../../../../lib/storage/backup/copy-names.ts'
+import type { S3Request } from '../../../../lib/storage/backup/s3-store.ts'
+import { Fleet, probeMs, zones } from './fleet.ts'
+import { firstRelease, type Instance } from './instance.ts'
+import { epoch } from './instance-backup.ts'
+import type { PlatformReport } from './platform.ts'
+import type { PlatformCase } from './steps.ts'
+import type { Storm, StormAction, Victims } from './storm-events.ts'
+import { Witnesses } from './witnesses.ts'
+
+const instancesMax = 5
+/** Survivors that have seen a late head wait for 60 s, and so may the instance after them. */
+const returnMsMax = 150_000
+const stormMsMax = 3_600_000
+/** A process reads the newest generations, and those that a cold start may remove. */
+const generationsReadMax = 40
+
+/** Rejects only for errors that are no violation of an invariant. */
+export function runStorm(platformCase: PlatformCase, storm: Storm): Promise<PlatformReport> {
+  return new StormRun(platformCase, storm).run()
+}
+
+/** Fills the bucket with the generations of cold starts that have kept nothing. They are too young to be removed. */
+export function addGenerations({ objects }: SimBucket, count: number): void {
+  const put = (name: string, fields: object): unknown =>
+    objects.set(name, Buffer.from(JSON.stringify({ format: 2, ...fields })))
+  for (let number = 1; number <= count; number++) {
+    const cluster = number.toString(16).padStart(32, '0')
+    put(ownerName(number), {
+      cluster,
+      parent: null,
+      revision: 0,
+      time: epoch - count + number,
+      founders: '',
+      isEphemeral: true
+    })
+    put(headName({ cluster, number }), { nonce: 1, isClosed: true, revision: 0, promised: 0, restorable: null })
+  }
+  if (count > 0) objects.set(newestName, Buffer.from(String(count)))
+}
+
+class StormRun {
+  readonly #case: PlatformCase
+  readonly #storm: Storm
+  readonly #fleet: Fleet
+  readonly #bucket: SimBucket
+  /** The records that each host has read. */
+  readonly #recordsRead = new Map<string, Set<string>>()
+  /** When the last fault ends. */
+  #calmAt = 0
+  #cutUntil = 0
+  #unlistedUntil = 0
+  #trap: (StormAction & { kind: 'suspend-at-request'; left: number }) | null = null
+
+  constructor(platformCase: PlatformCase, storm: Storm) {
+    this.#case = platformCase
+    this.#storm = storm
+    this.#fleet = Object.assign(new Fleet(platformCase), { expectsTimelyStops: false })
+    this.#bucket = this.#fleet.bucket!
+    this.#bucket.onRequest = (request, host) => this.#onRequest(request, host)
+    addGenerations(this.#bucket, storm.generations)
+  }
+
+  async run(): Promise<PlatformReport> {
+    const fleet = this.#fleet
+    const witnesses = new Witnesses(fleet, this.#case.waitsForCopy === true)
+    let violation: Violation | null = null
+    try {
+      await fleet.complete(this.#play(witnesses), stormMsMax)
+    } catch (error) {
+      if (!(error instanceof Violation)) throw error
+      violation = error
+    }
+    return { violation, lines: fleet.lines, writes: witnesses.writes, orderlyGapMs: 0 }
+  }
+
+  async #play(witnesses: Witnesses): Promise<void> {
+    const fleet = this.#fleet
+    await this.#start(this.#case.isListed === true ? this.#case.voters : this.#case.instances)
+    for (const { afterMs, ...action } of this.#storm.events) {
+      await fleet.pass(afterMs)
+      fleet.log(`event: ${JSON.stringify(action)}`)
+      await this.#take(action)
+    }
+    this.#trap = null
+    await fleet.pass(Math.max(0, this.#calmAt - this.#now))
+    await fleet.awaitTerminated()
+    fleet.log('the storm is over')
+    await this.#awaitService()
+    const { writes } = witnesses
+    await this.#until('clients can write', () => witnesses.writes > writes)
+    // What the last cluster has only on its disks must survive a night at zero too.
+    fleet.terminate(fleet.instances)
+    await fleet.awaitTerminated()
+    witnesses.end()
+    await this.#awaitService()
+    await witnesses.checkWrites(fleet.instances[0]!)
+  }
+
+  /** A listed address that stays silent looks like a partition, so the platform fills them all. */
+  async #awaitService(): Promise<void> {
+    const fleet = this.#fleet
+    const isShort = (): boolean =>
+      this.#case.isListed === true
+        ? fleet.instances.filter(each => fleet.isListed(each)).length < this.#case.voters
+        : fleet.instances.length === 0
+    while (isShort()) await fleet.create(firstRelease)
+    await this.#until('all instances are ready', () => fleet.instances.every(({ readiness }) => readiness.ready))
+  }
+
+  async #take(action: StormAction): Promise<void> {
+    const fleet = this.#fleet
+    const bucket = this.#bucket
+    const victims = 'who' in action ? this.#choose(action.who) : []
+    const afterwards = (ms: number, end: () => void): void => void fleet.cluster.world.after(ms, null, end)
+    if ('ms' in action && action.kind !== 'suspend-at-request')
+      this.#calmAt = Math.max(this.#calmAt, this.#now + action.ms)
+    switch (action.kind) {
+      case 'start':
+        return this.#start(action.count)
+      case 'settle':
+        return this.#awaitService()
+      case 'stop':
+        return fleet.terminate(victims)
+      case 'kill':
+        for (const victim of victims) fleet.vanish(victim)
+        return
+      case 'crash':
+        for (const victim of victims) if (victim.node.processRun !== null) fleet.crash(victim, action.ms)
+        return
+      case 'suspend':
+        for (const victim of victims) await this.#suspend(victim, action.ms, action.isUnlisted)
+        return
+      case 'suspend-at-request':
+        this.#trap = { ...action, left: action.count }
+        return
+      case 'cut-zone':
+        if (this.#now <= this.#cutUntil) return
+        this.#cutUntil = this.#now + action.ms
+        return afterwards(action.ms, fleet.cut(fleet.random.below(zones)))
+      case 'lose-bucket':
+        if (action.who === 'all') return fleet.suspendBucket(action.ms)
+        for (const { node } of victims) bucket.cutHosts.add(node.host)
+        return afterwards(action.ms, () => {
+          for (const { node } of victims) bucket.cutHosts.delete(node.host)
+        })
+      case 'hang-requests':
+        bucket.hangChance = action.share
+        return afterwards(action.ms, () => (bucket.hangChance = 0))
+    }
+  }
+
+  /** Further instances beside a list are kept few: like those that DNS omits, a majority of them could serve unseen. */
+  async #start(count: number): Promise<void> {
+    const fleet = this.#fleet
+    const limit = this.#case.isListed === true ? this.#case.voters + 1 : instancesMax
+    for (let left = count; left > 0 && fleet.instances.length < limit; left--) await fleet.create(firstRelease)
+  }
+
+  /** One running instance at a time is missing from DNS. The manual does not protect a majority of three that is. */
+  async #suspend(instance: Instance, ms: number, wantsUnlisted: boolean): Promise<void> {
+    const isUnlisted = wantsUnlisted && this.#now > this.#unlistedUntil
+    this.#calmAt = Math.max(this.#calmAt, this.#now + ms)
+    this.#fleet.suspend(instance, ms, isUnlisted)
+    if (!isUnlisted) return
+    // DNS and its caches need some seconds to list the instance again.
+    this.#unlistedUntil = this.#now + ms + 10_000
+    await this.#start(1)
+  }
+
+  #choose(who: Victims): Instance[] {
+    const { instances, random } = this.#fleet
+    if (who === 'all' || instances.length === 0) return [...instances]
+    if (who === 'oldest') return instances.slice(0, 1)
+    const drawn = instances[random.below(instances.length)]!
+    const leader = instances.find(({ node }) => node.node?.raft.status.role === 'leader') ?? drawn
+    return who === 'followers' ? instances.filter(each => each !== leader) : [who === 'leader' ? leader : drawn]
+  }
+
+  #onRequest({ key }: S3Request, host: string): number {
+    const fleet = this.#fleet
+    if (key.startsWith(`${ownerFolder}/`)) {
+      const read = this.#recordsRead.get(host) ?? new Set()
+      this.#recordsRead.set(host, read.add(key))
+      if (read.size > generationsReadMax)
+        fleet.cluster.fail(new Violation('IL11', `${host} reads ${read.size} generations`))
+    }
+    const trap = this.#trap
+    if (trap !== null && --trap.left === 0) {
+      this.#trap = null
+      const sender = fleet.instances.find(({ node }) => node.host === host)
+      if (sender !== undefined)
+        this.#suspend(sender, trap.ms, trap.isUnlisted).catch((error: Error) => fleet.cluster.fail(error))
+    }
+    return key.includes('/state/') ? this.#storm.stateMs : 0
+  }
+
+  async #until(text: string, isSo: () => boolean): Promise<void> {
+    const fleet = this.#fleet
+    const limitAt = this.#now + returnMsMax + 3 * this.#storm.stateMs
+    const describe = (): string =>
+      fleet.instances
+        .map(({ node, readiness }) => `\n  ${node.id}: ${readiness.reasons.join('; ') || 'ready'}`)
+        .join('')
+    while (!isSo()) {
+      check(this.#now < limitAt, 'IL1', () => `it takes too long until ${text}:${describe()}`)
+      await fleet.pass(probeMs)
+    }
+  }
+
+  get #now(): number {
+    return this.#fleet.cluster.world.now
+  }
+}

@@ -1,0 +1,141 @@
+// Bugs of ephemeral clusters with few instances, and of nodes that return empty: two clusters under one name, outages
+// that need a person, and lost writes.
+import type { Mutant } from './mutant.ts'
+
+const lease = 'lib/server/maintenance/backup-lease.ts'
+const lineage = 'lib/storage/backup/lineage.ts'
+const plan = 'lib/offline/restore-plan.ts'
+const upkeep = 'lib/server/membership/upkeep.ts'
+const watch = 'lib/server/maintenance/owner-watch.ts'
+
+/** Returns a function that describes a bug of one patch which this scenario finds. */
+function foundBy(scenario: string, invariant: string, ...also: readonly string[]) {
+  return (name: string, file: string, find: string, replace: string): Mutant => ({
+    name,
+    invariant,
+    also,
+    patches: [{ file, find, replace }],
+    by: { scenario }
+  })
+}
+
+const unkeptWrite = foundBy('ready-node-can-keep-a-write', 'ID9')
+const lostMajority = foundBy('survivors-return-without-a-person', 'IL1')
+
+export const smallClusters: readonly Mutant[] = [
+  foundBy('takeover-reads-few-generations', 'IL11')(
+    'reads-all-generations-at-each-start',
+    lineage,
+    'newest === null ? readLineage(store) : [newest]',
+    'readLineage(store)'
+  ),
+  foundBy('woken-voter-acknowledges-nothing', 'IB3', 'IB1')(
+    'serves-without-a-lease',
+    lease,
+    'if (!isRecent(terms.pace, lease.renewedAt, at)) return null',
+    ''
+  ),
+  foundBy('overtaken-claim-is-void', 'IB1', 'IB3')(
+    'does-not-read-the-head-after-its-claim',
+    'lib/server/maintenance/take-backup.ts',
+    '!(await isSilent()) || !confirm()',
+    '!confirm()'
+  ),
+  foundBy('overtaken-claim-is-void', 'ID9')(
+    'restores-what-a-void-claim-began-with',
+    plan,
+    'generation.isEphemeral === true && head?.nonce === 0',
+    'false'
+  ),
+  foundBy('slow-restore-keeps-its-claim', 'IL1')(
+    'takes-a-restore-for-silence',
+    watch,
+    'JSON.stringify(head) + uploads + restoring',
+    'JSON.stringify(head) + uploads'
+  ),
+  lostMajority('survivor-waits-for-ever', upkeep, 'return !hasQuorum(membership, isThere)', 'return false'),
+  lostMajority(
+    'waits-for-a-member-that-has-left-dns',
+    'lib/network/bootstrap.ts',
+    'this.#plan.forgetsMembers === true',
+    'false'
+  ),
+  foundBy('stopping-voter-waits-for-the-other', 'IL1')(
+    'takes-its-vote-along-while-the-other-restarts',
+    'lib/node/run/departure.ts',
+    '!(facts.isEphemeral && facts.hasVote) && ',
+    ''
+  ),
+  foundBy('cold-start-needs-no-full-backup', 'ID9')(
+    'restores-no-log-without-a-full-backup',
+    plan,
+    'own.logs.length === 0 ? earlier',
+    'true ? earlier'
+  ),
+  foundBy('cold-start-needs-no-full-backup', 'IL1')(
+    'waits-for-the-backup-of-a-cluster-that-had-none',
+    plan,
+    'if (hasNothing &&',
+    'if (false &&'
+  ),
+  foundBy('last-upload-repeats-a-request', 'IL1', 'ID9')(
+    'waits-a-minute-for-an-answer',
+    'lib/storage/backup/s3-store.ts',
+    '[2_000, 4_000, 8_000, 16_000, 30_000]',
+    '[60_000]'
+  ),
+  foundBy('rollback-hides-no-generation', 'ID9', 'IL1')(
+    'takes-the-claim-of-a-rollback-for-a-cluster',
+    plan,
+    'state === undefined && generation.parent === null && (head?.promised ?? 0) === 0',
+    'false'
+  ),
+  unkeptWrite(
+    'is-ready-without-the-bucket',
+    lease,
+    "if (tenure.name === 'unknown') return `this node has not reached ${terms.url} yet`",
+    ''
+  ),
+  unkeptWrite(
+    'begins-anew-in-an-empty-location',
+    'lib/server/maintenance/copy-claim.ts',
+    '!(await hasMark(',
+    '!(false && await hasMark('
+  ),
+  unkeptWrite(
+    'accepts-writes-that-it-cannot-upload',
+    lease,
+    'const isBehind = keptAt !== null',
+    'const isBehind = false'
+  ),
+  foundBy('backup-knows-its-secret', 'IB4')(
+    'takes-the-backup-of-another-secret',
+    watch,
+    'secrets !== undefined && hasOtherSecret',
+    'false && hasOtherSecret'
+  ),
+  foundBy('ttl-counts-the-time-at-zero', 'ID10')(
+    'stops-cluster-time-at-zero',
+    'lib/offline/initial-log.ts',
+    'time + (pause?.ms ?? 0)',
+    'time'
+  ),
+  foundBy('killed-instance-loses-no-write', 'ID9', 'IB3')(
+    'answers-a-write-before-its-upload',
+    lease,
+    'terms.waitForCopy && keptIndex !== null',
+    'false'
+  ),
+  foundBy('learners-send-no-requests', 'IL11')(
+    'learner-reads-the-head',
+    'lib/server/maintenance/head-keeper.ts',
+    'if (hasReached) return void',
+    'if (false) return void'
+  ),
+  foundBy('listed-nodes-find-their-cluster', 'IB1')(
+    'listed-nodes-found-a-second-cluster',
+    upkeep,
+    'void runtime.probe(seeds[this.#probes++ % seeds.length]!)',
+    ''
+  )
+]
