@@ -156,9 +156,11 @@ function write(path, text) {
 const nodeModules = {
   name: 'modules of Node',
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: new RegExp(`^(node:.*|${builtinModules.join('|')})$`) }, ({ path }) => ({
+    onResolve({ filter: new RegExp(`^(node:.*|${builtinModules.join('|')})$`) }, ({ path, kind }) => ({
       path,
-      namespace: 'node-module'
+      namespace: 'node-module',
+      // The bundle would give it only a default export.
+      errors: kind === 'dynamic-import' ? [{ text: `use process.getBuiltinModule to load ${path} on demand` }] : []
     }))
     onLoad({ filter: /./, namespace: 'node-module' }, ({ path }) => {
       const found = `process.getBuiltinModule(${JSON.stringify(path)})`

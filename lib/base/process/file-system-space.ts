@@ -37,7 +37,7 @@ export async function blockUnit(
   if (bsize <= pageBytes || process.platform !== 'linux') return bsize
   let unit = knownUnits.get(path)
   if (unit === undefined) {
-    const { execFile } = await import('node:child_process')
+    const { execFile } = process.getBuiltinModule('node:child_process')
     const asked = promisify(execFile)('stat', ['-f', '-c', '%S', path]).catch(() => ({ stdout: '' }))
     unit = Number((await asked).stdout) || bsize
     knownUnits.set(path, unit)

@@ -1,5 +1,6 @@
 // A node in the process of an application: what the key-value store and the application's own state machine share.
 
+import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
@@ -185,7 +186,7 @@ export async function startEmbedded(server: ControlledServer, options: ServerOpt
   try {
     await server.start()
   } catch (error) {
-    if (isInUse(error) && (await import('node:cluster')).default.isWorker) throw workerError(error, options)
+    if (isInUse(error) && isClusterWorker()) throw workerError(error, options)
     const explained = error instanceof StrettoError ? null : startErrorOf(error, options, true)
     throw respell(explained ?? error, asProperty)
   }
@@ -194,6 +195,11 @@ export async function startEmbedded(server: ControlledServer, options: ServerOpt
 /** The address is taken, or the data directory is locked. */
 export function isInUse(error: unknown): boolean {
   return systemErrorCode(error) === 'EADDRINUSE' || (error instanceof OpenError && error.fault === 'locked')
+}
+
+/** The module is loaded only here, because it brings those for child processes and UDP along. */
+function isClusterWorker(): boolean {
+  return (process.getBuiltinModule('node:cluster') as unknown as Cluster).isWorker
 }
 
 /** The workers of node:cluster and of `pm2 -i` all run the same program, so each of them tries to start the node. */
