@@ -78,7 +78,9 @@ export class NodeThread {
       else if (message.kind === 'fetch') void answerFetch(message)
       else notify(message)
     }
-    const [variables, resourceLimits] = [proxyVariables() ?? {}, heapLimits()]
+    // Node.js would warn of the experimental features that the thread uses, which the application cannot avoid.
+    const variables = { ...proxyVariables(), NODE_NO_WARNINGS: '1' }
+    const resourceLimits = heapLimits()
     this.#thread = new OwnThread({ code, data, variables, transferList: [statusPort], resourceLimits, receive })
     this.exited = this.#thread.exited
   }

@@ -8,6 +8,7 @@ import { packageVersion } from '../../package-version.ts'
 import { NodeServer } from '../../server.ts'
 import { asProperty } from '../read-options.ts'
 import { haltThisThread } from './halt.ts'
+import { collectWhenIdle, ownHeap } from './idle-collection.ts'
 import type { NodeWorkerData, StepResult, ToApplication, ToNode } from './messages.ts'
 import { createPortFetch } from './port-fetch.ts'
 import { PortNodeLink } from './port-link.ts'
@@ -55,6 +56,7 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
         )
     }
   })
+  collectWhenIdle(env, ownHeap)
   report('load', null)
 }
 

@@ -56,6 +56,5 @@ export function applyProcessSettings(values: ProcessSettings): void {
 /** The variables with which a thread uses the proxy that Node.js has set up for this one; null if there is none. */
 export function proxyVariables(): NodeJS.ProcessEnv | null {
   const { proxyEnv } = (https.globalAgent.options ?? {}) as { readonly proxyEnv?: NodeJS.ProcessEnv }
-  // Node.js has already printed its warning that this feature is experimental.
-  return proxyEnv === undefined ? null : { ...proxyEnv, NODE_USE_ENV_PROXY: '1', NODE_NO_WARNINGS: '1' }
+  return proxyEnv === undefined ? null : { ...proxyEnv, NODE_USE_ENV_PROXY: '1' }
 }
