@@ -2,6 +2,8 @@
 //
 // A small object can have a huge JSON: a sparse array, a Buffer, or an object that is referred to many times. The
 // engine ends the process if it runs out of memory for that, so the size cannot be checked afterwards.
+import { refuseInput } from '../base/errors.ts'
+import { catchRejection } from '../base/process/guard.ts'
 import { checkLeastSize, leastSizeFactor } from '../protocol/kv/fields.ts'
 
 /** Deeper levels are not counted, so that only `JSON.stringify` decides which depth is too great. */
@@ -16,13 +18,17 @@ export function checkJsonSize(what: string, value: unknown, most: number): void 
  * A lower bound of the length of the JSON. The count ends as soon as it exceeds `room`. It is NaN at a cycle, where
  * `JSON.stringify` stops with an error that names it.
  */
-function leastLengthOf(value: unknown, room: number, ancestors: object[]): number {
+function leastLengthOf(value: unknown, room: number, ancestors: object[], isConverted = false): number {
   if (typeof value === 'string') return value.length
   if (typeof value !== 'object' || value === null || ancestors.length === depthMax) return 0
   const record = value as Readonly<Record<string, unknown>>
   if (ArrayBuffer.isView(value)) return Number(record['length'] ?? 0)
-  if (typeof record['toJSON'] === 'function') return 0
   if (ancestors.includes(value)) return Number.NaN
+  if (!isConverted && typeof record['toJSON'] === 'function') {
+    const json = record['toJSON']('') as unknown
+    if (catchRejection(json, () => {})) refuseInput('toJSON returns a promise')
+    return leastLengthOf(json, room, ancestors, true)
+  }
   ancestors.push(value)
   let length = 0
   if (Array.isArray(value)) {

@@ -81,6 +81,12 @@ for (const [what, call] of Object.entries(tooLarge)) {
   )
 }
 
+t.test('toJSON cannot hide a size, and must not return a promise', async t => {
+  await t.rejects(values.put('k', { model: { toJSON: () => ({ buffer }) } }), { code: 'TOO_LARGE', message: early })
+  const late = { toJSON: () => Promise.reject(new Error('late')) }
+  await t.rejects(values.put('k', [late]), { code: 'BAD_REQUEST', message: /promise/ })
+})
+
 t.test('the largest values still fit, and a cycle or a great depth is named', async t => {
   await values.put('k', 'x'.repeat(1_048_574))
   await values.put('k', { hidden: buffer, toJSON: () => 1 })

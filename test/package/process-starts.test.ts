@@ -125,7 +125,7 @@ function startsOf(node: string): Readonly<Record<string, Start>> {
     },
     'permissions without the directory and addons': {
       args: [model, '--allow-fs-read=*', '--allow-worker', ...network],
-      prints: lacks('needs --allow-fs-write=\\S+ --allow-addons$')
+      prints: lacks('needs --allow-fs-write=\\S+ --allow-addons;')
     }
   }
 }

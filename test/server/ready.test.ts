@@ -1,10 +1,12 @@
 // An embedded node says what it waits for, `ready` waits for its cluster, and its log cannot end the process.
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
-import { type EmbeddedStore, startStore } from '../../lib/server/embed.ts'
+import { type EmbeddedStore, startNode, startStore } from '../../lib/server/embed.ts'
+import { LoopbackBucket } from '../helpers/cluster/loopback-bucket.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 /** The lines that this process writes to standard error during the test. */
@@ -72,4 +74,62 @@ t.test('a start that waits for its address says so, even with a log', async t =>
   await using store = await started
   await store.ready()
   t.equal(lines.at(-1), 'startStore: the node is ready\n')
+})
+
+t.test('after a restart, the wait names the voters that are missing', async t => {
+  const start = await twoInstances(t, true)
+  const stores = await Promise.all([start('n1'), start('n2')])
+  await Promise.all(stores.map(store => store.ready()))
+  await Promise.all(stores.map(store => store.stop()))
+  await using alone = await start('n1')
+  await t.rejects(alone.ready({ timeout: 10 }), { message: /no leader is known; cannot reach n2$/ })
+})
+
+/** Runs a program that has `startStore` and `options`. */
+function runProgram(t: Test, options: object, code: string, variables = {}) {
+  const library = new URL('../../dist/lib/server/embed.js', import.meta.url)
+  const all = { listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0', ...options }
+  const program = `import { startStore } from '${library.href}'; const options = ${JSON.stringify(all)}; ${code}`
+  const child = spawn(process.execPath, ['--input-type=module', '-e', program], {
+    env: { ...process.env, ...variables }
+  })
+  t.teardown(() => child.kill('SIGKILL'))
+  return child
+}
+
+t.test('a start that waits for a silent bucket names it, and so does a misspelt variable', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  bucket.intercept = () => new Promise(() => {})
+  const variables = { ...bucket.variables, STRETTO_TOKN: 'secret' }
+  const child = runProgram(t, { copyTo: 's3://bucket/shop' }, 'await startStore(options)', variables)
+  let printed = ''
+  child.stderr.on('data', text => (printed += String(text)))
+  await until('the bucket', () => printed.includes('not ready yet: waiting for an answer from s3://bucket/shop\n'))
+  t.match(printed, /STRETTO_TOKN is ignored.+`token`/)
+})
+
+t.test('a line that cannot be written does not end the process', async t => {
+  const code = `const store = await startStore(options)
+    const write = process.stderr.write
+    process.stderr.write = (...args) => {
+      setTimeout(() => process.exit(7), 200)
+      return write.apply(process.stderr, args)
+    }`
+  const child = runProgram(t, { waitForInit: true }, code)
+  child.stderr.destroy()
+  t.same(await once(child, 'exit'), [7, null])
+})
+
+t.test('a function that fails to create a machine rejects the start, and is named', async t => {
+  t.capture(console, 'error')
+  const cyclic = new Error('its own cause')
+  cyclic.cause = cyclic
+  const throwing = (thrown: unknown) => (): never => {
+    throw thrown
+  }
+  const dataDir = t.testdir({})
+  for (const machine of [throwing(cyclic), throwing(null), () => Promise.reject(new Error('late')), () => {}]) {
+    const started = startNode({ listen: '127.0.0.1:0', dataDir, ballast: '0', machine: machine as never })
+    await t.rejects(started, { message: /^the function `machine` (?:has failed|must return)/ })
+  }
 })

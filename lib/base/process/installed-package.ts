@@ -81,6 +81,10 @@ function findLevel(): unknown {
 }
 
 function fail(cause: unknown): never {
+  // Under the permission model, the loader of the addon looks for a file of Alpine Linux.
+  const { code, resource } = cause as { readonly code?: string; readonly resource?: string }
+  if (code === 'ERR_ACCESS_DENIED')
+    throw new Error(`the native part of LevelDB cannot be loaded without --allow-fs-read=${resource}`, { cause })
   const [reason] = (cause as Error).message.split('\n')
   throw new Error(
     `the native part of LevelDB cannot be loaded: ${reason}. If this program is bundled, install stretto beside it and exclude it from the bundle: ` +

@@ -3,6 +3,7 @@
 // Recent releases of Node.js disable `fsync` in that model, and no flag allows it again. The model does not apply to
 // stretto's own threads, so a node can still run in one. It must then keep to what the process has been allowed.
 import { fsyncSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { systemErrorCode, UsageError } from '../usage-error.ts'
 
 const deniedCode = 'ERR_ACCESS_DENIED'
@@ -25,13 +26,20 @@ export function requireSync(remedy = 'start this process without --permission'):
 export function requirePermissions(directories: readonly string[]): void {
   const { permission } = process
   if (permission === undefined) return
+  const paths = directories.map(path => resolve(path))
   const flags = ['read', 'write'].flatMap(access =>
-    directories.filter(path => !permission.has(`fs.${access}`, path)).map(path => `--allow-fs-${access}=${path}`)
+    paths
+      .filter(path => !permission.has(`fs.${access}`, join(path, 'file')))
+      .map(path => `--allow-fs-${access}=${path}`)
   )
+  // A flag covers the content of a directory only if that exists when the process starts.
+  const condition = flags.length === 0 ? '' : '; create each such directory before the process starts'
   if (codeOfFailure(() => process.dlopen({ exports: {} }, '/')) === 'ERR_DLOPEN_DISABLED') flags.push('--allow-addons')
   if (process.allowedNodeEnvironmentFlags.has('--allow-net') && !permission.has('net')) flags.push('--allow-net')
   if (flags.length === 0) return
-  throw new UsageError(`under Node's permission model, a node needs ${flags.join(' ')}`, { code: deniedCode })
+  throw new UsageError(`under Node's permission model, a node needs ${flags.join(' ')}${condition}`, {
+    code: deniedCode
+  })
 }
 
 function codeOfFailure(attempt: () => void): string | undefined {

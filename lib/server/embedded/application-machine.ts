@@ -1,6 +1,8 @@
 // The application's own state machine, as its node opens it in a directory.
 import { join } from 'node:path'
 import { isBytes } from '../../base/bytes.ts'
+import { textOfThrown } from '../../base/message-text.ts'
+import { catchRejection, printFailureOf } from '../../base/process/guard.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
@@ -15,6 +17,7 @@ import type { AuthTable } from '../../state/kv/auth/auth-table.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import { AtomicStateFile } from '../../storage/files/atomic-state-file.ts'
 import { createStateFiles } from '../../storage/files/state-files.ts'
+import { OpenError } from '../../storage/log/errors.ts'
 import { manifestName } from '../../storage/lsm/manifest.ts'
 import { memoryShare, type ServerOptions } from '../options/options.ts'
 import type { ServerMachine } from '../server-machine.ts'
@@ -105,7 +108,7 @@ export function machineFactory(
   if (typeof machine === 'function')
     return folder => ({
       ...shared,
-      machine: withCurrentNames(machine(folder)),
+      machine: withCurrentNames(createOwnMachine(machine, folder)),
       bytes: async () => 0,
       hasOwnFiles: true
     })
@@ -138,4 +141,20 @@ export function machineFactory(
     const stateFile = new AtomicStateFile(join(folder, memoryStateName))
     return { ...shared, machine: fromMemoryMachine(newState(), stateFile, env), bytes: () => stateFile.bytes() }
   }
+}
+
+/** @throws OpenError that names the function of the application, unless that returns a machine */
+function createOwnMachine(create: (folder: string) => StateMachine, folder: string): StateMachine {
+  let machine: StateMachine
+  try {
+    machine = create(folder)
+  } catch (cause) {
+    throw new OpenError('io', `the function \`machine\` has failed: ${textOfThrown(cause)}`, cause)
+  }
+  if (!catchRejection(machine, printFailureOf('the function `machine`')) && typeof machine?.open === 'function')
+    return machine
+  throw new OpenError(
+    'io',
+    'the function `machine` must return a state machine, not a promise: open its files in `open`'
+  )
 }

@@ -3,11 +3,9 @@
 import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { StrettoError } from '../../base/errors.ts'
 import { respell } from '../../base/option-text.ts'
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
-import { requirePermissions } from '../../base/process/permissions.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { checkFunction, type Duration, knownOptions, parseMs, rejectUnknownOptions } from '../../client/options.ts'
 import type { SessionClient } from '../../client/session-client.ts'
@@ -21,7 +19,7 @@ import { startErrorOf } from '../options/start-error.ts'
 import type { NodeServer, ServerEvents } from '../server.ts'
 import { endServer } from './end-server.ts'
 import { asProperty } from './read-options.ts'
-import type { WaitReport } from './wait-report.ts'
+import { explainReadiness, type WaitReport } from './wait-report.ts'
 
 /** Options of `stop`. */
 export interface StopOptions {
@@ -41,8 +39,12 @@ export interface ReadyOptions {
 
 /** A node in this thread or in another one. */
 export interface ControlledServer extends Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'> {
-  /** Unlike `status`, it never blocks this thread. */
-  readiness(): Readiness | Promise<Readiness>
+  /** Only for a node in another thread, whose `status` blocks this one. */
+  askReadiness?(): Promise<Readiness>
+}
+
+function readinessOf(server: ControlledServer): Readiness | Promise<Readiness> {
+  return server.askReadiness?.() ?? explainReadiness(server.status())
 }
 
 /** `ready` asks the node at intervals that double up to this. */
@@ -114,7 +116,7 @@ export class EmbeddedServer implements AsyncDisposable {
     const timeoutMs = timeout === undefined ? Infinity : parseMs(timeout, 'timeout', Infinity)
     const deadline = performance.now() + timeoutMs
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, readyPollMsMax)) {
-      const { ready, reasons } = await this.#server.readiness()
+      const { ready, reasons } = await readinessOf(this.#server)
       signal?.throwIfAborted()
       if (this.#end !== null) throw this.#end
       if (ready) return this.#wait.ready()
@@ -175,14 +177,9 @@ export class EmbeddedServer implements AsyncDisposable {
   }
 }
 
-/** @throws UsageError if Node's permission model denies what a node with these options needs */
-export function requireNodePermissions({ dataDir, copyTo }: ServerOptions): void {
-  requirePermissions(copyTo?.startsWith('file:') === true ? [dataDir, fileURLToPath(copyTo)] : [dataDir])
-}
-
 /** Starts the node. @throws UsageError for an address or a directory that cannot be used, OpenError */
 export async function startEmbedded(server: ControlledServer, options: ServerOptions, wait: WaitReport): Promise<void> {
-  wait.follow(() => server.readiness())
+  wait.follow(() => readinessOf(server))
   try {
     await server.start()
   } catch (error) {

@@ -11,7 +11,7 @@ import { clientPartsOf, linksInMemory, otherEndpoints } from '../clients/own-nod
 import type { NodeServer } from '../server.ts'
 import type { ApplicationMachine, RunningMachine } from './application-machine.ts'
 import { logOrDefault } from './default-log.ts'
-import { EmbeddedServer, requireNodePermissions, startEmbedded } from './embedded-server.ts'
+import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { readEmbeddedOptions } from './read-options.ts'
 import { alreadyStarted, startOnce } from './start-once.ts'
@@ -56,7 +56,6 @@ async function openNode(options: NodeOptions, wait: WaitReport): Promise<Embedde
   if (known.etcdApi) warn(new Error("'etcdApi' has no effect: etcd's API needs the key-value store of startStore"))
   const { machine, token } = options
   const serverOptions = { ...known, etcdApi: false }
-  requireNodePermissions(serverOptions)
   const { createMachineServer } = await import('./local-server.ts')
   const { server, running } = createMachineServer(machine, token, serverOptions, logOrDefault('startNode', options.log))
   await startEmbedded(server, serverOptions, wait)

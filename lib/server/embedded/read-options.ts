@@ -1,6 +1,8 @@
 // Validates the options of an embedded node: those of `stretto start`, named as in JavaScript.
 
+import { unescape } from 'node:querystring'
 import { respell } from '../../base/option-text.ts'
+import { requirePermissions } from '../../base/process/permissions.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { warnOfClientVariables, warnOfUnreadVariable } from '../../client/unread-variables.ts'
 import { embeddedLog, type NodeLog, silentLog } from '../../node/run/log.ts'
@@ -44,21 +46,30 @@ export async function readEmbeddedOptions(
     if (name !== undefined) flags[name] = textOf(value)
     else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
   }
-  warnOfVariables(flags)
+  warnOfVariables(flags, options, others)
   warnOfClientVariables(options, others)
+  // Before the options are read, which looks into the data directory.
+  const { cluster, 'data-dir': dataDir, 'copy-to': copyTo } = flags
+  const backupDirectory = copyTo?.startsWith('file:///') === true ? unescape(copyTo.slice('file://'.length)) : undefined
+  requirePermissions([dataDir, backupDirectory].filter(path => path !== undefined))
   try {
-    const { cluster } = flags
     if (cluster !== undefined && isInDns(cluster)) wait.waitsFor(`waiting for DNS to answer for ${cluster}`)
     const waitingLog = () => logWaits(embeddedLog((options as EmbeddedOptions).log), wait)
-    return await readServerOptions({ flags, env: {}, directory: process.cwd(), waitingLog })
+    return await readServerOptions({ flags, env: {}, directory: '.', waitingLog })
   } catch (error) {
     throw respell(error, asProperty)
   }
 }
 
 /** An option that is given may well come from its variable, and would override it anyway. */
-function warnOfVariables(flags: Readonly<Record<string, string | undefined>>): void {
-  const known = serverOptionTexts.map(({ name }) => name)
+function warnOfVariables(
+  flags: Readonly<Record<string, string | undefined>>,
+  options: object,
+  others: readonly string[]
+): void {
+  const logins = ['user', 'password', 'token'].filter(name => others.includes(name))
+  const hasLogin = logins.some(name => name in options)
+  const known = [...serverOptionTexts.map(({ name }) => name), ...(hasLogin ? [] : logins)]
   for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
     if (option === null || isEmpty || flags[option] !== undefined) continue
     warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))

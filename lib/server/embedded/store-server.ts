@@ -4,7 +4,7 @@ import { errorText } from '../../base/usage-error.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import { linksInMemory, type OwnLinks } from '../clients/own-node-net.ts'
 import type { ServerOptions } from '../options/options.ts'
-import { type ControlledServer, requireNodePermissions } from './embedded-server.ts'
+import type { ControlledServer } from './embedded-server.ts'
 import { nodeWorkerCode, placeNode } from './thread/placement.ts'
 import { ThreadedServer } from './thread/threaded-server.ts'
 
@@ -21,7 +21,6 @@ export interface StoreServer {
  * @throws UsageError
  */
 export async function createStoreServer(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
-  requireNodePermissions(options)
   const placement = placeNode(thread, options, { memoryLimit: process.constrainedMemory(), maySync: maySync() })
   if (!placement.isThread) return inThisThread(options, log, placement.reason)
   try {

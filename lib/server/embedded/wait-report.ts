@@ -2,7 +2,8 @@
 //
 // It does so with any options: an application without a log, or with one that hides information, would otherwise hang
 // in silence.
-import type { Readiness } from '../http/status.ts'
+import { Console } from 'node:console'
+import type { NodeStatus, Readiness } from '../http/status.ts'
 
 /** A normal start is over by then, and the first line still comes within five seconds. */
 const quietMs = 4_000
@@ -11,9 +12,15 @@ const attemptMs = 2_000
 /** Reasons that only differ in their progress are the same. */
 const progress = /\d+ of \d+/g
 
-/** In one line: a warning of Node has a second one. */
+/** In one line: a warning of Node has a second one. A console ignores a closed pipe or a full disk. */
 export function reportOnStderr(text: string): void {
-  process.stderr.write(`${text}\n`)
+  new Console(process.stderr).log('%s', text)
+}
+
+/** The readiness of a node for a person: without a leader, the reasons name the voters that it cannot reach. */
+export function explainReadiness({ ready, reasons, leader, silentVoters }: NodeStatus): Readiness {
+  if (ready || leader !== null || silentVoters.length === 0) return { ready, reasons }
+  return { ready, reasons: [...reasons, `cannot reach ${silentVoters.map(({ id }) => id).join(', ')}`] }
 }
 
 /** Writes a line when a wait has become long, when its reasons change, and when it has ended. */

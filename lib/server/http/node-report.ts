@@ -1,6 +1,8 @@
 // What a node reports about itself: status, readiness and metrics.
+
 import type { Env } from '../../base/env.ts'
 import type { Counters } from '../../node/counters.ts'
+import type { OpenRequests } from '../../storage/backup/open-requests.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
 import type { Supervisor } from '../life-cycle/supervisor.ts'
@@ -34,6 +36,7 @@ export interface NodeReportParts {
   readonly lastBackup: Pick<LastBackup, 'at'>
   /** Null without a copy outside the cluster. */
   readonly copy: Pick<CopyUploader, 'lagMs' | 'status'> | null
+  readonly backupRequests: Pick<OpenRequests, 'reason'>
 }
 
 /** Builds the status, the readiness and the metrics of a node on demand. */
@@ -72,7 +75,7 @@ export class NodeReport {
 
   statusParts(): StatusParts {
     const { env, options, supervisor, machine, diskMonitor, stateMaintenance, tls } = this.#parts
-    const { id, runtime, phase, reasons, placeReason, founders, otherClusters } = supervisor
+    const { id, runtime, phase, placeReason, founders, otherClusters } = supervisor
     return {
       id,
       options,
@@ -82,7 +85,7 @@ export class NodeReport {
       otherClusters,
       placeReason,
       servesAsClient: supervisor.servesAsClient,
-      reasons: diskMonitor.reason === null ? reasons : [diskMonitor.reason],
+      reasons: this.#reasons(),
       space: diskMonitor,
       revision: machine()?.revision() ?? 0,
       compactedRevision: machine()?.compactedRevision() ?? 0,
@@ -92,6 +95,16 @@ export class NodeReport {
       backup: this.#parts.copy?.status ?? null,
       version: packageVersion
     }
+  }
+
+  #reasons(): readonly string[] {
+    const { supervisor, diskMonitor, backupRequests } = this.#parts
+    if (diskMonitor.reason !== null) return [diskMonitor.reason]
+    const { reasons, phase } = supervisor
+    // A late answer alone does not keep a node from serving.
+    const silence = reasons.length === 0 ? null : backupRequests.reason
+    if (silence === null) return reasons
+    return phase.name === 'opening' ? [silence] : [...reasons, silence]
   }
 
   #usage(): NodeUsage {

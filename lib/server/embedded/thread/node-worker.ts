@@ -7,6 +7,7 @@ import { createKvMachine } from '../../kv-server-machine.ts'
 import { packageVersion } from '../../package-version.ts'
 import { NodeServer } from '../../server.ts'
 import { asProperty } from '../read-options.ts'
+import { explainReadiness } from '../wait-report.ts'
 import { haltThisThread } from './halt.ts'
 import { collectWhenIdle, ownHeap } from './idle-collection.ts'
 import type { NodeWorkerData, StepResult, ToApplication, ToNode } from './messages.ts'
@@ -45,7 +46,7 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
         Atomics.add(statusAnswers, 0, 1)
         return void Atomics.notify(statusAnswers, 0)
       case 'readiness':
-        return post({ kind, readiness: server.readiness() })
+        return post({ kind, readiness: explainReadiness(server.status()) })
       case 'halt':
         return haltThisThread(data.halted)
       case 'start':

@@ -90,7 +90,7 @@ export class ThreadedServer implements OwnLinks {
     return { ...this.#lastStatus, ...silence }
   }
 
-  readiness(): Promise<Readiness> {
+  askReadiness(): Promise<Readiness> {
     const thread = this.#thread
     if (thread === null) return Promise.resolve(this.#lastStatus)
     return new Promise(resolve => {
