@@ -31,7 +31,8 @@ export class LogCompaction {
   /** Called a few times a second, so that a lowered limit or a request to compact does not wait for the next flush. */
   compactIfDue(): void {
     const { limits, log } = this.#parts
-    if (limits.logBytesMax < this.#bytesMax || this.#released > log.base.index) this.onFlushed(this.#flushed)
+    const isReleased = log.endBefore(0, 0, this.#released).index > log.base.index
+    if (limits.logBytesMax < this.#bytesMax || isReleased) this.onFlushed(this.#flushed)
   }
 
   /** The state up to `flushed` is on disk: this node no longer needs the log up to there. */

@@ -200,7 +200,7 @@ export class KvMachine implements StateMachine {
 
   attachLog(log: LogReader): void {
     this.#parts.records.attachLog(log)
-    this.#compaction.raiseUpcomingLogBase(log.base)
+    this.#compaction.onLogAttached(log.base)
   }
 
   recordSkipped(index: Index): void {

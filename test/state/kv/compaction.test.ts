@@ -376,6 +376,36 @@ void t.test('a compaction that is interrupted by a power failure is repeated', a
   }
 })
 
+void t.test('a start reads a long history only to finish an interrupted compaction', async t => {
+  const story = new Story()
+  const putAll = (): void => {
+    story.apply(...Array.from({ length: 700 }, (_, at) => put(`${at}`.padEnd(900, 'k'), 'v')))
+    story.flush()
+  }
+  /** Returns whether the history was read. */
+  const restart = (): boolean => {
+    story.crash()
+    const readableRows = story.store.readableRows.bind(story.store)
+    let isRead = false
+    story.store.readableRows = (range, passes) => {
+      isRead ||= range.from[2] === rowKind.history
+      return readableRows(range, passes)
+    }
+    story.machine.attachLog({ base: 2, endBefore: () => 2, read: () => {} })
+    story.machine.compacted(2)
+    story.settle()
+    return isRead
+  }
+  for (let round = 0; round < 4; round++) putAll()
+  story.machine.compacted(2)
+  story.settle()
+  putAll()
+  t.equal(restart(), true, 'the power has failed before the sweep')
+  t.ok(story.historyRevisions.every(revision => revision > 1401))
+  t.equal(restart(), false)
+  t.equal(story.machine.compactedRevision, 1401)
+})
+
 void t.test('damaged rows do not prevent a compaction, and a failed write ends the machine', async t => {
   const story = new Story()
   threeFlushes(story)

@@ -47,10 +47,15 @@ interface FlushesAroundBase {
   readonly below: number
   /** Revision of the first flush at or above the base: the log holds all changes after it. 0 for none. */
   readonly above: number
+  /** There are flushes before `below`. A sweep deletes them last, so it has not ended yet. */
+  readonly hasEarlier: boolean
 }
 
 /** Without a condition all rows of the range are deleted. */
 type Sweep = readonly [range: RowRange, isCompacted?: (key: Buffer) => boolean]
+
+/** A start reads a history of this size even if nothing shows that a sweep was interrupted. */
+const sweptAtStartBytesMax = 1_048_576
 
 /** Keeps the history consistent with a log that is being compacted, and deletes what is no longer readable. */
 export class HistoryCompaction {
@@ -60,6 +65,7 @@ export class HistoryCompaction {
   readonly #table: StateTable
   readonly #records: RecordReader
   #base: Index = 0
+  #baseAtStart: Index = 0
   /** The log has been compacted up to here, or is about to be. */
   #upcomingLogBase: Index = 0
   #checkedLogBase: Index = 0
@@ -119,7 +125,12 @@ export class HistoryCompaction {
   }
 
   /** The attached log begins after `base`. */
-  raiseUpcomingLogBase(base: Index): void {
+  onLogAttached(base: Index): void {
+    this.#baseAtStart = base
+    this.#raiseUpcomingLogBase(base)
+  }
+
+  #raiseUpcomingLogBase(base: Index): void {
     this.#upcomingLogBase = Math.max(this.#upcomingLogBase, base)
   }
 
@@ -131,7 +142,7 @@ export class HistoryCompaction {
    * know the upcoming log base, and preserve these values themselves.
    */
   prepareLogCompaction(base: Index, done: Done): void {
-    this.raiseUpcomingLogBase(base)
+    this.#raiseUpcomingLogBase(base)
     const isRetry = this.#hasFailed
     // What the disk refuses to read may be read in the next attempt.
     const parts = { ...this.#newJob(), records: this.#records, isRetry, passes: isRetry ? isDataLoss : isDamage }
@@ -174,7 +185,7 @@ export class HistoryCompaction {
   /** The log begins after `base`. */
   onLogCompacted(base: Index): void {
     if (base <= this.#base) return
-    this.raiseUpcomingLogBase(base)
+    this.#raiseUpcomingLogBase(base)
     this.#base = base
     if (!this.#working) this.#begin()
   }
@@ -203,11 +214,29 @@ export class HistoryCompaction {
       found => {
         this.#updateCompactedRevision(base, found)
         const sweep = (): void => this.#sweep(job, found)
-        if (this.#flushedRevision >= this.#revision) sweep()
-        else this.#waiting = sweep
+        if (this.#flushedRevision < this.#revision) this.#waiting = sweep
+        else if (this.#wasSweptBeforeStart(found)) this.#end(base)
+        else sweep()
       },
       () => (this.#working = false)
     )
+  }
+
+  #end(base: Index): void {
+    this.#working = false
+    if (this.#base > base) this.#begin()
+  }
+
+  /** A sweep reads the whole history, which a start must not. Rows that it misses go with the next compaction. */
+  #wasSweptBeforeStart({ base, hasEarlier }: FlushesAroundBase): boolean {
+    if (base !== this.#baseAtStart || hasEarlier) return false
+    try {
+      return this.#store.estimateBytes(historyRange) > sweptAtStartBytesMax
+    } catch (error) {
+      // The sweep deals with what cannot be read.
+      asStrettoError(error)
+      return false
+    }
   }
 
   #updateCompactedRevision(base: Index, { above, below }: FlushesAroundBase): void {
@@ -221,15 +250,19 @@ export class HistoryCompaction {
   #look(parts: RowSweepParts, base: Index, found: (found: FlushesAroundBase) => void, failed: Done): void {
     let below = 0
     let above = 0
+    let count = 0
     const look = (key: Buffer, row: Buffer): boolean | 'stop' => {
       const index = indexOfFlushRow(key, row)
       const revision = revisionOfFlushRow(key)
-      if (index !== null && index <= base) below = revision
+      if (index !== null && index <= base) {
+        below = revision
+        count++
+      }
       if (index !== null && index >= base) above = revision
       return above > 0 && 'stop'
     }
     sweepRows(parts, allFlushRows, look, error => {
-      if (error === null) found({ base, below, above })
+      if (error === null) found({ base, below, above, hasEarlier: count > 1 })
       else failed(error)
     })
   }
@@ -253,12 +286,8 @@ export class HistoryCompaction {
   #sweep(job: RowSweepParts, { base, below }: FlushesAroundBase): void {
     const flushed = this.#flushedRevision
     const isCompacted = (key: Buffer): boolean => revisionOfHistory(key) <= flushed
-    this.#sweepAll(job, [[flushRowsBelow(below)], [effectsUpTo(base)], [historyRange, isCompacted]], () => {
-      this.#freeSpace(job, () => {
-        this.#working = false
-        if (this.#base > base) this.#begin()
-      })
-    })
+    const sweeps: Sweep[] = [[effectsUpTo(base)], [historyRange, isCompacted], [flushRowsBelow(below)]]
+    this.#sweepAll(job, sweeps, () => this.#freeSpace(job, () => this.#end(base)))
   }
 
   /** Merges free the space of rows whose deletion is durable. Without this, that would wait for the next flush. */
