@@ -10,6 +10,7 @@ import {
   PendingProposals,
   type QueuedRequest,
   RequestQueue,
+  requestOverheadBytes,
   requestTimeout
 } from '../../lib/node/requests/request-queue.ts'
 import { refusal, type WriteResult } from '../../lib/node/write-result.ts'
@@ -97,7 +98,7 @@ function answerTo(index: number, term = 3): RecordResult {
 }
 
 t.test('queued requests keep their order, and their bytes are limited', async t => {
-  const limits = { ...quickLimits, heldBytesMax: 100 }
+  const limits = { ...quickLimits, heldBytesMax: 100 + 5 * requestOverheadBytes }
   const step = fc.oneof(
     fc.record({ kind: fc.constant('add' as const), bytes: fc.integer({ min: 1, max: 60 }), deadline: fc.nat(20) }),
     fc.record({ kind: fc.constant('take' as const), bytes: fc.nat(120) }),
@@ -111,7 +112,7 @@ t.test('queued requests keep their order, and their bytes are limited', async t 
       for (const step of steps) {
         if (step.kind === 'add') {
           const added = request(step.bytes, step.deadline)
-          const fits = sum() + step.bytes <= 100
+          const fits = sum() + step.bytes + (model.length + 1) * requestOverheadBytes <= limits.heldBytesMax
           if (held.add(added) !== fits) return false
           if (fits) model.push(added)
         } else if (step.kind === 'take') {
@@ -201,13 +202,13 @@ t.test('records that clients may not send are refused', async t => {
 
 t.test('too many queued or uncommitted bytes are refused with a time to retry', async t => {
   const one = proposal(100).length
-  const held = new Harness({ queuedBytesMax: 2 * one })
+  const held = new Harness({ queuedBytesMax: 2 * (one + requestOverheadBytes) })
   const refused = [{ kind: 'refused', code: 'OVERLOADED', fate: 'not-applied', retryAfterMs: 100 }]
   t.same([held.take(proposal(100)), held.take(proposal(100))], [[], []])
   t.match(held.take(proposal(100)), refused)
   t.equal(held.intake.bytes, 2 * one)
 
-  const uncommitted = new Harness({ uncommittedBytesMax: one })
+  const uncommitted = new Harness({ uncommittedBytesMax: one + requestOverheadBytes })
   const first = uncommitted.take(proposal(100))
   uncommitted.take(proposal(100))
   uncommitted.propose()
@@ -509,8 +510,9 @@ t.test('urgent requests are proposed first, and the expiry record right after th
 })
 
 t.test('urgent requests are accepted when others are refused, for a full queue or a slow log', async t => {
-  const bytes = proposal(60).length
-  const harness = new Harness({ queuedBytesMax: bytes, urgentBytesMax: 3 * keep().length - 1, uncommittedBytesMax: 1 })
+  const bytes = proposal(60).length + requestOverheadBytes
+  const urgentBytesMax = 3 * (keep().length + requestOverheadBytes) - 1
+  const harness = new Harness({ queuedBytesMax: bytes, urgentBytesMax, uncommittedBytesMax: 1 })
   harness.raft.status.acceptsProposals = false
   t.same(harness.take(proposal(60)), [])
   t.match(harness.take(proposal(60)), [{ code: 'OVERLOADED' }])

@@ -149,7 +149,7 @@ export class Proposer {
     if (this.#queue.count === 0) this.#gathersUntil = now + limits.gatherMs
     const request: QueuedRequest = { proposal, deadline: now + requestTimeout(proposal, limits), forwarded, done }
     const waitingBytesMax = limits.uncommittedBytesMax + (urgent ? limits.urgentBytesMax : 0)
-    if (this.#pendingProposals.bytes > waitingBytesMax || !(urgent ? this.#urgentQueue : this.#queue).add(request)) {
+    if (this.#pendingProposals.memory > waitingBytesMax || !(urgent ? this.#urgentQueue : this.#queue).add(request)) {
       counters.refusedOverload++
       done(refusal('OVERLOADED', 'not-applied', 'the request queue of this node is full', overloadRetryMs))
     }

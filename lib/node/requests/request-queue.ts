@@ -15,7 +15,10 @@ export interface QueuedRequest {
   readonly done: WriteDone
 }
 
-/** Requests in order of arrival, bounded in bytes. */
+/** Approximate memory of a waiting request beside its proposal, as for a read: its buffer, objects and callbacks. */
+export const requestOverheadBytes = 512
+
+/** Requests in order of arrival, bounded in memory. */
 export class RequestQueue {
   readonly #bytesMax: number
   #requests: QueuedRequest[] = []
@@ -29,7 +32,7 @@ export class RequestQueue {
 
   /** False if the queue is full. */
   add(request: QueuedRequest): boolean {
-    if (this.bytes + request.proposal.length > this.#bytesMax) return false
+    if (this.bytes + request.proposal.length + (this.count + 1) * requestOverheadBytes > this.#bytesMax) return false
     this.#requests.push(request)
     this.count++
     this.bytes += request.proposal.length
@@ -119,6 +122,10 @@ export class PendingProposals {
 
   get count(): number {
     return this.#placed.length - this.#head
+  }
+
+  get memory(): number {
+    return this.bytes + this.count * requestOverheadBytes
   }
 
   add(id: LogId, bytes: number, done: WriteDone): void {
