@@ -34,9 +34,10 @@ export const nodeLimits = {
   logBytesMax: 1_073_741_824,
   logRecordsMax: 16_777_216,
   /**
-   * A snapshot comes with the end of the log, up to this many bytes and records: a quarter of an hour at ten writes a
-   * second. A member that lacks much more than that and the state gets a snapshot instead of the log.
+   * A snapshot comes with the log of this time before it, up to this many bytes and records. A member that lacks much
+   * more than that and the state gets a snapshot instead of the log.
    */
+  recentLogMs: 360_000,
   recentLogBytes: 3_145_728,
   recentLogRecords: 10_000,
   /** Rate limit for sending a snapshot, so that client commands are hardly delayed. */

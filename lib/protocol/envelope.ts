@@ -147,7 +147,7 @@ function readMessage(fields: FieldReader, blocks: Uint8Array): Message {
       const time = fields.integer()
       const count = fields.integer(appendBlocksMax)
       const silence = fields.left === 0 ? {} : { quorumSilentMs: fields.integer() }
-      return { kind: 'append', prev, blocks: readJoinedBlocks(blocks, count), commit, round, time, ...silence }
+      return { kind: 'append', prev, blocks: copyBlocks(blocks, count), commit, round, time, ...silence }
     }
     case 4: {
       const match = fields.integer()
@@ -198,13 +198,21 @@ export function readChainedLogId(fields: FieldReader): ChainedLogId {
 }
 
 /** One copy for all blocks of a message: they are released together. */
-export function readJoinedBlocks(received: Uint8Array, count: number): readonly Block[] {
+function copyBlocks(received: Uint8Array, count: number): readonly Block[] {
   if (count === 0) {
     if (received.length !== 0) throw malformedField('bytes after a message')
     return noBlocks
   }
   const own = Buffer.allocUnsafeSlow(received.length)
   own.set(received)
+  return readJoinedBlocks(own, count)
+}
+
+/**
+ * Reads blocks that are back to back, as views.
+ * @throws StrettoError BAD_REQUEST
+ */
+export function readJoinedBlocks(own: Uint8Array, count: number): readonly Block[] {
   const blocks: Block[] = []
   let at = 0
   for (let number = 0; number < count; number++) {

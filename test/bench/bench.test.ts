@@ -1,5 +1,6 @@
 // The benchmark program: its measurements, its plan and its HTML report.
 import { t } from 'tap'
+import { ageColumns, measureAge, rowsOfAgeResults } from '../../bench/age.ts'
 import { FailoverProbe } from '../../bench/failover-probe.ts'
 import { reportPage } from '../../bench/html-report.ts'
 import { type LoadJob, runLoad } from '../../bench/load.ts'
@@ -326,6 +327,17 @@ t.test('cost that grows like the work counts as 1, compared with the previous st
       dimension
     )
   }
+})
+
+t.test('an aged cluster restarts, grows and fails over', async t => {
+  const { aged, leftOut } = await measureAge({ fillMsMax: 0, progress: () => {} }, [3_000])
+  t.same(leftOut, [])
+  t.match(aged, [{ writes: 3_000, logMiB: 1 }])
+  t.ok(aged[0]!.restart.readyMs > 0 && aged[0]!.join.readyMs > 0 && aged[0]!.failoverMs > 0)
+  t.same(
+    rowsOfAgeResults(aged).map(row => row.length),
+    [ageColumns.length, ageColumns.length]
+  )
 })
 
 t.test('the HTML report is self-contained', async t => {

@@ -72,8 +72,8 @@ export const recovery: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/storage/log/batch-writer.ts',
-        find: 'level.batch(operations, synced)',
-        replace: 'level.batch(operations, { ...synced, sync: false })'
+        find: 'writeBatch(level, operations, synced,',
+        replace: 'writeBatch(level, operations, { ...synced, sync: false },'
       }
     ],
     by: { scenario: 'acknowledged-write-survives-power-failure' }

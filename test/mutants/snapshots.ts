@@ -102,6 +102,11 @@ export const snapshots: readonly Mutant[] = [
         file: 'lib/node/replication/snapshot-sender.ts',
         find: 'const membership = raft.membershipAt(last.index)',
         replace: 'const membership = raft.membershipAt(log.base.index)'
+      },
+      {
+        file: 'lib/node/replication/snapshot-with-log.ts',
+        find: 'raft.membershipAt(base)',
+        replace: 'raft.membershipAt(log.base.index)'
       }
     ],
     by: contents

@@ -172,6 +172,27 @@ t.test('it waits for the continuous backup, and gets the log if that stays behin
   }
 })
 
+t.test('only the last minutes come along, but a tenth of the records however old they are', async t => {
+  for (const [recentLogMs, expected] of [
+    [5_500, 6],
+    [1, 4]
+  ] as const) {
+    const scenario = new Scenario({ seed: 12, nodes: 3 })
+    for (const { limits } of scenario.cluster.nodes)
+      Object.assign(limits, { recentLogRecords: 40, recentLogMs, hashAfterMs: 1e9 })
+    const leader = await scenario.elect()
+    const [absent] = scenario.others(leader) as [SimNode]
+    absent.crash('killed')
+    for (let writes = 0; writes < 80; writes++) {
+      if (writes > 70) await scenario.pass(1_000)
+      await scenario.write(leader)
+    }
+    absent.start()
+    await scenario.awaitConvergence()
+    t.equal(absent.log!.tail.index - absent.log!.base.index, expected)
+  }
+})
+
 t.test("the same holds for an application's machine", async t => {
   const scenario = new Scenario({ seed: 11, nodes: 3 })
   for (const { limits } of scenario.cluster.nodes) limits.recentLogRecords = 10

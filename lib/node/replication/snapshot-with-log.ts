@@ -6,11 +6,14 @@ import { crc32 } from 'node:zlib'
 import type { Done } from '../../base/env.ts'
 import { type RecentLog, writeRecentLog } from '../../protocol/recent-log.ts'
 import { type Block, endOfBlock, type Index, lastIndexOf } from '../../raft/types.ts'
+import { clusterTimeOf } from '../../storage/backup/copy-catalog.ts'
 import type { SnapshotSource } from '../../storage/snapshot.ts'
 import { AppliedLogReader } from '../apply/applied-log-reader.ts'
 import type { NodeContext } from '../node-run.ts'
 
 type Parts = Pick<NodeContext, 'env' | 'raft' | 'log' | 'machine' | 'limits'>
+
+type LogPart = Pick<RecentLog, 'base' | 'blocks'>
 
 export interface SnapshotWithLog {
   /** The state, followed by the recent log. */
@@ -29,17 +32,30 @@ export function addRecentLog(parts: Parts, state: SnapshotSource, done: (whole: 
   const { env, log, machine, limits } = parts
   if (state.history === undefined && machine.inner.attachLog !== undefined) return done(null)
   const { index } = state.last
-  const base = log.endBefore(limits.recentLogBytes, limits.recentLogRecords, index)
-  readBlocks(new AppliedLogReader(log, env), base.index, index, [], (error, blocks) => {
-    if (error !== null || blocks === null) return done(null)
+  const earliest = log.endBefore(limits.recentLogBytes, limits.recentLogRecords, index)
+  readBlocks(new AppliedLogReader(log, env), earliest.index, index, [], (error, all) => {
+    if (error !== null || all === null) return done(null)
+    const { base, blocks } = withoutFirst({ base: earliest, blocks: all }, countOutdated(all, limits))
     if (state.history === undefined) return done(join(parts, state, { base, blocks, history: null }))
     state.history({ base, blocks, bytesMax: historyFactor * limits.recentLogBytes }, (error, history) => {
       if (error !== null) return done(null)
-      const first = blocks.length - history.blocks
-      const start = first === 0 ? base : endOfBlock(blocks[first - 1]!)
-      done(join(parts, state, { base: start, blocks: blocks.slice(first), history: history.bytes }))
+      const covered = withoutFirst({ base, blocks }, blocks.length - history.blocks)
+      done(join(parts, state, { ...covered, history: history.bytes }))
     })
   })
+}
+
+/** The number of blocks that are older than the recent log. A few cost next to nothing, and are kept however old. */
+function countOutdated(blocks: readonly Block[], { recentLogMs, recentLogRecords }: Parts['limits']): number {
+  const last = blocks.at(-1)
+  if (last === undefined) return 0
+  const since = clusterTimeOf(last) - recentLogMs
+  const keptAfter = lastIndexOf(last) - recentLogRecords / 10
+  return blocks.findIndex(block => clusterTimeOf(block) >= since || lastIndexOf(block) > keptAfter)
+}
+
+function withoutFirst({ base, blocks }: LogPart, count: number): LogPart {
+  return { base: count === 0 ? base : endOfBlock(blocks[count - 1]!), blocks: blocks.slice(count) }
 }
 
 function readBlocks(

@@ -2,7 +2,7 @@
 import type { Done, Env } from '../../base/env.ts'
 import { type ChainedLogId, compareLogIds, type HardState, type Index } from '../../raft/types.ts'
 import { untrusted } from './integrity.ts'
-import { type Level, type LevelOperation, synced, toCallback } from './leveldb.ts'
+import { type Level, type LevelOperation, synced, writeBatch } from './leveldb.ts'
 import type { MetadataStore } from './metadata/metadata-store.ts'
 
 /** A change that is not yet durable. */
@@ -96,7 +96,7 @@ export class BatchWriter {
       else this.#markIntact(changes)
     }
     if (operations.length === 0) return env.defer(written)
-    toCallback(level.batch(operations, synced), error => {
+    writeBatch(level, operations, synced, error => {
       if (error) failed(error)
       else written()
     })

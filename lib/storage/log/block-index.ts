@@ -51,7 +51,10 @@ export function summaryKey(): Uint8Array {
 }
 
 export function blockKey(block: Block): Uint8Array {
-  const key = keyOf(kind.block, keyBytes)
+  // From the pool, since an array of its own would get a buffer of its own on the way to LevelDB.
+  const key = Buffer.allocUnsafe(keyBytes)
+  key[at.kind] = kind.block
+  writeU16(key, at.group, group)
   writeU64(key, at.first, block.first)
   writeU32(key, at.count, block.count)
   writeU32(key, at.term, block.term)

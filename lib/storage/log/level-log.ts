@@ -236,7 +236,8 @@ export class LevelLog implements Log {
       if (this.#metadata.metadata.acknowledged.index >= base.index) cut = this.#blockIndex.start
       this.#discardBlocks(base, operations)
     }
-    const lacking = blocks.slice(blocks.findLastIndex(block => this.#blockIndex.holds(endOfBlock(block))) + 1)
+    const first = blocks.findIndex(block => !this.#blockIndex.holds(endOfBlock(block)))
+    const lacking = first === -1 ? [] : blocks.slice(first)
     if (lacking.length > 0) cut = this.#truncate(lacking[0]!.first - 1, operations) ?? cut
     // A log that starts at index 0 can rebuild the state in any format.
     const format = base.index === 0 ? 1 : (this.#parts.stateFormat?.() ?? 1)

@@ -62,6 +62,20 @@ export function toCallback<T>(promise: PromiseLike<T>, done: Done<T>): void {
   )
 }
 
+const chainedBatchMin = 64
+
+/** Writes like `level.batch`. For many operations a chained batch is cheaper, since LevelDB's package copies none. */
+export function writeBatch(level: Level, operations: LevelOperation[], options: LevelWrite, done: Done): void {
+  if (operations.length < chainedBatchMin || !(level instanceof LevelDatabase) || level.status !== 'open')
+    return toCallback(level.batch(operations, options), error => done(error))
+  const batch = (level as LevelDatabase<Uint8Array, Uint8Array>).batch()
+  for (const operation of operations) {
+    if (operation.type === 'put') batch.put(operation.key, operation.value)
+    else batch.del(operation.key)
+  }
+  toCallback(batch.write(options), error => done(error))
+}
+
 const keysPerPage = 4096
 
 /** Passes each key in the range to `take`, in order. */

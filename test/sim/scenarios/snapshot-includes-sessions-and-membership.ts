@@ -25,6 +25,8 @@ export async function scenario(): Promise<void> {
   await scene.change(leader, [leader, absent!, fourth!], [learner!])
   await scene.write(leader)
   await scene.pass(1_000)
+  // The change must not come along as a part of the recent log.
+  for (const { limits } of scene.cluster.nodes) limits.recentLogRecords = 1
   absent!.start()
   await scene.elect()
   await scene.awaitConvergence()
