@@ -477,7 +477,7 @@ void t.test('a count at a revision that is compacted while the query reads other
   const story = new HistoryHarness()
   const names = Array.from({ length: 100 }, (_, at) => `k${at + 100}`)
   for (const round of ['1', '2', '3']) {
-    for (const name of names) story.apply([put(name, round)])
+    for (const name of names) story.apply([put(name, round.repeat(round === '2' ? 33_000 : 1))])
     story.flush()
   }
   story.crash()
@@ -485,7 +485,7 @@ void t.test('a count at a revision that is compacted while the query reads other
   const count = packReadRequest({ op: 'count', from: bytes(''), to: null, atRevision: 101 })
   const outcomes: (Error | null)[] = []
   story.machine.query(pack([...gets, count]), error => void outcomes.push(error))
-  // The values of the gets are loaded one after the other; their revision stays readable.
+  // The values of the gets are so large that they are loaded one after the other; their revision stays readable.
   const { reads } = story.log
   story.harness.time.until(() => story.log.reads > reads)
   story.cut(200)

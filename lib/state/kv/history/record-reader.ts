@@ -23,6 +23,9 @@ interface OpenBlock {
   readonly offsets: readonly number[]
 }
 
+/** A read from disk brings this much of the log if at least this many wanted versions lie within that many records. */
+const readAhead = { bytes: 65_536, versions: 8, records: 64 } as const
+
 /** The history's access to the records in the log. */
 export class RecordReader {
   readonly #store: RowStore
@@ -93,12 +96,13 @@ export class RecordReader {
   loadValues(versions: readonly Version[], take: (version: Version, gone: boolean) => boolean, done: Done): void {
     let at = 0
     let unread: Index | null = null
+    let ahead: readonly Block[] = []
     const load = (): boolean => {
       const version = versions[at]
       if (version === undefined) return false
       // The effects of compacted records may be deleted, too.
       const gone = version.index <= this.base
-      const open = gone ? null : this.#find(version.index)
+      const open = gone ? null : (this.#find(version.index) ?? this.#keep(ahead.find(holding(version.index))))
       if (open === null && !gone) {
         unread = version.index
         return false
@@ -112,29 +116,39 @@ export class RecordReader {
       inTurns(this.#env, load, error => {
         const index = unread
         unread = null
-        if (error !== null || index === null) done(error)
-        else this.#open(index, run)
+        if (error !== null || index === null) return done(error)
+        const isDense =
+          (versions[at + readAhead.versions]?.index ?? Number.POSITIVE_INFINITY) < index + readAhead.records
+        this.#read(index, isDense, (error, blocks) => {
+          ahead = blocks ?? []
+          run(error)
+        })
       })
     }
     run(null)
   }
 
   #find(index: Index): OpenBlock | null {
-    const at = this.#blocks.findLastIndex(({ block }) => block.first <= index && index <= lastIndexOf(block))
+    const at = this.#blocks.findLastIndex(({ block }) => holding(index)(block))
     if (at === -1) return null
     const [open] = this.#blocks.splice(at, 1)
     this.#blocks.push(open!)
     return open!
   }
 
-  #open(index: Index, done: Done): void {
-    this.blocks(index, 0, (error, blocks) => {
-      const block = blocks?.[0]
-      if (error !== null || block === undefined) return done(error)
-      this.#blocks.push({ block, offsets: recordOffsets(block) })
-      if (this.#blocks.length > this.#store.limits.openBlocksMax) this.#blocks.shift()
-      done(null)
+  /** A later block that cannot be read must not fail the read of this one. */
+  #read(index: Index, readsAhead: boolean, done: Done<readonly Block[] | null>): void {
+    this.blocks(index, readsAhead ? readAhead.bytes : 0, (error, blocks) => {
+      if (error !== null && readsAhead) this.#read(index, false, done)
+      else done(error, blocks)
     })
+  }
+
+  #keep(block: Block | undefined): OpenBlock | null {
+    if (block === undefined) return null
+    const open = { block, offsets: recordOffsets(block) }
+    if (this.#blocks.push(open) > this.#store.limits.openBlocksMax) this.#blocks.shift()
+    return open
   }
 
   #fill(version: Version, { block, offsets }: OpenBlock): void {
@@ -172,6 +186,10 @@ export class RecordReader {
     }
     return this.#searched.byKey
   }
+}
+
+function holding(index: Index): (block: Block) => boolean {
+  return block => block.first <= index && index <= lastIndexOf(block)
 }
 
 export function byLogPosition(a: Version, b: Version): number {
