@@ -14,7 +14,7 @@ import type { StoreSize } from './workloads.ts'
 /** The median of several starts, with the lowest and highest CPU time. */
 export interface StartCost {
   readonly readyMs: number
-  /** Up to a second after the node is ready; 0 where the system does not report it, as for the memory. */
+  /** Up to the first flush after the node is ready; 0 where the system does not report it, as for the memory. */
   readonly cpuMs: number
   readonly cpuMsRange: readonly [number, number]
   readonly memoryMiB: number
@@ -40,8 +40,8 @@ const store: StoreSize = { keys: 1_000, valueBytes: 256 }
 const writeBytes = 400
 const usualWrites = [1, 10, 100, Math.floor(nodeLimits.logBytesMax / writeBytes / store.keys)].map(n => n * store.keys)
 const starts = 3
-/** Work that a start leaves to the background counts for this long. */
-const afterReadyMs = 1_000
+/** Work that a start leaves to the background counts up to the first flush, which a snapshot has already included. */
+const afterReadyMs = nodeLimits.flushAfterMs + 500
 const mebibyte = 1_048_576
 
 export async function measureAge(
@@ -78,7 +78,7 @@ async function age(cluster: TestCluster, writes: number): Promise<number> {
   await appendWrites(join(cluster.folder, 'n1'), store, writes)
   await cluster.startNode('n1')
   const fillMs = performance.now() - begun - readyMs
-  await sleep(nodeLimits.flushAfterMs + afterReadyMs)
+  await sleep(afterReadyMs)
   return Math.max(0, fillMs)
 }
 
