@@ -105,8 +105,11 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'acknowledges-writes-during-the-last-upload',
     invariant: 'ID1',
     also: ['IL1'],
-    patches: [{ file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: 'return' }],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    patches: [
+      { file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: 'return' },
+      { file: 'lib/server/maintenance/last-upload.ts', find: "heads.note({ kind: 'released' })", replace: '' }
+    ],
+    by: { scenario: 'last-upload-repeats-a-request' }
   },
   {
     name: 'last-voter-gives-up-its-upload',
@@ -125,7 +128,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'waits-for-the-node-that-has-claimed-the-backup',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/server/maintenance/copy-start.ts', find: 'throw new BackupTakenError()', replace: '' }],
+    patches: [{ file: 'lib/server/maintenance/copy-start.ts', find: 'new BackupTakenError()', replace: 'new Error()' }],
     by: { scenario: 'scaling-to-zero-loses-no-write' }
   },
   {

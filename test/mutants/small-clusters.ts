@@ -135,7 +135,7 @@ export const smallClusters: readonly Mutant[] = [
   foundBy('listed-nodes-find-their-cluster', 'IB1')(
     'listed-nodes-found-a-second-cluster',
     upkeep,
-    'void runtime.probe(seeds[this.#probes++ % seeds.length]!)',
-    ''
+    'seeds.length === 0 ? [] :',
+    'true ? [] :'
   )
 ]

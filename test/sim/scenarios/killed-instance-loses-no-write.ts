@@ -1,11 +1,16 @@
-// With `--wait-for-copy`, the only instance is killed twice while clients write.
-import { checkStorm } from '../../helpers/sim/platform/site.ts'
+// With `--wait-for-copy`, the only instance loses the bucket for a moment, and is killed as soon as it has answered a
+// write.
+import { checkSite } from '../../helpers/sim/platform/site.ts'
 
 export function scenario(): Promise<void> {
-  const life = (ms: number) =>
-    [
-      { kind: 'settle', afterMs: 0 },
-      { kind: 'kill', who: 'all', afterMs: ms }
-    ] as const
-  return checkStorm([...life(3_500), ...life(5_500)], { waitsForCopy: true })
+  return checkSite(
+    async site => {
+      const { fleet } = site
+      const instance = await site.start()
+      fleet.suspendBucket(1_000)
+      await site.call(instance, db => db.put('last', '').then(() => fleet.vanish(instance)))
+      await site.expect(await site.start(), 'last')
+    },
+    { waitsForCopy: true }
+  )
 }
