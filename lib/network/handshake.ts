@@ -42,7 +42,10 @@ export interface Identity {
   readonly machine: VersionRange
   /** Leader priority. Absent: the default. */
   readonly priority?: number
-  readonly traits?: Pick<Hello, 'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address'>
+  readonly traits?: Pick<
+    Hello,
+    'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address' | 'reportsBackup'
+  >
   /** The id of the current start, followed by those of earlier starts. */
   readonly startIds?: readonly number[]
   /** The last entry that this node knows to be committed. */

@@ -128,8 +128,10 @@ export interface Hello {
   readonly staysLearner?: true
   /** The sender accepts a snapshot that ends with the recent log. */
   readonly takesRecentLog?: true
-  /** Where the sender can be dialled. Only in a probe, and from protocol version 5 on. */
+  /** Where the sender can be dialled. Only in a probe. */
   readonly address?: string
+  /** The sender answers the question `backup`. */
+  readonly reportsBackup?: true
 }
 
 /** A call of `stretto init`, which the nodes pass on to each other. */
@@ -184,7 +186,8 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
     case 'hello': {
       const { protocol, clusterId, from, to, boot, machine, nonce, committed = logOrigin } = frame.hello
       const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false, address } = frame.hello
-      const more = address === undefined ? (takesRecentLog ? [true] : []) : [takesRecentLog, address]
+      const optional = [takesRecentLog, address ?? false, frame.hello.reportsBackup ?? false]
+      const more = optional.slice(0, optional.findLastIndex(field => field !== false) + 1)
       const hasTraits = zone !== null || isEphemeral || staysLearner || more.length > 0
       const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...more] : []
       const startIds = frame.hello.startIds ?? (traits.length === 0 ? undefined : [])
@@ -320,7 +323,8 @@ function readHello(bytes: Uint8Array): Hello {
     ...(fields.boolean() && { isEphemeral: true }),
     ...(fields.boolean() && { staysLearner: true }),
     ...(fields.next() === true && { takesRecentLog: true }),
-    ...addressIn(fields.next())
+    ...addressIn(fields.next()),
+    ...(fields.next() === true && { reportsBackup: true })
   }
 }
 

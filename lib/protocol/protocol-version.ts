@@ -9,9 +9,8 @@ export type VersionRange = readonly [number, number]
  * - 2: questions between members have their own frame.
  * - 3: leaders promote and demote members automatically.
  * - 4: replies say that a node is stopping, and every node without a cluster reports to all others.
- * - 5: members ask their leader about the continuous backup, and probe the listed nodes that have no cluster.
  */
-export const protocolRange: VersionRange = [1, 5]
+export const protocolRange: VersionRange = [1, 4]
 
 /** Largest version number: it fits in 16 bits. */
 export const versionMax = 65_535
