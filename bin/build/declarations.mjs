@@ -16,7 +16,12 @@ export function pruneDeclarations(directory) {
       if (existsSync(imported)) reachable.add(imported)
     }
     // Typed arrays have no type parameter before TypeScript 5.7.
-    writeFileSync(file, text.replaceAll(/(\w+Array)<ArrayBuffer(?:Like)?>/g, '$1'))
+    const portable = text.replaceAll(/(\w+Array)<ArrayBuffer(?:Like)?>/g, '$1')
+    // The compiler indents by four spaces, which are a twelfth of these files.
+    writeFileSync(
+      file,
+      portable.replaceAll(/^(?: {4})+/gm, indent => '\t'.repeat(indent.length / 4))
+    )
   }
   removeOthers(directory, reachable)
 }

@@ -90,13 +90,14 @@ const require = process.getBuiltinModule("node:module").createRequire(importMeta
 ${globals}${text}`
 }
 
-/** Removes comments and indentation. Names stay, so that stack traces and profiles are readable. */
+/** Removes comments and indentation, and shortens the syntax. Names stay, so that stack traces and profiles are readable. */
 async function asCommonJs(text, globals) {
   const { code } = await transform(text, {
     format: 'cjs',
     platform: 'node',
     target: 'node20.19',
     minifyWhitespace: true,
+    minifySyntax: true,
     lineLimit: 120,
     legalComments: 'none'
   })

@@ -96,7 +96,10 @@ export class RunningMachine {
   }
 }
 
-/** @param users - Those that may call the machine; null: everybody. */
+/**
+ * @param users - Those that may call the machine; null: everybody.
+ * @internal
+ */
 export function machineFactory(
   running: RunningMachine,
   options: Pick<ServerOptions, 'memoryBytes'>,

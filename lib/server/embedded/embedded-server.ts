@@ -16,7 +16,8 @@ import { formatAddress } from '../options/address.ts'
 import { formatDuration } from '../options/durations.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { startErrorOf } from '../options/start-error.ts'
-import type { NodeServer, ServerEvents } from '../server.ts'
+import type { NodeServer } from '../server.ts'
+import type { ServerEvents } from '../server-events.ts'
 import { endServer } from './end-server.ts'
 import { asProperty } from './read-options.ts'
 import { explainReadiness, type WaitReport } from './wait-report.ts'
@@ -37,7 +38,10 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A node in this thread or in another one. */
+/**
+ * A node in this thread or in another one.
+ * @internal
+ */
 export interface ControlledServer extends Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'> {
   /** Only for a node in another thread, whose `status` blocks this one. */
   askReadiness?(): Promise<Readiness>
@@ -177,7 +181,11 @@ export class EmbeddedServer implements AsyncDisposable {
   }
 }
 
-/** Starts the node. @throws UsageError for an address or a directory that cannot be used, OpenError */
+/**
+ * Starts the node.
+ * @throws UsageError for an address or a directory that cannot be used, OpenError
+ * @internal
+ */
 export async function startEmbedded(server: ControlledServer, options: ServerOptions, wait: WaitReport): Promise<void> {
   wait.follow(() => readinessOf(server))
   try {
