@@ -70,7 +70,7 @@ t.test('a write over HTTP is an event of the node that was asked', async t => {
     )
   )
   t.teardown(() => Promise.all(stores.map(store => store.stop())))
-  await Promise.all(stores.map(({ db }) => db.ready()))
+  await Promise.all(stores.map(store => store.ready()))
   for (const [id, address] of Object.entries(cluster)) {
     t.equal((await fetch(`http://${address}/v1/kv/${id}/x`, { method: 'PUT', body: '1' })).status, 200)
   }
