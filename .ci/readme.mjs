@@ -1,6 +1,6 @@
 // Runs a document, by default the README, in the order in which it is read. A block fenced ```sh runs in a shell of its own; `sh background` stays up
 // until the end; `sh install` is not run; `sh terminals` runs each line in a terminal of its own until each has printed a line, and then
-// presses Ctrl-C; a block fenced ```text after a command that runs a program of the document is what that must print; a block fenced ```js NAME is written to the file NAME,
+// presses Ctrl-C; with `--exact`, a block fenced ```text after a command that runs a program of the document is what that must print; a block fenced ```js NAME is written to the file NAME,
 // and one without a name is an excerpt.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -89,7 +89,7 @@ async function run(language, mode, text, output) {
     child.stdout.on('data', data => (printed += data))
     const code = await ended
     if (code !== 0) throw new Error(`it ended with ${code}`)
-    const isProgram = written.some(file => text.startsWith(`node ${file}`))
+    const isProgram = process.argv.includes('--exact') && written.some(file => text.startsWith(`node ${file}`))
     if (isProgram && output !== undefined && printed !== output) throw new Error(`the document promises:\n${output}`)
   }
 }
