@@ -24,6 +24,8 @@ export interface PastRevision {
 
 /** After this time without a message, a node reports the revision that a read of the history has reached. */
 const progressMs = 100
+/** Without messages, `revision` is at most this old, so that a stored session needs little history before it. */
+const revisionMsMax = 5_000
 const catchUpMsMax = 5_000
 /** An instance of an earlier release is assumed to run for this long after its last message. */
 const earlierReleaseMs = 30_000
@@ -51,7 +53,7 @@ export class MessageChannel {
   /** Starts the watch unless it is running. Resolves when it has begun or failed. */
   async open(): Promise<void> {
     if (this.#watch === null) {
-      this.#watch = this.#store.watch()
+      this.#watch = this.#store.watch({ progress: revisionMsMax })
       void this.#follow(this.#watch)
     }
     await this.#watch.ready().catch(() => {})

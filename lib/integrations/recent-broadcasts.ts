@@ -39,6 +39,17 @@ interface RecentBroadcast {
   revision: number | null
 }
 
+/** What identifies a broadcast in an offset. */
+type BroadcastId = Pick<RecentBroadcast, 'origin' | 'sequence' | 'revision'>
+
+/** What an instance knows about the broadcasts for some rooms, between two revisions. */
+export interface KnownSpan {
+  readonly after: number
+  readonly upTo: number
+  /** The last of these broadcasts; null if there was none. */
+  readonly last: BroadcastId | null
+}
+
 const eventPacketType = 2
 
 /** Whether Socket.IO appends an offset to the packet, and replays it to clients that have missed it. */
@@ -82,6 +93,16 @@ export class RecentBroadcasts {
     this.#horizon ??= revision
   }
 
+  /** @param upTo - `receive` has been called for all messages up to this revision. */
+  spanFor(rooms: readonly string[], upTo: number): KnownSpan {
+    const joined = new Set(rooms)
+    const found = this.#broadcasts.findLast(({ data, revision }) => revision !== null && reaches(data, joined))
+    if (found === undefined) return { after: this.#completeAfter, upTo, last: null }
+    const { origin, sequence, revision } = found
+    const last = { origin, sequence, revision: Math.min(revision!, Number.MAX_SAFE_INTEGER) }
+    return { after: this.#completeAfter, upTo, last }
+  }
+
   /** Adds a broadcast of this instance. Unless it is local, `confirm` must follow. */
   addOwn(data: BroadcastData, sequence: number, isLocal: boolean): void {
     this.#prune()
@@ -121,7 +142,6 @@ export class RecentBroadcasts {
     } while (offset.revision < this.#completeAfter)
 
     const joined = new Set(rooms)
-    const isJoined = (room: string): boolean => joined.has(room)
     const packets: unknown[][] = []
     let { revision } = offset
     const sequences = new Map(offset.sequences)
@@ -131,10 +151,8 @@ export class RecentBroadcasts {
       if (!isMissed(broadcast, offset)) continue
       if (broadcast.isEarly) sequences.set(this.#origin, broadcast.sequence)
       else revision = broadcast.revision!
-      const { packet, opts } = broadcast.data
-      if ((opts.rooms.length === 0 || opts.rooms.some(isJoined)) && !opts.except.some(isJoined)) {
-        packets.push([...packet.data, formatOffset(revision, sequences)])
-      }
+      const { data } = broadcast
+      if (reaches(data, joined)) packets.push([...data.packet.data, formatOffset(revision, sequences)])
     }
     return packets
   }
@@ -178,7 +196,21 @@ function fromLog({ origin, sequence = 0 }: PublishedMessage, data: BroadcastData
   return { data, origin, sequence, keptAt: performance.now(), isEarly: false, revision }
 }
 
-function isMissed({ origin, sequence, revision }: RecentBroadcast, offset: RecoveryOffset): boolean {
+/**
+ * Moves an offset to the end of a span, if the client has all broadcasts of that span; null if it may not. A client
+ * gets broadcasts in order, so the last one decides.
+ */
+export function offsetAfter({ after, upTo, last }: KnownSpan, offset: RecoveryOffset): RecoveryOffset | null {
+  const hasAll = offset.revision >= after && (last === null || !isMissed(last, offset))
+  return hasAll && upTo > offset.revision ? { ...offset, revision: upTo } : null
+}
+
+function reaches({ opts: { rooms, except } }: BroadcastData, joined: ReadonlySet<string>): boolean {
+  const isJoined = (room: string): boolean => joined.has(room)
+  return (rooms.length === 0 || rooms.some(isJoined)) && !except.some(isJoined)
+}
+
+function isMissed({ origin, sequence, revision }: BroadcastId, offset: RecoveryOffset): boolean {
   const received = origin === undefined ? undefined : offset.sequences.get(origin)
   if (received !== undefined && sequence <= received) return false
   // A broadcast that stayed on this instance was meant only for the clients of this instance.

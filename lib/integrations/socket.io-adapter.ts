@@ -12,7 +12,14 @@ import { leaseTtl } from './lease-ttl.ts'
 import type { MessageChannel, MessageListener } from './message-channel.ts'
 import type { PublishedMessage } from './message-parts.ts'
 import { portableCopy } from './portable-copy.ts'
-import { type BroadcastData, type ClientPacket, isRecoverable, RecentBroadcasts } from './recent-broadcasts.ts'
+import {
+  type BroadcastData,
+  type ClientPacket,
+  isRecoverable,
+  type KnownSpan,
+  offsetAfter,
+  RecentBroadcasts
+} from './recent-broadcasts.ts'
 import { formatOffset, parseOffset } from './recovery-offset.ts'
 import { Peers } from './socket.io-peers.ts'
 import { decodeFrames, encodeFrames, type SocketServer } from './socket.io-server.ts'
@@ -25,6 +32,8 @@ export interface StoredSession {
   readonly after: number
   /** Earlier releases do not store it. */
   readonly namespace?: string
+  /** Spares the history between the client's last event and its disconnection. Releases before 0.3.0 omit it. */
+  readonly span?: KnownSpan
 }
 
 /** What the adapters of all namespaces share. */
@@ -240,7 +249,8 @@ export function defineAdapter(
       const store = async (): Promise<void> => {
         const after = this.#recent?.horizon ?? null
         if (after === null) throw new Error('this instance has not reached the cluster yet')
-        const stored = { session: { ...session, data: portableCopy(session.data) }, after, namespace: this.#name }
+        const span = this.#recent!.spanFor(session.rooms, channel.revision ?? 0)
+        const stored = { session: { ...session, data: portableCopy(session.data) }, after, namespace: this.#name, span }
         await sessions.put(session.pid, stored, { ttl: leaseTtl(this.#recoveryMs) })
       }
       this.#track(store().catch(error => warnings.warn('Socket.IO cannot store the session of a client', error)))
@@ -366,12 +376,15 @@ export function defineAdapter(
       if (offset === null || !/^[\w-]{1,64}$/.test(pid)) return null
       const { previous } = await sessions.delete(pid, { previous: true })
       if (previous == null) return null
-      const { session, after, namespace } = previous.value
+      const { session, after, namespace, span } = previous.value
       // A recovered socket skips the middlewares, so a session must not open another namespace.
       if (namespace !== undefined && (namespace !== this.#name || offset.sequences.size === 0)) return null
       await channel.catchUp(this.#name)
-      const revision = Math.max(offset.revision, after)
-      const missedPackets = await this.#recent?.missedPackets(session.rooms, { ...offset, revision })
+      const from = { ...offset, revision: Math.max(offset.revision, after) }
+      let missedPackets = await this.#recent?.missedPackets(session.rooms, from)
+      // The last event of a client in a quiet room may be older than the history of members that have just joined.
+      const later = missedPackets === null && span !== undefined ? offsetAfter(span, from) : null
+      if (later !== null) missedPackets = await this.#recent?.missedPackets(session.rooms, later)
       return missedPackets == null ? null : { ...session, missedPackets }
     }
 

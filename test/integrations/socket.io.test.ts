@@ -293,3 +293,33 @@ t.test('idle instances stop their heartbeats, and still introduce themselves to 
   // The key of the namespace gets a lease with the last message.
   t.equal(await leaseCount(), before, 'a closed adapter has revoked its lease')
 })
+
+t.test('a client needs no history from before its disconnection, unless it has missed an event there', async t => {
+  const deployment = await Deployment.start(t)
+  const options = { connectionStateRecovery: {} }
+  const [db] = deployment.clients
+  const old = await deployment.add(options)
+  const [current, behind] = [await deployment.visit(old), await deployment.visit(old)]
+  const first = Promise.all([current.next('news'), behind.next('news')])
+  old.io.emit('news', 1)
+  await first
+  // This event is lost on its way to the client.
+  behind.client.io.engine.removeAllListeners('data')
+  behind.socket.emit('news', 'lost')
+  await until(
+    'the event is stored',
+    async () => (await db!.get('socket.io/messages//'))?.value.includes('lost') ?? false
+  )
+  // A node serves watches from a buffer of 8 MiB, even after a compaction.
+  for (let count = 0; count < 10; count++) await db!.put('unrelated', 'x'.repeat(1_000_000))
+  await db!.cluster.compact((await db!.put('unrelated', 'd')).revision)
+
+  const next = await deployment.add(options)
+  await untilAcquainted([old, next])
+  for (const visitor of [current, behind]) await deployment.drop(visitor)
+  next.io.emit('news', 2)
+  t.equal(await current.reconnect(next), true)
+  await until('the second event', () => current.received('news').length > 1)
+  t.same(current.received('news'), [1, 2])
+  t.equal(await behind.reconnect(next), false)
+})
