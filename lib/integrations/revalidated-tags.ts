@@ -66,6 +66,8 @@ export class RevalidatedTags {
   #isFollowing = false
   #isReported = false
   #currentUntil = 0
+  /** A revision that a linearizable read has returned, and how long it counts as the present. */
+  #confirmed = { revision: 0, until: 0 }
   #onFirstOutcome = (): void => {}
 
   constructor(open: () => AnyStore | Promise<AnyStore>, prefix: string, apply: ApplyTag) {
@@ -151,6 +153,20 @@ export class RevalidatedTags {
     this.#apply(tag, durations, pastAt)
   }
 
+  /**
+   * Whether a batch of the watch shows the present. After a silence it may not: it can have waited in a buffer while
+   * this process was paused. The watch must then reach a revision that the cluster has confirmed since.
+   */
+  async #isRecent(store: Store<StoredTag | null>, revision: number): Promise<boolean> {
+    const now = performance.now()
+    if (!this.#hasSynced || now < this.#currentUntil) return true
+    if (now >= this.#confirmed.until) {
+      const read = await store.read(pathTagPrefix, { timeout: silenceMsMax }).catch(() => null)
+      if (read !== null) this.#confirmed = { revision: read.revision, until: now + silenceMsMax }
+    }
+    return performance.now() < this.#confirmed.until && revision >= this.#confirmed.revision
+  }
+
   /** Returns when the watch has ended. A later call of `isCurrent` begins another one, unless the client is closed. */
   async #follow(): Promise<void> {
     this.#isFollowing = true
@@ -162,7 +178,7 @@ export class RevalidatedTags {
         for (const { entry } of batch.changes) this.#learn(entry.key, entry.modRevision, entry.value)
         isComplete ||= batch.synced === true
         this.#isReported = false
-        if (!isComplete) continue
+        if (!isComplete || !(await this.#isRecent(store, batch.revision))) continue
         this.#currentUntil = performance.now() + silenceMsMax
         this.#hasSynced = true
         this.#onFirstOutcome()
