@@ -224,7 +224,8 @@ export class ClusterChecker {
     const { base } = node.log!
     // The node has received another state. Its next run opens that state and is checked then.
     if (base.index > record.base && base.state === record.state) this.#checkBase(record, base)
-    this.configurations.check(record)
+    // The recent log that comes with a state is written for the next run. The core of this one takes no more input.
+    if (!node.node!.stateSources.isInstalling) this.configurations.check(record)
     if (status.term < record.term)
       throw new Violation('IS6', `${node.id}: its term decreased from ${record.term} to ${status.term}`)
     record.term = status.term
