@@ -9,6 +9,7 @@ import type * as Package from 'stretto'
 import { runProgram } from '../../bin/program.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
+import { day } from '../helpers/daily.ts'
 
 /**
  * Released commits, oldest first: what was written for them or stored by them keeps working.
@@ -27,7 +28,6 @@ const released = [
   '0e02a7e08dbd33f38bb729f28e12577dc4325001'
 ]
 
-const dayMs = 86_400_000
 const { RELEASES: chosen } = process.env
 
 /**
@@ -36,7 +36,7 @@ const { RELEASES: chosen } = process.env
  */
 export const releases = released.filter((release, at) =>
   chosen === undefined
-    ? at === Math.floor(Date.now() / dayMs) % released.length
+    ? at === day % released.length
     : chosen === 'all' || chosen.split(',').some(start => release.startsWith(start))
 )
 
