@@ -1,4 +1,4 @@
-// What changes from day to day in a run of the tests: seeds, and whose turn it is. `DAY=N` repeats the choices of a day.
+// What changes daily in a run of the tests: seeds, and whose turn it is. `DAY=N` repeats the choices of a day.
 
 const dayMs = 86_400_000
 const { DAY: chosen } = process.env
