@@ -39,6 +39,18 @@ void t.test('if the leader is unreachable, a follower forwards the writes', asyn
   await rig.settled(db.close())
 })
 
+void t.test('silent addresses do not keep the client from the one that answers', async t => {
+  const gone = Array.from({ length: 8 }, (_, at) => `127.0.0.1:${7011 + at}`)
+  for (let run = 0; run < 5; run++) {
+    const rig = new ClientHarness(1)
+    for (const address of gone) rig.network.silent.add(address)
+    const db = rig.client({}, gone.toSpliced(2 * run, 0, rig.node('n1').address))
+    await rig.settled(db.put('k', 'v'))
+    t.ok(rig.time.now < 1_500, `${rig.time.now} ms`)
+    await rig.settled(db.close())
+  }
+})
+
 void t.test('when the leader crashes, the warm connection takes over at once', async t => {
   const rig = new ClientHarness()
   const db = await rig.readyClient()

@@ -15,9 +15,11 @@ import { StrettoError } from '../../base/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
 import { backOffMsMax, backOffMsMin, type Endpoint, type Endpoints } from './endpoints.ts'
 
-/** If a dial gets no welcome within this time, the client dials the next endpoint in parallel. */
+/**
+ * If a dial gets no welcome within this time, the client dials the next endpoint in parallel. It goes on until one
+ * answers, because a deploy can leave any number of addresses that are silent for the whole timeout.
+ */
 const hedgeMs = 150
-const dialsMax = 3
 /** A connection without a welcome within this time is closed. */
 const welcomeTimeoutMs = 3000
 /**
@@ -377,7 +379,6 @@ export class Connections implements ConnectionOwner {
     let newest = -Infinity
     for (const dial of this.#dials) newest = Math.max(newest, dial.dialledAt)
     if (this.#dials.size > 0 && now < newest + hedgeMs) return newest + hedgeMs
-    if (this.#dials.size >= dialsMax) return never
     const at = this.#dialBest(now)
     return this.#dials.size > 0 ? Math.min(at, now + hedgeMs) : at
   }
