@@ -1,6 +1,8 @@
 // Snapshots in whole clusters: over slow and broken links, with crashes at each step, and without endless repetition.
 import { t } from 'tap'
+import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
+import { incrementsOf } from '../helpers/machine/increment-proposals.ts'
 import {
   comesToRest,
   earlyCompaction,
@@ -9,6 +11,7 @@ import {
   type LoadedCluster,
   underLoad
 } from '../helpers/sim/cluster-under-load.ts'
+import { configurationOf, Scenario } from '../helpers/sim/scenario.ts'
 
 /** Stops a node until its leader has compacted entries that it lacks. */
 async function leaveBehind({ cluster }: LoadedCluster, node: SimNode): Promise<void> {
@@ -26,6 +29,28 @@ t.test('a node that lacks compacted entries installs one snapshot, under load', 
   await comesToRest(t, harness)
   t.equal(follower.snapshots, 1, 'a single snapshot')
   t.equal(follower.log!.base.state, 2)
+})
+
+t.test('a change of members that arrives in the recent log of a snapshot takes effect in the next run', async t => {
+  const scene = new Scenario({ seed: 1, nodes: 4, machine: keyValueMachines })
+  const leader = await scene.elect()
+  const [lost, learner, fourth] = scene.others(leader) as [SimNode, SimNode, SimNode]
+  scene.boundLogs(2_048)
+  for (let at = 1; at <= 40; at++) await scene.write(leader, incrementsOf(['a', `k${at}`], at))
+  await scene.pass(1_000)
+  scene.boundLogs(1_048_576)
+  lost.crash('killed')
+  lost.disk.states.clear()
+  await scene.change(leader, [leader, lost, fourth], [learner])
+  await scene.pass(1_000)
+  scene.hold(({ to, message }) => to === lost.key && message.kind === 'append' && message.blocks.length > 0)
+  lost.start()
+  t.ok(await scene.cluster.runAsync(10_000, () => lost.node?.stateSources.isInstalling === true))
+  t.equal(lost.log!.tail.index, leader.log!.tail.index, 'the log has the change')
+  t.not(configurationOf(lost), configurationOf(leader), 'and the checks accept that the ended run lacks it')
+  scene.letAllPass()
+  await scene.awaitConvergence()
+  t.equal(configurationOf(lost), configurationOf(leader))
 })
 
 t.test('a node that crashes while it installs a snapshot catches up in the end', async t => {
