@@ -16,7 +16,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../bin/support/local-cluster.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { connect } from '../lib/client/client.ts'
-import type { NodeStatus } from '../lib/server/http/status.ts'
+import type { NodeStatus } from '../lib/node/status.ts'
 import { activityOf } from './host.ts'
 import { rounded } from './measure.ts'
 

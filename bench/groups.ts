@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../bin/support/local-cluster.ts'
 import { connect } from '../lib/client/client.ts'
-import { startStore } from '../lib/server/embed.ts'
+import { startStore } from '../lib/embedded/embed.ts'
 import { killAll } from './processes.ts'
 
 const replicas = 3

@@ -6,9 +6,9 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCode } from '../bin/support/exit-code.ts'
 import { freePorts, LocalCluster } from '../bin/support/local-cluster.ts'
+import { makeCertificates } from '../lib/network/tls/directory.ts'
 import { ownHosts } from '../lib/network/tls/files.ts'
-import { makeCertificates } from '../lib/network/tls/folder.ts'
-import type { NodeStatus } from '../lib/server/http/status.ts'
+import type { NodeStatus } from '../lib/node/status.ts'
 
 export class TestCluster extends LocalCluster {
   readonly nodes: ReadonlyMap<string, string>

@@ -1,14 +1,14 @@
 // `stretto certs`: creates a CA, and certificates for nodes and clients.
 import type { Command } from 'commander'
 import { UsageError } from '../lib/base/usage-error.ts'
+import type { StoredCertificate } from '../lib/network/tls/directory.ts'
 import { ownHosts } from '../lib/network/tls/files.ts'
-import type { StoredCertificate } from '../lib/network/tls/folder.ts'
 import { anyNode } from '../lib/network/tls/identity.ts'
-import { parseAddress } from '../lib/server/options/address.ts'
-import { parseCluster } from '../lib/server/options/cluster-options.ts'
-import { domainOf, isInDns, parseDnsCluster } from '../lib/server/options/dns-cluster.ts'
-import { listOf } from '../lib/server/options/option-value.ts'
-import { readHostName } from '../lib/server/options/options.ts'
+import { parseAddress } from '../lib/options/address.ts'
+import { parseCluster } from '../lib/options/cluster-options.ts'
+import { domainOf, isInDns, parseDnsCluster } from '../lib/options/dns-cluster.ts'
+import { listOf } from '../lib/options/option-value.ts'
+import { readHostName } from '../lib/options/options.ts'
 import { parseWholeNumber } from './support/client-options.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from './support/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from './support/print.ts'
@@ -54,7 +54,7 @@ async function runCerts(options: CertsOptions, command: Command): Promise<void> 
   const more = listOf(options.allowHost).map(readHostName)
   const isGiven = (name: string): boolean => command.getOptionValueSource(name) !== 'default'
   const { renew = false } = options
-  const { issuedIn, makeCertificates } = await import('../lib/network/tls/folder.ts')
+  const { issuedIn, makeCertificates } = await import('../lib/network/tls/directory.ts')
   const issued = await runOffline(() => issuedIn(options.dir))
   const nodes = new Map<string, readonly string[]>()
   const clients = new Set(isGiven('client') || !renew ? listOf(options.client) : [])

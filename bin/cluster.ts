@@ -191,7 +191,7 @@ async function refuseTaken(port: number): Promise<void> {
 
 /** Creates the certificates that are missing, and all of them once one has expired. */
 async function makeLocalCertificates(folder: string, ids: readonly string[]): Promise<void> {
-  const { makeCertificates } = await import('../lib/network/tls/folder.ts')
+  const { makeCertificates } = await import('../lib/network/tls/directory.ts')
   const orders = { nodes: new Map(ids.map(id => [id, ownHosts])), clients: [clientName], days: 365 }
   const made = await makeCertificates(folder, { ...orders, renew: false })
   if (made.some(({ expires }) => Date.parse(expires) < Date.now()))

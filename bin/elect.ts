@@ -1,7 +1,7 @@
 // `stretto elect NAME [VALUE]`: campaigns and leads until interrupted; without a value, watches the leader.
 import type { Command } from 'commander'
 import type { Client, Leader } from '../lib/client/client.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { addClientOptions, useClient } from './support/client-options.ts'
 import { acquireOptionsOf, addHoldingOptions, type HoldingOptions, holdUntilInterrupted } from './support/hold-lock.ts'
 import { formatBytes, formatText, printResult } from './support/print.ts'

@@ -1,8 +1,8 @@
 // `stretto export`: prints keys and values as JSON lines, all at one revision, for `stretto import`.
 import type { Command } from 'commander'
 import { endOfPrefix } from '../lib/client/encoding.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCodeOf } from './support/exit-code.ts'
 import { addKeyOption, type KeyOptions, keyOf } from './support/key-options.ts'

@@ -1,10 +1,10 @@
 // `stretto get KEY...`: reads keys, or a range of keys, at one revision.
 import { type Command, Option } from 'commander'
+import { formatDuration, parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client, Key } from '../lib/client/client.ts'
+import { jsonOfEntry, type PlainEntry } from '../lib/node/json-entry.ts'
 import { type Consistency, consistencies } from '../lib/protocol/client.ts'
-import { jsonOfEntry, type PlainEntry } from '../lib/server/json-entry.ts'
-import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { folderHint, type ReadTerms } from './support/folder-hint.ts'
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf, refuseMissing } from './support/key-options.ts'

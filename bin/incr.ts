@@ -1,6 +1,6 @@
 // `stretto incr KEY`: increments a counter exactly once.
 import type { Command } from 'commander'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { addKeyOption, type KeyOptions, keyOf } from './support/key-options.ts'
 import { formatBytes, outputOf, printResult } from './support/print.ts'

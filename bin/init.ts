@@ -1,11 +1,11 @@
 // `stretto init`: creates the cluster of nodes that wait for this command, or for addresses that are gone for good.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
+import { parseDuration } from '../lib/base/duration-text.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { errorText } from '../lib/base/usage-error.ts'
 import { goneAfterMs } from '../lib/network/bootstrap-contacts.ts'
-import type { NodeStatus } from '../lib/server/http/status.ts'
-import { parseDuration } from '../lib/server/options/durations.ts'
+import type { NodeStatus } from '../lib/node/status.ts'
 import { addClientOptions, type ClientOptions } from './support/client-options.ts'
 import { readLogin } from './support/login-options.ts'
 import { NodeHttp } from './support/node-http.ts'

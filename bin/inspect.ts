@@ -1,7 +1,7 @@
 // `stretto inspect DIR`: shows the content of a stopped node's data directory and checks all of it for corruption.
 import type { Command } from 'commander'
+import { formatSize } from '../lib/base/size-text.ts'
 import type { Inspection } from '../lib/offline/inspect.ts'
-import { formatSize } from '../lib/server/options/sizes.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from './support/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from './support/print.ts'

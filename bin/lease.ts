@@ -1,11 +1,11 @@
 // `stretto lease ...`: grants, renews, revokes and lists leases.
 import type { Command } from 'commander'
+import { formatDuration, parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client, LeaseInfo } from '../lib/client/client.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { ttlMsMax } from '../lib/protocol/kv/commands.ts'
 import type { LeaseId } from '../lib/protocol/kv/fields.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
-import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
 import { type Action, type Actions, addActions } from './support/actions.ts'
 import { type ClientOptions, parseLeaseId } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'

@@ -1,8 +1,8 @@
 // `stretto lock NAME [-- COMMAND...]`: holds a lock while a command runs, or until interrupted.
 import type { Command } from 'commander'
+import { parseDuration } from '../lib/base/duration-text.ts'
 import type { Lock } from '../lib/client/client.ts'
 import { ttlMsMax } from '../lib/protocol/kv/commands.ts'
-import { parseDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, useClient } from './support/client-options.ts'
 import { CommandGroup, stopGraceMs } from './support/command-group.ts'
 import { CommandError } from './support/exit-code.ts'

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import type { Client, Key } from '../lib/client/client.ts'
 import { listFolder, type TreeItem } from '../lib/client/read/key-tree.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { addClientOptions, type ClientOptions, useClient } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { folderPrefix } from './support/key-options.ts'

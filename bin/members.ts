@@ -1,8 +1,8 @@
 // `stretto members ...`: lists the members of a cluster and changes them.
 import { Argument, type Command } from 'commander'
+import { formatDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { MemberStatus } from '../lib/client/client.ts'
-import { formatDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, useClient } from './support/client-options.ts'
 import {
   addChangeOptions,

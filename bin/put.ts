@@ -1,10 +1,10 @@
 // `stretto put KEY VALUE`: writes a key.
 import type { Command } from 'commander'
+import { parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { ttlMsMax } from '../lib/protocol/kv/commands.ts'
 import { valueBytesMax } from '../lib/protocol/kv/fields.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
-import { parseDuration } from '../lib/server/options/durations.ts'
 import {
   addClientOptions,
   type ClientOptions,

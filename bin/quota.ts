@@ -1,9 +1,9 @@
 // `stretto quota ...`: sets, lists and deletes limits for the keys below a prefix.
 import type { Command } from 'commander'
+import { formatSize, parseSize } from '../lib/base/size-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { QuotaInfo } from '../lib/client/client.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
-import { formatSize, parseSize } from '../lib/server/options/sizes.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { type Actions, addActions, printDone } from './support/actions.ts'
 import { type ClientOptions, parseWholeNumber } from './support/client-options.ts'
 import { addKeyOption, type KeyOptions, keyOf } from './support/key-options.ts'

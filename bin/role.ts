@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { AccessKind, PermissionInfo, PermissionKeys, RoleInfo } from '../lib/client/client.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { type Actions, addActions, printDone } from './support/actions.ts'
 import { type ClientOptions } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'

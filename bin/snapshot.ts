@@ -5,16 +5,16 @@ import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
+import type { CopiedRange } from '../lib/backup/restore/restorable-ranges.ts'
+import type { RestoredMoment } from '../lib/backup/restore/restore-cluster.ts'
+import { parseDuration } from '../lib/base/duration-text.ts'
 import { toPromise } from '../lib/base/process/to-promise.ts'
+import { formatSize } from '../lib/base/size-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
-import type { CopiedRange } from '../lib/offline/copy-ranges.ts'
 import type { NewCluster } from '../lib/offline/new-cluster.ts'
-import type { RestoredMoment } from '../lib/offline/restore-copy.ts'
-import { isStoreUrl, openObjectStore } from '../lib/server/options/backup-url.ts'
-import { parseDuration } from '../lib/server/options/durations.ts'
-import { readServerOptions } from '../lib/server/options/options.ts'
-import { readPath } from '../lib/server/options/paths.ts'
-import { formatSize } from '../lib/server/options/sizes.ts'
+import { isStoreUrl, openObjectStore } from '../lib/options/backup-url.ts'
+import { readServerOptions } from '../lib/options/options.ts'
+import { readPath } from '../lib/options/paths.ts'
 import { syncFolder } from '../lib/storage/log/directory.ts'
 import { defaultEndpoints } from './support/client-options.ts'
 import { downloadBackup } from './support/download-backup.ts'
@@ -109,7 +109,7 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
 async function withFile<T>(file: string, use: (file: string) => Promise<T>): Promise<T> {
   const isInput = file === standardStream || file === '/dev/stdin'
   if (!isInput && !(await isPipe(file))) return await use(file)
-  const { withTemporaryFolder } = await import('../lib/offline/temporary-folder.ts')
+  const { withTemporaryFolder } = await import('../lib/offline/temporary-directory.ts')
   return withTemporaryFolder(async folder => {
     const copy = join(folder, 'backup')
     await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(copy, { mode: 0o600 }))
@@ -178,7 +178,7 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
     throw new UsageError('--at needs the URL of a continuous backup: a backup file contains only one state')
   const restored: NewCluster & { readonly restored?: RestoredMoment } = await runOffline(async () => {
     if (!isStoreUrl(file)) return withFile(file, copy => restoreBackup({ file: copy, ...target }))
-    const { restoreCopy } = await import('../lib/offline/restore-copy.ts')
+    const { restoreCopy } = await import('../lib/backup/restore/restore-cluster.ts')
     const limit = options.at === undefined ? {} : readMoment(options.at)
     return restoreCopy({ store: openObjectStore(file, process.env), limit, progress: restoreProgress(), ...target })
   })
@@ -196,7 +196,7 @@ function momentText({ clusterId, time, index, revision }: RestoredMoment): strin
 }
 
 async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
-  const { verifyCopy } = await import('../lib/offline/verify-copy.ts')
+  const { verifyCopy } = await import('../lib/backup/restore/verify-objects.ts')
   const verified = await runOffline(() => verifyCopy(openObjectStore(url, process.env), restoreProgress()))
   if (outputOf(options) === 'json') return printJson(verified)
   const content =
@@ -210,8 +210,8 @@ async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
 }
 
 async function list(url: string, options: SnapshotOptions): Promise<void> {
-  const { listCopies } = await import('../lib/offline/copy-ranges.ts')
-  const { readLineage } = await import('../lib/storage/backup/lineage.ts')
+  const { listCopies } = await import('../lib/backup/restore/restorable-ranges.ts')
+  const { readLineage } = await import('../lib/backup/objects/lineage.ts')
   const store = openObjectStore(url, process.env)
   const ranges = await runOffline(async () => listCopies(store, await readLineage(store)))
   if (outputOf(options) === 'json') return printJson(ranges)

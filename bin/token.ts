@@ -1,7 +1,7 @@
 // `stretto token ...`: creates, lists and revokes tokens, with which programs log in.
 import type { Command } from 'commander'
+import { formatDuration, parseDuration } from '../lib/base/duration-text.ts'
 import { ttlMsMax } from '../lib/protocol/kv/commands.ts'
-import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
 import { type Actions, addActions, printDone } from './support/actions.ts'
 import { type ClientOptions } from './support/client-options.ts'
 import { outputOf, printJson, printResult, printTable, printValue } from './support/print.ts'

@@ -1,15 +1,15 @@
 // `stretto undo KEY`: puts deleted keys back into the running cluster, from its history or from its continuous backup.
 import type { Command } from 'commander'
+import type { ReadEarlierEntries } from '../lib/backup/restore/past-entries.ts'
+import type { RestoreLimit } from '../lib/backup/restore/restore-plan.ts'
+import { parseDuration } from '../lib/base/duration-text.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
 import { endOfPrefix, type Key } from '../lib/client/encoding.ts'
-import type { ReadEarlierEntries } from '../lib/offline/copied-entries.ts'
-import type { RestoreLimit } from '../lib/offline/restore-plan.ts'
+import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import type { KeyRange } from '../lib/protocol/kv/fields.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
-import { jsonOfBytes } from '../lib/server/json-entry.ts'
-import { parseDuration } from '../lib/server/options/durations.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
@@ -54,8 +54,8 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
     const run = (read: ReadEarlierEntries, revision: number) =>
       putRangeBack(db, read(range), { ...options, ttlMs, revision })
     if (from === undefined) return run(historyOf(db, limit.revision!), limit.revision!)
-    const { openObjectStore } = await import('../lib/server/options/backup-url.ts')
-    const { withCopiedEntries } = await import('../lib/offline/copied-entries.ts')
+    const { openObjectStore } = await import('../lib/options/backup-url.ts')
+    const { withCopiedEntries } = await import('../lib/backup/restore/past-entries.ts')
     const store = openObjectStore(from, process.env)
     await runOffline(() =>
       withCopiedEntries(store, limit, restoreProgress(), (read, { revision }) => run(read, revision))

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { UserInfo } from '../lib/client/client.ts'
-import { checkNewPassword } from '../lib/server/options/pasted-value.ts'
+import { checkNewPassword } from '../lib/options/pasted-value.ts'
 import { type Actions, addActions, printDone } from './support/actions.ts'
 import { type ClientOptions } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'

@@ -1,9 +1,9 @@
 // `stretto wait-ready`: waits until a restarted node serves again and the cluster can do without the next one.
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { differenceText, type NodeStatus } from '../lib/server/http/status.ts'
-import { toleratedFailures } from '../lib/server/membership/change-plan.ts'
-import { formatDuration, parseDuration } from '../lib/server/options/durations.ts'
+import { formatDuration, parseDuration } from '../lib/base/duration-text.ts'
+import { toleratedFailures } from '../lib/cluster/membership/change-plan.ts'
+import { differenceText, type NodeStatus } from '../lib/node/status.ts'
 import { addClientOptions, type ClientOptions } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { readLogin } from './support/login-options.ts'

@@ -6,11 +6,11 @@ import type { Duplex } from 'node:stream'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { RequestMemory } from '../../lib/base/request-memory.ts'
 import type { Client } from '../../lib/client/client.ts'
-import { EtcdApi } from '../../lib/integrations/etcd/etcd-api.ts'
-import { encodeFrame, encodeWindowUpdate, frameFlag, frameType } from '../../lib/integrations/etcd/http2/frames.ts'
-import type { NodeView } from '../../lib/integrations/etcd/node-view.ts'
-import { frameOf } from '../../lib/integrations/etcd/wire/grpc-frames.ts'
-import { putRequest, rangeRequest } from '../../lib/integrations/etcd/wire/messages.ts'
+import { EtcdApi } from '../../lib/etcd/etcd-api.ts'
+import { encodeFrame, encodeWindowUpdate, frameFlag, frameType } from '../../lib/etcd/http2/frames.ts'
+import type { NodeView } from '../../lib/etcd/node-view.ts'
+import { frameOf } from '../../lib/etcd/wire/grpc-frames.ts'
+import { putRequest, rangeRequest } from '../../lib/etcd/wire/messages.ts'
 
 const inFlight = Number(process.argv[2] ?? 16)
 const calls = 200_000

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 
 const calls = 200
 const folder = mkdtempSync(join(tmpdir(), 'stretto-files-'))

@@ -10,7 +10,7 @@ pruneDeclarations('dist/lib')
 
 // The console: a page that the nodes serve.
 const page = await build({
-  entryPoints: { console: 'lib/server/console/main.tsx', style: 'lib/server/console/console.css' },
+  entryPoints: { console: 'lib/console/main.tsx', style: 'lib/console/console.css' },
   outdir: 'dist/console',
   bundle: true,
   platform: 'browser',

@@ -13,17 +13,18 @@ const programEntries = ['bin/stretto', 'bin/sim-worker']
 /** All other files use what these export like global names. */
 const globalFiles = ['base/process/process-globals', 'base/process/installed-package']
 
-/** Modules that a worker thread of the library starts with. `lib/x.ts` becomes `dist/lib/x.js`. */
-const threadEntries = ['lib/server/embedded/thread/node-worker']
+/** The module that the thread of a node starts with. Bundled applications look for it under this path. */
+const threadEntry = { in: 'lib/embedded/thread/node-worker.ts', out: 'lib/server/embedded/thread/node-worker' }
 
 /** @param inserted plugins with files of the build; returns what was bundled */
 export async function buildLibrary(inserted) {
   const { exports, peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
-  const entries = Object.values(exports).flatMap(
-    ({ default: file }) => file?.match(/^\.\/dist\/(lib\/.*)\.js$/)?.[1] ?? []
+  // The declarations of an export lie where its source does. Its code keeps the path under which it was released.
+  const entries = Object.values(exports).flatMap(({ types, default: file }) =>
+    types === undefined ? [] : { in: types.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts'), out: file.slice(7, -3) }
   )
   const { outputFiles, metafile } = await build({
-    entryPoints: [...entries, ...threadEntries, ...programEntries].map(name => `${name}.ts`),
+    entryPoints: [...entries, threadEntry, ...programEntries.map(name => ({ in: `${name}.ts`, out: name }))],
     outbase: '.',
     outdir: 'dist',
     chunkNames: 'lib/[name]-[hash]',
@@ -66,10 +67,10 @@ export async function buildLibrary(inserted) {
       : await asCommonJs(isShared ? withDirectExports(code) : code, declared)
     files.set(name, body)
   }
-  const entryFiles = [...entries, ...threadEntries].map(name => `dist/${name}.js`)
+  const entryFiles = [...entries, threadEntry].map(({ out }) => `dist/${out}.js`)
   for (const [name, code] of packChunks(files, metafile.outputs, entryFiles)) write(name, code)
-  for (const name of entries.filter(name => metafile.outputs[`dist/${name}.js`].exports.includes('default')))
-    writeDefault(`dist/${name}`)
+  for (const entry of entries.filter(({ out }) => metafile.outputs[`dist/${out}.js`].exports.includes('default')))
+    writeDefault(`dist/${entry.out}`, `dist/${entry.in.slice(0, -3)}`)
   return metafile
 }
 
@@ -139,13 +140,13 @@ function withDirectExports(text) {
  * An ES module that imports the default export of a CommonJS module gets all of its exports, so it needs
  * a module of its own.
  */
-function writeDefault(path) {
+function writeDefault(path, typesPath) {
   const exports = createRequire(import.meta.url)(join(process.cwd(), `${path}.js`))
   const names = Object.keys(exports).filter(name => name !== 'default')
   const same = names.find(name => exports[name] === exports.default)
   const [file, asDefault] = [`'./${basename(path)}.js'`, `${same} as default`]
   write(`${path}.mjs`, `export { ${[...names, asDefault].join(', ')} } from ${file}\n`)
-  write(`${path}.d.mts`, `export * from ${file}\nexport { ${asDefault} } from ${file}\n`)
+  write(`${typesPath}.d.mts`, `export * from ${file}\nexport { ${asDefault} } from ${file}\n`)
 }
 
 function write(path, text) {

@@ -4,8 +4,8 @@
 // range because of it.
 import { Command, type Option } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { environmentNameOf, ownVariables, refuseMisspeltVariables } from '../../lib/server/options/environment.ts'
-import { readSwitch } from '../../lib/server/options/switches.ts'
+import { environmentNameOf, ownVariables, refuseMisspeltVariables } from '../../lib/options/environment.ts'
+import { readSwitch } from '../../lib/options/switches.ts'
 import { addClientOptions } from './client-options.ts'
 import { replacedLogin } from './login-options.ts'
 import { outputs } from './print.ts'

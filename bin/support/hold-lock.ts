@@ -1,9 +1,9 @@
 // Shared by `lock` and `elect`: their options, and holding ownership until it is lost or the process is interrupted.
 import type { Command } from 'commander'
+import { parseDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { AcquireOptions, Held } from '../../lib/client/client.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
-import { parseDuration } from '../../lib/server/options/durations.ts'
 import { type ClientOptions } from './client-options.ts'
 import { aborted } from './process-end.ts'
 

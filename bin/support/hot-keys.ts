@@ -1,8 +1,8 @@
 // `stretto status --hot`: the most active clients and the hottest keys of each node.
 
+import { formatSize } from '../../lib/base/size-text.ts'
 import { errorText } from '../../lib/base/usage-error.ts'
 import type { HotKey, HotKeysReport } from '../../lib/server/clients/hot-keys.ts'
-import { formatSize } from '../../lib/server/options/sizes.ts'
 import type { NodeHttp } from './node-http.ts'
 import { type Output, tableText } from './print.ts'
 

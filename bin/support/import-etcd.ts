@@ -2,17 +2,12 @@
 
 import { errorText, systemErrorCode, UsageError } from '../../lib/base/usage-error.ts'
 import { type Client, StrettoError } from '../../lib/client/client.ts'
-import { EtcdCopy } from '../../lib/integrations/etcd/copy/etcd-copy.ts'
-import { GrpcClient, GrpcError, noOutcome } from '../../lib/integrations/etcd/copy/grpc-client.ts'
-import { grpcCode } from '../../lib/integrations/etcd/errors.ts'
-import {
-  authenticateRequest,
-  authenticateResponse,
-  nothing,
-  statusResponse
-} from '../../lib/integrations/etcd/wire/messages.ts'
-import { refuseCredentials } from '../../lib/server/options/address.ts'
-import { readPath } from '../../lib/server/options/paths.ts'
+import { EtcdCopy } from '../../lib/etcd/copy/etcd-copy.ts'
+import { GrpcClient, GrpcError, noOutcome } from '../../lib/etcd/copy/grpc-client.ts'
+import { grpcCode } from '../../lib/etcd/errors.ts'
+import { authenticateRequest, authenticateResponse, nothing, statusResponse } from '../../lib/etcd/wire/messages.ts'
+import { refuseCredentials } from '../../lib/options/address.ts'
+import { readPath } from '../../lib/options/paths.ts'
 import { CommandError, exitCode } from './exit-code.ts'
 import { type Output, printJson, printLine } from './print.ts'
 import { stopOnSignal } from './process-end.ts'

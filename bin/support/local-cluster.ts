@@ -5,7 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { tlsFilesIn } from '../../lib/network/tls/files.ts'
-import { makePeerSecret } from '../../lib/server/options/peer-secret.ts'
+import { makePeerSecret } from '../../lib/options/peer-secret.ts'
 import { launcherFile } from '../launcher.ts'
 import { CommandError, exitCode } from './exit-code.ts'
 

@@ -1,7 +1,7 @@
 // Shared by `members` and `plan`: the options and arguments of a membership change.
 import type { Command } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { formatAddress, parseAddress } from '../../lib/server/options/address.ts'
+import { formatAddress, parseAddress } from '../../lib/options/address.ts'
 import type { ClientOptions } from './client-options.ts'
 
 export interface ChangeOptions extends ClientOptions {

@@ -1,7 +1,8 @@
 // Reads `--at`: a revision, or a time as `date`, logs and databases write it.
 // A string that could mean two moments is refused.
+
+import type { RestoreLimit } from '../../lib/backup/restore/restore-plan.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import type { RestoreLimit } from '../../lib/offline/restore-plan.ts'
 
 const months = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
 const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat']

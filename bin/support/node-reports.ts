@@ -1,7 +1,7 @@
 // Asks nodes for their status: those at the endpoints, and the other members that they name.
 
 import { errorText } from '../../lib/base/usage-error.ts'
-import type { NodeStatus } from '../../lib/server/http/status.ts'
+import type { NodeStatus } from '../../lib/node/status.ts'
 import type { NodeHttp } from './node-http.ts'
 
 export interface NodeStatusReport {

@@ -1,6 +1,6 @@
 // Prints one change of a key: a line for people, JSON, or the value.
 import type { Change } from '../../lib/client/client.ts'
-import { jsonOfEntry } from '../../lib/server/json-entry.ts'
+import { jsonOfEntry } from '../../lib/node/json-entry.ts'
 import { formatBytes, jsonOfPrevious, type Output, printJson, printLine, printValue, styled } from './print.ts'
 
 export function printChange(change: Change<Uint8Array>, revision: number, output: Output, prev: boolean): void {

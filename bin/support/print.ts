@@ -1,10 +1,10 @@
 // Output formats of the commands: tables, JSON lines and plain values.
 import { once } from 'node:events'
 import { styleText } from 'node:util'
-import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../lib/server/json-entry.ts'
-import { formatText } from '../../lib/server/options/pasted-value.ts'
+import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../lib/node/json-entry.ts'
+import { formatText } from '../../lib/options/pasted-value.ts'
 
-export { formatText } from '../../lib/server/options/pasted-value.ts'
+export { formatText } from '../../lib/options/pasted-value.ts'
 
 export const outputs = ['table', 'json', 'value'] as const
 export type Output = (typeof outputs)[number]

@@ -1,8 +1,9 @@
 // Puts earlier entries back into a running cluster, each only if its key is absent, and with the time that it had left.
+
+import type { EarlierEntry } from '../../lib/backup/restore/past-entries.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
 import type { Client } from '../../lib/client/client.ts'
-import { putValue } from '../../lib/integrations/etcd/copy/put-value.ts'
-import type { EarlierEntry } from '../../lib/offline/copied-entries.ts'
+import { putValue } from '../../lib/etcd/copy/put-value.ts'
 import type { LeaseId } from '../../lib/protocol/kv/fields.ts'
 
 /**

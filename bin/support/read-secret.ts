@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { textOf } from '../../lib/base/text.ts'
 import { errorText, systemErrorCode, UsageError } from '../../lib/base/usage-error.ts'
-import { checkEncoding, checkPassword } from '../../lib/server/options/pasted-value.ts'
+import { checkEncoding, checkPassword } from '../../lib/options/pasted-value.ts'
 import { exitCode } from './exit-code.ts'
 import { readInput } from './read-input.ts'
 

@@ -1,5 +1,5 @@
 // Shows how far a long restore has come, on standard error.
-import type { RestoreProgress } from '../../lib/offline/restore-copy.ts'
+import type { RestoreProgress } from '../../lib/backup/restore/restore-cluster.ts'
 
 const lineEveryMs = 3_000
 

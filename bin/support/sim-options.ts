@@ -1,10 +1,10 @@
 // Parses and validates the options of `stretto sim`.
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
+import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { textOf } from '../../lib/base/text.ts'
 import { errorText, UsageError } from '../../lib/base/usage-error.ts'
-import { formatDuration, parseDuration } from '../../lib/server/options/durations.ts'
 import type { FaultClass } from '../../lib/sim/faults/schedule.ts'
 import type { LimitsMode } from '../../lib/sim/node/small-limits.ts'
 import { type Depth, parseFaults, type SeedRange, simulateDefaults } from '../../lib/sim/options.ts'

@@ -1,6 +1,7 @@
 // The command that starts a node whose data directory another command has made.
+
+import { isLoopback, parseAddress } from '../../lib/options/address.ts'
 import type { CommandOwner } from '../../lib/protocol/record.ts'
-import { isLoopback, parseAddress } from '../../lib/server/options/address.ts'
 import { formatText, printLine } from './print.ts'
 
 export interface CreatedMember {

@@ -17,7 +17,7 @@ import {
   writeHead,
   writePacked
 } from '../storage/rows/row-format.ts'
-import { type MachineKind, type StateLocation, stateMachineOf } from './state-folder.ts'
+import { type MachineKind, type StateLocation, stateMachineOf } from './state-directory.ts'
 
 /**
  * The revision of the store jumps by this amount, so that no revision or fencing token is reused that the old cluster

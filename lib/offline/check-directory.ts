@@ -10,7 +10,7 @@ import type { Metadata } from '../storage/log/metadata/format.ts'
 import { checkLog, coverDamage, hasUnusedBlocks, type LogCheck } from './check-log.ts'
 import { checkMetadata, type MetadataCheck } from './check-metadata.ts'
 import { checkState, type StateCheck } from './check-state.ts'
-import { exists, nullIfAbsent, withLock } from './temporary-folder.ts'
+import { exists, nullIfAbsent, withLock } from './temporary-directory.ts'
 
 /** The results of checking each part of a data directory. */
 export interface DirectoryCheck {

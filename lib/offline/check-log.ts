@@ -18,7 +18,7 @@ import {
   Recovery,
   readLatestMembership
 } from '../storage/log/recovery.ts'
-import { asDataFault, exists, linkDatabase } from './temporary-folder.ts'
+import { asDataFault, exists, linkDatabase } from './temporary-directory.ts'
 
 export interface LogCheck {
   readonly files: LevelFiles

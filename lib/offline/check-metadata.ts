@@ -1,9 +1,9 @@
 // Reads both metadata slots of a data directory, without creating or changing them.
 import { join } from 'node:path'
-import { readDamagedFile } from '../storage/leveldb/read-damaged-file.ts'
+import { readDamagedFile } from '../storage/leveldb/read-corrupt-file.ts'
 import type { Metadata } from '../storage/log/metadata/format.ts'
 import { readMetadata, slotBytesMax } from '../storage/log/metadata/format.ts'
-import { nullIfAbsent } from './temporary-folder.ts'
+import { nullIfAbsent } from './temporary-directory.ts'
 
 export interface MetadataCheck {
   /** The metadata that the node would use; null if there is none, or it cannot be read. */

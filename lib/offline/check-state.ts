@@ -23,7 +23,7 @@ import { isTreeFile, type TreeManifest } from '../storage/lsm/manifest.ts'
 import { RangeCursor } from '../storage/lsm/range-cursor.ts'
 import { versionOf } from '../storage/lsm/version.ts'
 import { entryKeyText, headKey, readHead, rowKind, verifyRow } from '../storage/rows/row-format.ts'
-import { asDataFault, linkDatabase, linkTree, nullIfAbsent } from './temporary-folder.ts'
+import { asDataFault, linkDatabase, linkTree, nullIfAbsent } from './temporary-directory.ts'
 
 /** `other`: written by a machine of the application, which alone can read it. */
 export type StateKind = 'empty' | 'key-value' | 'embedded' | 'other'

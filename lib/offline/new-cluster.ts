@@ -27,8 +27,8 @@ import { isAbandoned, removeAbandoned } from './abandoned-files.ts'
 import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
-import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-folder.ts'
-import { withPlace } from './temporary-folder.ts'
+import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
+import { withPlace } from './temporary-directory.ts'
 
 /** A member of the new cluster. */
 export interface InitialMember {

@@ -26,8 +26,8 @@ import {
 import { piecesOf, replayLog } from './replay-log.ts'
 import { forEachBlockBatch, rescueIfNeeded, type TakeBlocks } from './rewrite-log.ts'
 import { isSingleKey, type LostRange, type Salvage, type StateLosses, salvageIfNeeded } from './salvage-state.ts'
-import { stateIn, stateMachineOf } from './state-folder.ts'
-import { asDataFault, exists } from './temporary-folder.ts'
+import { stateIn, stateMachineOf } from './state-directory.ts'
+import { asDataFault, exists } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto recover -o json`. */
 export interface Survivor {

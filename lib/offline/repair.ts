@@ -13,7 +13,7 @@ import { isUnusedLog } from './check-log.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { planRepair, type RepairPlan } from './plan-repair.ts'
 import { rewriteLog } from './rewrite-log.ts'
-import { exists, withLock } from './temporary-folder.ts'
+import { exists, withLock } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto repair -o json`. */
 export interface Repair {

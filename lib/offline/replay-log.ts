@@ -5,7 +5,7 @@ import { KvMachine } from '../state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../state/replicated-machine.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import type { TakeBlocks } from './rewrite-log.ts'
-import type { StateLocation } from './state-folder.ts'
+import type { StateLocation } from './state-directory.ts'
 
 const flushBytes = 33_554_432
 const pieceBytes = 1_048_576

@@ -13,8 +13,8 @@ import { readBackup } from './backup-file.ts'
 import { checkState } from './check-state.ts'
 import { type MemberFacts, membersOf } from './inspect.ts'
 import { createClusterFromState, type InitialMember, type NewCluster, requireEmptyDirectory } from './new-cluster.ts'
-import { restoreState, stateIn, stateMachineOf } from './state-folder.ts'
-import { withTemporaryFolder } from './temporary-folder.ts'
+import { restoreState, stateIn, stateMachineOf } from './state-directory.ts'
+import { withTemporaryFolder } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto snapshot verify -o json`. */
 export interface VerifiedBackup {

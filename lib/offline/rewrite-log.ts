@@ -13,7 +13,7 @@ import type { Metadata } from '../storage/log/metadata/format.ts'
 import { readBlocks, type VerifyBlocks } from '../storage/log/read-blocks.ts'
 import { checkWithLog, type DirectoryCheck } from './check-directory.ts'
 import { type LogCheck, readLog } from './check-log.ts'
-import { exists, linkDatabase } from './temporary-folder.ts'
+import { exists, linkDatabase } from './temporary-directory.ts'
 
 const pageBytesMax = 4_194_304
 

@@ -42,7 +42,7 @@ import {
 import { type RowStore, storedOnce } from '../storage/rows/row-store.ts'
 import type { DirectoryCheck } from './check-directory.ts'
 import { checkRows } from './check-state.ts'
-import { asDataFault, exists } from './temporary-folder.ts'
+import { asDataFault, exists } from './temporary-directory.ts'
 
 /** The entries of a corrupt block. Keys are latin1 text. */
 export interface LostRange {

@@ -4,13 +4,13 @@
 // the leader during a transfer, leaves no lines. While the log is up to date and the node is idle, it waits
 // for activity instead.
 import type { Cancel, Env } from '../base/env.ts'
+import type { PeerState } from '../cluster/build-status.ts'
+import { packageVersion } from '../node/package-version.ts'
 import type { NodeLog } from '../node/run/log.ts'
+import type { Readiness } from '../node/status.ts'
+import type { ServerOptions } from '../options/options.ts'
 import type { Status } from '../raft/interface.ts'
 import type { NodeId } from '../raft/types.ts'
-import type { PeerState } from './http/build-status.ts'
-import type { Readiness } from './http/status.ts'
-import type { ServerOptions } from './options/options.ts'
-import { packageVersion } from './package-version.ts'
 
 export interface HealthLogParts {
   readonly env: Pick<Env, 'now' | 'after'>

@@ -10,9 +10,9 @@ import { nodeDialOptions } from '../network/tls/dial.ts'
 import { anyNode, identityOf } from '../network/tls/identity.ts'
 import { serveTls, type TlsPort } from '../network/tls/port.ts'
 import type { WsNetOptions } from '../network/ws-net.ts'
-import { parseAddress } from './options/address.ts'
-import type { ServerOptions } from './options/options.ts'
-import type { ServerTls } from './options/tls-options.ts'
+import { parseAddress } from '../options/address.ts'
+import type { ServerOptions } from '../options/options.ts'
+import type { ServerTls } from '../options/tls-options.ts'
 
 /**
  * Interval at which the files are read again. Polling works also where they are links that change, as in Kubernetes.

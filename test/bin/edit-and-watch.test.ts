@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts, LocalCluster } from '../../bin/support/local-cluster.ts'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 

@@ -16,8 +16,8 @@ import { CommandError, errorLine, exitCodeOf } from '../../bin/support/exit-code
 import { formatBytes, formatText, hasColour, tableText } from '../../bin/support/print.ts'
 import { type ErrorCode, errorCodes, type Fate, StrettoError } from '../../lib/base/errors.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { environmentNameOf } from '../../lib/server/options/environment.ts'
-import { packageVersion as version } from '../../lib/server/package-version.ts'
+import { packageVersion as version } from '../../lib/node/package-version.ts'
+import { environmentNameOf } from '../../lib/options/environment.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 

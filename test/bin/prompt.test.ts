@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { complete, splitWords } from '../../bin/prompt.ts'
-import { packageVersion } from '../../lib/server/package-version.ts'
+import { packageVersion } from '../../lib/node/package-version.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 
 t.test('a line is split into words as in a shell', async t => {

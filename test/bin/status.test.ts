@@ -1,7 +1,7 @@
 // What `stretto status` says of a node.
 import { t } from 'tap'
 import { stateText } from '../../bin/status.ts'
-import type { NodeStatus } from '../../lib/server/http/status.ts'
+import type { NodeStatus } from '../../lib/node/status.ts'
 
 function textOf(status: Partial<NodeStatus>): string {
   return stateText({ ready: true, reasons: [], space: 'ample', freeBytes: 209_715_200, ...status } as NodeStatus)

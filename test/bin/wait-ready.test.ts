@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import type { NodeStatusReport } from '../../bin/support/node-reports.ts'
 import { obstacleIn } from '../../bin/wait-ready.ts'
-import type { NodeStatus } from '../../lib/server/http/status.ts'
+import type { NodeStatus } from '../../lib/node/status.ts'
 
 /** A letter for each voter n1, n2, ...: `r` is ready, `s` starts, and `d` is down. */
 function reportsOf(states: string): NodeStatusReport[] {

@@ -8,18 +8,18 @@ import { commands } from '../../bin/commands.ts'
 import { createProgram } from '../../bin/program.ts'
 import { exitCode } from '../../bin/support/exit-code.ts'
 import { errorCodes, StrettoError } from '../../lib/base/errors.ts'
+import { buildStatus } from '../../lib/cluster/build-status.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { thresholdsFor } from '../../lib/node/health/disk-space.ts'
+import { packageVersion } from '../../lib/node/package-version.ts'
+import { readServerOptions } from '../../lib/options/options.ts'
 import { clientFrameKind as clientKind, consistencies } from '../../lib/protocol/client.ts'
 import { commandOp } from '../../lib/protocol/kv/commands.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
 import { peerFrameKind as peerKind, refusalCodes } from '../../lib/protocol/peer.ts'
 import { recordKind } from '../../lib/protocol/record.ts'
 import { SlowLog } from '../../lib/server/clients/slow-log.ts'
-import { buildStatus } from '../../lib/server/http/build-status.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
-import { readServerOptions } from '../../lib/server/options/options.ts'
-import { packageVersion } from '../../lib/server/package-version.ts'
 import { faultClasses } from '../../lib/sim/faults/schedule.ts'
 
 // Some sources are imported by their names.
@@ -181,10 +181,10 @@ t.test('every log event is documented', async t => {
     'lib/server/debug-log.ts',
     'lib/server/health-log.ts',
     'lib/server/http/listen.ts',
-    'lib/server/maintenance/last-backup.ts',
+    'lib/backup/full/last-backup.ts',
     'lib/server/kv-server-machine.ts',
-    'lib/server/life-cycle/events.ts',
-    'lib/server/life-cycle/supervisor.ts',
+    'lib/cluster/life-cycle/events.ts',
+    'lib/cluster/life-cycle/supervisor.ts',
     'lib/server/node-tls.ts',
     'lib/node/run/log.ts'
   ]) {

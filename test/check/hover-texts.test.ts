@@ -15,8 +15,8 @@ const adapters = [
   'socket.io',
   'unstorage',
   'verrou'
-].map(name => `lib/integrations/${name}.ts`)
-const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/client/queue.ts', 'lib/server/embed.ts', ...adapters]
+].map(name => `lib/adapters/${name}.ts`)
+const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/client/queue.ts', 'lib/embedded/embed.ts', ...adapters]
 
 t.test('public names have a description', async t => {
   const api = new API({ cwd: root })

@@ -3,7 +3,7 @@ import { tracingChannel } from 'node:diagnostics_channel'
 import { t } from 'tap'
 import type { CallTrace } from '../../lib/client/call-tracing.ts'
 import { connect } from '../../lib/client/client.ts'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 
 const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: t.testdir({}) })
 const db = connect([store.address])

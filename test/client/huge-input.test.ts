@@ -1,14 +1,14 @@
 // Input far above a limit is refused before work that grows with it, and no message repeats more than a little of it.
 import { t } from 'tap'
 import * as v from 'valibot'
+import { SessionStore } from '../../lib/adapters/express-session.ts'
+import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
+import { strettoDriver } from '../../lib/adapters/unstorage/unstorage.ts'
 import { shortenQuotations } from '../../lib/base/message-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { cmp, connect, connectMachine, jsonClient, type Op, op, tupleKey } from '../../lib/client/client.ts'
 import { checkJsonSize } from '../../lib/client/json-size.ts'
 import { createQueue } from '../../lib/client/queue.ts'
-import { SessionStore } from '../../lib/integrations/express-session.ts'
-import { KeyvStore } from '../../lib/integrations/keyv.ts'
-import { strettoDriver } from '../../lib/integrations/unstorage.ts'
 import { startClients } from '../helpers/client/single-node-store.ts'
 
 const db = (await startClients(t, 1))[0]!

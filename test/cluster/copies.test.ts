@@ -2,7 +2,7 @@
 import { mkdirSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
-import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/server/embed.ts'
+import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { folderOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { command, latin, Notes } from '../helpers/tables/notes.ts'

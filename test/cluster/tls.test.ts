@@ -8,7 +8,7 @@ import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'n
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { type Client, connect } from '../../lib/client/client.ts'
-import { makePeerSecret } from '../../lib/server/options/peer-secret.ts'
+import { makePeerSecret } from '../../lib/options/peer-secret.ts'
 import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import { NodeProcess, RealCluster } from '../helpers/cluster/real-cluster.ts'
 import type { RunningNode } from '../helpers/cluster/running-node.ts'

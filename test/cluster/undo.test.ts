@@ -1,7 +1,7 @@
 // `stretto undo` puts deleted keys back, from the history and from the continuous backup.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 

@@ -2,17 +2,17 @@
 //
 // An uncaught exception or an unhandled rejection fails the test in which it occurs.
 import { type Test, t } from 'tap'
+import { SessionStore } from '../../lib/adapters/express-session.ts'
+import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
+import { RevalidatedTags } from '../../lib/adapters/next/revalidated-tags.ts'
+import { createAdapter } from '../../lib/adapters/socket.io/socket.io.ts'
+import { strettoDriver } from '../../lib/adapters/unstorage/unstorage.ts'
 import { type Client, connect } from '../../lib/client/client.ts'
 import { createQueue, type WorkerOptions } from '../../lib/client/queue.ts'
-import { SessionStore } from '../../lib/integrations/express-session.ts'
-import { KeyvStore } from '../../lib/integrations/keyv.ts'
-import { RevalidatedTags } from '../../lib/integrations/revalidated-tags.ts'
-import { createAdapter } from '../../lib/integrations/socket.io.ts'
-import { strettoDriver } from '../../lib/integrations/unstorage.ts'
-import { jsonMachine, type MemoryMachine, startNode } from '../../lib/server/embed.ts'
+import { jsonMachine, type MemoryMachine, startNode } from '../../lib/embedded/embed.ts'
+import { startInstance } from '../helpers/adapters/socket-instances.ts'
+import { collectWarnings } from '../helpers/adapters/warnings.ts'
 import { startClients } from '../helpers/client/single-node-store.ts'
-import { startInstance } from '../helpers/integrations/socket-instances.ts'
-import { collectWarnings } from '../helpers/integrations/warnings.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 /** Fits every signature, as an async function does in JavaScript. */

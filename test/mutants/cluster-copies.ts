@@ -2,12 +2,12 @@
 // with the wrong data.
 import type { Mutant, Patch } from './mutant.ts'
 
-const leader = 'lib/server/maintenance/leader-uploads.ts'
-const schedule = 'lib/server/maintenance/upload-schedule.ts'
-const writer = 'lib/server/maintenance/generation-writer.ts'
-const claim = 'lib/server/maintenance/copy-claim.ts'
-const start = 'lib/server/maintenance/copy-start.ts'
-const restore = 'lib/offline/restore-copy.ts'
+const leader = 'lib/backup/upload/leader-uploads.ts'
+const schedule = 'lib/backup/upload/upload-schedule.ts'
+const writer = 'lib/backup/upload/generation-writer.ts'
+const claim = 'lib/backup/upload/generation-claim.ts'
+const start = 'lib/backup/start/cold-start.ts'
+const restore = 'lib/backup/restore/restore-cluster.ts'
 
 /** A bug that one cluster shows while its leaders change. */
 function inOneCluster(name: string, ...patches: readonly Patch[]): Mutant {
@@ -46,12 +46,12 @@ export const clusterCopies: readonly Mutant[] = [
     replace: 'const index = this.runtime.node.applied'
   }),
   inOneCluster('removes-the-log-that-a-kept-backup-needs', {
-    file: 'lib/server/maintenance/old-copies.ts',
+    file: 'lib/backup/upload/retention.ts',
     find: 'isComplete && time <= now - keepMs &&',
     replace: 'isComplete && time <= now &&'
   }),
   acrossClusters('takes-a-backup-without-its-last-part-for-complete', {
-    file: 'lib/storage/backup/copy-names.ts',
+    file: 'lib/backup/objects/object-names.ts',
     find: 'const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))',
     replace: 'const isComplete = parts.length > 0'
   }),
@@ -65,12 +65,12 @@ export const clusterCopies: readonly Mutant[] = [
     { file: start, find: 'claimGeneration(store, 1,', replace: 'claimGeneration(store, (owner?.number ?? 0) + 1,' }
   ),
   acrossClusters('takes-a-cut-listing-for-a-complete-one', {
-    file: 'lib/storage/backup/s3-store.ts',
+    file: 'lib/backup/stores/s3-store.ts',
     find: "if (!text.trimEnd().endsWith('</ListBucketResult>')) return null",
     replace: ''
   }),
   acrossClusters('takes-the-backup-from-a-running-cluster', {
-    file: 'lib/server/maintenance/copy-pace.ts',
+    file: 'lib/backup/pace.ts',
     find: 'silence: 3,',
     replace: 'silence: 0,'
   }),
@@ -90,7 +90,7 @@ export const clusterCopies: readonly Mutant[] = [
     replace: 'if (true)'
   }),
   acrossClusters('restores-up-to-a-missing-object', {
-    file: 'lib/offline/restore-plan.ts',
+    file: 'lib/backup/restore/restore-plan.ts',
     find: 'if (highest > index) {',
     replace: 'if (false) {'
   }),
@@ -110,7 +110,7 @@ export const clusterCopies: readonly Mutant[] = [
     replace: 'term'
   }),
   acrossClusters('uploads-at-a-stop-only-as-leader', {
-    file: 'lib/server/maintenance/last-upload.ts',
+    file: 'lib/backup/upload/last-upload.ts',
     find: 'if (this.#end === 0) return null',
     replace: "if (runtime.node.raft.status.role !== 'leader') return null"
   }),

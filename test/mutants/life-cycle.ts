@@ -45,7 +45,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'trusts-an-outdated-answer-of-dns',
     invariant: 'IB1',
     also: [],
-    patches: [{ file: 'lib/server/life-cycle/discovery.ts', find: '!currency.isCurrent &&', replace: 'false &&' }],
+    patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!currency.isCurrent &&', replace: 'false &&' }],
     by: { scenario: 'reused-addresses-find-their-cluster' }
   },
   {
@@ -54,7 +54,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/life-cycle/phases.ts',
+        file: 'lib/cluster/life-cycle/phases.ts',
         find: 'if (cluster === undefined || another !== undefined)',
         replace: "if (cluster === undefined || phase.name === 'awaiting-init')"
       }
@@ -65,7 +65,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'advises-init-while-an-address-is-silent',
     invariant: 'IB2',
     also: [],
-    patches: [without('lib/server/life-cycle/discovery.ts', 'if (reasons.length > 0) return reasons')],
+    patches: [without('lib/cluster/life-cycle/discovery.ts', 'if (reasons.length > 0) return reasons')],
     by: { scenario: 'cut-zone-needs-no-init' }
   },
   {
@@ -85,7 +85,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'makes-a-learner-a-founder',
     invariant: 'IV2',
     also: [],
-    patches: [{ file: 'lib/server/life-cycle/discovery.ts', find: '!learners.includes(address)', replace: 'true' }],
+    patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!learners.includes(address)', replace: 'true' }],
     by: { scenario: 'votes-spread-over-zones' }
   },
   {
@@ -107,7 +107,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: ['IL1'],
     patches: [
       { file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: 'return' },
-      { file: 'lib/server/maintenance/last-upload.ts', find: "heads.note({ kind: 'released' })", replace: '' }
+      { file: 'lib/backup/upload/last-upload.ts', find: "heads.note({ kind: 'released' })", replace: '' }
     ],
     by: { scenario: 'last-upload-repeats-a-request' }
   },
@@ -117,7 +117,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/maintenance/copy-uploader.ts',
+        file: 'lib/backup/upload/uploader.ts',
         find: 'current !== null && this.#heads.lease !== null && hasVote(current.node)',
         replace: 'false'
       }
@@ -128,7 +128,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'waits-for-the-node-that-has-claimed-the-backup',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/server/maintenance/copy-start.ts', find: 'new BackupTakenError()', replace: 'new Error()' }],
+    patches: [{ file: 'lib/backup/start/cold-start.ts', find: 'new BackupTakenError()', replace: 'new Error()' }],
     by: { scenario: 'scaling-to-zero-loses-no-write' }
   },
   {
@@ -137,7 +137,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/maintenance/last-upload.ts',
+        file: 'lib/backup/upload/last-upload.ts',
         find: 'surveyGeneration(store, generation, isInHurry)',
         replace: 'surveyGeneration(store, generation, true)'
       }
@@ -148,7 +148,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'serves-from-the-disk-of-an-ended-cluster',
     invariant: 'IB1',
     also: [],
-    patches: [{ file: 'lib/server/maintenance/copy-start.ts', find: '&& { isObsolete }', replace: '&& {}' }],
+    patches: [{ file: 'lib/backup/start/cold-start.ts', find: '&& { isObsolete }', replace: '&& {}' }],
     by: { scenario: 'old-disk-begins-no-second-cluster' }
   },
   {
@@ -157,7 +157,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/maintenance/old-directory.ts',
+        file: 'lib/backup/start/old-directory.ts',
         find: 'owner!.number === own!.number ||',
         replace: 'true ||'
       }
@@ -175,7 +175,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'stops-between-two-runs-with-its-vote',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/server/life-cycle/phases.ts', find: '(opensRun || ', replace: '(' }],
+    patches: [{ file: 'lib/cluster/life-cycle/phases.ts', find: '(opensRun || ', replace: '(' }],
     by: { scenario: 'stop-between-runs-passes-the-vote' }
   },
   {
@@ -191,7 +191,7 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/server/membership/upkeep.ts',
+        file: 'lib/cluster/membership/upkeep.ts',
         find: 'await survival.review(this.#parts.runtime, () => this.#isDeserted())',
         replace: 'null'
       }

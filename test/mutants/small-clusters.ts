@@ -2,11 +2,11 @@
 // that need a person, and lost writes.
 import type { Mutant } from './mutant.ts'
 
-const lease = 'lib/server/maintenance/backup-lease.ts'
-const lineage = 'lib/storage/backup/lineage.ts'
-const plan = 'lib/offline/restore-plan.ts'
-const upkeep = 'lib/server/membership/upkeep.ts'
-const watch = 'lib/server/maintenance/owner-watch.ts'
+const lease = 'lib/backup/lease/backup-lease.ts'
+const lineage = 'lib/backup/objects/lineage.ts'
+const plan = 'lib/backup/restore/restore-plan.ts'
+const upkeep = 'lib/cluster/membership/upkeep.ts'
+const watch = 'lib/backup/lease/owner-watch.ts'
 
 /** Returns a function that describes a bug of one patch which this scenario finds. */
 function foundBy(scenario: string, invariant: string, ...also: readonly string[]) {
@@ -37,7 +37,7 @@ export const smallClusters: readonly Mutant[] = [
   ),
   foundBy('overtaken-claim-is-void', 'IB1', 'IB3')(
     'does-not-read-the-head-after-its-claim',
-    'lib/server/maintenance/take-backup.ts',
+    'lib/backup/lease/take-backup.ts',
     '!(await isSilent()) || !confirm()',
     '!confirm()'
   ),
@@ -80,7 +80,7 @@ export const smallClusters: readonly Mutant[] = [
   ),
   foundBy('last-upload-repeats-a-request', 'IL1', 'ID9')(
     'waits-a-minute-for-an-answer',
-    'lib/storage/backup/s3-store.ts',
+    'lib/backup/stores/s3-store.ts',
     '[2_000, 4_000, 8_000, 16_000, 30_000]',
     '[60_000]'
   ),
@@ -98,7 +98,7 @@ export const smallClusters: readonly Mutant[] = [
   ),
   unkeptWrite(
     'begins-anew-in-an-empty-location',
-    'lib/server/maintenance/copy-claim.ts',
+    'lib/backup/upload/generation-claim.ts',
     '!(await hasMark(',
     '!(false && await hasMark('
   ),
@@ -128,7 +128,7 @@ export const smallClusters: readonly Mutant[] = [
   ),
   foundBy('learners-send-no-requests', 'IL11')(
     'learner-reads-the-head',
-    'lib/server/maintenance/head-keeper.ts',
+    'lib/backup/upload/head-keeper.ts',
     'if (hasReached) return void',
     'if (false) return void'
   ),

@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
-import { type EmbeddedNode, startNode, startStore } from '../../lib/server/embed.ts'
+import { type EmbeddedNode, startNode, startStore } from '../../lib/embedded/embed.ts'
 import { folderOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { command, latin, Notes } from '../helpers/tables/notes.ts'

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { FreshProject } from '../helpers/package/fresh-project.ts'
 
 interface Program {

@@ -1,9 +1,9 @@
 // The generated parts of the pages in docs/reference. A comment such as `<!-- calls Client: put delete -->` begins each
 // of them, and `<!-- end -->` ends it.
 import { errorCodes } from '../../lib/base/errors.ts'
-import { serverOptionTexts } from '../../lib/server/options/option-texts.ts'
-import { readServerOptions } from '../../lib/server/options/options.ts'
-import { compareOptions } from '../../lib/server/options/reload.ts'
+import { serverOptionTexts } from '../../lib/options/option-texts.ts'
+import { readServerOptions } from '../../lib/options/options.ts'
+import { compareOptions } from '../../lib/options/reload.ts'
 import type { ExportedTypes, Member, Shape } from './types.ts'
 
 /** Options that a page explains once for all calls. */

@@ -6,15 +6,15 @@ import { root } from './compile.ts'
 /**
  * What `npm test` runs: each guarantee and interface with real processes, and the tests of all parts below the store.
  */
-const quick = 'guarantees integrations base client raft protocol network storage state node script'.split(' ')
+const quick = 'guarantees adapters base client raft protocol network storage state node script'.split(' ')
 /** Their directories that `npm test` leaves out. */
-const slow = ['test/integrations/etcd/', 'test/state/kv/', 'test/state/application/', 'test/node/run/']
+const slow = ['test/state/kv/', 'test/state/application/', 'test/node/run/']
 
 /** Long files that take turns in `.ci/run`, one group each day. Each group takes about three minutes. */
 const turns = [
   'cluster/overload cluster/abort cluster/history offline/salvage deploy/prometheus sim/simulate cluster/browser',
   'offline/repair cluster/cli bin/sim cluster/full-disk server/conversion-space node/run/vanished-data cluster/malformed-traffic',
-  'cluster/lost-disks offline/recover cluster/faults deploy/kubernetes bin/process-end cluster/console integrations/etcd/import'
+  'cluster/lost-disks offline/recover cluster/faults deploy/kubernetes bin/process-end cluster/console etcd/import'
 ].map(group => group.split(' ').map(name => `test/${name}.test.ts`))
 
 export function takesTurns(file: string): boolean {

@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
-import { startNode, startStore } from '../../lib/server/embed.ts'
+import { startNode, startStore } from '../../lib/embedded/embed.ts'
 import { folderOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { eventually } from '../helpers/time/real-time.ts'

@@ -1,7 +1,7 @@
 // What a node logs while it is not ready, and when it loses members: at once, once a minute, and when it is over.
 import { t } from 'tap'
+import type { PeerState } from '../../lib/cluster/build-status.ts'
 import { HealthLog } from '../../lib/server/health-log.ts'
-import type { PeerState } from '../../lib/server/http/build-status.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 function harness(reasons: string[] = [], linked: Record<string, boolean> = { n2: true, n3: true }) {

@@ -6,8 +6,8 @@ import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
-import { startStore } from '../../lib/server/embed.ts'
 import { listenAt } from '../../lib/server/http/listen.ts'
 
 const own = Object.values(networkInterfaces()).flatMap(all => all ?? [])

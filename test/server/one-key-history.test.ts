@@ -1,7 +1,7 @@
 // A watch of one key reads the log only where this key has changed: it reports what a watch of all keys does,
 // also for expired keys.
 import { t } from 'tap'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 
 t.test('the past changes of one key equal those in a watch of all keys', async t => {
   const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}) })

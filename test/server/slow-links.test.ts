@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
-import { startStore } from '../../lib/server/embed.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 
 t.test('a value that takes longer than the election timeout to replicate is written in the same term', async t => {

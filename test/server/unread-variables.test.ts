@@ -1,7 +1,7 @@
 // The library reads no `STRETTO_` variable, and says so if one stands for an option that is missing.
 import { type Test, t } from 'tap'
 import { connect } from '../../lib/client/client.ts'
-import { readEmbeddedOptions } from '../../lib/server/embedded/read-options.ts'
+import { readEmbeddedOptions } from '../../lib/embedded/read-options.ts'
 
 /** Sets the variables for this test, and returns the warnings so far. */
 function withVariables(t: Test, variables: Readonly<Record<string, string>>): () => unknown[] {

@@ -1,8 +1,8 @@
 // What a cluster without requests does, counted in virtual time: heartbeats, log entries and flushes.
 import { t } from 'tap'
+import { Peers } from '../../lib/adapters/socket.io/peers.ts'
 import { Client } from '../../lib/client/kv-client.ts'
 import { createQueue } from '../../lib/client/queue.ts'
-import { Peers } from '../../lib/integrations/socket.io-peers.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import { SimulatedCaller } from '../../lib/sim/workload/workload.ts'
 import { Scenario } from '../helpers/sim/scenario.ts'

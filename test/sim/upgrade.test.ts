@@ -2,9 +2,9 @@
 // safe.
 
 import { t } from 'tap'
+import { buildReadiness } from '../../lib/cluster/build-status.ts'
+import type { Readiness } from '../../lib/node/status.ts'
 import { blockHeaderBytes, recordKind, recordOffset } from '../../lib/protocol/record.ts'
-import { buildReadiness } from '../../lib/server/http/build-status.ts'
-import type { Readiness } from '../../lib/server/http/status.ts'
 import { SimCluster } from '../../lib/sim/cluster.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'

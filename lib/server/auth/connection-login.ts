@@ -2,6 +2,7 @@
 import type { Cancel, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { unguarded } from '../../base/process/guard.ts'
+import type { AdminCallback } from '../../cluster/membership/membership-service.ts'
 import type { Link } from '../../network/net.ts'
 import { userOf } from '../../network/tls/identity.ts'
 import type { AdminRequest } from '../../protocol/admin.ts'
@@ -9,7 +10,6 @@ import { secretRequestName } from '../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Caller } from '../../protocol/record.ts'
 import { loginNeededText } from '../../state/kv/auth/refusals.ts'
-import type { AdminCallback } from '../membership/membership-service.ts'
 import { catchUpMsMax, type Logins, notServing, type PresentedCredentials } from './logins.ts'
 
 /** Verifies the credentials in a hello, and remembers the user of the connection. */

@@ -2,14 +2,14 @@
 import type { Env } from '../../base/env.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import type { RequestMemory } from '../../base/request-memory.ts'
+import type { MembershipServiceParts } from '../../cluster/membership/membership-service.ts'
 import type { Node } from '../../node/node.ts'
+import type { ServerMachine } from '../../node/server-machine.ts'
 import type { Welcome } from '../../protocol/client.ts'
 import type { AuthTable } from '../../state/kv/auth/auth-table.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 import type { Log } from '../../storage/log/log.ts'
-import type { MembershipServiceParts } from '../membership/membership-service.ts'
-import type { ServerMachine } from '../server-machine.ts'
 import type { RequestObservers } from './request-observers.ts'
 
 /** A run of the node, as its clients use it. */

@@ -1,8 +1,8 @@
 // The client connections of a node: creates them, and shares its capacity among them.
 import type { Cancel } from '../../base/env.ts'
+import { MembershipService } from '../../cluster/membership/membership-service.ts'
 import type { Link } from '../../network/net.ts'
 import { Logins } from '../auth/logins.ts'
-import { MembershipService } from '../membership/membership-service.ts'
 import { ClientConnection } from './client-connection.ts'
 import { type ClientServiceLimits, type ClientServiceParts, clientServiceLimits } from './client-service-parts.ts'
 import { NodeLoad } from './load.ts'

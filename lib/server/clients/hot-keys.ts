@@ -5,11 +5,11 @@
 // values halve every 30 seconds.
 import { isBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
+import { jsonOfBytes } from '../../node/json-entry.ts'
 import { clientFrameKind } from '../../protocol/client.ts'
 import { commandOp, operationOp } from '../../protocol/kv/commands.ts'
 import { queryOp } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { jsonOfBytes } from '../json-entry.ts'
 import { type ClientIdentity, type ClientRequest, operationsIn } from './client-request.ts'
 
 const halfLifeMs = 30_000

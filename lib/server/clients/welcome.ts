@@ -1,10 +1,10 @@
 // The greeting of a node for its clients: who leads, and where the members are.
 
+import { leaderId } from '../../cluster/build-status.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { clientProtocol, type Welcome } from '../../protocol/client.ts'
 import { callerBytes, recordBytesMax } from '../../protocol/record.ts'
 import type { Member, NodeId } from '../../raft/types.ts'
-import { leaderId } from '../http/build-status.ts'
 
 /** @param runtime - Null while the node restarts. */
 export function welcomeOf(nodeId: NodeId, runtime: NodeRuntime | null): Welcome {

@@ -1,9 +1,9 @@
 // GET /snapshot: streams a backup of the cluster, limited by the node's snapshot rate and by the speed of the reader.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { pipeline } from 'node:stream/promises'
+import type { OpenBackup } from '../../backup/full/create-backup.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
 import { systemErrorCode } from '../../base/usage-error.ts'
-import type { OpenBackup } from '../maintenance/backup.ts'
 import { reply, replyWithError } from './reply.ts'
 
 /** Interim responses keep the connection alive while the state is read: clients give up after a minute without data. */

@@ -1,4 +1,4 @@
-// The files of the console, which the build creates from lib/server/console.
+// The files of the console, which the build creates from lib/console.
 // It also inserts them here; a source tree reads them.
 import { readFileSync } from 'node:fs'
 

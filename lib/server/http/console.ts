@@ -1,4 +1,4 @@
-// Serves the console: the page at `/` and its files, which the build creates from lib/server/console.
+// Serves the console: the page at `/` and its files, which the build creates from lib/console.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { gzipSync } from 'node:zlib'
 import { type ConsoleFile, readConsoleFile } from './console-files.ts'

@@ -4,8 +4,8 @@ import { createServer, type Server as Listener } from 'node:net'
 import { StrettoError } from '../../base/errors.ts'
 import { systemErrorCode } from '../../base/usage-error.ts'
 import type { NodeLog } from '../../node/run/log.ts'
-import { type Address, isLoopback, parseAddress } from '../options/address.ts'
-import type { ServerOptions } from '../options/options.ts'
+import { type Address, isLoopback, parseAddress } from '../../options/address.ts'
+import type { ServerOptions } from '../../options/options.ts'
 
 /**
  * Listens at the address. It may resolve with a second listener, which the caller closes: `localhost` has an IPv4 and

@@ -4,11 +4,11 @@ import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import { LatencyHistogram, latencyBoundsMs } from '../../base/latency-histogram.ts'
+import type { PeerState } from '../../cluster/build-status.ts'
 import { spaceLevels } from '../../node/health/disk-space.ts'
+import type { NodeStatus } from '../../node/status.ts'
 import type { QuotaState } from '../../protocol/kv/quotas.ts'
 import type { RequestSeries } from '../clients/traffic-history.ts'
-import type { PeerState } from './build-status.ts'
-import type { NodeStatus } from './status.ts'
 
 export interface MetricSource {
   status(): NodeStatus

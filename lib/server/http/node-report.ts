@@ -1,22 +1,22 @@
 // What a node reports about itself: status, readiness and metrics.
 
+import type { LastBackup } from '../../backup/full/last-backup.ts'
+import type { OpenRequests } from '../../backup/stores/open-requests.ts'
+import type { CopyUploader } from '../../backup/upload/uploader.ts'
 import type { Env } from '../../base/env.ts'
+import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from '../../cluster/build-status.ts'
+import type { Supervisor } from '../../cluster/life-cycle/supervisor.ts'
 import type { Counters } from '../../node/counters.ts'
-import type { OpenRequests } from '../../storage/backup/open-requests.ts'
+import { packageVersion } from '../../node/package-version.ts'
+import type { ServerMachine } from '../../node/server-machine.ts'
+import type { NodeStatus, Readiness } from '../../node/status.ts'
+import type { ServerOptions } from '../../options/options.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
-import type { Supervisor } from '../life-cycle/supervisor.ts'
-import type { CopyUploader } from '../maintenance/copy-uploader.ts'
 import type { DiskMonitor } from '../maintenance/disk-monitor.ts'
-import type { LastBackup } from '../maintenance/last-backup.ts'
 import type { StateMaintenance } from '../maintenance/state-maintenance.ts'
 import type { NodeTls } from '../node-tls.ts'
-import type { ServerOptions } from '../options/options.ts'
-import { packageVersion } from '../package-version.ts'
-import type { ServerMachine } from '../server-machine.ts'
-import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from './build-status.ts'
 import type { MetricSource, NodeUsage } from './metrics.ts'
-import type { NodeStatus, Readiness } from './status.ts'
 
 export interface NodeReportParts {
   readonly env: Pick<Env, 'now'>

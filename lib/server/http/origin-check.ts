@@ -1,9 +1,9 @@
 // Checks Host and Origin headers against cross-site WebSocket hijacking (CWE-1385) and DNS rebinding.
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isIP } from 'node:net'
-import { isLoopback, parseAddress } from '../options/address.ts'
-import { domainOf } from '../options/dns-cluster.ts'
-import type { ServerOptions } from '../options/options.ts'
+import { isLoopback, parseAddress } from '../../options/address.ts'
+import { domainOf } from '../../options/dns-cluster.ts'
+import type { ServerOptions } from '../../options/options.ts'
 
 export interface CallerRules {
   /** Accepted host names in lower case, besides loopback and IP addresses. */

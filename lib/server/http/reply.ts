@@ -4,8 +4,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Env } from '../../base/env.ts'
 import { type ErrorCode, StrettoError } from '../../base/errors.ts'
 import type { FaultReport } from '../../base/process/guard.ts'
+import { isEntry, jsonOfEntry } from '../../node/json-entry.ts'
 import { LineLimit, type NodeLog } from '../../node/run/log.ts'
-import { isEntry, jsonOfEntry } from '../json-entry.ts'
 
 /** A response with a JSON body. */
 export interface JsonReply {

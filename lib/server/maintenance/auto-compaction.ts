@@ -8,6 +8,8 @@
 import { writeU64 } from '../../base/bytes.ts'
 import type { Cancel, Env } from '../../base/env.ts'
 import type { Node } from '../../node/node.ts'
+import type { ServerMachine } from '../../node/server-machine.ts'
+import type { HistoryRetention } from '../../options/options.ts'
 import { packCommand } from '../../protocol/kv/commands.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import {
@@ -18,8 +20,6 @@ import {
   withCaller,
   writeCommandHead
 } from '../../protocol/record.ts'
-import type { HistoryRetention } from '../options/options.ts'
-import type { ServerMachine } from '../server-machine.ts'
 
 /** At most three compactions a minute. */
 const pollIntervalMs = 20_000

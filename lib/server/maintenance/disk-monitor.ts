@@ -2,6 +2,7 @@
 // restarts once space is free.
 import type { Cancel, Env } from '../../base/env.ts'
 import type { FileSystemSpace } from '../../base/process/file-system-space.ts'
+import { formatSize } from '../../base/size-text.ts'
 import { errorText, systemErrorCode } from '../../base/usage-error.ts'
 import {
   type DiskSpaceReading,
@@ -10,7 +11,6 @@ import {
   type SpaceLevel,
   thresholdsFor
 } from '../../node/health/disk-space.ts'
-import { formatSize } from '../options/sizes.ts'
 import type { Reserve } from './ballast.ts'
 
 export interface DiskMonitorParts {

@@ -1,7 +1,7 @@
 // The limits of a node that follow its options and free disk space. All runs share them, and changes apply immediately.
 import { isNearlyFull, type SpaceLevel } from '../../node/health/disk-space.ts'
 import { type NodeLimits, nodeLimits } from '../../node/limits.ts'
-import { memoryShare, type ServerOptions } from '../options/options.ts'
+import { memoryShare, type ServerOptions } from '../../options/options.ts'
 
 /** Limit of the log size while the disk is nearly full. */
 const logBytesScarce = 1_048_576

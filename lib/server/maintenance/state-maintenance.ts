@@ -1,6 +1,6 @@
 // Maintains the state on disk: measures its size periodically, and compacts it when disk space is scarce.
 import type { Cancel, Env } from '../../base/env.ts'
-import type { ServerMachine } from '../server-machine.ts'
+import type { ServerMachine } from '../../node/server-machine.ts'
 
 const measureMs = 5_000
 /** Deletes are on disk after this time, because the state is flushed within 3 s. */

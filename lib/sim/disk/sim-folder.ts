@@ -2,8 +2,8 @@
 // passes between the steps of the job that uses them.
 import { assert } from '../../base/assert.ts'
 import type { FileReader, FileWriter, Folder } from '../../storage/lsm/folder.ts'
+import { FileImage, type FolderImage } from './directory-image.ts'
 import type { SimulatedDrive } from './disk-settings.ts'
-import { FileImage, type FolderImage } from './folder-image.ts'
 
 export interface SimFolderParts {
   readonly image: FolderImage

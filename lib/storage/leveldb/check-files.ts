@@ -4,7 +4,7 @@
 // index or key of a table can crash the process. This check covers every byte that has a checksum.
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readDamagedFile } from './read-damaged-file.ts'
+import { readDamagedFile } from './read-corrupt-file.ts'
 
 /**
  * A corrupt file. `structure` means its index or manifest, so LevelDB must not open it; `content` means data blocks.

@@ -4,7 +4,7 @@
 // which is where the simulated disk lets time pass and injects crashes.
 
 import { OrderedRows, type PackedRows } from './batch.ts'
-import { type DamagedRows, findDamage, noDamage } from './find-damage.ts'
+import { type DamagedRows, findDamage, noDamage } from './find-corruption.ts'
 import type { Folder } from './folder.ts'
 import { type TreeLimits, treeLimits } from './limits.ts'
 import { manifestName, newManifestName } from './manifest.ts'

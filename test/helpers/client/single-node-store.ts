@@ -2,7 +2,7 @@
 import type { Test } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
-import { startStore } from '../../../lib/server/embed.ts'
+import { startStore } from '../../../lib/embedded/embed.ts'
 
 /** Clients of the same store, as in different processes. */
 export async function startClients(

@@ -4,8 +4,8 @@ import { createServer, type IncomingMessage, type OutgoingHttpHeaders, type Serv
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import type { Test } from 'tap'
-import { MemoryBucket } from '../../../lib/sim/world/object-store.ts'
-import type { S3Answer, S3Request } from '../../../lib/storage/backup/s3-store.ts'
+import type { S3Answer, S3Request } from '../../../lib/backup/stores/s3-store.ts'
+import { MemoryBucket } from '../sim/object-store.ts'
 
 type Answer = S3Answer & { readonly headers?: OutgoingHttpHeaders }
 

@@ -6,8 +6,8 @@ import { pino } from 'pino'
 import type { Test } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
-import { readServerOptions } from '../../../lib/server/options/options.ts'
-import { makePeerSecret } from '../../../lib/server/options/peer-secret.ts'
+import { readServerOptions } from '../../../lib/options/options.ts'
+import { makePeerSecret } from '../../../lib/options/peer-secret.ts'
 import { type Server, startServer } from '../../../lib/server/server.ts'
 
 interface Line {

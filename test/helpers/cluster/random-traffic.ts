@@ -1,9 +1,9 @@
 // Malformed traffic of each kind that the port of a node takes, from a seed: frames of clients,
 // requests, headers and calls.
 import type { Random } from '../../../lib/base/random.ts'
-import { encodeFrame, frameFlag, frameType } from '../../../lib/integrations/etcd/http2/frames.ts'
-import { encodeHeaders } from '../../../lib/integrations/etcd/http2/hpack.ts'
-import { callOfPath } from '../../../lib/integrations/etcd/ports/json-paths.ts'
+import { encodeFrame, frameFlag, frameType } from '../../../lib/etcd/http2/frames.ts'
+import { encodeHeaders } from '../../../lib/etcd/http2/hpack.ts'
+import { callOfPath } from '../../../lib/etcd/ports/json-paths.ts'
 import {
   clientFrameKind,
   consistencies,

@@ -5,6 +5,7 @@ import fc from 'fast-check'
 import { cmp, op } from '../../../lib/client/client.ts'
 import type { Comparison } from '../../../lib/client/txn/comparisons.ts'
 import type { Op, OpKind } from '../../../lib/client/txn/operations.ts'
+import { isEntry } from '../../../lib/node/json-entry.ts'
 import {
   type Command,
   type PackedComparison,
@@ -14,7 +15,6 @@ import {
   type TxnOperation,
   targets
 } from '../../../lib/protocol/kv/commands.ts'
-import { isEntry } from '../../../lib/server/json-entry.ts'
 import { OracleRefusal } from '../../../lib/sim/oracle/transaction.ts'
 import type { Plain } from '../../state/kv/harness.ts'
 import { plainEntry } from '../../state/kv/model.ts'

@@ -1,8 +1,8 @@
 // Reads and changes the state on a simulated disk from outside of its node, in no time.
 import type { Env } from '../../../lib/base/env.ts'
 import { Random } from '../../../lib/base/random.ts'
+import type { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
 import { healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'
-import type { FolderImage } from '../../../lib/sim/disk/folder-image.ts'
 import { SimFolder } from '../../../lib/sim/disk/sim-folder.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'

@@ -5,8 +5,8 @@ import { unguarded } from '../../../lib/base/process/guard.ts'
 import { checkTlsTexts } from '../../../lib/network/tls/credentials.ts'
 import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 import { nodeNamedIn } from '../../../lib/network/tls/identity.ts'
+import { readServerOptions } from '../../../lib/options/options.ts'
 import { NodeTls } from '../../../lib/server/node-tls.ts'
-import { readServerOptions } from '../../../lib/server/options/options.ts'
 import { CertificateFolder, TestAuthority, validity } from '../../helpers/tls/certificates.ts'
 
 const folder = new CertificateFolder()

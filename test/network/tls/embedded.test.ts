@@ -4,7 +4,7 @@ import { connect as connectSocket } from 'node:net'
 import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { connect } from '../../../lib/client/client.ts'
-import { type EmbeddedStore, startStore } from '../../../lib/server/embed.ts'
+import { type EmbeddedStore, startStore } from '../../../lib/embedded/embed.ts'
 import { CertificateFolder, TestAuthority } from '../../helpers/tls/certificates.ts'
 
 const folder = new CertificateFolder()

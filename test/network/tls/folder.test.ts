@@ -3,8 +3,8 @@ import { chmodSync, chownSync, existsSync, readFileSync, rmSync, statSync, write
 import { t } from 'tap'
 import { readTlsFiles } from '../../../lib/network/tls/credentials.ts'
 import { clientDialOptions } from '../../../lib/network/tls/dial.ts'
+import { type CertificateOrders, makeCertificates } from '../../../lib/network/tls/directory.ts'
 import { tlsFilesIn } from '../../../lib/network/tls/files.ts'
-import { type CertificateOrders, makeCertificates } from '../../../lib/network/tls/folder.ts'
 import { createAuthority } from '../../../lib/network/tls/issue.ts'
 
 const orders: CertificateOrders = {

@@ -4,9 +4,9 @@ import { chmodSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } 
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
+import type { EmbeddedStore } from '../../../lib/embedded/embed.ts'
+import { startStore } from '../../../lib/embedded/embed.ts'
 import { checkFilesInPlace } from '../../../lib/node/run/files-in-place.ts'
-import type { EmbeddedStore } from '../../../lib/server/embed.ts'
-import { startStore } from '../../../lib/server/embed.ts'
 import { folderOf } from '../../helpers/cluster/data-directories.ts'
 import { ask } from '../../helpers/cluster/real-cluster.ts'
 

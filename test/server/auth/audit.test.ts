@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
-import { startStore } from '../../../lib/server/embed.ts'
+import { startStore } from '../../../lib/embedded/embed.ts'
 import { NodeWithUsers } from '../../helpers/cluster/node-with-users.ts'
 
 interface Line {

@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
-import { startStore } from '../../../lib/server/embed.ts'
+import { startStore } from '../../../lib/embedded/embed.ts'
 
 t.test('every node serves the keys to a user as soon as users are enabled', async t => {
   const folder = t.testdir({})

@@ -1,6 +1,6 @@
 // A flush stores its entries and its log index together. Otherwise commands could be executed twice after a crash.
 
-import type { FolderImage } from '../../../lib/sim/disk/folder-image.ts'
+import type { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
 import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { readEntryRow } from '../../../lib/state/kv/table/entry-row.ts'

@@ -1,6 +1,6 @@
 // The only instance is missing from DNS and has lost the bucket. It renews its lease at the very moment at which
 // another instance claims the next generation, and acknowledges a write.
-import { ownerName } from '../../../lib/storage/backup/copy-names.ts'
+import { ownerName } from '../../../lib/backup/objects/object-names.ts'
 import { firstRelease } from '../../helpers/sim/platform/instance.ts'
 import { checkSite } from '../../helpers/sim/platform/site.ts'
 

@@ -1,6 +1,6 @@
 // At zero, the release of the first layout runs for a moment. It takes the newest record for the id of a cluster, and
 // claims the next generation with that as its origin.
-import { firstLayoutOf, ownerName } from '../../../lib/storage/backup/copy-names.ts'
+import { firstLayoutOf, ownerName } from '../../../lib/backup/objects/object-names.ts'
 import { checkSite } from '../../helpers/sim/platform/site.ts'
 
 export function scenario(): Promise<void> {

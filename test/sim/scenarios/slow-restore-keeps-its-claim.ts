@@ -1,6 +1,7 @@
 // Two instances that cannot reach each other start on a closed backup, whose restore takes longer than a takeover.
+
+import { ownerName } from '../../../lib/backup/objects/object-names.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { ownerName } from '../../../lib/storage/backup/copy-names.ts'
 import { firstRelease } from '../../helpers/sim/platform/instance.ts'
 import { checkSite } from '../../helpers/sim/platform/site.ts'
 

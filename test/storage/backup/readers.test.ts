@@ -2,10 +2,7 @@
 // crash on anything else.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { StrettoError } from '../../../lib/base/errors.ts'
-import { realEnv } from '../../../lib/base/process/real-env.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
-import { MemoryBucket } from '../../../lib/sim/world/object-store.ts'
+import { claimGeneration, readCopyHead, readLineage } from '../../../lib/backup/objects/lineage.ts'
 import {
   copyLayoutOf,
   headName,
@@ -15,9 +12,12 @@ import {
   readLogNames,
   readStateNames,
   stateFolder
-} from '../../../lib/storage/backup/copy-names.ts'
-import { claimGeneration, readCopyHead, readLineage } from '../../../lib/storage/backup/lineage.ts'
-import { readListPage } from '../../../lib/storage/backup/s3-store.ts'
+} from '../../../lib/backup/objects/object-names.ts'
+import { readListPage } from '../../../lib/backup/stores/s3-store.ts'
+import { StrettoError } from '../../../lib/base/errors.ts'
+import { realEnv } from '../../../lib/base/process/real-env.ts'
+import { UsageError } from '../../../lib/base/usage-error.ts'
+import { MemoryBucket } from '../../helpers/sim/object-store.ts'
 
 const generation = { cluster: 'a'.repeat(32), number: 3 }
 const count = fc.oneof(fc.nat(30_000), fc.integer({ min: 0, max: 10 ** 15 - 1 }))

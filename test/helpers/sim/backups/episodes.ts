@@ -1,13 +1,14 @@
 // What happens to a cluster with a continuous backup: losses, restores, recoveries, and faults of its bucket.
+
+import { readCopyHead, readLineage } from '../../../../lib/backup/objects/lineage.ts'
+import { listCopies } from '../../../../lib/backup/restore/restorable-ranges.ts'
+import { prepareRestore } from '../../../../lib/backup/restore/restore-cluster.ts'
 import { toPromise } from '../../../../lib/base/process/to-promise.ts'
 import { Random } from '../../../../lib/base/random.ts'
-import { listCopies } from '../../../../lib/offline/copy-ranges.ts'
 import { fillMember, type InitialContent } from '../../../../lib/offline/new-cluster.ts'
 import { piecesOf } from '../../../../lib/offline/replay-log.ts'
-import { prepareRestore } from '../../../../lib/offline/restore-copy.ts'
-import type { StateDisk } from '../../../../lib/offline/state-folder.ts'
+import type { StateDisk } from '../../../../lib/offline/state-directory.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'
-import { readCopyHead, readLineage } from '../../../../lib/storage/backup/lineage.ts'
 import type { SnapshotSource } from '../../../../lib/storage/snapshot.ts'
 import type { BackedUpCluster } from './backed-up-cluster.ts'
 import { type BackedUpNode, newDisk } from './backed-up-node.ts'

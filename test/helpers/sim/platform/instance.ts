@@ -1,12 +1,13 @@
 // One instance of an application as a platform starts it: with an empty disk, an address of its own, and the options
 // that all others have. Everything that finds, joins and leaves the cluster is the life cycle of a real process.
-import type { Readiness } from '../../../../lib/server/http/status.ts'
-import { isProvenJoin, needsProofOfMoves } from '../../../../lib/server/membership/join-proof.ts'
-import { parseAddress } from '../../../../lib/server/options/address.ts'
-import type { FoundMember } from '../../../../lib/server/options/dns-members.ts'
+
+import type { FoundMember } from '../../../../lib/cluster/dns/dns-members.ts'
+import { isProvenJoin, needsProofOfMoves } from '../../../../lib/cluster/membership/join-proof.ts'
+import type { Readiness } from '../../../../lib/node/status.ts'
+import { parseAddress } from '../../../../lib/options/address.ts'
 import type { SimCluster } from '../../../../lib/sim/cluster.ts'
 import type { SimNode, SimNodeParts } from '../../../../lib/sim/node/sim-node.ts'
-import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
+import type { SimBucket } from '../object-store.ts'
 import { backupInto } from './instance-backup.ts'
 import type { SimulatedDns } from './simulated-dns.ts'
 

@@ -1,8 +1,9 @@
 // A platform that deploys, scales and disturbs a simulated cluster while clients write. Nobody types a command, except
 // one `stretto init` where the instances wait for it. After each step the platform checks what its operators expect.
+
+import { criticalZonesOf } from '../../../../lib/cluster/build-status.ts'
 import { isVoter } from '../../../../lib/raft/membership.ts'
 import { nodeIdOf } from '../../../../lib/raft/types.ts'
-import { criticalZonesOf } from '../../../../lib/server/http/build-status.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs, zoneName, zones } from './fleet.ts'
 import { firstRelease, type Instance, type Release } from './instance.ts'

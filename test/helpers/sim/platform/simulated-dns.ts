@@ -7,7 +7,7 @@ import {
   DnsMembers,
   type DnsResolver,
   type FoundMember
-} from '../../../../lib/server/options/dns-members.ts'
+} from '../../../../lib/cluster/dns/dns-members.ts'
 
 interface DnsRecord {
   readonly name: string

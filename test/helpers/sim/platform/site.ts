@@ -2,7 +2,7 @@
 import { Client } from '../../../../lib/client/kv-client.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../../lib/sim/workload/workload.ts'
-import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
+import type { SimBucket } from '../object-store.ts'
 import { Fleet, probeMs } from './fleet.ts'
 import { firstRelease, type Instance, type Release } from './instance.ts'
 import { checkPlatform } from './platform.ts'

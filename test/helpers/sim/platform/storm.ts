@@ -1,9 +1,10 @@
 // Runs a storm (`storm-events.ts`). Afterwards all faults end, and the service must return without a person, with every
 // write that the manual promises. Throughout, one cluster serves at a time, and no process reads many generations.
+
+import { headName, newestName, ownerFolder, ownerName } from '../../../../lib/backup/objects/object-names.ts'
+import type { S3Request } from '../../../../lib/backup/stores/s3-store.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
-import type { SimBucket } from '../../../../lib/sim/world/object-store.ts'
-import { headName, newestName, ownerFolder, ownerName } from '../../../../lib/storage/backup/copy-names.ts'
-import type { S3Request } from '../../../../lib/storage/backup/s3-store.ts'
+import type { SimBucket } from '../object-store.ts'
 import { Fleet, probeMs, zones } from './fleet.ts'
 import { firstRelease, type Instance } from './instance.ts'
 import { epoch } from './instance-backup.ts'

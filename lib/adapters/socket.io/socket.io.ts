@@ -1,0 +1,39 @@
+// An adapter for Socket.IO: all instances share rooms, and a client that reconnects to any of them gets what it missed.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { deserialize, serialize } from 'node:v8'
+import type { Adapter, ClusterAdapterOptions } from 'socket.io-adapter'
+import type { AnyStore } from '../any-store.ts'
+import { ThrottledWarnings } from '../throttled-warnings.ts'
+import { defineAdapter, type StoredSession } from './adapter.ts'
+import { MessageChannel } from './message-channel.ts'
+
+/** Options of an adapter. */
+export interface AdapterOptions extends ClusterAdapterOptions {
+  /**
+   * The prefix of the keys. Applications that share a cluster need different prefixes.
+   * @defaultValue `'socket.io/'`
+   */
+  readonly prefix?: string
+}
+
+/** A new cluster may have no majority yet. The application starts without it after this time. */
+const startMsMax = 5_000
+
+/**
+ * Creates the adapter for a Socket.IO server. Resolves when it receives the messages of other instances.
+ *
+ * @param db - A client, or a namespace of one.
+ * @example
+ * io.adapter(await createAdapter(db))
+ */
+export async function createAdapter(
+  db: AnyStore,
+  { prefix = 'socket.io/', ...heartbeats }: AdapterOptions = {}
+): Promise<typeof Adapter> {
+  const library = await import('socket.io-adapter')
+  const warnings = new ThrottledWarnings()
+  const channel = new MessageChannel(db.sub(`${prefix}messages/`, 'bytes'), warnings)
+  const sessions = db.sub<StoredSession>(`${prefix}sessions/`, { encode: serialize, decode: deserialize })
+  await Promise.race([channel.open(), sleep(startMsMax, undefined, { ref: false })])
+  return defineAdapter(library, { channel, sessions, warnings, heartbeats })
+}

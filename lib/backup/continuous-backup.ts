@@ -1,0 +1,91 @@
+// Assembles the continuous backup that the options of a node ask for (`--copy-to`): its uploader, and the start of a
+// new cluster from it.
+import type { NodeRuntime } from '../node/run/node-runtime.ts'
+import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
+import type { StateDisk } from '../offline/state-directory.ts'
+import { openObjectStore } from '../options/backup-url.ts'
+import type { ServerOptions } from '../options/options.ts'
+import type { LastBackup } from './full/last-backup.ts'
+import { BackupVacancy } from './lease/backup-vacancy.ts'
+import { OwnerWatch } from './lease/owner-watch.ts'
+import { usualPace } from './pace.ts'
+import { CopyStart, type CopyStartParts } from './start/cold-start.ts'
+import { SurvivalWatch } from './start/survival-watch.ts'
+import type { ObjectStore } from './stores/object-store.ts'
+import type { OpenRequests } from './stores/open-requests.ts'
+import { CopyUploader, type CopyUploaderParts } from './upload/uploader.ts'
+
+/** What the life cycle of an ephemeral node asks its backup. */
+export interface EphemeralBackup {
+  readonly vacancy: BackupVacancy
+  readonly survival: SurvivalWatch
+  /** Why the backup keeps the node from being ready. */
+  readonly reasonsOf: (runtime: NodeRuntime) => readonly string[]
+}
+
+export interface ClusterCopy {
+  /** Null unless the node is ephemeral. */
+  readonly ephemeral: EphemeralBackup | null
+  readonly uploader: CopyUploader
+  /** What the next run needs. `disk`: the data directory. `hasServed`: this process has had a run before. */
+  readonly runParts: (
+    disk: StateDisk,
+    hasServed: boolean
+  ) => Pick<NodeRuntimeParts, 'beginLog' | 'beginsAgain' | 'isObsolete' | 'backup' | 'backedUpTo'>
+  readonly start: () => void
+}
+
+interface NodeAccess
+  extends Pick<CopyStartParts, 'env' | 'warn' | 'waits' | 'restart' | 'halt'>,
+    Pick<CopyUploaderParts, 'runtime' | 'machine'> {}
+
+interface ClusterCopyParts extends NodeAccess, Pick<CopyUploaderParts, 'wallTime' | 'completed'> {
+  readonly options: CopyStartParts['options'] & CopyUploaderParts['options']
+  /** Opens the store with requests that end when the signal aborts. */
+  readonly open: (signal: AbortSignal) => ObjectStore
+}
+
+/** Null without the option. */
+export function openClusterCopy(
+  parts: NodeAccess & { readonly options: ServerOptions; readonly lastBackup: Pick<LastBackup, 'completed'> },
+  requests: OpenRequests
+): ClusterCopy | null {
+  const { copyTo } = parts.options
+  if (copyTo === null) return null
+  const open = (signal: AbortSignal): ObjectStore => requests.watch(openObjectStore(copyTo, process.env, signal))
+  return assembleClusterCopy({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
+}
+
+/** The simulator calls this with its own clock and bucket. */
+export function assembleClusterCopy(parts: ClusterCopyParts): ClusterCopy {
+  const { env, options, open } = parts
+  const common = { ...parts, pace: usualPace, store: open(parts.halt) }
+  // The last upload follows `halt`, so the uploader has requests of its own.
+  const requests = new AbortController()
+  const uploader = new CopyUploader({ ...common, store: open(requests.signal), requests })
+  const searchWatch =
+    options.ephemeral === true
+      ? new OwnerWatch(common.store, env, usualPace, { isEphemeral: true, secrets: options })
+      : undefined
+  const origin = new CopyStart({ ...common, searchWatch })
+  return {
+    ephemeral:
+      searchWatch === undefined
+        ? null
+        : {
+            vacancy: new BackupVacancy(common.store, searchWatch),
+            survival: new SurvivalWatch({ ...common, uploader }),
+            reasonsOf: runtime => uploader.reasonsOf(runtime)
+          },
+    uploader,
+    runParts: (disk, hasServed) => ({
+      ...origin.runParts(disk, hasServed),
+      backup: uploader,
+      backedUpTo: () => uploader.backedUpTo
+    }),
+    start: () => {
+      origin.start()
+      uploader.start()
+    }
+  }
+}

@@ -1,0 +1,111 @@
+// Lists the objects of one generation of a continuous backup, and finds how far they continue each other.
+import { readU32, readU64 } from '../../base/bytes.ts'
+import { blockHeaderBytes, readBlock } from '../../protocol/block.ts'
+import { recordOffset } from '../../protocol/record.ts'
+import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { damagedObjectError, type Generation } from './lineage.ts'
+import {
+  type CopiedLog,
+  type CopiedPosition,
+  type CopiedState,
+  type CopyLayout,
+  copyLayoutOf,
+  firstLayoutOf,
+  readLogNames,
+  readStateNames
+} from './object-names.ts'
+
+export function layoutsOf(generation: Generation): CopyLayout[] {
+  return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), copyLayoutOf(generation)]
+}
+
+/** Lists page by page, so that the caller can stop early, and so that no single step of the event loop is long. */
+export async function* listPages(
+  store: ObjectStore,
+  { pageNames }: CopyLayout,
+  prefix: string,
+  after = ''
+): AsyncGenerator<readonly string[]> {
+  for (let last = after; ; ) {
+    const names = await store.list(prefix, { after: last, limit: pageNames })
+    yield names
+    if (names.length < pageNames) return
+    last = names.at(-1)!
+  }
+}
+
+/** The complete full backups at `from` or later, in the order of the log. */
+export async function listStates(store: ObjectStore, generation: Generation, from: Index = 0): Promise<CopiedState[]> {
+  const names: string[][] = []
+  for (const { statePrefix, statesFrom } of layoutsOf(generation))
+    names.push(await store.list(statePrefix, { after: statesFrom(from) }))
+  return readStateNames(names.flat())
+    .filter(({ isComplete }) => isComplete)
+    .toSorted(byPosition)
+}
+
+export function byPosition(a: CopiedPosition, b: CopiedPosition): number {
+  return a.index - b.index || a.time - b.time
+}
+
+/** The objects with records after `index`, in the order of their first records. */
+export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<CopiedLog[]> {
+  const logs: CopiedLog[] = []
+  for (const layout of layoutsOf(generation)) {
+    for await (const names of listPages(store, layout, layout.logPrefix, layout.logsAfter(index)))
+      logs.push(...readLogNames(names).filter(log => log.index > index))
+  }
+  return logs.toSorted((a, b) => a.first - b.first)
+}
+
+/** Returns the logs that continue `start` without a gap. They may overlap, since several nodes may upload a record. */
+export function followLog(logs: readonly CopiedLog[], start: CopiedPosition): CopiedLog[] {
+  const following: CopiedLog[] = []
+  let end = start
+  for (const log of logs) {
+    if (log.first > end.index + 1) break
+    const isOtherHistory = log.first === end.index + 1 && chainsDiffer(log.previousChain, end.chain)
+    if (log.index <= end.index || isOtherHistory) continue
+    following.push(log)
+    end = log
+  }
+  return following
+}
+
+/** False if one of the values is unknown. */
+export function chainsDiffer(one: number | null, other: number | null): boolean {
+  return one !== null && other !== null && one !== other
+}
+
+export async function readObject(store: ObjectStore, name: string): Promise<Uint8Array> {
+  const bytes = await store.get(name)
+  if (bytes === null) throw new Error(`${name} in ${store.url} was removed meanwhile: try again`)
+  return bytes
+}
+
+/**
+ * The blocks of one object, checked against their checksums, each other and the name.
+ * @throws StrettoError CORRUPT
+ */
+export async function readLogObject(store: ObjectStore, log: CopiedLog): Promise<Block[]> {
+  const bytes = await readObject(store, log.name)
+  const blocks: Block[] = []
+  let end = { index: log.first - 1, chain: log.previousChain }
+  for (let at = 0; at < bytes.length; ) {
+    const length = at + 4 <= bytes.length ? readU32(bytes, at) : 0
+    const block = readBlock(bytes.subarray(at, at + length))
+    if (block?.first !== end.index + 1 || chainsDiffer(block.previousChain, end.chain))
+      throw damagedObjectError(store, log.name)
+    blocks.push(block)
+    end = { index: lastIndexOf(block), chain: block.chain }
+    at += length
+  }
+  if (end.index !== log.index || chainsDiffer(end.chain, log.chain)) throw damagedObjectError(store, log.name)
+  return blocks
+}
+
+/** The cluster time of the records of a block. */
+export function clusterTimeOf(block: Block): number {
+  return readU64(block.bytes, blockHeaderBytes + recordOffset.time)
+}

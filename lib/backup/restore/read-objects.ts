@@ -1,0 +1,144 @@
+// Reads the objects of a restore plan from a continuous backup, and checks them on the way.
+import { concatBytes } from '../../base/bytes.ts'
+import { checkBackup } from '../../offline/backup-file.ts'
+import { type MachineKind, machineKindOf } from '../../offline/state-directory.ts'
+import { type Block, lastIndexOf } from '../../raft/types.ts'
+import { type BackupHeader, backupHeaderLength, readBackupHeader } from '../../storage/backup/backup-format.ts'
+import { chainsDiffer, clusterTimeOf, readLogObject, readObject } from '../objects/catalog.ts'
+import { damagedObjectError } from '../objects/lineage.ts'
+import type { CopiedState } from '../objects/object-names.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { type RestorePlan, stagesOf } from './restore-plan.ts'
+
+/** Small objects are limited by their number, large ones by their size. */
+const readsAheadMax = 64
+const bytesAheadMax = 33_554_432
+/** Assumed for an object whose name does not say its size. */
+const usualObjectBytes = 4_194_304
+const pieceBytes = 1_048_576
+
+/** Called after each object that has been read. */
+export type ObjectRead = () => void
+
+export interface OpenCopiedState {
+  readonly header: BackupHeader
+  readonly kind: MachineKind
+  /** Can be read once. It fails before its end if the checksum of the whole does not match. */
+  readonly snapshot: AsyncIterable<Uint8Array>
+}
+
+/** @throws StrettoError CORRUPT */
+export async function openCopiedState(
+  store: ObjectStore,
+  { generation, state, earlier }: Pick<RestorePlan, 'generation' | 'state' | 'earlier'>,
+  objectRead: ObjectRead = () => {}
+): Promise<OpenCopiedState> {
+  if (earlier !== undefined) return openCopiedState(store, earlier, objectRead)
+  const damaged = (): Error => damagedObjectError(store, state.parts[0]!.replace(/[^/]+$/, ''))
+  const file = checkBackup(partsOf(store, state, objectRead))
+  const nextPart = async (): Promise<Uint8Array | null> => {
+    const part = await file.next().catch((error: Error & { readonly code?: string }) => {
+      throw error.code === 'CORRUPT' ? damaged() : error
+    })
+    return part.done === true ? null : part.value
+  }
+  let first = (await nextPart()) ?? new Uint8Array()
+  const headerBytes = backupHeaderLength(first)
+  const header = readBackupHeader(first.subarray(0, headerBytes))
+  if (header.clusterId !== generation.cluster || header.last.index !== state.index) throw damaged()
+  if (first.length === headerBytes) first = concatBytes([first, (await nextPart()) ?? new Uint8Array()])
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    let left = header.size
+    for (let part: Uint8Array | null = first.subarray(headerBytes); part !== null; part = await nextPart()) {
+      for (let at = 0; at < part.length && left > 0; at += pieceBytes) {
+        const piece = part.subarray(at, at + Math.min(pieceBytes, left))
+        left -= piece.length
+        yield piece
+      }
+    }
+    if (left > 0) throw damaged()
+  }
+  return { header, kind: machineKindOf(first.subarray(headerBytes)), snapshot: snapshot() }
+}
+
+async function* partsOf(
+  store: ObjectStore,
+  { parts, bytes }: CopiedState,
+  objectRead: ObjectRead
+): AsyncGenerator<Uint8Array> {
+  for await (const [, part] of readAhead(
+    parts,
+    () => bytes / parts.length,
+    name => readObject(store, name)
+  )) {
+    objectRead()
+    yield part
+  }
+}
+
+/** The blocks of one object that a restore applies. */
+export interface CopiedBlocks {
+  readonly blocks: readonly Block[]
+  /** Added to the cluster time of a block, it gives the time of the wall clock. */
+  readonly timeOffset: number
+}
+
+/**
+ * The blocks after the full backup, in order and without a gap. They may be those of several generations.
+ * @throws StrettoError CORRUPT
+ */
+export async function* copiedBlocks(
+  store: ObjectStore,
+  plan: RestorePlan,
+  objectRead: ObjectRead = () => {}
+): AsyncGenerator<CopiedBlocks> {
+  for (const stage of stagesOf(plan)) yield* blocksOfGeneration(store, stage, objectRead)
+}
+
+/**
+ * The blocks of the plan without those of the earlier one, in order and without a gap in their chain.
+ * @throws StrettoError CORRUPT
+ */
+export async function* blocksOfGeneration(
+  store: ObjectStore,
+  { earlier, state, logs, index }: RestorePlan,
+  objectRead: ObjectRead = () => {}
+): AsyncGenerator<CopiedBlocks> {
+  let end = earlier === undefined ? { index: state.index, chain: state.chain } : { index: earlier.index, chain: null }
+  for await (const [log, all] of readAhead(
+    logs,
+    ({ bytes }) => bytes,
+    each => readLogObject(store, each)
+  )) {
+    objectRead()
+    const blocks = all.filter(block => lastIndexOf(block) > end.index && lastIndexOf(block) <= index)
+    const [first, last] = [blocks[0], blocks.at(-1)]
+    if (first === undefined || last === undefined) continue
+    if (first.first > end.index + 1 || chainsDiffer(first.previousChain, end.chain))
+      throw damagedObjectError(store, `${log.name} does not continue record ${end.index}`)
+    end = { index: lastIndexOf(last), chain: last.chain }
+    yield { blocks, timeOffset: log.time - clusterTimeOf(all.at(-1)!) }
+  }
+}
+
+/** Yields the items with their content in order, while the next ones are being read. */
+export async function* readAhead<Item, Content>(
+  items: readonly Item[],
+  bytesOf: (item: Item) => number,
+  read: (item: Item) => Promise<Content>
+): AsyncGenerator<readonly [Item, Content]> {
+  const sizeOf = (item: Item): number => bytesOf(item) || usualObjectBytes
+  const reads: Promise<Content>[] = []
+  let [next, bytes] = [0, 0]
+  for (const item of items) {
+    for (; next < items.length && reads.length < readsAheadMax && bytes < bytesAheadMax; next++) {
+      const reading = read(items[next]!)
+      // The error is thrown when it is the turn of this item.
+      reading.catch(() => {})
+      reads.push(reading)
+      bytes += sizeOf(items[next]!)
+    }
+    yield [item, await reads.shift()!]
+    bytes = reads.length === 0 ? 0 : bytes - sizeOf(item)
+  }
+}

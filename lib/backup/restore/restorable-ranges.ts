@@ -1,0 +1,105 @@
+// The spans of time that a continuous backup can restore.
+import type { Index } from '../../raft/types.ts'
+import { followLog, listLogs, listStates } from '../objects/catalog.ts'
+import {
+  type Generation,
+  generationOf,
+  type Head,
+  type Lineage,
+  readCopyHead,
+  unlessCorrupt
+} from '../objects/lineage.ts'
+import type { CopiedLog, CopiedState } from '../objects/object-names.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+
+/** What can be restored without a gap. Field names are a contract: `stretto snapshot list -o json`. */
+export interface CopiedRange {
+  readonly clusterId: string
+  readonly generation: number
+  /** Milliseconds since 1970. */
+  readonly from: number
+  readonly to: number
+  readonly firstIndex: Index
+  readonly lastIndex: Index
+  readonly backups: number
+}
+
+/** All that one generation has. */
+export interface GenerationContent {
+  readonly generation: Generation
+  readonly head: Head | null
+  readonly states: readonly CopiedState[]
+  /** The log after the first of `states`. */
+  readonly logs: readonly CopiedLog[]
+  readonly ranges: readonly CopiedRange[]
+}
+
+/** Oldest first. */
+export async function listCopies(store: ObjectStore, lineage: Lineage): Promise<CopiedRange[]> {
+  const ranges: CopiedRange[] = []
+  for (const generation of lineage) ranges.push(...(await listGeneration(store, lineage, generation)).ranges)
+  return ranges
+}
+
+export async function listGeneration(
+  store: ObjectStore,
+  lineage: Lineage,
+  generation: Generation
+): Promise<GenerationContent> {
+  // The head is read first: while the cluster runs, a later one would promise more than the listing shows.
+  const head = (await unlessCorrupt(readCopyHead(store, generation))) ?? null
+  const states = await listStates(store, generation)
+  const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
+  const next = lineage[lineage.indexOf(generation) + 1]
+  const branch = next?.parent != null && generationOf(lineage, next.parent) === generation ? next.parent : null
+  // No record follows these positions until their times. Only a closed head proves that for the time until the next
+  // generation: an owner that was lost may have acknowledged writes after its last upload.
+  const isWhole =
+    branch !== null && (head === null ? generation.hasFirstLayout : head.isClosed && head.promised <= branch.index)
+  const idleUntil = [head?.restorable, isWhole ? { index: branch.index, time: next!.time } : null]
+  const ranges = rangesOf(generation, states, logs).map(range => {
+    const times = idleUntil.map(end => (end?.index === range.lastIndex ? end.time : 0))
+    return { ...range, to: Math.max(range.to, ...times) }
+  })
+  return { generation, head, states, logs, ranges }
+}
+
+/** The ranges after which records were uploaded that no range reaches. */
+export function interruptedRanges({
+  head,
+  logs,
+  ranges
+}: Pick<GenerationContent, 'head' | 'logs' | 'ranges'>): CopiedRange[] {
+  return ranges.filter(({ lastIndex }, at) => {
+    const next = ranges[at + 1]?.firstIndex ?? Number.POSITIVE_INFINITY
+    if (logs.some(({ first, index }) => first > lastIndex + 1 && index <= next)) return true
+    return at === ranges.length - 1 && (head?.promised ?? 0) > lastIndex
+  })
+}
+
+/** A full backup that the log before it reaches continues the range. */
+function rangesOf(
+  { cluster, number }: Generation,
+  states: readonly CopiedState[],
+  logs: readonly CopiedLog[]
+): CopiedRange[] {
+  const ranges: CopiedRange[] = []
+  for (const state of states) {
+    const { index, time } = state
+    const range = ranges.at(-1)
+    if (range !== undefined && index <= range.lastIndex) {
+      const times = { from: Math.min(range.from, time), to: Math.max(range.to, time) }
+      ranges[ranges.length - 1] = { ...range, ...times, backups: range.backups + 1 }
+      continue
+    }
+    const end = followLog(logs, state).at(-1) ?? state
+    const reach = { from: time, to: Math.max(time, end.time), firstIndex: index, lastIndex: end.index }
+    ranges.push({ clusterId: cluster, generation: number, ...reach, backups: 1 })
+  }
+  return ranges
+}
+
+/** Formats a time so that `--at` accepts it. */
+export function formatMoment(time: number): string {
+  return new Date(time).toISOString()
+}

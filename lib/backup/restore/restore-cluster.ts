@@ -1,0 +1,301 @@
+// Restores a cluster from its continuous backup: the full backup of a plan, and then the log.
+//
+// The key-value store executes the log in a scratch state on the disk of the new data directory. The log of an
+// application's machine is kept instead, for its program to execute at the first start.
+import { readU16 } from '../../base/bytes.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
+import { UsageError } from '../../base/usage-error.ts'
+import type { BootstrappedCluster } from '../../network/bootstrap.ts'
+import { adoptState, revisionOffset } from '../../offline/adopt-state.ts'
+import type { EarlierLog } from '../../offline/initial-log.ts'
+import {
+  createClusterWith,
+  fillMember,
+  type InitialContent,
+  type NewCluster,
+  requireEmptyDirectory
+} from '../../offline/new-cluster.ts'
+import { piecesOf, replayLog } from '../../offline/replay-log.ts'
+import { membersFrom } from '../../offline/restore.ts'
+import type { TakeBlocks } from '../../offline/rewrite-log.ts'
+import {
+  emptyStateOn,
+  restoreState,
+  type StateDisk,
+  type StateLocation,
+  stateMachineOf
+} from '../../offline/state-directory.ts'
+import { recordOffsets } from '../../protocol/block.ts'
+import { readMembership } from '../../protocol/membership.ts'
+import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../protocol/record.ts'
+import { type Block, type ChainedLogId, type Index, lastIndexOf, type NodeId } from '../../raft/types.ts'
+import type { ClusterOrigin } from '../../state/cluster-origin.ts'
+import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
+import type { BackupHeader } from '../../storage/backup/backup-format.ts'
+import type { Level } from '../../storage/log/leveldb.ts'
+import type { SnapshotSource } from '../../storage/snapshot.ts'
+import { clusterTimeOf } from '../objects/catalog.ts'
+import { type Generation, readLineage } from '../objects/lineage.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { blocksOfGeneration, copiedBlocks, type ObjectRead, openCopiedState } from './read-objects.ts'
+import { highestRevision, planRestore, type RestoreLimit, type RestorePlan, stagesOf } from './restore-plan.ts'
+
+/** The moment that a restore has reached. Field names are a contract: `stretto snapshot restore -o json`. */
+export interface RestoredMoment {
+  /** The cluster whose data were restored. */
+  readonly clusterId: string
+  readonly index: Index
+  /** The time of that record, or of the full backup if that is later. Milliseconds since 1970. */
+  readonly time: number
+  /** 0 for a state machine of an application. */
+  readonly revision: number
+}
+
+/** Called with the share of the objects that has been read, from 0 to 1. */
+export type RestoreProgress = (share: number) => void
+
+interface RestoredContent extends Pick<InitialContent, 'snapshot' | 'earlier'> {
+  readonly moment: RestoredMoment
+}
+
+const scratchName = 'restoring'
+
+async function restoreContent(
+  store: ObjectStore,
+  plan: RestorePlan,
+  disk: StateDisk,
+  progress: RestoreProgress
+): Promise<RestoredContent> {
+  const objectRead = countObjects(plan, progress)
+  const { header, kind, snapshot } = await openCopiedState(store, plan, objectRead)
+  if (kind !== 'key-value') {
+    if (plan.revision !== undefined)
+      throw new UsageError("the backup is of an application's own state machine: give a time instead of a revision")
+    const moment = await lastMomentOf(store, plan)
+    return { snapshot, earlier: await earlierLog(store, plan, header, objectRead), moment }
+  }
+  const scratch = await emptyStateOn(disk, scratchName)
+  await restoreState(scratch, snapshot)
+  const { machine, moment } = await replayPlan(store, plan, scratch, objectRead)
+  await toPromise(done => machine.close(done))
+  return { snapshot: drainScratch(disk), moment }
+}
+
+export function countObjects(plan: RestorePlan, progress: RestoreProgress): ObjectRead {
+  const total = stagesOf(plan).reduce((sum, { logs }) => sum + logs.length, plan.state.parts.length)
+  let count = 0
+  return () => progress(++count / total)
+}
+
+/**
+ * Executes the log of the plan on its key-value state. The caller closes the machine.
+ * @throws UsageError if the plan has a revision at which no record ends
+ */
+export async function replayPlan(
+  store: ObjectStore,
+  plan: RestorePlan,
+  location: StateLocation,
+  objectRead: ObjectRead
+): Promise<{ readonly machine: ReplicatedMachine; readonly moment: RestoredMoment }> {
+  const { generation, state, revision: wanted } = plan
+  if (plan.earlier !== undefined) await replayBeginning(store, plan.earlier, generation, location, objectRead)
+  let [time, revision] = [state.time, 0]
+  const machine = await replayLog(location, async (take, revisionNow) => {
+    let before = revisionNow()
+    const isReached = (): boolean => wanted !== undefined && revisionNow() >= wanted
+    for await (const { blocks, timeOffset } of isReached() ? [] : blocksOfGeneration(store, plan, objectRead)) {
+      for (const batch of wanted === undefined ? [blocks] : blocks.map(block => [block])) {
+        if (wanted === undefined) await take(batch)
+        else before = await takeUntil(wanted, batch[0]!, take, revisionNow)
+        time = Math.max(time, timeOffset + clusterTimeOf(batch.at(-1)!))
+        if (isReached()) break
+      }
+      if (isReached()) break
+    }
+    revision = revisionNow()
+    if (wanted === undefined || revision === wanted) return
+    const reason =
+      revision < wanted
+        ? `the log before it ends at revision ${revision}`
+        : `it was written together with others, and the nearest revisions are ${before} and ${revision}`
+    throw new UsageError(`${store.url} cannot restore revision ${wanted}: ${reason}`)
+  })
+  return { machine, moment: { clusterId: generation.cluster, index: machine.applied.index, time, revision } }
+}
+
+/** Builds the state with which the generation began, as `restoreMember` has built it for its founder. */
+async function replayBeginning(
+  store: ObjectStore,
+  earlier: RestorePlan,
+  { founders = '', revision }: Generation,
+  location: StateLocation,
+  objectRead: ObjectRead
+): Promise<void> {
+  const { machine, moment } = await replayPlan(store, earlier, location, objectRead)
+  const last = machine.applied
+  await toPromise(done => machine.close(done))
+  const membership = readMembership(Buffer.from(founders, 'base64'))
+  await adoptState(location, { kind: 'key-value', last, membership, users: 'kept', origin: originAt(moment), revision })
+}
+
+function originAt({ clusterId, index }: RestoredMoment): ClusterOrigin {
+  return { cluster: clusterId, index, replaces: [clusterId] }
+}
+
+/**
+ * Applies the records of the block up to the one that reaches the revision. Returns the revision before the last step.
+ */
+async function takeUntil(revision: number, block: Block, take: TakeBlocks, revisionNow: () => number): Promise<number> {
+  let before = revisionNow()
+  if (before + changesMax(block) < revision) await take([block])
+  else {
+    for (let count = 1; count <= block.count && revisionNow() < revision; count++) {
+      before = revisionNow()
+      await take([{ ...block, count }])
+    }
+  }
+  return before
+}
+
+/** Returns the most by which the block can raise the revision. An expiry may delete any number of keys. */
+function changesMax(block: Block): number {
+  let changes = 0
+  for (const at of recordOffsets(block).slice(0, -1)) {
+    const kind = block.bytes[at + recordOffset.kind]
+    if (kind === recordKind.expiry) return Number.POSITIVE_INFINITY
+    if (isCommandKind(kind)) changes += readU16(block.bytes, at + commandOffset.count)
+  }
+  return changes
+}
+
+/** A snapshot of the scratch state, which is removed afterwards. A snapshot leaves out the history of the replay. */
+async function* drainScratch(disk: StateDisk): AsyncGenerator<Uint8Array> {
+  const machine = stateMachineOf(disk.state(scratchName), 'key-value')
+  try {
+    await toPromise(done => machine.open(error => done(error)))
+    const source = (await toPromise<SnapshotSource | null>(done => machine.snapshot(done)))!
+    yield* piecesOf(source)
+    source.close()
+  } finally {
+    await toPromise(done => machine.close(done))
+    await toPromise(done => disk.directory.remove(scratchName, done))
+  }
+}
+
+/**
+ * The end of a plan that is not executed here. Only its last two objects are read: the last may begin after the end.
+ */
+async function lastMomentOf(store: ObjectStore, plan: RestorePlan): Promise<RestoredMoment> {
+  const { generation, earlier, state, logs } = plan
+  const start = earlier === undefined ? state : { index: earlier.index, time: state.time, chain: null }
+  let { index, time, chain } = logs.at(-3) ?? start
+  const lastObjects = { generation, index: plan.index, state: { ...state, index, chain }, logs: logs.slice(-2) }
+  for await (const { blocks, timeOffset } of copiedBlocks(store, lastObjects)) {
+    index = lastIndexOf(blocks.at(-1)!)
+    time = timeOffset + clusterTimeOf(blocks.at(-1)!)
+  }
+  return { clusterId: generation.cluster, index, time: Math.max(time, state.time), revision: 0 }
+}
+
+/** Null if no record follows the full backup. */
+async function earlierLog(
+  store: ObjectStore,
+  plan: RestorePlan,
+  { last, machineVersion, membership }: BackupHeader,
+  objectRead: ObjectRead
+): Promise<EarlierLog | null> {
+  const stage = stagesOf(plan).find(({ logs }) => logs.length > 0) ?? plan
+  for await (const { blocks } of blocksOfGeneration(store, { ...stage, logs: stage.logs.slice(0, 1) })) {
+    const { first, term, previousChain } = blocks[0]!
+    // A block that begins right after the full backup may be the first one of a new term.
+    const start = {
+      index: first - 1,
+      term: first > last.index ? last.term : term,
+      chain: previousChain,
+      machineVersion
+    }
+    const forEachBatch = async (take: TakeBlocks): Promise<void> => {
+      for await (const each of copiedBlocks(store, plan, objectRead)) await take(each.blocks)
+    }
+    return { start, membership, forEachBatch }
+  }
+  return null
+}
+
+export interface CopyRestoreOptions {
+  readonly store: ObjectStore
+  readonly limit: RestoreLimit
+  readonly id: NodeId
+  readonly directory: string
+  /** Node id -> `host:port`: all members of the new cluster. */
+  readonly cluster: ReadonlyMap<NodeId, string>
+  readonly withoutUsers?: boolean
+  readonly progress?: RestoreProgress
+}
+
+/**
+ * Creates the data directory of one member. As with `restoreBackup`, members that are restored separately form one
+ * cluster if they reach the same record.
+ * @throws UsageError if the backup does not have that moment; StrettoError CORRUPT
+ */
+export async function restoreCopy(
+  options: CopyRestoreOptions
+): Promise<NewCluster & { readonly restored: RestoredMoment }> {
+  const { store, limit, id, directory, cluster, withoutUsers = false, progress = () => {} } = options
+  await requireEmptyDirectory(directory)
+  let restored: RestoredMoment | null = null
+  const created = await createClusterWith(directory, async disk => {
+    const { moment, ...content } = await prepareRestore(store, limit, disk, progress)
+    restored = moment
+    const identity = `${moment.clusterId} ${moment.index} ${content.revision}`
+    const users = withoutUsers ? 'removed' : 'kept'
+    return { ...content, id, initialMembers: membersFrom(identity, cluster, withoutUsers), users }
+  })
+  return { ...created, restored: restored! }
+}
+
+/** What the members of a new cluster begin with, if they are restored by hand. */
+export async function prepareRestore(
+  store: ObjectStore,
+  limit: RestoreLimit,
+  disk: StateDisk,
+  progress: RestoreProgress
+): Promise<InitialContent & { readonly moment: RestoredMoment }> {
+  const lineage = await readLineage(store)
+  const plan = await planRestore(store, lineage, limit)
+  const highest = await highestRevision(store, lineage)
+  const content = await restoreContent(store, plan, disk, progress)
+  const { clusterId, index, revision } = content.moment
+  // Whole steps give the same result on each machine, although the old cluster may still run. Half a step is left for
+  // the revisions that it has issued since its last upload.
+  const steps = Math.max(1, Math.ceil((highest + revisionOffset / 2 - revision) / revisionOffset))
+  const origin = { cluster: clusterId, index, replaces: [lineage.at(-1)!.cluster, clusterId] }
+  return { ...content, origin, revision: revision + steps * revisionOffset }
+}
+
+/** A member of a new cluster that has its metadata already. */
+export interface MemberToFill {
+  readonly disk: StateDisk
+  readonly cluster: BootstrappedCluster
+  /** The open database of the log. */
+  readonly level: Level
+  /** The first revision of the new cluster. */
+  readonly revision: number
+  readonly progress: RestoreProgress
+  /** The wall clock, if cluster time is to include the time since the last record. Only for a sole founder. */
+  readonly wallTime?: (() => number) | undefined
+}
+
+/**
+ * Writes the state and the log of the member, and can be repeated after an interruption. `tail`: the end of the log.
+ */
+export async function restoreMember(
+  store: ObjectStore,
+  plan: RestorePlan,
+  { disk, cluster, level, revision, progress, wallTime }: MemberToFill
+): Promise<{ readonly tail: ChainedLogId; readonly moment: RestoredMoment }> {
+  const { moment, ...content } = await restoreContent(store, plan, disk, progress)
+  const pauseMs = wallTime && Math.max(0, Math.floor(wallTime() - moment.time))
+  const { tail } = await fillMember(disk, level, cluster, { ...content, origin: originAt(moment), revision, pauseMs })
+  return { tail, moment }
+}

@@ -1,0 +1,270 @@
+// Decides which objects of a continuous backup restore a moment.
+//
+// A plan gives exactly the moment that was asked for. Where objects are missing, or times are too uncertain, planning
+// fails and names the nearest moments that can be restored.
+import { StrettoError } from '../../base/errors.ts'
+import { UsageError } from '../../base/usage-error.ts'
+import { revisionOffset } from '../../offline/adopt-state.ts'
+import { type Index, lastIndexOf } from '../../raft/types.ts'
+import { advanceMsMax } from '../../state/cluster-time.ts'
+import { clusterTimeOf, followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
+import {
+  type Branch,
+  findParent,
+  findPrevious,
+  type Generation,
+  type Head,
+  type Lineage,
+  readCopyHead,
+  readLineage,
+  unlessCorrupt
+} from '../objects/lineage.ts'
+import type { CopiedLog, CopiedPosition, CopiedState } from '../objects/object-names.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { formatMoment, type GenerationContent, listCopies, listGeneration } from './restorable-ranges.ts'
+
+/** The moment to restore; with neither field, the newest one. */
+export interface RestoreLimit {
+  /** Milliseconds since 1970. */
+  readonly time?: number | undefined
+  /** The revision to restore, for the key-value store. */
+  readonly revision?: number | undefined
+}
+
+/** A full backup and the log after it. */
+export interface RestorePlan {
+  readonly generation: Generation
+  /** If the generation has no full backup: the plan of what it began with, which `logs` continue. */
+  readonly earlier?: RestorePlan
+  /** With `earlier`, that of the earliest plan. */
+  readonly state: CopiedState
+  readonly logs: readonly CopiedLog[]
+  /** No block that ends after this record is applied. */
+  readonly index: Index
+  /** The restore ends earlier, with the change that has this revision. */
+  readonly revision?: number
+}
+
+/**
+ * @throws UsageError if the backup does not have that moment; StrettoError CORRUPT if a part of the
+ *   newest state is missing
+ */
+export function planRestore(
+  store: ObjectStore,
+  lineage: Lineage,
+  { time, revision }: RestoreLimit
+): Promise<RestorePlan> {
+  const newest = lineage.at(-1)
+  if (newest === undefined) throw new UsageError(`${store.url} has no backup: check the URL`)
+  if (time !== undefined) return planTime(store, lineage, time)
+  return revision === undefined ? planNewest(store, lineage, newest) : planRevision(store, lineage, revision)
+}
+
+/** The plan and those that it continues, earliest first. */
+export function stagesOf(plan: RestorePlan): RestorePlan[] {
+  return [...(plan.earlier === undefined ? [] : stagesOf(plan.earlier)), plan]
+}
+
+/** Where the log of a generation begins that needs no full backup of its own; null for any other. */
+export function baseOf({ isEphemeral, parent }: Generation): CopiedPosition | null {
+  return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
+}
+
+/** Plans everything that the generation has, or what it began with if it has never had anything restorable. */
+export async function planNewest(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<RestorePlan> {
+  return planAll(store, lineage, await readLastOwner(store, lineage, generation), false)
+}
+
+/**
+ * Plans what an ephemeral cluster takes over, with nobody there to decide. So it ends at a gap after all that was ever
+ * reported as restorable, which an owner leaves if it is killed soon after an outage of the store. Null if the backup
+ * has begun empty and has promised nothing since, as after a first release that has crashed at its start.
+ */
+export async function planTakeover(
+  store: ObjectStore,
+  lineage: Lineage,
+  newest: Generation
+): Promise<RestorePlan | null> {
+  const owner = await readLastOwner(store, lineage, newest)
+  const { generation, head, state } = owner
+  const hasNothing = state === undefined && generation.parent === null
+  if (hasNothing && generation.record === 'complete' && generation.revision === 0 && head?.promised === 0) return null
+  return planAll(store, lineage, owner, true)
+}
+
+interface LastOwner {
+  readonly generation: Generation
+  readonly head: Head | null
+  /** The newest full backup. */
+  readonly state: CopiedState | undefined
+}
+
+/** Skips the claims that have never become a cluster with data: the generation before them may have gone on. */
+async function readLastOwner(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<LastOwner> {
+  const head = await readCopyHead(store, generation)
+  const state = (await listStates(store, generation)).at(-1)
+  const isVoid =
+    generation.record === 'first-layout'
+      ? state === undefined && generation.parent === null && (head?.promised ?? 0) === 0
+      : generation.isEphemeral === true && head?.nonce === 0
+  const previous = isVoid ? await findPrevious(store, lineage, generation) : null
+  return previous === null ? { generation, head, state } : readLastOwner(store, lineage, previous)
+}
+
+async function planAll(
+  store: ObjectStore,
+  lineage: Lineage,
+  { generation, head, state }: LastOwner,
+  endsAtGap: boolean
+): Promise<RestorePlan> {
+  const { cluster, parent, hasFirstLayout } = generation
+  const promised = head?.promised ?? 0
+  if (head === null && !hasFirstLayout)
+    throw await incomplete(store, `the head of cluster ${cluster} is missing, so its last record is unknown`)
+  const start = state ?? baseOf(generation)
+  if (start === null) {
+    if (promised === 0 && parent !== null) return planBranch(store, lineage, parent)
+    const fault = promised === 0 ? 'has not completed a full backup' : 'had a full backup, which is missing'
+    throw await incomplete(store, `cluster ${cluster} ${fault}`)
+  }
+  const listed = await listLogs(store, generation, start.index)
+  const logs = followLog(listed, start)
+  const { index } = logs.at(-1) ?? start
+  const highest =
+    endsAtGap && head !== null ? promised : listed.reduce((most, log) => Math.max(most, log.index), promised)
+  if (highest > index) {
+    const fault = `the log of cluster ${cluster} has a gap after record ${index}, and had reached record ${highest}`
+    throw await incomplete(store, fault)
+  }
+  return state === undefined
+    ? planOnParent(store, lineage, { generation, logs, index })
+    : { generation, state, logs, index }
+}
+
+async function planOnParent(
+  store: ObjectStore,
+  lineage: Lineage,
+  own: Pick<RestorePlan, 'generation' | 'logs' | 'index'>
+): Promise<RestorePlan> {
+  const earlier = await planBranch(store, lineage, own.generation.parent!, own.generation.number)
+  return own.logs.length === 0 ? earlier : { ...own, state: earlier.state, earlier }
+}
+
+/**
+ * Plans what a generation began with. `before`: the number of that generation, which ends a cycle of corrupt records.
+ */
+export async function planBranch(
+  store: ObjectStore,
+  lineage: Lineage,
+  branch: Branch,
+  before = Number.POSITIVE_INFINITY
+): Promise<RestorePlan> {
+  const { cluster, index } = branch
+  const generation = await findParent(store, lineage, branch)
+  if (generation !== null && generation.number < before) {
+    // In the first layout, index 0 says that the parent had no full backup either.
+    if (index === 0 && generation.parent !== null)
+      return planBranch(store, lineage, generation.parent, generation.number)
+    const state = (await listStates(store, generation)).findLast(each => each.index <= index)
+    const start = state ?? baseOf(generation)
+    const listed = start === null ? [] : followLog(await listLogs(store, generation, start.index), start)
+    const own = { generation, logs: listed.filter(log => log.first <= index), index }
+    if (start !== null && (own.logs.at(-1) ?? start).index >= index)
+      return state === undefined ? planOnParent(store, lineage, own) : { ...own, state }
+  }
+  throw await incomplete(store, `record ${index} of cluster ${cluster}, with which the next cluster began, is missing`)
+}
+
+async function incomplete(store: ObjectStore, fault: string): Promise<StrettoError> {
+  const last = (await listCopies(store, await readLineage(store))).at(-1)
+  const advice =
+    last === undefined
+      ? 'nothing can be restored from it; to begin without its data, empty it or choose another location'
+      : `to accept the loss of later writes, run stretto snapshot restore ${store.url} --at ${formatMoment(last.to)}`
+  return new StrettoError('CORRUPT', `the backup in ${store.url} is incomplete: ${fault}; ${advice}`)
+}
+
+async function planTime(store: ObjectStore, lineage: Lineage, time: number): Promise<RestorePlan> {
+  // The newest cluster of that time comes first: one that was replaced may have run on for a while.
+  for (const generation of lineage.toReversed()) {
+    if (generation.time > time) continue
+    const content = await listGeneration(store, lineage, generation)
+    const range = content.ranges.findLast(({ from, to }) => from <= time && time <= to)
+    if (range !== undefined) {
+      const state = content.states.findLast(each => each.time <= time && each.index <= range.lastIndex)!
+      return cutAtTime(store, content, state, time)
+    }
+  }
+  const ends = (await listCopies(store, lineage)).flatMap(({ from, to }) => [from, to]).toSorted((a, b) => a - b)
+  throw noSuchMoment(store, time, [ends.findLast(end => end < time), ends.find(end => end > time)])
+}
+
+/** Ends the plan before the first block that was written after `time`. */
+async function cutAtTime(
+  store: ObjectStore,
+  content: GenerationContent,
+  state: CopiedState,
+  time: number
+): Promise<RestorePlan> {
+  const { generation } = content
+  const logs = followLog(content.logs, state)
+  const at = logs.findIndex(log => log.time > time)
+  const log = logs[at]
+  if (log === undefined) return { generation, state, logs, index: (logs.at(-1) ?? state).index }
+  let { index, time: before } = logs[at - 1] ?? state
+  const blocks = await readLogObject(store, log)
+  const offset = log.time - clusterTimeOf(blocks.at(-1)!)
+  for (const block of blocks.filter(each => lastIndexOf(each) > index)) {
+    const latest = offset + clusterTimeOf(block)
+    if (latest > time) {
+      const earliest = latest - log.slackMs
+      // Cluster time itself is no more exact than this.
+      const isUncertain = log.slackMs > advanceMsMax && earliest <= time
+      if (isUncertain) throw noSuchMoment(store, time, [earliest > before ? earliest - 1 : undefined, log.time])
+      break
+    }
+    index = lastIndexOf(block)
+    before = latest
+  }
+  return { generation, state, logs: logs.slice(0, at + 1), index }
+}
+
+function noSuchMoment({ url }: ObjectStore, time: number, nearest: readonly (number | undefined)[]): UsageError {
+  const moments = nearest.filter(moment => moment !== undefined).map(formatMoment)
+  const advice =
+    moments.length === 0
+      ? 'it has no complete full backup'
+      : `the nearest ${moments.length === 1 ? 'moment is' : 'moments are'} ${moments.join(' and ')}`
+  return new UsageError(`${url} cannot restore ${formatMoment(time)}: ${advice}`)
+}
+
+/** Only the replay of the log finds the record with this revision. */
+async function planRevision(store: ObjectStore, lineage: Lineage, revision: number): Promise<RestorePlan> {
+  let lowest = Number.POSITIVE_INFINITY
+  for (const generation of lineage.toReversed()) {
+    const states = await listStates(store, generation)
+    const state = states.findLast(each => each.revision <= revision)
+    lowest = Math.min(lowest, states[0]?.revision ?? lowest)
+    if (state === undefined) continue
+    const logs = followLog(await listLogs(store, generation, state.index), state)
+    return { generation, state, logs, index: (logs.at(-1) ?? state).index, revision }
+  }
+  const advice = Number.isFinite(lowest) ? `the nearest revision is ${lowest}` : 'it has no complete full backup'
+  throw new UsageError(`${store.url} cannot restore revision ${revision}: ${advice}`)
+}
+
+/** The highest revision that the clusters of this backup are known to have issued. It may lag by their last writes. */
+export async function highestRevision(store: ObjectStore, lineage: Lineage): Promise<number> {
+  let highest = 0
+  // A complete record accounts for all generations before it.
+  const from = Math.max(
+    0,
+    lineage.findLastIndex(({ record }) => record === 'complete')
+  )
+  for (const generation of lineage.slice(from)) {
+    const head = await unlessCorrupt(readCopyHead(store, generation))
+    const known = head?.revision ?? (await listStates(store, generation)).at(-1)?.revision
+    highest = Math.max(generation.revision, known ?? highest + revisionOffset, highest)
+  }
+  return highest
+}

@@ -1,0 +1,290 @@
+// Begins a new cluster that has a continuous backup: empty, or with what the backup has (`--restore-from-copy`).
+//
+// All members have agreed on the cluster before they get here. The first of them claims a generation, and its record
+// tells all of them what to begin with, also after an interruption. A cluster begins empty only if a complete listing
+// shows no generation. One member restores, and the others receive its snapshot (`restore-turn.ts`). After any fault or
+// doubt the node waits and says why.
+import { AssertionError } from '../../base/assert.ts'
+import { isDiskFull } from '../../base/disk-full.ts'
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
+import type { BootstrappedCluster } from '../../network/bootstrap.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { NodeRuntimeParts } from '../../node/run/node-runtime-parts.ts'
+import { emptyMember } from '../../offline/new-cluster.ts'
+import type { StateDisk } from '../../offline/state-directory.ts'
+import { readMembership, writeMembership } from '../../protocol/membership.ts'
+import type { ChainedLogId, NodeId, Term } from '../../raft/types.ts'
+import type { Level } from '../../storage/log/leveldb.ts'
+import { BackupTakenError } from '../lease/backup-vacancy.ts'
+import { OwnerWatch, otherSecretReason } from '../lease/owner-watch.ts'
+import { revisionStep, takeBackup } from '../lease/take-backup.ts'
+import {
+  type Branch,
+  claimGeneration,
+  type Generation,
+  type Lineage,
+  readGeneration,
+  readLineage
+} from '../objects/lineage.ts'
+import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
+import { type CopyPace, pauseAfterFaults } from '../pace.ts'
+import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
+import { restoreMember } from '../restore/restore-cluster.ts'
+import { highestRevision, planBranch, planNewest } from '../restore/restore-plan.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { isReplacedByBackup } from './old-directory.ts'
+import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restore-turn.ts'
+
+export interface CopyStartParts {
+  readonly env: Env
+  /** Its requests end when `halt` aborts. */
+  readonly store: ObjectStore
+  readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromCopy: boolean }
+  /** For a node that begins alone: the watch by which its search has found the backup vacant. It does not wait here. */
+  readonly searchWatch?: OwnerWatch | undefined
+  readonly pace: CopyPace
+  /** Milliseconds since 1970. */
+  readonly wallTime: () => number
+  readonly warn: (line: string) => void
+  /** Called with why the node does not serve yet. */
+  readonly waits: (reason: string) => void
+  /** Null while the node restarts, and before the cluster is created. */
+  readonly runtime: () => NodeRuntime | null
+  /** Ends this run and begins the next one. */
+  readonly restart: (runtime: NodeRuntime) => void
+  /** Aborts when the node stops. */
+  readonly halt: AbortSignal
+}
+
+const progressLineMs = 10_000
+
+/** Gives a new cluster its first log and state, as its continuous backup requires. */
+export class CopyStart {
+  readonly #parts: CopyStartParts
+  /** The cluster of this node, from when it has given up waiting for the data until it has restored them. */
+  #beginsAgain: BootstrappedCluster | null = null
+
+  constructor(parts: CopyStartParts) {
+    this.#parts = parts
+  }
+
+  /** What the next run needs. `disk`: the data directory. `hasServed`: this process has had a run before. */
+  runParts(disk: StateDisk, hasServed: boolean): Pick<NodeRuntimeParts, 'beginLog' | 'beginsAgain' | 'isObsolete'> {
+    const parts = this.#parts
+    const doubt = 'the data directory is unchanged, and the node cannot tell whether the backup replaces it'
+    const isObsolete = (cluster: string, term: Term): Promise<boolean> =>
+      retried(parts, () => isReplacedByBackup(parts, disk.directory, cluster, term), doubt)
+    return {
+      beginLog: (cluster, level) => this.#beginLog(cluster, disk, level),
+      beginsAgain: this.#beginsAgain,
+      ...(parts.searchWatch !== undefined && !hasServed && { isObsolete })
+    }
+  }
+
+  /** Watches for the loss of the node that has restored the backup, until this node stops. */
+  start(): void {
+    this.#watchForLeader().catch((error: Error) => {
+      if (!this.#parts.halt.aborted) this.#parts.runtime()?.node.fail(error)
+    })
+  }
+
+  async #beginLog(cluster: BootstrappedCluster, disk: StateDisk, level: Level): Promise<ChainedLogId | null> {
+    const parts = this.#parts
+    const { store, env, pace, options, warn } = parts
+    const watch = parts.searchWatch ?? new OwnerWatch(store, env, pace, { secrets: options })
+    const claim = parts.searchWatch === undefined ? findOwnGeneration : claimAlone
+    const { parent, revision } = await retried(parts, () => claim(parts, watch, cluster))
+    if (parent === null) {
+      if (options.restoreFromCopy) warn(`${store.url} has no backup, so the new cluster begins empty`)
+      return null
+    }
+    const turn = { ...parts, store: withRetriedReads(parts) }
+    const rank = cluster.membership.members.findIndex(({ id }) => id === options.id)
+    const restorer = this.#beginsAgain === null ? await awaitTurn(turn, cluster.clusterId, rank) : null
+    // A node that finds its own mark was interrupted before it had stored the cluster id.
+    if (restorer !== null && restorer !== options.id) {
+      warn(`${restorer} has restored the backup, and this node receives the data from the leader`)
+      return emptyMember(disk, level, cluster)
+    }
+    const tail = await withSignsOfLife(turn, { cluster: cluster.clusterId, node: options.id }, reached =>
+      retried(parts, () => restore(parts, parent, { cluster, disk, level, revision, reached }))
+    )
+    this.#beginsAgain = null
+    return tail
+  }
+
+  async #watchForLeader(): Promise<void> {
+    const { env, store, pace, halt, runtime, restart } = this.#parts
+    for (let intervals = 0; ; ) {
+      await sleep(env, pace.headMs, halt)
+      const run = runtime()
+      intervals = run !== null && isStranded(run) ? intervals + 1 : 0
+      if (run === null || intervals <= silentIntervals) continue
+      intervals = 0
+      // The uploader reports a store that does not answer.
+      const lineage = await readLineage(store).catch(() => [])
+      const cluster = runtime() === run && isStranded(run) ? clusterToRestore(lineage, run) : null
+      if (cluster === null) continue
+      this.#beginsAgain = cluster
+      restart(run)
+    }
+  }
+}
+
+/** Null unless the node is a founder of a restored cluster, and its log has nothing but what a restore writes again. */
+function clusterToRestore(lineage: Lineage, { node, metadataStore }: NodeRuntime): BootstrappedCluster | null {
+  const { self, last } = node.raft.status
+  const own = lineage.find(({ cluster }) => cluster === metadataStore.metadata.clusterId)
+  if (own?.founders === undefined || own.parent === null || last.index > own.parent.index) return null
+  const membership = readMembership(Buffer.from(own.founders, 'base64'))
+  return membership.voters.includes(self) ? { clusterId: own.cluster, membership } : null
+}
+
+/** Repeats `attempt` with growing pauses, except after an error that only the operator or the supervisor can handle. */
+async function retried<T>(
+  parts: CopyStartParts,
+  attempt: () => Promise<T>,
+  consequence = 'the new cluster waits for its backup'
+): Promise<T> {
+  const { env, pace, halt } = parts
+  for (let faults = 1; ; faults++) {
+    halt.throwIfAborted()
+    try {
+      return await attempt()
+    } catch (error) {
+      halt.throwIfAborted()
+      const isOwnDiskFull = error instanceof StrettoError && isDiskFull(error)
+      if ([UsageError, AssertionError, BackupTakenError].some(kind => error instanceof kind) || isOwnDiskFull)
+        throw error
+      report(parts, `${consequence}: ${errorText(error)}`)
+    }
+    await sleep(env, pauseAfterFaults(pace, faults), halt)
+  }
+}
+
+function report({ warn, waits }: CopyStartParts, text: string): void {
+  warn(text)
+  waits(text)
+}
+
+/** A claim that this node finds after an interruption may be void, so it is taken over like that of another node. */
+async function claimAlone(
+  { store, options, wallTime, warn }: CopyStartParts,
+  watch: OwnerWatch,
+  { clusterId: cluster, membership }: BootstrappedCluster
+): Promise<Generation> {
+  if (!options.restoreFromCopy) {
+    const lineage = await readLineage(store)
+    if (lineage.some(each => each.cluster !== cluster)) throw await foreignBackupError(store, lineage, lineage.at(-1)!)
+  }
+  const founders = Buffer.from(writeMembership(membership)).toString('base64')
+  const generation = await takeBackup({ store, watch, secrets: options, cluster, founders, time: wallTime() })
+  if (generation !== null) return generation
+  warn(`another cluster has claimed ${store.url} first, so this node looks for that cluster`)
+  throw new BackupTakenError()
+}
+
+/** Claims a generation for the cluster, unless one of its members has done so. */
+async function findOwnGeneration(
+  parts: CopyStartParts,
+  watch: OwnerWatch,
+  { clusterId: cluster, membership }: BootstrappedCluster
+): Promise<Generation> {
+  const { store, options, wallTime } = parts
+  const secrets = fingerprintsOf(options, cluster)
+  for (;;) {
+    const lineage = await readLineage(store)
+    const own = lineage.find(generation => generation.cluster === cluster)
+    if (own?.record === 'missing') throw new Error(`${store.url} has lost the record of what this cluster began with`)
+    if (own !== undefined) return own
+    const owner = lineage.at(-1)
+    if (owner === undefined) {
+      await claimGeneration(store, 1, { cluster, parent: null, revision: 0, time: wallTime() }, secrets)
+      continue
+    }
+    if (!options.restoreFromCopy) throw await foreignBackupError(store, lineage, owner)
+    if (!(await awaitOwnerStopped(parts, watch, owner))) continue
+    const { generation, index } = await planNewest(store, lineage, owner)
+    if (generation.number !== owner.number)
+      parts.warn(
+        `cluster ${owner.cluster} was lost before its first full backup, so only what it began with can be restored`
+      )
+    const parent = { cluster: generation.cluster, generation: generation.number, index }
+    const revision = (await highestRevision(store, lineage)) + revisionStep
+    // Planning takes time, in which the owner may have returned.
+    if (!(await watch.isUnchanged(owner))) continue
+    const founders = Buffer.from(writeMembership(membership)).toString('base64')
+    await claimGeneration(store, owner.number + 1, { cluster, parent, revision, time: wallTime(), founders }, secrets)
+  }
+}
+
+async function foreignBackupError(store: ObjectStore, lineage: Lineage, owner: Generation): Promise<UsageError> {
+  const end = (await listGeneration(store, lineage, owner)).ranges.at(-1)
+  const time = end === undefined ? '' : ` of ${formatMoment(end.to)}`
+  return usageError`${store.url} contains a backup${time} of cluster ${owner.cluster}: add --restore-from-copy to begin with it, or choose another --copy-to`
+}
+
+/** Resolves with false if a newer generation appears first. */
+async function awaitOwnerStopped(parts: CopyStartParts, watch: OwnerWatch, owner: Generation): Promise<boolean> {
+  const { store, env, pace, halt } = parts
+  for (;;) {
+    const state = await watch.observe(owner)
+    if (state === 'stopped') return true
+    const whose = `cluster ${owner.cluster}`
+    if (state === 'foreign') report(parts, otherSecretReason(store.url, owner))
+    else if (state === 'running')
+      report(parts, `${whose} still writes into ${store.url}: stop it, or choose another location for this one`)
+    else report(parts, `the new cluster makes sure that ${whose} no longer writes into ${store.url}`)
+    await sleep(env, pace.headMs / 4, halt)
+    if ((await readGeneration(store, owner.number + 1)) !== null) return false
+  }
+}
+
+interface NewMember {
+  readonly cluster: BootstrappedCluster
+  readonly disk: StateDisk
+  readonly level: Level
+  readonly revision: number
+  /** Called with the percentage that has been read. */
+  readonly reached: (percent: number) => void
+}
+
+async function restore(parts: CopyStartParts, parent: Branch, member: NewMember): Promise<ChainedLogId> {
+  const { store, env, warn, waits } = parts
+  const plan = await planBranch(store, [], parent)
+  const text = `the new cluster is restored from the backup of cluster ${plan.generation.cluster} in ${store.url}`
+  report(parts, text)
+  let loggedAt = env.now()
+  const progress = (share: number): void => {
+    const percent = Math.floor(share * 100)
+    const line = `${text}: ${percent} % read`
+    member.reached(percent)
+    waits(line)
+    if (env.now() - loggedAt < progressLineMs) return
+    loggedAt = env.now()
+    warn(line)
+  }
+  // The time at zero counts for an ephemeral cluster, which may sleep for most of the day.
+  const wallTime = parts.searchWatch && parts.wallTime
+  const { tail, moment } = await restoreMember(withRetriedReads(parts), plan, { ...member, progress, wallTime })
+  const revision = moment.revision === 0 ? '' : `, revision ${moment.revision}`
+  warn(`restored the data of ${formatMoment(moment.time)}${revision}`)
+  return tail
+}
+
+/** A store that is down for a while must not make a long restore start again. */
+function withRetriedReads(parts: CopyStartParts): ObjectStore {
+  const { store } = parts
+  return {
+    url: store.url,
+    get: name => retried(parts, () => store.get(name)),
+    list: (prefix, range) => store.list(prefix, range),
+    folders: prefix => store.folders(prefix),
+    put: (name, bytes, isOnce) => store.put(name, bytes, isOnce),
+    create: (name, bytes) => store.create(name, bytes),
+    remove: name => store.remove(name)
+  }
+}

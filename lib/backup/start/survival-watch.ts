@@ -1,0 +1,117 @@
+// Ends an ephemeral member whose cluster is over, so that the platform starts it again and it can be part of the next
+// one.
+//
+// A cluster is over when its backup is closed or taken over, or when its majority is gone. In the last case a survivor
+// claims a generation that nobody will use, and closes it. That ends all other survivors, and the next instance
+// restores the backup without a wait. Each member uploads what it has applied first.
+import type { Env } from '../../base/env.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { isOnlyVoter } from '../../raft/membership.ts'
+import type { Index } from '../../raft/types.ts'
+import { clusterEndedError, clusterReplacedError } from '../lease/backup-vacancy.ts'
+import { endMark, setMark } from '../lease/directory-marks.ts'
+import { OwnerWatch } from '../lease/owner-watch.ts'
+import { takeBackup } from '../lease/take-backup.ts'
+import { type Generation, isGenerationClosed, readCopyHead, readGeneration } from '../objects/lineage.ts'
+import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
+import type { CopyPace } from '../pace.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import type { CopyUploader } from '../upload/uploader.ts'
+
+export interface SurvivalWatchParts {
+  readonly env: Env
+  readonly store: ObjectStore
+  readonly pace: CopyPace
+  readonly options: PeerSecrets
+  readonly uploader: Pick<CopyUploader, 'tenure' | 'save'>
+  /** Milliseconds since 1970. */
+  readonly wallTime: () => number
+  readonly warn: (line: string) => void
+  /** Aborts when the node stops. */
+  readonly halt: AbortSignal
+}
+
+/** Watches the backup while a member has no leader, and once another cluster has taken the backup over. */
+export class SurvivalWatch {
+  readonly #parts: SurvivalWatchParts
+  /** Null while there is a leader. */
+  #watch: OwnerWatch | null = null
+  /** The log is uploaded up to here. */
+  #saved: Index = -1
+
+  constructor(parts: SurvivalWatchParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Call it once a second. Resolves with the error that the node must end with, or else with null. `isDeserted`:
+   * whether the majority is gone, and not only cut off.
+   */
+  async review(runtime: NodeRuntime, isDeserted: () => Promise<boolean>): Promise<Error | null> {
+    const { uploader, warn, halt } = this.#parts
+    const { tenure } = uploader
+    const { leader, membership, self } = runtime.node.raft.status
+    const hasLeader = leader !== null || isOnlyVoter(membership, self)
+    try {
+      if (tenure?.name === 'replaced') return await this.#giveWay(runtime, tenure.generation, tenure.successor)
+      if (tenure?.name === 'owner' && !hasLeader) return await this.#watchHead(runtime, tenure.generation, isDeserted)
+      this.#watch = null
+    } catch (error) {
+      if (!halt.aborted) warn(`this node cannot tell whether its cluster is over: ${errorText(error)}`)
+    }
+    return null
+  }
+
+  async #giveWay(runtime: NodeRuntime, own: Generation, successor: string): Promise<Error | null> {
+    const { store } = this.#parts
+    const isGivenUp = (await readGeneration(store, own.number + 1))?.founders === ''
+    const isClosed = isGivenUp || (await isGenerationClosed(store, own, await readCopyHead(store, own)))
+    await this.#save(runtime)
+    if (!this.#stopIfSaved(runtime)) return null
+    return end(runtime, isClosed ? clusterEndedError(own.cluster) : clusterReplacedError(own.cluster, successor))
+  }
+
+  async #watchHead(runtime: NodeRuntime, own: Generation, isDeserted: () => Promise<boolean>): Promise<Error | null> {
+    const { store, env, pace, options, wallTime, warn } = this.#parts
+    // An election is over before the second call.
+    if (this.#watch === null) {
+      this.#watch = new OwnerWatch(store, env, pace, { isEphemeral: true })
+      return null
+    }
+    const watch = this.#watch
+    const state = await watch.observe(own)
+    await this.#save(runtime)
+    if (watch.isClosed) return this.#stopIfSaved(runtime) ? end(runtime, clusterEndedError(own.cluster)) : null
+    if (state !== 'stopped' || !(await isDeserted())) return null
+    let hasStopped = false
+    const cluster = runtime.metadataStore.metadata.incarnation.repeat(2)
+    // A voter that returns at this moment must not find a majority with this node.
+    const confirm = (): boolean => (hasStopped = runtime.node.raft.status.leader === null && this.#stopIfSaved(runtime))
+    await takeBackup({ store, watch, secrets: options, cluster, founders: '', time: wallTime(), confirm }).catch(
+      (error: unknown) => (hasStopped ? null : Promise.reject(error))
+    )
+    if (!hasStopped) return null
+    warn(`the majority of cluster ${own.cluster} is gone, so the next instance restores the backup`)
+    return end(runtime, clusterEndedError(own.cluster))
+  }
+
+  async #save(runtime: NodeRuntime): Promise<void> {
+    const { applied } = runtime.node
+    if (this.#saved < applied) await this.#parts.uploader.save(runtime)
+    this.#saved = Math.max(this.#saved, applied)
+  }
+
+  /** A node that has been asked to stop needs its run for its own last upload. */
+  #stopIfSaved({ node }: NodeRuntime): boolean {
+    if (this.#saved < node.applied || this.#parts.halt.aborted) return false
+    node.stop()
+    return true
+  }
+}
+
+/** Without the mark, the next start keeps the directory for an operator. */
+async function end({ directory, metadataStore }: NodeRuntime, error: Error): Promise<Error> {
+  await setMark(directory, endMark(metadataStore.metadata.clusterId!)).catch(() => {})
+  return error
+}

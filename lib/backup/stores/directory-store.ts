@@ -1,0 +1,134 @@
+// Keeps a continuous backup in a directory, such as a mounted disk of another machine.
+import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises'
+import { dirname, join, resolve } from 'node:path'
+import { toPromise } from '../../base/process/to-promise.ts'
+import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
+import { makeFolder, syncFolder } from '../../storage/log/directory.ts'
+import type { ListRange, ObjectStore } from './object-store.ts'
+
+/** Ends the names of files that are not complete. */
+const partial = '.part'
+/** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
+const entriesPerRead = 1_024
+let written = 0
+
+/** An `ObjectStore` whose objects are files below one directory. */
+export class FolderStore implements ObjectStore {
+  readonly url: string
+  readonly #folder: string
+  /** The device and inode of the directory, since it was seen with content. */
+  #identity: string | null = null
+
+  constructor(url: string, folder: string) {
+    this.url = url
+    this.#folder = resolve(folder)
+  }
+
+  async put(name: string, bytes: Uint8Array): Promise<void> {
+    await this.#write(name, bytes, rename)
+  }
+
+  async create(name: string, bytes: Uint8Array): Promise<boolean> {
+    let isNew = true
+    await this.#write(name, bytes, async (part, file) => {
+      await link(part, file).catch((error: unknown) => {
+        if (systemErrorCode(error) !== 'EEXIST') throw error
+        isNew = false
+      })
+      await rm(part)
+    })
+    return isNew
+  }
+
+  async get(name: string): Promise<Uint8Array | null> {
+    const bytes = await nullIfAbsent(readFile(join(this.#folder, name)))
+    if (bytes === null) await this.#requireFolder()
+    return bytes
+  }
+
+  async list(prefix: string, { after = '', limit = Number.POSITIVE_INFINITY }: ListRange = {}): Promise<string[]> {
+    const names: string[] = []
+    // A directory is skipped unless it can hold a wanted name.
+    const isWanted = (name: string): boolean =>
+      name.startsWith(prefix) && (name > after || (name.endsWith('/') && after.startsWith(name)))
+    const visit = async (folder: string): Promise<void> => {
+      for (const name of await this.#entries(folder, isWanted)) {
+        if (names.length >= limit) return
+        if (name.endsWith('/')) await visit(name)
+        else names.push(name)
+      }
+    }
+    await visit(prefix.slice(0, prefix.lastIndexOf('/') + 1))
+    await this.#requireFolder()
+    return names
+  }
+
+  async folders(prefix: string): Promise<string[]> {
+    const names = await this.#entries(prefix, name => name.endsWith('/'))
+    await this.#requireFolder()
+    return names.map(name => name.slice(prefix.length, -1))
+  }
+
+  async remove(name: string): Promise<void> {
+    const file = join(this.#folder, name)
+    await rm(file, { force: true })
+    // A directory disappears with its last object, as it does in a bucket.
+    for (let folder = dirname(file); folder !== this.#folder; folder = dirname(folder)) {
+      try {
+        await rmdir(folder)
+      } catch {
+        return
+      }
+    }
+  }
+
+  /** Lists the wanted names in one directory, in order. The names of subdirectories end with `/`. */
+  async #entries(folder: string, isWanted: (name: string) => boolean): Promise<string[]> {
+    const directory = await nullIfAbsent(opendir(join(this.#folder, folder), { bufferSize: entriesPerRead }))
+    const names: string[] = []
+    for await (const entry of directory ?? []) {
+      const name = `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`
+      if (!name.endsWith(partial) && isWanted(name)) names.push(name)
+    }
+    return names.toSorted()
+  }
+
+  async #write(name: string, bytes: Uint8Array, publish: (part: string, file: string) => Promise<void>): Promise<void> {
+    await this.#requireFolder()
+    const file = join(this.#folder, name)
+    const folder = dirname(file)
+    await toPromise(done => makeFolder(folder, done))
+    const part = `${file}-${process.pid}-${++written}${partial}`
+    try {
+      const handle = await open(part, 'wx', 0o600)
+      try {
+        await handle.writeFile(bytes)
+        await handle.sync()
+      } finally {
+        await handle.close()
+      }
+      await publish(part, file)
+    } catch (error) {
+      await rm(part, { force: true })
+      throw error
+    }
+    await toPromise(done => syncFolder(folder, done))
+  }
+
+  /** A disk that is not mounted must not be taken for an empty one. */
+  async #requireFolder(): Promise<void> {
+    const stats = await nullIfAbsent(stat(this.#folder))
+    if (stats?.isDirectory() !== true) throw new UsageError(`there is no directory ${this.#folder}: create or mount it`)
+    const identity = `${stats.dev} ${stats.ino}`
+    if (identity === this.#identity) return
+    if ((await this.#entries('', () => true)).length > 0) this.#identity = identity
+    else if (this.#identity !== null) throw new Error(`an empty directory has replaced ${this.#folder}: mount it again`)
+  }
+}
+
+async function nullIfAbsent<T>(operation: Promise<T>): Promise<T | null> {
+  return operation.catch((error: unknown) => {
+    if (systemErrorCode(error) === 'ENOENT') return null
+    throw error
+  })
+}

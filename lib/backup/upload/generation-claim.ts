@@ -1,0 +1,178 @@
+// Finds the generation of a continuous backup that a running cluster may write, and claims one if it is entitled to.
+//
+// A cluster continues its own generation if that is the newest one and has the same history as its log. It begins a new
+// one in an empty location unless that is a fault, or after a stopped owner that it descends from: by a restore, by
+// `recover`, or as an older snapshot of its disk.
+import { StrettoError } from '../../base/errors.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { Index } from '../../raft/types.ts'
+import { type ClusterOrigin, readClusterOrigin } from '../../state/cluster-origin.ts'
+import { hasMark, locationMark } from '../lease/directory-marks.ts'
+import type { OwnerWatch } from '../lease/owner-watch.ts'
+import {
+  type Branch,
+  claimGeneration,
+  type Generation,
+  type Lineage,
+  readLineage,
+  readLineageEnd
+} from '../objects/lineage.ts'
+import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
+import { highestRevision, planNewest } from '../restore/restore-plan.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { contradicts, type GenerationWriterParts, type Survey, surveyGeneration } from './generation-writer.ts'
+
+export interface CopyClaimParts extends Pick<GenerationWriterParts, 'store' | 'machine' | 'wallTime'> {
+  readonly options: GenerationWriterParts['options'] & { readonly ephemeral?: boolean }
+  readonly runtime: NodeRuntime
+  readonly watch: OwnerWatch
+  readonly warn: (line: string) => void
+  /** Resolves with an index after which nothing was committed before the call; infinite if the node cannot know one. */
+  readonly commitLimit: () => Promise<Index>
+  /** The node stops, and has no time to list more than the newest objects. */
+  readonly isInHurry: boolean
+  /**
+   * `hasSeenBackup`: this process has found its cluster's generation, so the store is the right one even if it is
+   * empty.
+   */
+  readonly heads: { readonly hasSeenBackup: boolean }
+}
+
+export type CopyClaim =
+  | { readonly kind: 'granted'; readonly generation: Generation; readonly survey: Survey }
+  /** `waiting`: for the proof that the owner has stopped. `refused`: only the operator can change it. */
+  | { readonly kind: 'waiting' | 'refused'; readonly reason: string }
+
+const moveAdvice = 'choose another location for this one'
+
+export async function claimCopy(parts: CopyClaimParts): Promise<CopyClaim> {
+  const { store, runtime } = parts
+  const cluster = runtime.metadataStore.metadata.clusterId!
+  // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
+  const end = parts.options.ephemeral === true ? await readLineageEnd(store) : null
+  const lineage = end?.at(-1)?.cluster === cluster ? end : await readLineage(store)
+  const owner = lineage.at(-1)
+  if (owner?.cluster === cluster) {
+    if (owner.number === 0) return beginGeneration(parts, lineage, null)
+    const survey = await surveyGeneration(store, owner, parts.isInHurry)
+    if (await isOtherHistory(parts, survey)) {
+      const why = `${store.url} has another history of this cluster than its log, which may come from an older snapshot of a disk`
+      return takeOver(parts, lineage, why, null)
+    }
+    return owner.record === 'missing'
+      ? repairRecord(parts, lineage, survey)
+      : { kind: 'granted', generation: owner, survey }
+  }
+  if (owner !== undefined && lineage.some(generation => generation.cluster === cluster))
+    return {
+      kind: 'refused',
+      reason: `cluster ${owner.cluster} has taken over ${store.url} from this cluster: ${moveAdvice}`
+    }
+  const wasEmptied = owner === undefined && parts.heads.hasSeenBackup
+  if (wasEmptied) parts.warn(`${store.url} was emptied, and the backup begins again: nothing may remove objects there`)
+  const reason = wasEmptied ? null : await refusalOfLocation(store, runtime, owner)
+  if (reason !== null) return { kind: 'refused', reason }
+  if (owner === undefined) return beginGeneration(parts, lineage, null)
+  const origin = readClusterOrigin(runtime.replicatedMachine.settings)
+  return takeOver(parts, lineage, `this cluster replaces cluster ${owner.cluster} in ${store.url}`, origin)
+}
+
+/** Why a cluster must not begin its first generation after `owner`, or in an empty location; null if it may. */
+export async function refusalOfLocation(
+  { url }: ObjectStore,
+  { directory, metadataStore, replicatedMachine }: NodeRuntime,
+  owner: Generation | undefined
+): Promise<string | null> {
+  if (owner !== undefined) {
+    const isSuccessor = readClusterOrigin(replicatedMachine.settings)?.replaces.includes(owner.cluster) === true
+    if (!isSuccessor) return `${url} contains the backup of cluster ${owner.cluster}: ${moveAdvice}`
+  }
+  if (!(await hasMark(directory, locationMark(metadataStore.metadata.clusterId!, url)))) return null
+  return `${url} no longer has the backup of this cluster: mount its disk or check the endpoint, or ${moveAdvice}`
+}
+
+async function isOtherHistory({ runtime, commitLimit }: CopyClaimParts, survey: Survey): Promise<boolean> {
+  // Everything in the store was committed before the survey, so a log of the same history has all of it.
+  const highest = Math.max(survey.promised, ...survey.positions.map(({ index }) => index))
+  return highest > (await commitLimit()) || contradicts(runtime, survey)
+}
+
+async function takeOver(
+  parts: CopyClaimParts,
+  lineage: Lineage,
+  why: string,
+  origin: ClusterOrigin | null
+): Promise<CopyClaim> {
+  const { watch, warn } = parts
+  const state = await watch.observe(lineage.at(-1)!, origin !== null)
+  // An owner that has run beside this cluster has writes that this one is missing, even if it stops later.
+  if (watch.hasSeenLife) {
+    const advice = 'choose another location for this one, or stop the other one and restart this one'
+    return {
+      kind: 'refused',
+      reason: `${why}, but the owner of the backup has written since this node started: ${advice}`
+    }
+  }
+  if (state !== 'stopped')
+    return { kind: 'waiting', reason: `${why}; it makes sure that the owner of the backup has stopped` }
+  const claim = await beginGeneration(parts, lineage, origin && (await findBranch(parts, lineage, origin)))
+  if (claim.kind === 'granted') warn(`${why}; it begins generation ${claim.generation.number} of the backup`)
+  return claim
+}
+
+/**
+ * The part of the backup that the cluster began with, for a restore before its first full backup;
+ * null if it is unknown.
+ */
+async function findBranch(
+  { store, warn }: CopyClaimParts,
+  lineage: Lineage,
+  origin: ClusterOrigin
+): Promise<Branch | null> {
+  const [parent, ...forks] = lineage.filter(({ cluster }) => cluster === origin.cluster)
+  if (parent === undefined || forks.length > 0) return null
+  try {
+    const { generation, index } = await planNewest(store, lineage, parent)
+    if (generation !== parent) return { cluster: generation.cluster, generation: generation.number, index }
+    if (index > origin.index)
+      warn(
+        `this cluster began with record ${origin.index} of cluster ${parent.cluster}, whose backup goes on to record ${index}`
+      )
+    return { cluster: parent.cluster, generation: parent.number, index: Math.min(index, origin.index) }
+  } catch (error) {
+    if (!(error instanceof StrettoError) || error.code !== 'CORRUPT') throw error
+    return { cluster: parent.cluster, generation: parent.number, index: origin.index }
+  }
+}
+
+async function beginGeneration(parts: CopyClaimParts, lineage: Lineage, parent: Branch | null): Promise<CopyClaim> {
+  const number = (lineage.at(-1)?.number ?? 0) + 1
+  const generation = await claim(parts, lineage, number, { parent, time: parts.wallTime() })
+  // Another node of this cluster may have been first, and may have written already.
+  const survey = await surveyGeneration(parts.store, generation, false)
+  if (generation.cluster === parts.runtime.metadataStore.metadata.clusterId && !(await isOtherHistory(parts, survey)))
+    return { kind: 'granted', generation, survey }
+  return { kind: 'waiting', reason: `another cluster has claimed ${parts.store.url} at the same time` }
+}
+
+async function repairRecord(parts: CopyClaimParts, lineage: Lineage, survey: Survey): Promise<CopyClaim> {
+  const { store, warn } = parts
+  const { cluster, number, hasFirstLayout } = lineage.at(-1)!
+  warn(
+    `${store.url} has lost the record of generation ${number}, which is written again: no rule of the bucket may remove objects`
+  )
+  const generation = await claim(parts, lineage, number, { parent: null, time: 0 })
+  if (generation.cluster === cluster) return { kind: 'granted', generation: { ...generation, hasFirstLayout }, survey }
+  return { kind: 'waiting', reason: `another cluster has claimed ${store.url} at the same time` }
+}
+
+async function claim(
+  { store, runtime, machine, options }: CopyClaimParts,
+  lineage: Lineage,
+  number: number,
+  terms: Pick<Generation, 'parent' | 'time'>
+): Promise<Generation> {
+  const revision = Math.max(await highestRevision(store, lineage), machine()?.revision() ?? 0)
+  const cluster = runtime.metadataStore.metadata.clusterId!
+  return claimGeneration(store, number, { ...terms, cluster, revision }, fingerprintsOf(options, cluster))
+}

@@ -1,0 +1,275 @@
+// Writes and reads the head of a continuous backup, on a timer of its own: a long upload must not look like silence.
+//
+// The leader writes the head, and the other voters read it, so that all report the same figure. A learner asks the
+// leader instead, so the requests to the store do not grow with the cluster. On an ephemeral node, the same requests
+// renew the lease (`backup-lease.ts`).
+import type { Cancel } from '../../base/env.ts'
+import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { isVoter } from '../../raft/membership.ts'
+import {
+  advanceLease,
+  type BackupLease,
+  type Instant,
+  isRecent,
+  type LeaseEvent,
+  noLease,
+  type Tenure
+} from '../lease/backup-lease.ts'
+import { locationMark, setMark } from '../lease/directory-marks.ts'
+import {
+  findGenerationOf,
+  type Generation,
+  type Head,
+  hasLaterRecord,
+  type Restorable,
+  readCopyHead,
+  readGeneration,
+  readLineage,
+  readLineageEnd,
+  writeCopyHead,
+  writeNewest
+} from '../objects/lineage.ts'
+import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
+import { refusalOfLocation } from './generation-claim.ts'
+import { type GenerationWriter, type GenerationWriterParts, newNonce } from './generation-writer.ts'
+
+export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace' | 'wallTime'> {
+  readonly options: GenerationWriterParts['options'] & { readonly ephemeral?: boolean }
+  /** Null while the node restarts, and before the cluster is created. */
+  readonly runtime: () => NodeRuntime | null
+  /** What this node uploads with; null if it does not. */
+  readonly writer: () => GenerationWriter | null
+  /** Called after each exchange, with null if it has succeeded. */
+  readonly exchanged: (error: unknown) => void
+  /** The head was written into a generation that is no longer the newest one. */
+  readonly replaced: () => void
+}
+
+/** What a leader tells the members that ask. */
+interface LeaderReport {
+  /** The mark of the location at which the cluster has its backup; null if it has none yet. */
+  readonly location: string | null
+  readonly restorable: Restorable | null
+}
+
+/** The head and the lease, as one process knows them. */
+export class HeadKeeper {
+  /** What the head says. */
+  reported: Restorable | null = null
+  /** Null unless the node is ephemeral. */
+  lease: BackupLease | null
+  /** This process has found a generation of its cluster in the store. */
+  hasSeenBackup = false
+  readonly #parts: HeadKeeperParts
+  /** The mark of the location, once it is in the data directory. */
+  #location: string | null = null
+  /** The generation whose head a follower reads. */
+  #followed: Generation | null = null
+  #cancel: Cancel | null = null
+  #exchange: Promise<void> = Promise.resolve()
+  #hasEnded = false
+
+  constructor(parts: HeadKeeperParts) {
+    this.#parts = parts
+    this.lease = parts.options.ephemeral === true ? noLease : null
+  }
+
+  get instant(): Instant {
+    return { now: this.#parts.env.now(), wall: this.#parts.wallTime() }
+  }
+
+  get report(): Uint8Array {
+    return jsonBytes({ location: this.#location, restorable: this.reported } satisfies LeaderReport)
+  }
+
+  /** Passes the event to the lease, and lets the node commit what it may now. */
+  note(event: LeaseEvent): void {
+    if (this.lease === null) return
+    this.lease = advanceLease(this.lease, event)
+    this.#parts.runtime()?.node.resume()
+  }
+
+  /** Call it when the store has shown a generation of this cluster. */
+  sawBackup(runtime: NodeRuntime): Promise<void> {
+    this.hasSeenBackup = true
+    return this.#markLocation(runtime)
+  }
+
+  /** Records in the data directory that the cluster has a backup at this location. */
+  async #markLocation(runtime: NodeRuntime): Promise<void> {
+    const mark = this.#markOf(runtime)
+    if (this.#location !== mark) await setMark(runtime.directory, mark)
+    this.#location = mark
+  }
+
+  /** The next exchange is after `ms`, in place of the one that was due. */
+  schedule(ms: number): void {
+    const { env, pace, runtime } = this.#parts
+    this.#cancel?.()
+    if (this.#hasEnded) return
+    this.#cancel = env.after(ms, () => {
+      if (this.lease === null) {
+        // Heads are written in order, so that an older one never replaces a newer one.
+        this.#exchange = this.#exchange.then(async () => {
+          const begun = env.now()
+          await this.#exchangeOnce()
+          this.schedule(Math.max(0, begun + pace.headMs - env.now()))
+        })
+        return
+      }
+      // The next renewal does not wait for this one, so that one hanging request does not cost the lease.
+      this.schedule(runtime() === null ? pace.headMs / 64 : pace.headMs)
+      this.#exchange = this.#exchangeOnce().then(hasSucceeded => {
+        if (!hasSucceeded || (runtime() !== null && this.lease!.tenure.name === 'unknown'))
+          this.schedule(pace.headMs / 8)
+      })
+    })
+  }
+
+  /** Writes no further head. Resolves when the last one is unlikely to arrive after the next request. */
+  end(): Promise<void> {
+    const { env, pace } = this.#parts
+    this.#hasEnded = true
+    this.#cancel?.()
+    const waited = new AbortController()
+    const patience = this.lease === null ? [] : [sleep(env, pace.headMs / 4, waited.signal).catch(() => {})]
+    return Promise.race([this.#exchange, ...patience]).finally(() => waited.abort())
+  }
+
+  /**
+   * Finds out what the location is to the cluster of an ephemeral node, unless it is known to have a generation there.
+   */
+  async findTenure(runtime: NodeRuntime): Promise<Tenure> {
+    if (!('generation' in this.lease!.tenure)) this.note({ kind: 'found', tenure: await this.#readTenure(runtime) })
+    return this.lease!.tenure
+  }
+
+  /** Resolves with the tenure at a moment after the call. On a leader, a lease has been valid at that moment. */
+  async confirm(runtime: NodeRuntime): Promise<Tenure> {
+    const { pace } = this.#parts
+    if (!isRecent(pace, this.lease!.renewedAt, this.instant)) await this.#renew(runtime)
+    return this.lease!.tenure
+  }
+
+  async #exchangeOnce(): Promise<boolean> {
+    const runtime = this.#parts.runtime()
+    if (runtime === null || this.#hasEnded) return true
+    try {
+      await (runtime.node.raft.status.role === 'leader' ? this.#lead(runtime) : this.#follow(runtime))
+      this.#parts.exchanged(null)
+      return true
+    } catch (error) {
+      this.#parts.exchanged(error)
+      return false
+    }
+  }
+
+  async #lead(runtime: NodeRuntime): Promise<void> {
+    const { store, writer: current, replaced } = this.#parts
+    if (this.lease !== null) return this.#renew(runtime)
+    const writer = current()
+    if (writer === null) return
+    const restorable = await writer.sendHead('open')
+    // What is uploaded after another cluster has taken over is not part of the next restore.
+    const isReplaced = (await readGeneration(store, writer.generation.number + 1)) !== null
+    if (isReplaced) replaced()
+    if (current() === writer) this.reported = isReplaced ? null : restorable
+  }
+
+  async #follow(runtime: NodeRuntime): Promise<void> {
+    const { self, membership, leader } = runtime.node.raft.status
+    const hasReached = this.lease === null ? this.#followed !== null : this.lease.tenure.name === 'owner'
+    const report = hasReached && isVoter(membership, self) ? null : await askLeader(runtime)
+    if (report?.location === this.#markOf(runtime)) {
+      await this.#markLocation(runtime)
+      if (hasReached) return void (this.reported = report.restorable)
+    }
+    if (this.lease === null) return this.#readHead(runtime)
+    // Only the leader can tell a node that has just joined whether an empty location is a fault.
+    if (leader === null && this.lease.tenure.name === 'unknown' && this.#location === null) {
+      const tenure = await this.#readTenure(runtime)
+      if (tenure.name === 'unclaimed') return
+      this.note({ kind: 'found', tenure })
+    }
+    return this.#renew(runtime)
+  }
+
+  async #readHead(runtime: NodeRuntime): Promise<void> {
+    const { store } = this.#parts
+    const { clusterId } = runtime.metadataStore.metadata
+    const owner = this.#followed ?? (await readLineage(store)).at(-1)
+    const head = owner?.cluster === clusterId ? await readCopyHead(store, owner) : null
+    const isNewest = owner !== undefined && (await readGeneration(store, owner.number + 1)) === null
+    this.#followed = isNewest && (head !== null || owner.cluster !== clusterId) ? owner : null
+    if (head !== null) await this.sawBackup(runtime)
+    if (runtime.node.raft.status.role !== 'leader') this.reported = isNewest ? (head?.restorable ?? null) : null
+  }
+
+  /** Looks for a later generation. A leader writes a head first, which renews its lease. */
+  async #renew(runtime: NodeRuntime): Promise<void> {
+    const { store, pace } = this.#parts
+    const tenure = await this.findTenure(runtime)
+    if (tenure.name !== 'owner') return void (this.reported = null)
+    const { generation } = tenure
+    const leads = runtime.node.raft.status.role === 'leader'
+    const writer = leads ? this.#parts.writer() : null
+    // A new leader has no writer before its first commit, for which it may need the lease.
+    const head = writer === null ? await readCopyHead(store, generation) : null
+    if (head?.restorable != null) this.note({ kind: 'kept', index: head.restorable.index })
+    if (this.#hasEnded && leads) throw new Error('the node has stopped')
+    const at = this.instant
+    const restorable = leads
+      ? await (writer?.sendHead('renewal') ?? this.#repeatHead(generation, head))
+      : head?.restorable
+    // During a long pause of this process, the next generation may have come and been removed again.
+    const isReplaced = isRecent(pace, this.lease!.lookedAt, at)
+      ? (await readGeneration(store, generation.number + 1)) !== null
+      : await hasLaterRecord(store, generation)
+    this.reported = isReplaced ? null : (restorable ?? null)
+    if (!isReplaced) return this.note({ kind: 'looked', at, hasRenewed: leads })
+    const successor = (await readGeneration(store, generation.number + 1))?.cluster ?? 'unknown'
+    this.note({ kind: 'found', tenure: { name: 'replaced', generation, successor } })
+  }
+
+  async #repeatHead(generation: Generation, head: Head | null): Promise<Restorable | null> {
+    const { store, env, options } = this.#parts
+    const { revision = generation.revision, promised = 0, restorable = null } = head ?? {}
+    const secrets = fingerprintsOf(options, generation.cluster)
+    await writeCopyHead(
+      store,
+      generation,
+      { nonce: newNonce(env), isClosed: false, revision, promised, restorable, secrets },
+      true
+    )
+    return restorable
+  }
+
+  async #readTenure(runtime: NodeRuntime): Promise<Tenure> {
+    const { store } = this.#parts
+    const end = await readLineageEnd(store)
+    const newest = end.at(-1)
+    const generation = await findGenerationOf(store, end, runtime.metadataStore.metadata.clusterId!)
+    if (generation === null) {
+      const reason = await refusalOfLocation(store, runtime, newest)
+      return reason === null ? { name: 'unclaimed' } : { name: 'barred', reason }
+    }
+    if (newest !== undefined && newest.number > generation.number)
+      return { name: 'replaced', generation, successor: newest.cluster }
+    // This also proves that the node may write, before it is ready and a platform stops the others.
+    await writeNewest(store, generation)
+    await this.sawBackup(runtime)
+    return { name: 'owner', generation }
+  }
+
+  #markOf({ metadataStore }: NodeRuntime): string {
+    return locationMark(metadataStore.metadata.clusterId!, this.#parts.store.url)
+  }
+}
+
+/** Null if no leader answers the question. The node then reads the store itself. */
+async function askLeader(runtime: NodeRuntime): Promise<LeaderReport | null> {
+  const bytes = await runtime.askAboutBackup().catch(() => null)
+  return bytes === null || bytes.length === 0 ? null : (jsonValue(bytes) as LeaderReport)
+}

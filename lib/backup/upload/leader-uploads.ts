@@ -1,0 +1,242 @@
+// The uploads of a leader in one term. It carries out the actions of `upload-schedule.ts`, and decides nothing about
+// their order.
+import type { Cancel } from '../../base/env.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { fewestVoters, quorumValue } from '../../raft/membership.ts'
+import type { Index, Term } from '../../raft/types.ts'
+import { awaitReadIndex } from '../full/create-backup.ts'
+import { type LeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
+import { type CopyClaimParts, claimCopy } from './generation-claim.ts'
+import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
+import type { HeadKeeper } from './head-keeper.ts'
+import type { RecordTimes } from './record-times.ts'
+import { removeOldCopies } from './retention.ts'
+import { advanceUploads, firstSchedule, type UploadAction, type UploadEvent } from './upload-schedule.ts'
+
+export type Activity = 'log' | 'head' | 'full backup' | 'removal of old objects'
+
+/** What the uploads of one process share. */
+export interface UploadParts extends GenerationWriterParts, Pick<CopyClaimParts, 'watch' | 'warn'> {
+  readonly options: GenerationWriterParts['options'] & { readonly keepMs: number }
+  readonly terms: LeaseTerms
+  readonly heads: HeadKeeper
+  readonly times: RecordTimes
+  /** When the process began, in milliseconds since 1970. */
+  readonly startedAt: number
+  /** Notes the offset between the clocks. The records up to `written` exist already. */
+  readonly sampleClock: (runtime: NodeRuntime, written: Index) => void
+  /** Called with null when the activity has succeeded. */
+  readonly report: (activity: Activity, problem: string | null) => void
+}
+
+const namesPerPage = 1_000
+
+/** The work of this node as the leader of one term. */
+export class LeaderUploads {
+  readonly runtime: NodeRuntime
+  readonly term: Term
+  /** Null until the cluster has a generation. */
+  writer: GenerationWriter | null = null
+  /** Only the operator can let the cluster write into the location. */
+  isRefused = false
+  /** Resolves when no full backup is in progress. */
+  fullBackup: Promise<unknown> = Promise.resolve()
+  readonly #parts: UploadParts
+  #schedule = firstSchedule
+  /** The turn uploads the log up to `index`, which has every write that was acknowledged before `time` and `at`. */
+  #target = { index: 0, time: 0, at: 0 }
+  #cancelWait: Cancel | null = null
+  #isPaused = false
+  /** A head has been sent early, to report the first restorable moment. */
+  #hasAnnounced = false
+
+  constructor(parts: UploadParts, runtime: NodeRuntime) {
+    this.#parts = parts
+    this.runtime = runtime
+    this.term = runtime.node.raft.status.term
+  }
+
+  get isCurrent(): boolean {
+    const { run, raft } = this.runtime.node
+    return !run.hasEnded && raft.status.role === 'leader' && raft.status.term === this.term
+  }
+
+  start(): void {
+    const { heads, env, terms } = this.#parts
+    heads.note({ kind: 'current', at: env.now() })
+    if (heads.lease !== null) heads.schedule(0)
+    if (terms.waitForCopy) this.#watchLog()
+    this.dispatch({ kind: 'due' })
+  }
+
+  /** Begins nothing more. A full backup that is in progress goes on. */
+  pause(): void {
+    this.#isPaused = true
+    this.#cancelWait?.()
+  }
+
+  close(): void {
+    this.pause()
+    this.writer?.close()
+    this.#parts.heads.note({ kind: 'current', at: null })
+  }
+
+  dispatch(event: UploadEvent): void {
+    const { env, pace, heads } = this.#parts
+    if (this.#isPaused || !this.isCurrent) return
+    const [schedule, ...actions] = advanceUploads(
+      { pace, isEphemeral: heads.lease !== null },
+      this.#schedule,
+      event,
+      env.now()
+    )
+    this.#schedule = schedule
+    for (const action of actions) this.#perform(action)
+  }
+
+  #perform(action: UploadAction): void {
+    switch (action.kind) {
+      case 'wait':
+        this.#cancelWait?.()
+        this.#cancelWait = this.#parts.env.after(action.ms, () => this.dispatch({ kind: 'due' }))
+        return
+      case 'confirm':
+        return this.#step(this.#confirm())
+      case 'check':
+        return this.#step(this.#check())
+      case 'send-log':
+        return this.#step(this.#sendLog(this.writer!))
+      case 'send-state':
+        this.fullBackup = this.#job('full backup', this.writer!.sendState()).then(hasFailed =>
+          this.dispatch({ kind: 'state-ended', hasFailed })
+        )
+        return
+      case 'remove-old':
+        void this.#job('removal of old objects', this.#removeOld(this.writer!)).then(() =>
+          this.dispatch({ kind: 'removal-ended' })
+        )
+    }
+  }
+
+  #step(work: Promise<UploadEvent>): void {
+    const failed = (error: unknown): UploadEvent => {
+      if (this.isCurrent) this.#parts.report('log', `the backup is not up to date: ${errorText(error)}`)
+      return { kind: 'failed' }
+    }
+    void work.catch(failed).then(event => this.dispatch(event))
+  }
+
+  /** Resolves with whether the work has failed. */
+  async #job(activity: Activity, work: Promise<void>): Promise<boolean> {
+    const { writer } = this
+    const problem = await work.then(
+      () => null,
+      (error: unknown) => `the ${activity} has failed: ${errorText(error)}`
+    )
+    if (this.isCurrent && this.writer === writer) this.#parts.report(activity, problem)
+    return problem !== null
+  }
+
+  /** A read index would wait for the very commit that waits for this upload. */
+  get #commitsAfterUpload(): boolean {
+    return waitsForUploads(this.#parts.terms, fewestVoters(this.runtime.node.raft.status.membership))
+  }
+
+  /**
+   * Resolves with `replicatedIndex`, as soon as the backup has something to continue, or the node a state to upload.
+   */
+  async #awaitUploadable(): Promise<Index> {
+    const { env, pace, heads } = this.#parts
+    while (heads.lease!.keptIndex === null && this.runtime.node.applied === 0 && this.isCurrent && !this.#isPaused)
+      await new Promise<void>(resolve => env.after(pace.uploadMs / 64, resolve))
+    return replicatedIndex(this.runtime)
+  }
+
+  #watchLog(): void {
+    if (this.#isPaused || !this.isCurrent) return
+    if (this.#commitsAfterUpload && replicatedIndex(this.runtime) > this.#target.index) this.dispatch({ kind: 'urged' })
+    this.runtime.node.afterNextTurn(() => this.#watchLog())
+  }
+
+  async #confirm(): Promise<UploadEvent> {
+    const { env, wallTime, sampleClock } = this.#parts
+    const { runtime } = this
+    const [time, at] = [wallTime(), env.now()]
+    const index = await (this.#commitsAfterUpload ? this.#awaitUploadable() : appliedAfterReadIndex(runtime))
+    this.#target = { index, time, at }
+    sampleClock(runtime, index)
+    return { kind: 'confirmed', isStateDue: this.writer?.isStateDue === true }
+  }
+
+  /** Finds out from the objects whether this cluster still owns the backup, and where that ends. */
+  async #check(): Promise<UploadEvent> {
+    const { store, heads, warn, report } = this.#parts
+    const { runtime, writer: previous } = this
+    const before = previous?.restorable ?? null
+    // With `waitForCopy`, an earlier leader may have uploaded records that this one has not committed yet.
+    const commitLimit = (): Promise<Index> =>
+      this.#commitsAfterUpload ? Promise.resolve(Number.POSITIVE_INFINITY) : appliedAfterReadIndex(runtime)
+    const claim = await claimCopy({ ...this.#parts, runtime, commitLimit, isInHurry: false })
+    if (claim.kind === 'granted') await heads.sawBackup(runtime)
+    if (this.#isPaused) return { kind: 'failed' }
+    this.isRefused = claim.kind === 'refused'
+    if (claim.kind !== 'granted' || claim.generation.number !== previous?.generation.number) {
+      previous?.close()
+      this.writer = null
+    }
+    if (claim.kind !== 'granted') {
+      heads.reported = null
+      report('log', claim.reason)
+      return { kind: 'denied', isFinal: this.isRefused }
+    }
+    const { generation, survey } = claim
+    const promised = Math.max(survey.promised, before?.index ?? 0)
+    if ((survey.end?.index ?? 0) < promised) {
+      warn(`objects of the backup in ${store.url} are missing, and are replaced: nothing else may remove objects there`)
+      heads.reported = null
+    }
+    heads.note({ kind: 'found', tenure: { name: 'owner', generation } })
+    if (this.writer === null) heads.schedule(0)
+    this.writer ??= new GenerationWriter(this.#parts, runtime, generation)
+    this.writer.adopt(survey)
+    return { kind: 'granted', pages: 1 + Math.floor(survey.objects / namesPerPage), isStateDue: this.writer.isStateDue }
+  }
+
+  async #sendLog(writer: GenerationWriter): Promise<UploadEvent> {
+    const { heads, times, report } = this.#parts
+    const { index, time, at } = this.#target
+    await writer.sendLog(index, times, time)
+    report('log', null)
+    const { restorable } = writer
+    if (restorable === null || this.#isPaused) return { kind: 'log-sent' }
+    heads.note({ kind: 'kept', index: restorable.index })
+    if (restorable.index >= index) heads.note({ kind: 'current', at })
+    if (!heads.reported?.time && !this.#hasAnnounced) heads.schedule(0)
+    this.#hasAnnounced = heads.lease !== null
+    return { kind: 'log-sent' }
+  }
+
+  #removeOld({ generation }: GenerationWriter): Promise<void> {
+    const { store, pace, options, wallTime, heads, startedAt } = this.#parts
+    // An ephemeral process may be one of thousands that each live for a minute.
+    const isBrief = heads.lease !== null && wallTime() - startedAt < pace.retentionMs
+    return removeOldCopies(store, { owner: generation, now: wallTime(), keepMs: options.keepMs, isBrief })
+  }
+}
+
+/**
+ * The end of what no leader can remove from the log any more. On a leader that is a record of its term which a quorum
+ * has on disk, although the backup may not let it commit that record yet.
+ */
+export function replicatedIndex({ node, log }: NodeRuntime): Index {
+  const { status } = node.raft
+  if (status.role !== 'leader') return node.applied
+  const index = quorumValue(status.membership, key => (key === status.self ? status.durable : status.match(key)))
+  return index > node.applied && log.idAt(index)?.term === status.term ? index : node.applied
+}
+
+async function appliedAfterReadIndex(runtime: NodeRuntime): Promise<Index> {
+  await awaitReadIndex(runtime)
+  return runtime.node.applied
+}

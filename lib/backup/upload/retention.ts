@@ -1,0 +1,136 @@
+// Removes what a continuous backup no longer needs to restore every moment since a limit (`--keep`).
+//
+// The anchor is the last complete full backup before the limit. It stays with everything after it, and the rest goes.
+// Listings begin at the oldest objects and end at the anchor, so their cost does not grow with what is kept.
+
+import { byPosition, layoutsOf, listPages } from '../objects/catalog.ts'
+import { type Generation, type Lineage, readLineage, readLineageEnd, readLineageStart } from '../objects/lineage.ts'
+import {
+  type CopiedState,
+  firstLayoutOf,
+  headName,
+  lastHeadName,
+  ownerName,
+  readLogNames,
+  readStateNames
+} from '../objects/object-names.ts'
+import { planNewest, stagesOf } from '../restore/restore-plan.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+
+const removalsAtOnce = 16
+/** A start adds one generation, so it need not remove more than a few. */
+const briefGenerationsMax = 16
+/** An incomplete full backup may still be in progress on another node until it is this old. */
+const uploadMsMax = 86_400_000
+
+export interface RetentionTerms {
+  /** The generation of the caller. Nothing is removed unless it is the newest one. */
+  readonly owner: Pick<Generation, 'cluster' | 'number'>
+  /** Milliseconds since 1970. */
+  readonly now: number
+  readonly keepMs: number
+  /** Reads only the newest generation, and a few of those that began before the limit. */
+  readonly isBrief?: boolean
+}
+
+export async function removeOldCopies(
+  store: ObjectStore,
+  { owner, now, keepMs, isBrief = false }: RetentionTerms
+): Promise<void> {
+  const lineage = await (isBrief ? readBothEnds(store, now - keepMs) : readLineage(store))
+  const newest = lineage.at(-1)
+  if (newest?.cluster !== owner.cluster || newest.number !== owner.number) return
+  const own = await oldestStates(store, newest, now - keepMs)
+  const latest = own.findLast(({ isComplete }) => isComplete)
+  const isAbandoned = ({ isComplete, index, time }: CopiedState): boolean =>
+    !isComplete && (index < (latest?.index ?? 0) || time < now - uploadMsMax)
+  await removeAll(
+    store,
+    own.filter(isAbandoned).flatMap(({ parts }) => parts)
+  )
+  // Until the owner has a full backup of its own, the newest state is restored from an earlier generation.
+  if (latest === undefined && (newest.parent === null || lineage.length === 1)) return
+  const plan = latest === undefined ? await planNewest(store, lineage, newest).catch(() => null) : undefined
+  if (plan === null) return
+  const needed = plan && stagesOf(plan)[0]
+  const candidates = lineage.filter(({ number }) => number <= (needed?.generation ?? newest).number)
+  for (const generation of candidates.toReversed()) {
+    const states = generation === newest ? own : await oldestStates(store, generation, now - keepMs)
+    const indexMax = generation.number === needed?.generation.number ? needed.state.index : Number.POSITIVE_INFINITY
+    const anchor = states.findLast(
+      ({ isComplete, time, index }) => isComplete && time <= now - keepMs && index <= indexMax
+    )
+    if (anchor === undefined) continue
+    await removeBefore(store, generation, states, anchor)
+    return removeGenerationsBefore(store, lineage, generation)
+  }
+}
+
+async function readBothEnds(store: ObjectStore, limit: number): Promise<Lineage> {
+  const end = await readLineageEnd(store)
+  const start = await readLineageStart(store, limit, briefGenerationsMax)
+  return [...start.filter(({ number }) => number < (end[0]?.number ?? 0)), ...end]
+}
+
+/** The full backups up to the first complete one after `time`, and perhaps more. */
+async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<CopiedState[]> {
+  const states: CopiedState[] = []
+  for (const layout of layoutsOf(generation)) {
+    const names: string[] = []
+    for await (const page of listPages(store, layout, layout.statePrefix)) {
+      names.push(...page)
+      if (readStateNames(page).some(state => state.isComplete && state.time > time)) break
+    }
+    states.push(...readStateNames(names))
+  }
+  return states.toSorted(byPosition)
+}
+
+async function removeBefore(
+  store: ObjectStore,
+  generation: Generation,
+  states: readonly CopiedState[],
+  anchor: CopiedState
+): Promise<void> {
+  // The full backups go first: one that is left without its log would show as a range of its own.
+  await removeAll(
+    store,
+    states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
+  )
+  for (const layout of layoutsOf(generation)) {
+    for await (const page of listPages(store, layout, layout.logPrefix)) {
+      const logs = readLogNames(page)
+      await removeAll(
+        store,
+        logs.filter(({ index }) => index <= anchor.index).map(({ name }) => name)
+      )
+      if (logs.some(({ first }) => first > anchor.index)) break
+    }
+  }
+}
+
+/** The record goes last, so that an interrupted removal is continued. */
+async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
+  for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
+    for (const layout of layoutsOf(generation)) {
+      for await (const page of listPages(store, layout, layout.logPrefix))
+        await removeAll(
+          store,
+          readLogNames(page).map(({ name }) => name)
+        )
+      await removeAll(
+        store,
+        readStateNames(await store.list(layout.statePrefix)).flatMap(({ parts }) => parts)
+      )
+    }
+    if (generation.hasFirstLayout) await store.remove(firstLayoutOf(generation.cluster).originName)
+    await store.remove(lastHeadName(generation))
+    await store.remove(headName(generation))
+    if (generation.record !== 'missing') await store.remove(ownerName(generation.number))
+  }
+}
+
+async function removeAll(store: ObjectStore, names: readonly string[]): Promise<void> {
+  for (let at = 0; at < names.length; at += removalsAtOnce)
+    await Promise.all(names.slice(at, at + removalsAtOnce).map(name => store.remove(name)))
+}

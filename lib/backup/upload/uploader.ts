@@ -1,0 +1,222 @@
+// Keeps the continuous backup of a cluster up to date (`--copy-to`), and knows how far it can be restored.
+//
+// It lives as long as the process, and connects the three kinds of work: the uploads of a leader
+// (`leader-uploads.ts`), the head and the lease (`head-keeper.ts`), and the upload at the end (`last-upload.ts`).
+import type { Cancel } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { errorText } from '../../base/usage-error.ts'
+import { unknownAgeMs } from '../../node/health/leader-contact.ts'
+import type { BackupGate } from '../../node/node-parts.ts'
+import { hasVote } from '../../node/run/departure.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { BackupStatus } from '../../node/status.ts'
+import { fewestVoters } from '../../raft/membership.ts'
+import type { Index } from '../../raft/types.ts'
+import { commitLimit, leaseReason, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
+import { OwnerWatch } from '../lease/owner-watch.ts'
+import { finalUploadMs } from '../pace.ts'
+import type { GenerationWriterParts } from './generation-writer.ts'
+import { HeadKeeper, type HeadKeeperParts } from './head-keeper.ts'
+import { isSoleVoter, LastUpload, type LastUploadParts } from './last-upload.ts'
+import { type Activity, LeaderUploads } from './leader-uploads.ts'
+import { RecordTimes } from './record-times.ts'
+
+export interface CopyUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
+  readonly options: HeadKeeperParts['options'] & { readonly keepMs: number; readonly waitForCopy?: boolean }
+  readonly warn: (line: string) => void
+  /** Aborts the requests of `store`. The uploader does that when it has stopped. */
+  readonly requests: AbortController
+}
+
+/** The continuous backup as one node sees and maintains it. */
+export class CopyUploader implements BackupGate {
+  readonly #parts: CopyUploaderParts
+  readonly #shared: LastUploadParts
+  readonly #heads: HeadKeeper
+  /** The last fault of each activity, until that succeeds again. */
+  readonly #problems = new Map<Activity, string>()
+  #leadership: LeaderUploads | null = null
+  /** Null until the node stops. */
+  #lastUpload: LastUpload | null = null
+  #cancelLook: Cancel | null = null
+  #isStopping = false
+
+  constructor(parts: CopyUploaderParts) {
+    const { store, env, pace, options, requests } = parts
+    this.#parts = parts
+    this.#heads = new HeadKeeper({
+      ...parts,
+      writer: () => this.#lastUpload?.writer ?? this.#leadership?.writer ?? null,
+      exchanged: error => {
+        if (error !== null) this.#leadership?.dispatch({ kind: 'head-failed' })
+        this.#report('head', error === null ? null : `the backup cannot be used: ${errorText(error)}`)
+      },
+      replaced: () => this.#leadership?.dispatch({ kind: 'doubted' })
+    })
+    this.#shared = {
+      ...parts,
+      terms: { url: store.url, pace, waitForCopy: options.waitForCopy === true },
+      heads: this.#heads,
+      watch: new OwnerWatch(store, env, pace),
+      times: new RecordTimes(),
+      startedAt: parts.wallTime(),
+      signal: requests.signal,
+      sampleClock: (runtime, written) => this.#sampleClock(runtime, written),
+      report: (activity, problem) => this.#report(activity, problem),
+      fullBackup: () => this.#leadership?.fullBackup ?? Promise.resolve()
+    }
+  }
+
+  get status(): BackupStatus {
+    const { time = 0, index = 0 } = this.#heads.reported ?? {}
+    const { tenure } = this
+    const barred = tenure?.name === 'barred' ? tenure.reason : null
+    const [problem = barred] = this.#problems.values()
+    return {
+      restorableUpTo: time === 0 ? null : time,
+      restorableIndex: index,
+      refused: this.#leadership?.isRefused === true || barred !== null,
+      problem
+    }
+  }
+
+  /**
+   * The age of the oldest record that may be missing from the backup, in milliseconds; 0 if none is, and on followers.
+   */
+  get lagMs(): number {
+    const node = this.#parts.runtime()?.node
+    const restorable = this.#leadership?.writer?.restorable ?? this.#heads.reported
+    if (node?.raft.status.role !== 'leader' || node.applied <= (restorable?.index ?? -1)) return 0
+    return Math.max(1, this.#parts.wallTime() - (restorable?.time || this.#shared.startedAt))
+  }
+
+  /** Null unless the node is ephemeral. */
+  get tenure(): Tenure | null {
+    return this.#heads.lease?.tenure ?? null
+  }
+
+  commitLimit(voters: number): Index | null {
+    const { lease } = this.#heads
+    return lease === null
+      ? Number.POSITIVE_INFINITY
+      : commitLimit(this.#shared.terms, lease, voters, this.#heads.instant)
+  }
+
+  writeRefusal(voters: number): string | null {
+    const { lease } = this.#heads
+    return lease && writeRefusal(this.#shared.terms, lease, voters, this.#parts.env.now())
+  }
+
+  report(): Uint8Array {
+    return this.#heads.report
+  }
+
+  /** Why the backup keeps this node from being ready. */
+  reasonsOf({ node }: NodeRuntime): string[] {
+    const { lease, instant } = this.#heads
+    const { role, membership } = node.raft.status
+    const reason =
+      lease && leaseReason(this.#shared.terms, lease, role === 'leader' ? fewestVoters(membership) : null, instant)
+    if (reason === null) return []
+    const [problem] = this.#problems.values()
+    return [problem === undefined || problem === reason ? reason : `${reason} (${problem})`]
+  }
+
+  /** A later leader needs the log after this index to continue the backup; Infinity if there is nothing to continue. */
+  get backedUpTo(): Index {
+    const writer = this.#leadership?.writer ?? null
+    if (this.#leadership?.isRefused === true || writer?.restorable === null) return Number.POSITIVE_INFINITY
+    return (writer?.restorable ?? this.#heads.reported)?.index ?? 0
+  }
+
+  start(): void {
+    this.#lookAfter(0)
+    this.#heads.schedule(0)
+  }
+
+  /** Uploads the applied records that are not in the backup yet, while the node keeps running. */
+  async save(runtime: NodeRuntime): Promise<void> {
+    await new LastUpload(this.#shared, runtime).send()
+  }
+
+  /**
+   * Uploads the applied records that are not in the backup yet, within a time limit, and then aborts all requests.
+   * @returns the error if that has failed and these writes may have no other replica, else null
+   */
+  async stop(): Promise<Error | null> {
+    const { env, pace, runtime, requests, warn } = this.#parts
+    if (this.#isStopping) return null
+    this.#isStopping = true
+    this.#cancelLook?.()
+    this.#leadership?.pause()
+    const current = runtime()
+    const upload = (this.#lastUpload = current && new LastUpload(this.#shared, current))
+    const isFinal = current !== null && this.#heads.lease !== null && hasVote(current.node)
+    // A new instance must not take the backup over while a long final upload is in progress.
+    if (!isFinal) void this.#heads.end()
+    const limitMs = isFinal ? finalUploadMs : pace.stopMs
+    let loss: Error | null = null
+    try {
+      const timeout = async (): Promise<never> => {
+        await sleep(env, limitMs, requests.signal)
+        throw new Error(`the upload took longer than ${limitMs / 1_000} s`)
+      }
+      if (current?.node.run.hasEnded === false)
+        await Promise.race([isFinal ? upload!.sendFinal() : upload!.sendOnce(), timeout()])
+      else if (isFinal && isSoleVoter(current)) throw new Error('the node has failed')
+    } catch (error) {
+      const isKept = upload?.isKept === true
+      const text = `the backup ${isKept ? 'was not closed' : 'may be missing the last writes of this node'}: ${errorText(error)}`
+      warn(text)
+      if (isFinal && !isKept)
+        loss = new StrettoError('UNAVAILABLE', `${text}; keep its data directory`, { fate: 'unknown' })
+    }
+    void this.#heads.end()
+    this.#endLeadership()
+    requests.abort(new Error('the node has stopped'))
+    return loss
+  }
+
+  /** Looks whether this node has begun or ceased to lead. A new leader must give its sign of life soon. */
+  #lookAfter(ms: number): void {
+    const { env, pace, runtime } = this.#parts
+    if (this.#isStopping) return
+    this.#cancelLook = env.after(ms, () => {
+      const current = runtime()
+      const status = current?.node.raft.status
+      if (this.#leadership?.isCurrent === false) this.#endLeadership()
+      if (status?.role !== 'leader' || current!.node.run.hasEnded) {
+        // A follower learns cluster time from messages, so it is exact only right after a turn.
+        if (status?.leader != null)
+          current!.node.afterNextTurn(() => this.#sampleClock(current!, current!.node.applied))
+      } else if (this.#leadership === null) {
+        this.#leadership = new LeaderUploads(this.#shared, current!)
+        this.#leadership.start()
+      }
+      this.#lookAfter(pace.uploadMs / 8)
+    })
+  }
+
+  #sampleClock({ node, log }: NodeRuntime, written: Index): void {
+    const { term, knownCommit } = node.raft.status
+    const ageMs = node.sinceLeaderContactMs < unknownAgeMs ? Math.floor(node.sinceLeaderContactMs) : 0
+    // Both clocks are rounded down to milliseconds, and a time must not be too early.
+    const offset = this.#parts.wallTime() + 1 - ageMs - node.clusterTime
+    this.#shared.times.add({ offset, term, applied: written, last: Math.max(log.tail.index, knownCommit) })
+  }
+
+  #endLeadership(): void {
+    if (this.#leadership === null) return
+    this.#leadership.close()
+    this.#problems.clear()
+    this.#leadership = null
+  }
+
+  #report(activity: Activity, problem: string | null): void {
+    if (problem === null) return void this.#problems.delete(activity)
+    if (this.#isStopping) return
+    this.#problems.set(activity, problem)
+    this.#parts.warn(problem)
+  }
+}

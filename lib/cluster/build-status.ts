@@ -1,0 +1,188 @@
+// What a node reports of its state, from its runtime, options and disk monitor: status, readiness, and the other
+// members as it sees them.
+
+import type { LinkState } from '../network/peer-transport.ts'
+import type { DiskSpaceReading, SpaceLevel } from '../node/health/disk-space.ts'
+import type { NodeRuntime } from '../node/run/node-runtime.ts'
+import type { NodeStatus, OtherCluster, Readiness, SilentVoter, StatusMember } from '../node/status.ts'
+import type { ServerOptions } from '../options/options.ts'
+import { hasQuorum, isVoter, votersOf } from '../raft/membership.ts'
+import { type MemberKey, type NodeId, nodeIdOf } from '../raft/types.ts'
+import { unsupportedVersionError } from '../state/replicated-machine.ts'
+
+export interface StatusParts {
+  /** The id in the options, unless the node has had to choose another one. */
+  readonly id: NodeId
+  readonly options: ServerOptions
+  /** Null while the node restarts, and before the cluster is created. */
+  readonly runtime: NodeRuntime | null
+  /** Why the node has no runtime, and other obstacles to serving requests. */
+  readonly reasons: readonly string[]
+  /** Why the next machine must not be replaced yet; null once this node has had its place. */
+  readonly placeReason: string | null
+  /** The application reaches the cluster through other nodes, so the state of this one does not matter. */
+  readonly servesAsClient?: boolean
+  readonly phase: string
+  /** The nodes that are to create the cluster, while there is none. */
+  readonly founders: ReadonlyMap<NodeId, string>
+  readonly otherClusters: readonly OtherCluster[]
+  readonly revision: number
+  readonly compactedRevision: number
+  readonly space: { readonly level: SpaceLevel; readonly space: DiskSpaceReading }
+  readonly stateBytes: number
+  readonly uptimeMs: number
+  readonly version: string
+  readonly certificateExpiresAt: number | null
+  readonly backup: NodeStatus['backup']
+}
+
+/** A node whose applied index lags the commit index by more than this is not ready. */
+const lagMax = 4_096
+
+export function buildStatus(parts: StatusParts): NodeStatus {
+  const { options, runtime, space } = parts
+  const { node, metadataStore, replicatedMachine, log } = runtime ?? {}
+  const status = node?.raft.status
+  const { voters = [], outgoing = null } = status?.membership ?? {}
+  const { ready, reasons } = buildReadiness(parts)
+  return {
+    id: parts.id,
+    revision: parts.revision,
+    compactedRevision: parts.compactedRevision,
+    ready,
+    reasons,
+    space: space.level,
+    freeBytes: space.space.freeBytes,
+    stateBytes: parts.stateBytes,
+    rssBytes: process.memoryUsage.rss(),
+    uptimeMs: parts.uptimeMs,
+    version: parts.version,
+    priority: options.priority,
+    insecure: options.insecure,
+    certificateExpiresAt: parts.certificateExpiresAt,
+    backup: parts.backup,
+    clusterId: metadataStore?.metadata.clusterId ?? '',
+    incarnation: metadataStore?.metadata.incarnation ?? '',
+    role: status?.role === 'pre-candidate' ? 'candidate' : (status?.role ?? 'follower'),
+    leader: runtime === null ? null : leaderId(runtime),
+    term: status?.term ?? 0,
+    firstIndex: status === undefined ? 0 : status.base.index + 1,
+    lastIndex: status?.last.index ?? 0,
+    durableIndex: status?.durable ?? 0,
+    commitIndex: status?.commit ?? 0,
+    appliedIndex: node?.applied ?? 0,
+    trusted: status?.logIntact ?? true,
+    machineVersion: replicatedMachine?.version ?? 0,
+    machineVersionMax: replicatedMachine?.versionMax ?? 0,
+    differing: node?.stateHashExchange.differing ?? [],
+    comparisonPending: node?.stateHashExchange.isPending ?? false,
+    members: membersOf(parts),
+    silentVoters: silentVotersOf(runtime),
+    jointVoters: outgoing === null ? null : [outgoing.map(nodeIdOf), voters.map(nodeIdOf)],
+    // A cluster that follows its members wants the voters that it has.
+    wantedVoters: node?.voters.membership.wantedVoters || voters.length,
+    criticalZones: runtime && criticalZonesOf(runtime),
+    zone: options.zone,
+    ephemeral: options.ephemeral,
+    otherClusters: parts.otherClusters,
+    phase: parts.phase,
+    health: node?.health ?? { diskStallMs: 0, unfit: null },
+    logBytes: log?.bytes ?? 0
+  }
+}
+
+/** Whether linearizable reads can be served here now, and if not, why. */
+export function buildReadiness({
+  runtime,
+  placeReason,
+  servesAsClient = false,
+  reasons: given
+}: Pick<StatusParts, 'runtime' | 'reasons' | 'placeReason' | 'servesAsClient'>): Readiness {
+  if (servesAsClient) return { ready: true, reasons: [] }
+  const reasons = [...given]
+  if (runtime !== null) {
+    const { status } = runtime.node.raft
+    const { unsupportedVersion } = runtime.replicatedMachine
+    const stateReason = runtime.node.stateSources.unusableReason ?? runtime.node.stateHashExchange.refusal?.message
+    if (runtime.copyReason !== null) reasons.push(runtime.copyReason)
+    if (unsupportedVersion !== null) reasons.push(unsupportedVersionError(unsupportedVersion).message)
+    if (status.leader === null) reasons.push('no leader is known')
+    else if (stateReason !== undefined) reasons.push(stateReason)
+    else if (status.awaitsSnapshot) reasons.push('installing a snapshot from the leader')
+    else if (status.needsNoop || status.commit === 0)
+      reasons.push('the leader has not committed anything in its term yet')
+    else if (
+      unsupportedVersion === null &&
+      (!runtime.hasCaughtUp || runtime.node.applied + lagMax < status.knownCommit)
+    ) {
+      reasons.push(`still applying the log: ${runtime.node.applied} of ${status.knownCommit}`)
+    }
+    if (reasons.length === 0 && placeReason !== null) reasons.push(placeReason)
+    if (!status.logIntact && status.leader === null) {
+      const { index, term } = status.last
+      reasons.push(`the log is corrupt: it is missing acknowledged records and ends at ${index}@${term}`)
+    }
+  }
+  return { ready: runtime !== null && reasons.length === 0, reasons }
+}
+
+export function leaderId(runtime: NodeRuntime): NodeId | null {
+  const { leader } = runtime.node.raft.status
+  return leader === null ? null : nodeIdOf(leader)
+}
+
+/** Before there is a cluster: those that are to create it. */
+function membersOf({ runtime, founders }: StatusParts): StatusMember[] {
+  if (runtime === null) return [...founders].map(([id, address]) => ({ id, address, role: 'voter', incarnation: '' }))
+  const { membership } = runtime.node.raft.status
+  return membership.members.map(({ key, id, address, incarnation }) => {
+    const { zone } = runtime.node.voters.profileOf(key)
+    return {
+      id,
+      address,
+      role: isVoter(membership, key) ? 'voter' : 'learner',
+      incarnation,
+      ...(zone !== null && { zone })
+    }
+  })
+}
+
+/** A voter without a zone may be in any of them, so it counts as lost with each. */
+export function criticalZonesOf(runtime: NodeRuntime): string[] | null {
+  const { self, membership } = runtime.node.raft.status
+  const zoneOf = (key: MemberKey): string | null => runtime.node.voters.profileOf(key).zone
+  const zones = [...new Set(votersOf(membership).map(zoneOf))].filter(zone => zone !== null)
+  const outlives = (zone: string) => (key: MemberKey) =>
+    (key === self || runtime.linkState(key).isUp) && (zoneOf(key) ?? zone) !== zone
+  return zones.length === 0 ? null : zones.filter(zone => !hasQuorum(membership, outlives(zone))).toSorted()
+}
+
+function silentVotersOf(runtime: NodeRuntime | null): SilentVoter[] {
+  if (runtime === null) return []
+  const { self, membership } = runtime.node.raft.status
+  return votersOf(membership)
+    .filter(key => key !== self && !runtime.linkState(key).isUp)
+    .map(key => ({ id: nodeIdOf(key), silentMs: Math.round(runtime.linkState(key).silentMs) }))
+}
+
+export interface PeerState extends LinkState {
+  readonly id: NodeId
+  readonly address: string
+  /** Records of the log that the peer does not have on disk; null unless this node leads. */
+  readonly lag: number | null
+  /** False between two learners, which need no link. */
+  readonly isExpected: boolean
+}
+
+/** Null while the node restarts. */
+export function peerStatesOf(runtime: NodeRuntime | null): PeerState[] | null {
+  if (runtime === null) return null
+  const { status } = runtime.node.raft
+  const { self, membership, last, peers } = status
+  return membership.members
+    .filter(({ key }) => key !== self)
+    .map(({ key, id, address }) => {
+      const lag = peers.includes(key) ? last.index - status.match(key) : null
+      return { id, address, ...runtime.linkState(key), lag, isExpected: runtime.node.links.includes(key) }
+    })
+}

@@ -1,0 +1,240 @@
+// Reads the members of a cluster from DNS, as platforms really answer.
+//
+// Each address of the name is a member: 10.0.0.1 is the member 10-0-0-1. SRV records name members and ports
+// instead, so that `n1.db.example` is the member n1. But platforms also publish SRV records that were never
+// requested: CoreDNS has one for each port of a service, and kube-dns has some with port 0. They count only if they
+// are plainly those of the nodes.
+import type { RecordWithTtl, SrvRecord } from 'node:dns'
+import { formatAddress } from '../../options/address.ts'
+import type { NodeId } from '../../raft/types.ts'
+import { addressesInHosts, type DnsResolver, fullNamesOf, SystemResolver, turnOfHosts } from './system-resolver.ts'
+
+export type { DnsResolver }
+
+export interface DnsCluster {
+  readonly host: string
+  /** The port of members that are found by their addresses. */
+  readonly port: number
+  /** The port that the options state for this node, which identifies its SRV records; null if they state none. */
+  readonly statedPort: number | null
+  /** This many members create the cluster, and vote. */
+  readonly members: number
+  /** False if the id of this node comes from DNS, so that the node may choose another one. */
+  readonly hasGivenId: boolean
+}
+
+export interface FoundMember {
+  readonly id: NodeId
+  readonly address: string
+}
+
+export interface DnsAnswer {
+  /** In the order of their ids: n2 is before n10. */
+  readonly members: readonly FoundMember[]
+  /** How long caches may repeat this answer, in milliseconds. */
+  readonly ttlMs: number
+  /** The name has SRV records with a port, whether or not the members come from them. */
+  readonly hasServices: boolean
+  /** An earlier name of the search list has no records, perhaps not yet. */
+  readonly isFallback?: boolean
+}
+
+/** A query that has always failed for this time is one that these servers do not answer. */
+const failureMsMax = 30_000
+/** Platforms publish a changed record within about this time; caches add the time to live. */
+const publishMs = 3_000
+/**
+ * Records that live longer do not follow a deploy through caches: they are static, or uncached like
+ * the 600 s of Docker.
+ */
+const ttlMsMax = 60_000
+/** The time to live where its query fails. It is the default of Kubernetes. */
+const unknownTtlMs = 30_000
+export const noAnswer: DnsAnswer = { members: [], ttlMs: 0, hasServices: false }
+
+/** When the answers of DNS show what was running at the time `since`. */
+export interface DnsCurrency {
+  readonly since: number
+  /** Null until an answer has arrived after all changes before `since` were published. */
+  readonly currentAt: number | null
+  readonly isCurrent: boolean
+}
+
+export function beginCurrency(now: number): DnsCurrency {
+  return { since: now, currentAt: null, isCurrent: false }
+}
+
+/** An answer may come from a cache that was filled earlier. Once its time to live has passed, all answers are newer. */
+export function currencyAfter(currency: DnsCurrency, { ttlMs }: DnsAnswer, now: number): DnsCurrency {
+  if (now - currency.since < publishMs) return currency
+  const currentAt = currency.currentAt ?? now + (ttlMs > ttlMsMax ? 0 : ttlMs)
+  return { ...currency, currentAt, isCurrent: now >= currentAt }
+}
+
+/** The members that DNS has for a name. */
+export class DnsMembers {
+  readonly #cluster: DnsCluster
+  readonly #resolver: DnsResolver
+  readonly #failureMs: number
+  readonly #now: () => number
+  /** For each name and kind of query, when it failed first; infinite once it has been answered. */
+  readonly #failingSince = new Map<string, number>()
+
+  constructor(
+    cluster: DnsCluster,
+    resolver: DnsResolver = new SystemResolver(),
+    failureMs = failureMsMax,
+    now = (): number => performance.now()
+  ) {
+    this.#cluster = cluster
+    this.#resolver = resolver
+    this.#failureMs = failureMs
+    this.#now = now
+  }
+
+  /**
+   * Resolves the name anew, whatever it meant before. Rejects if a query fails: without its answer, some members would
+   * be missing or have other ids.
+   */
+  async read(): Promise<DnsAnswer> {
+    const { host, port } = this.#cluster
+    const members = this.#inHosts(host).map(address => memberAt(address, port))
+    if (members.length === 0) return this.#search()
+    const listed = { ...noAnswer, members: members.toSorted(byId) }
+    if (turnOfHosts(this.#resolver.sources) === 'before DNS') return listed
+    const answer = await this.#search().catch(() => noAnswer)
+    return answer.members.length > 0 ? answer : listed
+  }
+
+  /** The addresses of the host of an SRV record. */
+  async addressesOf(host: string): Promise<string[]> {
+    const listed = this.#inHosts(host)
+    return listed.length > 0 ? listed : (await this.#addresses(host, 'hosts')).map(({ address }) => address)
+  }
+
+  /** Rejects the queries in progress, which would keep the process alive. */
+  cancel(): void {
+    this.#resolver.cancel()
+  }
+
+  #inHosts(host: string): string[] {
+    const { hosts, sources } = this.#resolver
+    return isServiceName(host) || turnOfHosts(sources) === 'never' ? [] : addressesInHosts(host, hosts)
+  }
+
+  /** Walks the search list as the C library does. */
+  async #search(): Promise<DnsAnswer> {
+    const { host } = this.#cluster
+    let failure: Error | null = null
+    let isListGivenUp = false
+    for (const [at, name] of fullNamesOf(host, this.#resolver.configuration).entries()) {
+      if (isListGivenUp && name !== host) continue
+      try {
+        const answer = await this.#readName(name)
+        if (answer.members.length > 0) return { ...answer, members: answer.members.toSorted(byId), isFallback: at > 0 }
+      } catch (error) {
+        const { code } = error as NodeJS.ErrnoException
+        if (code === 'ECANCELLED') throw error
+        failure ??= error as Error
+        // Servers often refuse the names of the search list that are not theirs.
+        if (code !== 'ESERVFAIL' && code !== 'EREFUSED') isListGivenUp = true
+      }
+    }
+    if (failure !== null) throw failure
+    return noAnswer
+  }
+
+  async #readName(name: string): Promise<DnsAnswer> {
+    let services = await this.#services(name)
+    // A wildcard gives addresses also to the name of a service.
+    if (isServiceName(name)) return this.#answerOf(services)
+    if (name.startsWith('_') && services.length > 0) return this.#answerOf(services)
+    if (areOurs(services, this.#cluster)) return this.#answerOf(services)
+    const addresses = await this.#addresses(name)
+    // The servers may have begun to answer only now.
+    if (services.length === 0 && addresses.length > 0) services = await this.#services(name)
+    if (addresses.length === 0 || areOurs(services, this.#cluster)) return this.#answerOf(services)
+    const members = addresses.map(({ address }) => memberAt(address, this.#cluster.port))
+    return { members, ttlMs: ttlMsOf(addresses), hasServices: services.length > 0 }
+  }
+
+  /** A node can have one address of each kind, so those of IPv6 count only if there are no others. */
+  async #addresses(name: string, group = name): Promise<RecordWithTtl[]> {
+    const [four, six] = await Promise.all([
+      this.#records(`A ${group}`, this.#resolver.resolve4(name, { ttl: true })),
+      this.#records(`AAAA ${group}`, this.#resolver.resolve6(name, { ttl: true }))
+    ])
+    return four.length > 0 ? four : six
+  }
+
+  async #services(name: string): Promise<SrvRecord[]> {
+    const records = await this.#records(`SRV ${name}`, this.#resolver.resolveSrv(name))
+    return records
+      .map(record => ({ ...record, name: record.name.replace(/\.$/, '') }))
+      .filter(record => record.port !== 0 && record.name !== '')
+  }
+
+  async #answerOf(services: readonly SrvRecord[]): Promise<DnsAnswer> {
+    if (services.length === 0) return noAnswer
+    const own = this.#cluster.statedPort ?? this.#cluster.port
+    const preferred = services.toSorted((a, b) => Number(a.port === own) - Number(b.port === own) || b.port - a.port)
+    // The last record of a host replaces its others.
+    const members = [...new Map(preferred.map(record => [record.name, record])).values()].map(({ name, port }) => ({
+      id: name.split('.')[0]!.toLowerCase(),
+      address: formatAddress({ host: name, port })
+    }))
+    // Node.js does not report the TTL of SRV records. Platforms give the addresses of their hosts the same TTL.
+    const ttlMs = await this.#addresses(services[0]!.name, 'hosts').then(ttlMsOf, () => unknownTtlMs)
+    return { members, ttlMs, hasServices: true }
+  }
+
+  async #records<T>(query: string, records: Promise<T[]>): Promise<T[]> {
+    let found: T[] = []
+    try {
+      found = await records
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      if (code === 'ECANCELLED') throw error
+      // A name of the search list may be too long to exist.
+      if (code !== 'ENODATA' && code !== 'ENOTFOUND' && code !== 'EBADNAME') {
+        const since = this.#failingSince.get(query) ?? this.#now()
+        this.#failingSince.set(query, since)
+        if (this.#now() - since < this.#failureMs) throw error
+        return []
+      }
+    }
+    this.#failingSince.set(query, Number.POSITIVE_INFINITY)
+    return found
+  }
+}
+
+/** Such as _stretto._tcp.db.example. */
+function isServiceName(name: string): boolean {
+  return /^_[^.]+\._/.test(name)
+}
+
+/** Whether the SRV records of a name without service labels describe the nodes, and not other ports of their hosts. */
+function areOurs(services: readonly SrvRecord[], { port, statedPort }: DnsCluster): boolean {
+  const ports = new Set(services.map(record => record.port))
+  if (ports.has(statedPort ?? port)) return true
+  const hasOneForEachHost = new Set(services.map(({ name }) => name)).size === services.length
+  // A port of its own for each host is one that a scheduler has assigned to the node.
+  return hasOneForEachHost && ports.size > (statedPort === null ? 0 : 1)
+}
+
+function ttlMsOf(records: readonly RecordWithTtl[]): number {
+  return Math.max(0, ...records.map(({ ttl }) => ttl)) * 1_000
+}
+
+/** Kubernetes names the pods of a headless service in the same way. */
+export function idOfAddress(address: string): NodeId {
+  return address.replaceAll(/[.:]+/g, '-').replaceAll(/^-|-$/g, '')
+}
+
+export function memberAt(host: string, port: number): FoundMember {
+  return { id: idOfAddress(host), address: formatAddress({ host, port }) }
+}
+
+function byId(a: FoundMember, b: FoundMember): number {
+  return a.id.localeCompare(b.id, 'en', { numeric: true })
+}

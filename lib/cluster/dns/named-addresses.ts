@@ -1,0 +1,38 @@
+// The addresses of other nodes that the options of a node name, directly or through DNS.
+import type { Env } from '../../base/env.ts'
+import type { DiscoveryOptions } from '../life-cycle/discovery.ts'
+import { type DnsAnswer, DnsMembers, type DnsResolver, noAnswer } from './dns-members.ts'
+
+/** The addresses at which a node looks for its cluster. */
+export class NamedAddresses {
+  /** The addresses in the last DNS answer, without this node; empty if the options have no DNS name. */
+  inDns: readonly string[] = []
+  /** Called after each answer of DNS. */
+  onResolved = (): void => {}
+  readonly #options: DiscoveryOptions
+  readonly #dns: DnsMembers | null
+
+  constructor(env: Pick<Env, 'now'>, options: DiscoveryOptions, resolver: DnsResolver | undefined) {
+    const { dnsCluster } = options
+    this.#options = options
+    this.#dns = dnsCluster && new DnsMembers(dnsCluster, resolver, undefined, () => env.now())
+  }
+
+  /** Without this node. */
+  get all(): readonly string[] {
+    const { advertise, cluster, join } = this.#options
+    return [...new Set([...cluster.values(), ...join, ...this.inDns])].filter(address => address !== advertise)
+  }
+
+  /** Reads DNS. Rejects if a query fails; `inDns` then stays as it is. */
+  async resolve(): Promise<DnsAnswer> {
+    const answer = (await this.#dns?.read()) ?? noAnswer
+    this.inDns = answer.members.map(({ address }) => address).filter(address => address !== this.#options.advertise)
+    this.onResolved()
+    return answer
+  }
+
+  close(): void {
+    this.#dns?.cancel()
+  }
+}

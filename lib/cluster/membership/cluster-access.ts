@@ -1,0 +1,91 @@
+// A node as a client of other nodes: it asks which cluster they belong to, and proves its identity in its requests.
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { MachineClient } from '../../client/machine-client.ts'
+import type { Net } from '../../network/net.ts'
+import type { ServerOptions } from '../../options/options.ts'
+import type { JoinResult, ProvenNode } from '../../protocol/admin.ts'
+import { proveJoin, requestOfNode } from './join-proof.ts'
+
+export type ClusterAccessOptions = Pick<ServerOptions, 'id' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'tls'>
+
+interface JoiningNode {
+  readonly incarnation: string
+  readonly learner: boolean
+  readonly mayStandBy?: boolean
+}
+
+export const nodeRequestTimeoutMs = 3_000
+
+/** Opens client connections to other nodes on behalf of this one. */
+export class ClusterAccess {
+  readonly #env: Env
+  readonly #net: () => Net
+  readonly #options: ClusterAccessOptions
+  /**
+   * While the secret is changed, the leader may know only one of the two: a refusal makes the next proof use the other.
+   */
+  #usesOldSecret = false
+
+  constructor(env: Env, net: () => Net, options: ClusterAccessOptions) {
+    this.#env = env
+    this.#net = net
+    this.#options = options
+  }
+
+  /** The caller closes the client. It stays with the cluster that answers first. */
+  connect(addresses: readonly string[], learnsMembers = true): MachineClient {
+    const endpoints = addresses.map(address => `ws://${address}`)
+    return new MachineClient({ env: this.#env, net: this.#net(), learnsMembers }, endpoints, {
+      name: `node ${this.#options.id}`
+    })
+  }
+
+  /**
+   * The id of a cluster that answers at these addresses. Null if none does, which does not prove that there is none.
+   */
+  async clusterAt(addresses: readonly string[], signal: AbortSignal): Promise<string | null> {
+    if (addresses.length === 0) return null
+    const client = this.connect(addresses)
+    try {
+      await client.ready({ timeout: nodeRequestTimeoutMs, signal })
+      return client.clusterId
+    } catch (error) {
+      if (error instanceof StrettoError) return null
+      throw error
+    } finally {
+      void client.close()
+    }
+  }
+
+  /** A known member that joins again reports its address with that. `client` is connected. */
+  async join(client: MachineClient, node: JoiningNode, signal: AbortSignal): Promise<JoinResult> {
+    const { id, advertise: address } = this.#options
+    const request = { id, address, ...node }
+    const proof = proveJoin(this.#secret, client.clusterId!, client.clusterTime, request)
+    try {
+      return await client.cluster.join({ ...request, proof }, { timeout: nodeRequestTimeoutMs, signal })
+    } catch (error) {
+      if (error instanceof StrettoError && error.code === 'CONDITION_FAILED') this.#usesOldSecret = !this.#usesOldSecret
+      throw error
+    }
+  }
+
+  /**
+   * Stands for a login in a cluster with users. Null without a peer secret: with TLS, the certificate of the node does.
+   */
+  prove(client: MachineClient, incarnation: string): ProvenNode | null {
+    const node = { id: this.#options.id, incarnation }
+    const proof = proveJoin(this.#secret, client.clusterId!, client.clusterTime, requestOfNode(node))
+    return proof === null ? null : { ...node, proof }
+  }
+
+  get #secret(): Uint8Array | null {
+    const { peerSecret, oldPeerSecret } = this.#options
+    return this.#usesOldSecret && oldPeerSecret !== null && oldPeerSecret.length > 0 ? oldPeerSecret : peerSecret
+  }
+}
+
+export function otherClusterError({ clusterId }: MachineClient): StrettoError {
+  return new StrettoError('UNAVAILABLE', `a node of cluster ${clusterId} has answered`, { fate: 'not-applied' })
+}

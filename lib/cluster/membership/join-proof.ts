@@ -1,0 +1,102 @@
+// Checks whether a node that asks to join belongs to the operator of the cluster. Such a node is admitted immediately;
+// any other waits until an operator adds it.
+
+import { createHmac, timingSafeEqual } from 'node:crypto'
+import { StrettoError } from '../../base/errors.ts'
+import { optionError, optionText } from '../../base/option-text.ts'
+import { isIssuedTo } from '../../network/tls/identity.ts'
+import { isLoopback, parseAddress } from '../../options/address.ts'
+import type { ServerOptions } from '../../options/options.ts'
+import type { JoinProof, JoinRequest, ProvenNode } from '../../protocol/admin.ts'
+
+type JoinOptions = Pick<
+  ServerOptions,
+  'listen' | 'advertise' | 'cluster' | 'peerSecret' | 'oldPeerSecret' | 'tls' | 'insecure'
+>
+
+/** What the leader knows of the sender of a request. */
+export interface JoinEvidence {
+  readonly clusterId: string
+  /** The cluster time of the proof, in milliseconds. */
+  readonly clusterTime: number
+  /** The node that the certificate of the connection names; null for none. */
+  readonly certifiedNode: string | null
+}
+
+/** How long a proof is accepted. A recorded proof can bring back a removed member only within this time. */
+const proofMsMax = 30_000
+
+/** Proves that a node knows the peer secret; null if it has none. */
+export function proveJoin(
+  secret: Uint8Array | null,
+  clusterId: string,
+  clusterTime: number,
+  request: JoinRequest
+): JoinProof | null {
+  return secret === null ? null : { clusterTime, mac: macOf(secret, clusterId, clusterTime, request) }
+}
+
+/** The join request that stands in the proof of a node without a login. No node can join without an address. */
+export function requestOfNode({ id, incarnation }: Pick<ProvenNode, 'id' | 'incarnation'>): JoinRequest {
+  return { id, incarnation, address: '', learner: false }
+}
+
+export function isProvenJoin(
+  options: JoinOptions,
+  { clusterId, clusterTime, certifiedNode }: JoinEvidence,
+  request: JoinRequest,
+  proof: JoinProof | null
+): boolean {
+  if (isIssuedTo(certifiedNode, request.id)) return true
+  const { peerSecret, oldPeerSecret, tls } = options
+  const secrets = [peerSecret, oldPeerSecret].filter(secret => secret !== null && secret.length > 0)
+  // Only this machine reaches such a node, and nothing was set up by which another one could prove anything.
+  if (secrets.length === 0 && tls === null) return !isExposed(options)
+  if (proof === null || Math.abs(clusterTime - proof.clusterTime) > proofMsMax) return false
+  return secrets.some(secret => {
+    const expected = macOf(secret!, clusterId, proof.clusterTime, request)
+    return proof.mac.length === expected.length && timingSafeEqual(proof.mac, expected)
+  })
+}
+
+/**
+ * True if a member with a new address has to prove its identity. That is not required while some nodes may be unable
+ * to: in a cluster that is open, or is being migrated to a secret.
+ */
+export function needsProofOfMoves(options: JoinOptions): boolean {
+  const { peerSecret, oldPeerSecret, tls } = options
+  return !isOpen(options) && (peerSecret !== null || tls !== null) && oldPeerSecret?.length !== 0
+}
+
+/**
+ * Refuses to create a cluster that other machines can reach, and that cannot distinguish its nodes from strangers.
+ * @throws StrettoError BAD_REQUEST
+ */
+export function refuseOpenCluster(options: JoinOptions): void {
+  if (!isOpen(options)) return
+  const make = "run 'openssl rand -hex 32 > peer-secret && chmod 600 peer-secret'"
+  const hint = optionText`${make}, and start each node with --peer-secret-file peer-secret`
+  const text = optionText`a new cluster that other machines can reach needs a peer secret: ${hint}`
+  throw optionError(text, message => new StrettoError('BAD_REQUEST', message))
+}
+
+/** Whether any machine that reaches this node may speak as one. */
+export function isOpen(options: JoinOptions): boolean {
+  const servesPlaintext = options.tls === null || options.insecure
+  return options.peerSecret === null && servesPlaintext && isExposed(options)
+}
+
+function isExposed({ listen, advertise, cluster }: JoinOptions): boolean {
+  const hosts = [advertise, ...cluster.values()].map(address => parseAddress(address).host)
+  return [listen.host, ...hosts].some(host => !isLoopback(host))
+}
+
+function macOf(
+  secret: Uint8Array,
+  clusterId: string,
+  clusterTime: number,
+  { id, incarnation, address, learner }: JoinRequest
+): Uint8Array {
+  const text = JSON.stringify(['stretto join', clusterId, clusterTime, id, incarnation, address, learner])
+  return createHmac('sha256', secret).update(text).digest()
+}

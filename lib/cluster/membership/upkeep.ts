@@ -1,0 +1,381 @@
+// Keeps a running node and its cluster in agreement about the node's membership.
+// It is created with a run, and ends with it.
+//
+// The node learns when it is placed, reports a new address, joins again if the cluster has forgotten it, and ends if it
+// was removed. It also watches the addresses of its options and DNS for another cluster under the same name.
+
+import type { SurvivalWatch } from '../../backup/start/survival-watch.ts'
+import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { optionError, optionNamed, optionText } from '../../base/option-text.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
+import type { MachineClient } from '../../client/machine-client.ts'
+import { probeEveryMs } from '../../network/bootstrap-plan.ts'
+import { haveAllMoved, memberAddresses } from '../../node/run/member-addresses.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { OtherCluster } from '../../node/status.ts'
+import type { ServerOptions } from '../../options/options.ts'
+import type { MemberStatus } from '../../protocol/admin.ts'
+import { hasQuorum, isVoter } from '../../raft/membership.ts'
+import type { Member, MemberKey, Membership } from '../../raft/types.ts'
+import { OpenError } from '../../storage/log/errors.ts'
+import type { NamedAddresses } from '../dns/named-addresses.ts'
+import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
+
+/** What a node knows about its membership beyond one run. */
+export interface Standing {
+  /** The node does not ask a leader of an earlier release for its promotion. */
+  staysLearner: boolean
+  /** The cluster that --join names is known to be that of the data directory. */
+  isClusterVerified: boolean
+  /** Why the next machine must not be replaced yet; null once this node has been placed. */
+  placeReason: string | null
+  /** The last answer of a leader to this node while it stood by, or until it was placed after that; null for none. */
+  stoodByAt: number | null
+  otherClusters: readonly OtherCluster[]
+}
+
+export interface MembershipUpkeepParts {
+  readonly env: Env
+  readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'join' | 'peerSecret' | 'tls'>
+  readonly runtime: NodeRuntime
+  readonly access: ClusterAccess
+  readonly addresses: NamedAddresses
+  /** The listed nodes, if this one is not among them. */
+  readonly seeds?: readonly string[]
+  readonly standing: Standing
+  /** Null unless the node is ephemeral and has a continuous backup. */
+  readonly survival: SurvivalWatch | null
+  /** `host:port` at which this process reaches its own server. */
+  readonly ownAddress: () => string
+  readonly warn: (line: string) => void
+  readonly markRemoved: () => void
+  /** The node must end: it was removed, its cluster has ended, or an option names another cluster. */
+  readonly expelled: (error: Error) => void
+}
+
+const checkEveryMs = 1_000
+/** The leader keeps the question for up to a second, so this pause matters only while there is no leader. */
+const placeRetryMs = 100
+const otherClustersEveryMs = 10_000
+const askedAddressesMax = 6
+/** A node without leader contact for this long asks the others whether it is still a member. */
+const leaderContactTimeoutMs = 3_000
+
+/** The background task that maintains the membership of this node during one run. */
+export class MembershipUpkeep {
+  readonly #parts: MembershipUpkeepParts
+  readonly #halt = new AbortController()
+  /** This run has been a member. Until then, a log without this node may just lag, or have lost its end. */
+  #wasMember = false
+  #probes = 0
+  /** The last member that has answered at a listed address, which may be another name for its own. */
+  #probed: MemberKey | null = null
+  /** Time of the last leader contact, or of the start. */
+  #lastContactAt: number
+
+  constructor(parts: MembershipUpkeepParts) {
+    this.#parts = parts
+    this.#lastContactAt = parts.env.now()
+  }
+
+  start(): void {
+    const { survival, seeds = [] } = this.#parts
+    const tasks = [
+      this.#findPlace(),
+      this.#repeat(0, checkEveryMs, async () => {
+        await this.#checkMembership()
+        if (this.#isSettled) await this.#awaitActivity()
+      }),
+      this.#repeat(otherClustersEveryMs, otherClustersEveryMs, () => this.#findOtherClusters()),
+      ...(seeds.length === 0 ? [] : [this.#repeat(probeEveryMs, probeEveryMs, () => this.#probeSeeds(seeds))]),
+      ...(survival === null ? [] : [this.#repeat(checkEveryMs, checkEveryMs, () => this.#checkSurvival(survival))])
+    ]
+    Promise.all(tasks).catch((error: Error) => {
+      if (!this.#halt.signal.aborted) this.#parts.runtime.node.fail(error)
+    })
+  }
+
+  close(): void {
+    this.#halt.abort(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
+  }
+
+  /** Once placed, the node stays ready when another one fails: it does not ask again. */
+  async #findPlace(): Promise<void> {
+    const { env, runtime, standing } = this.#parts
+    const { signal } = this.#halt
+    while (standing.placeReason !== null) {
+      const ask = toPromise<string | null>(done => runtime.node.voters.askForPlace(done))
+      const answered = (reason: string | null): string | null => {
+        if (standing.stoodByAt !== null) standing.stoodByAt = env.now()
+        return reason
+      }
+      const reason = await ask.then(answered, (error: Error) => error.message)
+      signal.throwIfAborted()
+      standing.placeReason = reason
+      if (reason !== null) await sleep(env, placeRetryMs, signal)
+    }
+  }
+
+  async #repeat(firstMs: number, everyMs: number, check: () => Promise<void>): Promise<void> {
+    const { env } = this.#parts
+    const { signal } = this.#halt
+    for (let ms = firstMs; ; ms = everyMs) {
+      await sleep(env, ms, signal)
+      try {
+        await check()
+      } catch (error) {
+        // The next check tries again: by then the node may have caught up, or the cluster may have a leader.
+        if (!(error instanceof StrettoError)) throw error
+      }
+    }
+  }
+
+  /** The cluster has this node as it is, so only an event can make another check necessary. */
+  get #isSettled(): boolean {
+    const { runtime, standing } = this.#parts
+    const { raft, voters } = runtime.node
+    const isInContact = raft.status.leader !== null && voters.isLeaderInCharge
+    return isInContact && this.#wasMember && standing.isClusterVerified && !this.#hasMoved
+  }
+
+  async #awaitActivity(): Promise<void> {
+    const { env, runtime } = this.#parts
+    await new Promise<void>(resolve => runtime.node.sweeper.whenActive(resolve))
+    // A node without a leader is never idle.
+    this.#lastContactAt = env.now()
+  }
+
+  /** Listed nodes that all return empty know of no member, and would create a second cluster. */
+  async #probeSeeds(seeds: readonly string[]): Promise<void> {
+    const { runtime } = this.#parts
+    const { self, leader, membership } = runtime.node.raft.status
+    const isAtSeed = ({ key, address }: Member): boolean =>
+      (key === this.#probed || seeds.includes(address)) && (key === self || runtime.linkState(key).isUp)
+    if (membership.members.some(isAtSeed) || (leader !== null && !isVoter(membership, self)))
+      return new Promise(resolve => runtime.node.sweeper.whenActive(resolve))
+    void runtime
+      .probe(seeds[this.#probes++ % seeds.length]!)
+      .then(node => (this.#probed = node?.member ?? this.#probed))
+  }
+
+  async #checkSurvival(survival: SurvivalWatch): Promise<void> {
+    const error = await survival.review(this.#parts.runtime, () => this.#isDeserted())
+    if (error !== null) this.#parts.expelled(error)
+  }
+
+  /**
+   * The majority is gone, and not only cut off: a node answers at every named address, and the voters among them are
+   * too few. The member that knows the most decides, since the others may have an old configuration.
+   */
+  async #isDeserted(): Promise<boolean> {
+    const { runtime, addresses } = this.#parts
+    await addresses.resolve()
+    const found = await Promise.all(addresses.all.map(address => runtime.probe(address)))
+    const { raft } = runtime.node
+    const { self, leader, membership, commit } = raft.status
+    if (leader !== null || found.some(node => node === null || node.commit > commit)) return false
+    // Right after a partition, voters answer although their links are not up yet.
+    const isThere = (key: MemberKey): boolean =>
+      key === self || found.some(node => node?.member === key) || runtime.linkState(key).isUp
+    return !hasQuorum(membership, isThere)
+  }
+
+  async #checkMembership(): Promise<void> {
+    const { env, options, runtime, standing, addresses } = this.#parts
+    const { raft, voters } = runtime.node
+    const { self, membership, leader, commit } = raft.status
+    const now = env.now()
+    if (leader !== null) this.#lastContactAt = now
+    if (!standing.isClusterVerified) await this.#verifyJoined()
+    else if (leader === null && haveAllMoved(options, membership)) await this.#isSameCluster(addresses.all, 'cluster')
+    const own = membership.members.find(member => member.key === self)
+    const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
+    // All members may have got other addresses, which only DNS has.
+    if (isSilent) runtime.dialAlso(await this.#resolve())
+    this.#halt.signal.throwIfAborted()
+    if (own === undefined) {
+      const isLast = raft.membershipAt(commit) === membership && membership.outgoing === null
+      if (this.#wasMember && isLast && wasRemoved(membership, self)) return this.#endAsRemoved()
+      // The log of a node that has joined is empty until the leader reaches it, at the address of its admission.
+      if (isSilent) await this.#announce()
+      return
+    }
+    this.#wasMember = true
+    if (own.address !== options.advertise) {
+      // Another copy of the data directory may run as this member. Then its peers refuse this one.
+      const others = membership.members.filter(({ key }) => key !== self)
+      if (others.length === 0 || others.some(({ key }) => runtime.linkState(key).isUp)) await this.#announce()
+    } else if (isSilent) {
+      await this.#announce()
+    } else if (!voters.isLeaderInCharge && membership.learners.includes(self) && !standing.staysLearner) {
+      if (runtime.hasCaughtUp) await this.#atLeader(client => this.#askForPromotion(client, own.incarnation))
+    }
+  }
+
+  /** Asks for promotion, because a leader of an earlier release does not promote automatically. */
+  async #askForPromotion(client: MachineClient, incarnation: string): Promise<void> {
+    const { options, access, standing } = this.#parts
+    const members = await client.cluster.promoteSelf(options.id, this.#terms, access.prove(client, incarnation))
+    standing.staysLearner = members.some(member => member.incarnation === incarnation && member.role === 'learner')
+  }
+
+  /** The cluster may have removed this node, have forgotten it, or know another address. */
+  #announce(): Promise<void> {
+    return this.#atLeader((client, members) => this.#correct(client, members))
+  }
+
+  async #correct(client: MachineClient, members: readonly MemberStatus[]): Promise<void> {
+    const { options, runtime, access, standing, warn } = this.#parts
+    const { id, advertise: address, peerSecret, tls } = options
+    const { incarnation } = runtime.metadataStore.metadata
+    const own = members.find(member => member.incarnation === incarnation && member.role !== 'waiting')
+    if (own?.address === address) return
+    // An earlier release forgets no member.
+    if (own === undefined && members.every(({ staysLearner }) => staysLearner === undefined))
+      return this.#endAsRemoved()
+    if (own !== undefined && peerSecret === null && tls === null)
+      await client.cluster.move({ id, incarnation, address }, this.#terms)
+    else {
+      const joined = await access.join(client, { incarnation, learner: standing.staysLearner }, this.#halt.signal)
+      if (joined.wasRemoved) return this.#endAsRemoved()
+    }
+    warn(`the address of this node in the cluster is now ${address}`)
+  }
+
+  #endAsRemoved(): void {
+    const { options, markRemoved, expelled } = this.#parts
+    markRemoved()
+    const text = optionText`${options.id} has been removed from the cluster: to join again, start it with an empty data directory and --join`
+    expelled(optionError(text, message => new StrettoError('STOPPED', message, { fate: 'not-applied' })))
+  }
+
+  /** A member does not need --join, but the option must not name another cluster than that of the data directory. */
+  async #verifyJoined(): Promise<void> {
+    const { options, standing, warn } = this.#parts
+    if (!(await this.#isSameCluster(options.join, 'join'))) return
+    warn('this node is already a member: --join has no effect')
+    standing.isClusterVerified = true
+  }
+
+  /**
+   * Ends the node if the option names another cluster.
+   * Also returns false if no node answers there, as they may have left.
+   */
+  async #isSameCluster(addresses: readonly string[], option: string): Promise<boolean> {
+    const found = await this.#parts.access.clusterAt(addresses, this.#halt.signal)
+    if (found === null || found === this.#clusterId) return found !== null
+    const named = optionText`${optionNamed(option)} names cluster ${found}`
+    const text = optionText`the data directory belongs to cluster ${this.#clusterId}, and ${named}: choose another --data-dir`
+    this.#parts.expelled(optionError(text, message => new OpenError('foreign-cluster', message)))
+    return false
+  }
+
+  /** Asks each named address at which no member is connected. */
+  async #findOtherClusters(): Promise<void> {
+    const { runtime, addresses, access, standing, warn } = this.#parts
+    const { signal } = this.#halt
+    await this.#resolve()
+    const { members } = runtime.node.raft.status.membership
+    const isKnown = (key: MemberKey): boolean => runtime.linkState(key).isUp || !runtime.node.links.includes(key)
+    const known = members.filter(({ key }) => isKnown(key)).map(({ address }) => address)
+    const asked = this.#sample(addresses.all.filter(address => !known.includes(address)))
+    const answers = await Promise.all(asked.map(address => access.clusterAt([address], signal)))
+    signal.throwIfAborted()
+    standing.otherClusters = asked.flatMap((address, at) => {
+      const clusterId = answers[at] ?? this.#clusterId
+      return clusterId === this.#clusterId ? [] : [{ clusterId, address }]
+    })
+    for (const { clusterId, address } of standing.otherClusters) {
+      warn(
+        `two clusters have one name: ${address} belongs to cluster ${clusterId}, and this node to ${this.#clusterId}`
+      )
+    }
+  }
+
+  /**
+   * The addresses of the other clusters that are known, and a few random ones: every member asks, and
+   * the name may list many.
+   */
+  #sample(addresses: readonly string[]): string[] {
+    const { env, standing } = this.#parts
+    const isForeign = (address: string): boolean => standing.otherClusters.some(other => other.address === address)
+    const rest = addresses.filter(address => !isForeign(address))
+    while (rest.length > askedAddressesMax) rest.splice(env.random(rest.length), 1)
+    return addresses.filter(address => isForeign(address) || rest.includes(address))
+  }
+
+  /** The addresses in DNS. While it does not answer, the last ones are the best that is known. */
+  async #resolve(): Promise<readonly string[]> {
+    const { addresses } = this.#parts
+    await addresses.resolve().catch(() => {})
+    return addresses.inDns
+  }
+
+  /**
+   * Calls `use` with a client that has reached the leader of this cluster, and with the members that the leader lists.
+   * Another cluster may use the old address of a member, and answer first: then the next check tries again.
+   */
+  async #atLeader(use: (client: MachineClient, members: readonly MemberStatus[]) => Promise<void>): Promise<void> {
+    const { runtime, access } = this.#parts
+    const addresses = this.#memberAddresses()
+    // Nodes refer a client to the leader's address in the log. If this node has moved, the leader may have moved too.
+    const direct = this.#hasMoved && runtime.node.raft.status.leader !== null ? addresses : []
+    const clients = [access.connect(addresses), ...direct.map(address => access.connect([address], false))]
+    const over = new AbortController()
+    const terms = { ...this.#terms, signal: over.signal }
+    const abort = (): void => over.abort(this.#halt.signal.reason)
+    this.#halt.signal.addEventListener('abort', abort)
+    const ask = async (client: MachineClient) => {
+      await client.ready(terms)
+      if (client.clusterId !== this.#clusterId) throw otherClusterError(client)
+      const proof = access.prove(client, runtime.metadataStore.metadata.incarnation)
+      return { client, members: await client.cluster.membersForNode(proof, terms) }
+    }
+    try {
+      const { client, members } = await Promise.any(clients.map(ask)).catch(({ errors }: AggregateError) =>
+        Promise.reject(errors[0])
+      )
+      await use(client, members)
+    } finally {
+      this.#halt.signal.removeEventListener('abort', abort)
+      abort()
+      for (const client of clients) void client.close()
+    }
+  }
+
+  get #hasMoved(): boolean {
+    const { self, membership } = this.#parts.runtime.node.raft.status
+    return !membership.members.some(({ key, address }) => key === self && address === this.#parts.options.advertise)
+  }
+
+  /**
+   * Returns the addresses of the other members, because this node may not know the leader. It includes this node if
+   * that is the sole member or has moved: then it may lead, and the others know only its old address. Its certificate
+   * may be valid only for the advertised address.
+   */
+  #memberAddresses(): string[] {
+    const { options, runtime, addresses, ownAddress } = this.#parts
+    const { self, membership } = runtime.node.raft.status
+    const others = membership.members.filter(({ key }) => key !== self)
+    const named = membership.members.length === 0 ? addresses.all : [...options.join, ...addresses.inDns]
+    const known = [...named, ...others.flatMap(memberAddresses(options, membership))]
+    // Port 0 cannot be dialled: the operating system chooses another one.
+    const own = known.length === 0 || this.#hasMoved ? [ownAddress(), options.advertise] : []
+    return [...new Set([...known, ...own.filter(address => !address.endsWith(':0'))])]
+  }
+
+  get #clusterId(): string {
+    return this.#parts.runtime.metadataStore.metadata.clusterId!
+  }
+
+  get #terms() {
+    return { timeout: nodeRequestTimeoutMs, signal: this.#halt.signal }
+  }
+}
+
+/** A configuration without a wanted number of voters is that of an earlier release, which forgets no member. */
+function wasRemoved({ wantedVoters, removed = [] }: Membership, self: MemberKey): boolean {
+  return wantedVoters === undefined || removed.includes(self)
+}

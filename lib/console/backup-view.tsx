@@ -1,0 +1,128 @@
+// Downloads a backup, and checks backups in the browser.
+
+import { useState } from 'preact/hooks'
+import { isError } from '../base/errors.ts'
+import { formatSize } from '../base/size-text.ts'
+import { errorText } from '../base/usage-error.ts'
+import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
+import { Fault } from './elements/fault.tsx'
+import type { ViewProps } from './session/session.ts'
+
+interface Task {
+  readonly file: string
+  readonly state: 'loading' | 'checking' | CheckedBackup | Error
+  /** The progress, from 0 to 1. */
+  readonly progress?: number
+}
+
+export function BackupView({ session }: ViewProps) {
+  const [task, setTask] = useState<Task | null>(null)
+  const check = async (file: string, content: Blob): Promise<void> => {
+    let read = 0
+    const state = await checkWholeBackup(sourceOf(content), ({ length }) => {
+      read += length
+      setTask({ file, state: 'checking', progress: read / content.size })
+    })
+    setTask({ file, state })
+  }
+  const run = (file: string, work: (file: string) => Promise<void>): void => {
+    work(file).catch((reason: unknown) => setTask({ file, state: new Error(errorText(reason)) }))
+  }
+  const download = async (file: string): Promise<void> => {
+    setTask({ file, state: 'loading' })
+    const content = await session.backup()
+    await check(file, content)
+    save(file, content)
+  }
+  const isBusy = task?.state === 'loading' || task?.state === 'checking'
+  return (
+    <section class="card">
+      <h2>Backup</h2>
+      <p>A backup contains all keys, leases, quotas, users and roles. The cluster keeps serving meanwhile.</p>
+      <div class="tools">
+        <button type="button" disabled={isBusy} onClick={() => run(newName(), download)}>
+          Download a backup
+        </button>
+        <label class="button plain">
+          Check a backup file
+          <input
+            type="file"
+            disabled={isBusy}
+            onChange={({ currentTarget }) => {
+              const chosen = currentTarget.files?.[0]
+              currentTarget.value = ''
+              if (chosen !== undefined) run(chosen.name, name => check(name, chosen))
+            }}
+          />
+        </label>
+      </div>
+      {task !== null && <Result task={task} />}
+      <p class="quiet">The check runs in your browser: it finds every missing or altered byte. The file stays here.</p>
+      <h3>Test a restore</h3>
+      <pre>stretto snapshot verify FILE</pre>
+      <h3>Restore it as a new cluster</h3>
+      <pre>stretto snapshot restore FILE --id n1 --data-dir NEW --cluster n1=HOST:PORT</pre>
+    </section>
+  )
+}
+
+function Result({ task: { file, state, progress = 0 } }: { readonly task: Task }) {
+  if (state === 'loading')
+    return <p role="status">Downloading {file}: it begins after a few seconds, when the state is on disk.</p>
+  if (state === 'checking') {
+    return (
+      <p role="status">
+        Checking {file} <progress value={progress} />
+      </p>
+    )
+  }
+  if (isError(state)) return <Fault text={`${file}: ${state.message}`} />
+  const { clusterId, madeAt, last, size, membership } = state.header
+  return (
+    <div role="status">
+      <p class="good">{file} is complete and unaltered.</p>
+      <table>
+        <tbody>
+          <tr>
+            <th>Cluster</th>
+            <td>{clusterId}</td>
+          </tr>
+          <tr>
+            <th>Created</th>
+            <td>{new Date(madeAt).toLocaleString()}</td>
+          </tr>
+          <tr>
+            <th>Contains</th>
+            <td>
+              {formatSize(size)}, up to record {last.index}@{last.term}
+            </td>
+          </tr>
+          <tr>
+            <th>Members</th>
+            <td>{membership.members.map(({ id, address }) => `${id} at ${address}`).join(', ')}</td>
+          </tr>
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+function sourceOf(content: Blob) {
+  return {
+    size: content.size,
+    read: async (from: number, to: number) => new Uint8Array(await content.slice(from, to).arrayBuffer())
+  }
+}
+
+/** Such as `stretto-2026-01-31T12-05.backup`. */
+function newName(): string {
+  return `stretto-${new Date().toISOString().slice(0, 16).replace(':', '-')}.backup`
+}
+
+function save(file: string, content: Blob): void {
+  const link = document.createElement('a')
+  link.href = URL.createObjectURL(content)
+  link.download = file
+  link.click()
+  setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
+}

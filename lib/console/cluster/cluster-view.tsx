@@ -1,0 +1,139 @@
+// The members with their present state, the failures that the cluster survives, and changes of the membership.
+import { useState } from 'preact/hooks'
+import { formatDuration } from '../../base/duration-text.ts'
+import { formatSize } from '../../base/size-text.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { PlannedChange } from '../../client/cluster/cluster.ts'
+import { Fact } from '../elements/fact.tsx'
+import { formatNumber } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import type { ViewProps } from '../session/session.ts'
+import { type ClusterState, loadCluster, type MemberState, resilienceOf } from './member-state.ts'
+import { MembershipDialog } from './membership-dialog.tsx'
+
+export function ClusterView({ session }: ViewProps) {
+  const { data, error } = usePolling(() => loadCluster(session), 1_000, [session])
+  const [change, setChange] = useState<PlannedChange | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  const lead = (id: string): void => {
+    setFault(null)
+    session.db.cluster.transferLeader(id).catch((reason: unknown) => setFault(errorText(reason)))
+  }
+  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  const { leader, term, revision, version, members } = data
+  const address = members[0]?.member.address ?? 'HOST:PORT'
+  return (
+    <>
+      <Summary cluster={data} />
+      {(error ?? fault) !== null && (
+        <p class="card warn" role="alert">
+          {error ?? fault}
+        </p>
+      )}
+      <dl class="facts">
+        <Fact name="Leader" value={leader ?? 'none'} />
+        <Fact name="Term" value={formatNumber(term)} />
+        <Fact name="Revision" value={formatNumber(revision)} />
+        <Fact name="Release" value={version} />
+      </dl>
+      <section class="card">
+        <h2>Members</h2>
+        <div class="members">
+          {members.map(state => (
+            <Member
+              key={state.member.id + state.member.incarnation}
+              state={state}
+              replaces={members.some(({ member }) => member.id === state.member.id && member.role !== 'waiting')}
+              change={setChange}
+              lead={lead}
+            />
+          ))}
+        </div>
+      </section>
+      <section class="card">
+        <h2>Add a node</h2>
+        <p class="quiet">
+          Start it with an empty data directory, as a standalone process or in your application. It appears above when
+          it waits for admission.
+        </p>
+        <pre>{`stretto start --id NAME --listen HOST:PORT --join ${address}`}</pre>
+        <pre>{`await startStore({ id: 'NAME', listen: 'HOST:PORT', dataDir: 'data/NAME', join: ['${address}'] })`}</pre>
+      </section>
+      {change !== null && (
+        <MembershipDialog
+          session={session}
+          change={change}
+          // A change that ends after its dialog was closed must not close the next one.
+          close={() => setChange(present => (present === change ? null : present))}
+        />
+      )}
+    </>
+  )
+}
+
+function Summary({ cluster }: { readonly cluster: ClusterState }) {
+  const { leader, redundancy, backup } = cluster
+  const { level, text } = resilienceOf(cluster)
+  return (
+    <section class={`card summary ${level}`} role="status">
+      <strong>{text}</strong>
+      <span class="quiet">
+        {redundancy ?? `Your browser cannot reach the leader: the console of ${leader} shows all members`}
+      </span>
+      {backup !== null && <span class="quiet">Backup: {backup}</span>}
+    </section>
+  )
+}
+
+interface MemberProps {
+  readonly state: MemberState
+  /** A member has this id: a waiting node takes its place. */
+  readonly replaces: boolean
+  readonly change: (change: PlannedChange) => void
+  readonly lead: (id: string) => void
+}
+
+function Member({ state: { member, status, level, text }, replaces, change, lead }: MemberProps) {
+  const { id, address, role, leader } = member
+  return (
+    <article>
+      <h3>{id}</h3>
+      <span class={`badge ${level}`}>{text}</span>
+      <span class="quiet address">
+        {/* The badge has the role of a healthy member. */}
+        {address} {level !== 'good' && role !== 'waiting' && (leader ? 'leader' : role)}
+      </span>
+      {status !== null && (
+        <ul class="quiet">
+          {status.zone != null && <li>zone {status.zone}</li>}
+          <li>up {formatDuration(status.uptimeMs)}</li>
+          <li>{formatSize(status.rssBytes)} memory</li>
+          <li>{formatSize(status.logBytes + status.stateBytes)} data</li>
+          <li>{formatSize(status.freeBytes)} free</li>
+        </ul>
+      )}
+      <div class="actions">
+        {role === 'waiting' && (
+          <button type="button" onClick={() => change(replaces ? { replace: id, address } : { add: id, address })}>
+            Admit
+          </button>
+        )}
+        {role === 'voter' && !leader && (
+          <button type="button" class="plain" onClick={() => lead(id)}>
+            Make leader
+          </button>
+        )}
+        {role === 'learner' && (
+          <button type="button" class="plain" onClick={() => change({ promote: id })}>
+            Make voter
+          </button>
+        )}
+        {role !== 'waiting' && (
+          <button type="button" class="plain" onClick={() => change({ remove: id })}>
+            Remove
+          </button>
+        )}
+      </div>
+    </article>
+  )
+}

@@ -1,0 +1,141 @@
+// Combines what the leader knows of each member with the status that the member itself reports.
+
+import { formatDuration } from '../../base/duration-text.ts'
+import { formatSize } from '../../base/size-text.ts'
+import type { Client } from '../../client/client.ts'
+import { backupText, differenceText, type NodeStatus, redundancyText } from '../../node/status.ts'
+import type { MemberStatus } from '../../protocol/admin.ts'
+import { formatNumber } from '../elements/format.ts'
+
+/** The parts of a session that show the members. */
+interface MemberSource {
+  readonly db: { readonly cluster: Pick<Client<unknown>['cluster'], 'members'> }
+  /** Reads a path as JSON: of the node with this address, or of the one that serves the page. */
+  fetch<T>(path: string, address?: string): Promise<T>
+}
+
+export interface MemberState {
+  readonly member: MemberStatus
+  /** Null if the browser cannot reach the node. */
+  readonly status: NodeStatus | null
+  /** Whether the member is reachable; null if no node that the browser reaches knows. */
+  readonly isReachable: boolean | null
+  readonly level: 'good' | 'warn' | 'bad' | 'quiet'
+  /** What it does, or what is wrong, in a few words. */
+  readonly text: string
+}
+
+export interface ClusterState {
+  readonly members: readonly MemberState[]
+  readonly leader: string | null
+  readonly term: number
+  readonly revision: number
+  readonly version: string
+  readonly voters: number
+  /** The voters in one line, with those that are gone. Null if the state of some is unknown. */
+  readonly redundancy: string | null
+  /** How many more voters may fail; negative without a majority. Null if the state of some voters is unknown. */
+  readonly tolerates: number | null
+  /** The voters whose states differ. */
+  readonly differing: readonly string[]
+  /** The zones whose loss would take the majority. */
+  readonly criticalZones: readonly string[]
+  /** How far the continuous backup can be restored; null without one. */
+  readonly backup: string | null
+}
+
+/** What the cluster survives, in a few words. Only a cluster that survives a failure is `good`. */
+export function resilienceOf({
+  tolerates,
+  voters,
+  differing = [],
+  criticalZones = []
+}: Pick<ClusterState, 'tolerates' | 'voters'> & Partial<Pick<ClusterState, 'differing' | 'criticalZones'>>): {
+  readonly level: MemberState['level']
+  readonly text: string
+} {
+  if (differing.length > 0) return { level: 'bad', text: `Not consistent: ${differenceText(differing)}` }
+  if (tolerates === null) return { level: 'quiet', text: 'Available, but not all voters are visible from here' }
+  if (tolerates < 0) return { level: 'bad', text: 'No majority: writes and linearizable reads wait' }
+  const survives = `Survives ${tolerates} ${tolerates === 1 ? 'failure' : 'failures'}`
+  if (tolerates > 0 && criticalZones.length > 0)
+    return { level: 'warn', text: `${survives}, but not the loss of zone ${criticalZones.join(' or ')}` }
+  if (tolerates > 0) return { level: 'good', text: survives }
+  return { level: 'warn', text: `Available, but survives no ${voters === 1 ? '' : 'further '}failure` }
+}
+
+/** A member without contact for longer counts as unreachable. */
+const silentMsMax = 3_000
+/** A member that lags by fewer log entries counts as caught up. */
+const lackMax = 1_000
+
+export async function loadCluster(session: MemberSource): Promise<ClusterState> {
+  const known = await session.db.cluster.members({ timeout: '2s' }).catch(() => null)
+  // Only now: if the request failed for want of a majority, this node knows no leader any more.
+  const own = await session.fetch<NodeStatus>('/status')
+  // This node follows a leader that the browser does not reach.
+  const isLeaderHidden = known === null && own.leader !== null
+  const members = await Promise.all(
+    (known ?? membersWithoutLeader(own)).map(async member => {
+      const status =
+        member.id === own.id ? own : await session.fetch<NodeStatus>('/status', member.address).catch(() => null)
+      return stateOf(member, status, isLeaderHidden)
+    })
+  )
+  const voters = members.filter(({ member }) => member.role === 'voter')
+  const gone = voters.filter(({ isReachable }) => isReachable === false).map(({ member }) => member)
+  // The leader also knows why the backup is late.
+  const backup = members.find(({ member }) => member.leader)?.status?.backup ?? own.backup
+  const isComplete = voters.every(({ isReachable }) => isReachable !== null)
+  return {
+    members,
+    leader: own.leader,
+    term: own.term,
+    revision: own.revision,
+    version: own.version,
+    voters: voters.length,
+    differing: own.differing,
+    criticalZones: own.criticalZones ?? [],
+    backup: backup == null ? null : backupText(backup),
+    redundancy: isComplete
+      ? redundancyText(
+          voters.map(({ member }) => member),
+          gone,
+          own
+        )
+      : null,
+    tolerates: isComplete ? voters.length - gone.length - (Math.floor(voters.length / 2) + 1) : null
+  }
+}
+
+/** Lists the members from the status of this node, which is in contact with the leader that it names. */
+function membersWithoutLeader({ members, id, leader }: NodeStatus): readonly MemberStatus[] {
+  return members.map(member => {
+    const isLeader = member.id === leader
+    return { ...member, leader: isLeader, silentMs: isLeader || member.id === id ? 0 : null, lacks: null }
+  })
+}
+
+function stateOf(member: MemberStatus, status: NodeStatus | null, isLeaderHidden: boolean): MemberState {
+  const { leader, role, silentMs, lacks } = member
+  const isHidden = isLeaderHidden && status === null && silentMs === null
+  const isReachable = isHidden ? null : status !== null || (silentMs !== null && silentMs <= silentMsMax)
+  const found = (level: MemberState['level'], text: string): MemberState => {
+    return { member, status, isReachable, level, text }
+  }
+  if (role === 'waiting') return found('warn', 'waits for admission')
+  if (isHidden) return found('quiet', 'not visible from here')
+  if (!isReachable) {
+    return found('bad', silentMs === null ? 'unreachable' : `unreachable for ${formatDuration(silentMs)}`)
+  }
+  if (status !== null) {
+    if (status.health.diskStallMs > 1_000)
+      return found('warn', `disk stalled for ${formatDuration(status.health.diskStallMs)}`)
+    if (status.space !== 'ample')
+      return found(status.space === 'low' ? 'warn' : 'bad', `${formatSize(status.freeBytes)} of disk space left`)
+    if (!status.ready) return found('warn', status.reasons[0] ?? 'not ready')
+    if (status.health.unfit !== null) return found('warn', status.health.unfit)
+  }
+  if (lacks !== null && lacks > lackMax) return found('warn', `${formatNumber(lacks)} entries behind`)
+  return found('good', leader ? 'leader' : role === 'learner' ? 'learner' : 'follower')
+}

@@ -1,0 +1,96 @@
+// Shows the plan and the risks of a membership change before it is made.
+import { useEffect, useState } from 'preact/hooks'
+import { errorText } from '../../base/usage-error.ts'
+import type { PlannedChange } from '../../client/cluster/cluster.ts'
+import type { Plan } from '../../protocol/admin.ts'
+import { Dialog } from '../elements/dialog.tsx'
+import { Fault } from '../elements/fault.tsx'
+import type { ConsoleSession } from '../session/session.ts'
+
+interface MembershipDialogProps {
+  readonly session: ConsoleSession
+  readonly change: PlannedChange
+  readonly close: () => void
+}
+
+export function MembershipDialog({ session, change, close }: MembershipDialogProps) {
+  const [plan, setPlan] = useState<Plan | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  const [isBusy, setBusy] = useState(false)
+  useEffect(() => {
+    session.db.cluster.plan(change).then(setPlan, (error: unknown) => setFault(errorText(error)))
+  }, [])
+  const apply = async (): Promise<void> => {
+    setBusy(true)
+    setFault(null)
+    try {
+      await applyChange(session, change)
+      close()
+    } catch (error) {
+      setFault(errorText(error))
+      setBusy(false)
+    }
+  }
+  return (
+    <Dialog title={titleOf(change)} close={close}>
+      {plan === null && fault === null && <p class="quiet">Checking …</p>}
+      {plan !== null && (
+        <table>
+          <thead>
+            <tr>
+              <th />
+              <th>Now</th>
+              <th>After</th>
+            </tr>
+          </thead>
+          <tbody>
+            <tr>
+              <th>Voters</th>
+              <td>{plan.voters.join(', ')}</td>
+              <td>{plan.votersAfter.join(', ')}</td>
+            </tr>
+            <tr>
+              <th>Failures survived</th>
+              <td>{plan.tolerates}</td>
+              <td>{plan.toleratesAfter}</td>
+            </tr>
+            <tr>
+              <th>With the reachable nodes</th>
+              <td>{plan.toleratesNow}</td>
+              <td>{plan.toleratesNowAfter}</td>
+            </tr>
+          </tbody>
+        </table>
+      )}
+      {plan?.risks.map(risk => (
+        <p class="warn" key={risk}>
+          {risk}
+        </p>
+      ))}
+      <Fault text={plan === null || plan.refused === null ? null : `Not possible now: ${plan.refused}`} />
+      <Fault text={fault} />
+      <div class="actions">
+        <button type="button" class="plain" onClick={close}>
+          Cancel
+        </button>
+        <button type="button" disabled={isBusy || plan === null || plan.refused !== null} onClick={() => void apply()}>
+          {isBusy ? 'Working …' : titleOf(change)}
+        </button>
+      </div>
+    </Dialog>
+  )
+}
+
+function titleOf(change: PlannedChange): string {
+  if ('add' in change) return `Admit ${change.add}`
+  if ('remove' in change) return `Remove ${change.remove}`
+  return 'promote' in change ? `Make ${change.promote} a voter` : `Replace ${change.replace}`
+}
+
+async function applyChange({ db: { cluster } }: ConsoleSession, change: PlannedChange): Promise<void> {
+  const options = { timeout: '30s' }
+  if ('add' in change) await cluster.addMember(change.add, change.address, options)
+  else if ('remove' in change) await cluster.removeMember(change.remove, options)
+  else if ('promote' in change) await cluster.promote(change.promote, options)
+  else await cluster.replaceMember(change.replace, options)
+}

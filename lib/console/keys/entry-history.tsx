@@ -1,0 +1,97 @@
+// The earlier values of an entry, compared with the current one, and restored on request.
+import { useState } from 'preact/hooks'
+import { errorText } from '../../base/usage-error.ts'
+import type { Change, Entry } from '../../client/client.ts'
+import { Fault } from '../elements/fault.tsx'
+import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
+import type { ConsoleSession } from '../session/session.ts'
+import { prettyText } from './edited-text.ts'
+import type { StoredKey } from './key-path.ts'
+import { compareLines } from './line-comparison.ts'
+
+const changesMax = 100
+
+interface EntryHistoryProps {
+  readonly session: ConsoleSession
+  readonly name: StoredKey
+  readonly present: Entry<Uint8Array> | null
+  readonly restore: (value: Uint8Array) => Promise<void>
+}
+
+export function EntryHistory({ session, name, present, restore }: EntryHistoryProps) {
+  const [changes, setChanges] = useState<readonly Change<Uint8Array>[] | null>(null)
+  const [selected, setSelected] = useState<number | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  const load = async (): Promise<void> => {
+    try {
+      const latest: Change<Uint8Array>[] = []
+      for await (const change of session.db.history(name)) {
+        latest.unshift(change)
+        if (latest.length > changesMax) latest.pop()
+      }
+      setChanges(latest)
+      setFault(null)
+    } catch (error) {
+      setFault(errorText(error))
+    }
+  }
+  return (
+    <details
+      class="card"
+      onToggle={event => {
+        if (event.currentTarget.open && changes === null) void load()
+      }}
+    >
+      <summary>History</summary>
+      <Fault text={fault} />
+      {changes === null && fault === null && <p class="quiet">Loading …</p>}
+      {changes?.length === 0 && <p class="quiet">Nothing is left of the history.</p>}
+      <ul class="changes">
+        {changes?.map(({ type, entry }) => (
+          <li key={entry.modRevision}>
+            <span class="quiet">{formatNumber(entry.modRevision)}</span>
+            <code>{type === 'put' ? previewOf(entry.value) : 'deleted'}</code>
+            {type === 'put' && entry.modRevision !== present?.modRevision && (
+              <button
+                type="button"
+                class="plain"
+                aria-expanded={selected === entry.modRevision}
+                onClick={() => setSelected(selected === entry.modRevision ? null : entry.modRevision)}
+              >
+                Compare
+              </button>
+            )}
+            {type === 'put' && selected === entry.modRevision && (
+              <div class="comparison">
+                <Difference from={entry.value} to={present?.value ?? new Uint8Array(0)} />
+                <button
+                  type="button"
+                  onClick={() => void restore(entry.value).catch((error: unknown) => setFault(errorText(error)))}
+                >
+                  Restore this version
+                </button>
+              </div>
+            )}
+          </li>
+        ))}
+      </ul>
+    </details>
+  )
+}
+
+/** What has changed from this version to the current one. */
+function Difference({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array }) {
+  const [before, now] = [textOrNull(from), textOrNull(to)]
+  if (before === null || now === null) return <p class="quiet">Binary values are not compared.</p>
+  const parts = compareLines(prettyText(before), prettyText(now))
+  if (parts === null) return <p class="quiet">Too many lines differ to compare them here.</p>
+  return (
+    <pre>
+      {parts.map(({ kind, text }, at) => (
+        <span key={at} class={kind}>
+          {text}
+        </span>
+      ))}
+    </pre>
+  )
+}

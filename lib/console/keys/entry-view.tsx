@@ -1,0 +1,200 @@
+// One entry: its value, edited with compare-and-set, its history, and its lease.
+import { useEffect, useState } from 'preact/hooks'
+import { formatDuration } from '../../base/duration-text.ts'
+import { formatSize } from '../../base/size-text.ts'
+import { errorText } from '../../base/usage-error.ts'
+import { StrettoError } from '../../client/browser.ts'
+import type { Entry } from '../../client/client.ts'
+import { Fact } from '../elements/fact.tsx'
+import { Fault } from '../elements/fault.tsx'
+import { formatNumber, textOrNull } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import type { ConsoleSession } from '../session/session.ts'
+import { Breadcrumbs } from './breadcrumbs.tsx'
+import { editText, isJson } from './edited-text.ts'
+import { EntryHistory } from './entry-history.tsx'
+import { followedEntry } from './followed-entry.ts'
+import { displayKey, type StoredKey } from './key-path.ts'
+
+interface EntryViewProps {
+  readonly session: ConsoleSession
+  readonly name: StoredKey
+}
+
+export function EntryView({ session, name }: EntryViewProps) {
+  const [entry, setEntry] = useState<Entry<Uint8Array> | null | undefined>(undefined)
+  const [fault, setFault] = useState<string | null>(null)
+  useEffect(() => {
+    const control = new AbortController()
+    const follow = async (): Promise<void> => {
+      const watch = session.db.watch({ key: name, initial: true, signal: control.signal })
+      for await (const present of followedEntry(watch)) setEntry(present)
+    }
+    follow().catch((error: unknown) => {
+      if (!control.signal.aborted) setFault(errorText(error))
+    })
+    return () => control.abort()
+  }, [])
+  const text = displayKey(name)
+  const slash = text.lastIndexOf('/', text.length - 2) + 1
+  return (
+    <>
+      <Breadcrumbs prefix={text.slice(0, slash)} name={text.slice(slash)} />
+      <Fault text={fault} place="card" />
+      {entry === undefined && fault === null && <p class="quiet">Loading …</p>}
+      {entry !== undefined && <Editor session={session} name={name} entry={entry} />}
+      {entry !== undefined && (
+        <EntryHistory
+          key={entry?.modRevision ?? 0}
+          session={session}
+          name={name}
+          present={entry}
+          restore={async value => void (await session.db.put(name, value, keeping(entry)))}
+        />
+      )}
+    </>
+  )
+}
+
+/** A write that succeeds only if the entry has not changed, and that keeps its lease. */
+function keeping(entry: Entry<Uint8Array> | null): { readonly ifRevision: number; readonly lease?: string | number } {
+  if (entry === null) return { ifRevision: 0 }
+  const lease = entry.leaseIdText ?? entry.leaseId
+  return { ifRevision: entry.modRevision, ...(lease !== 0 && { lease }) }
+}
+
+interface EditorProps extends EntryViewProps {
+  readonly entry: Entry<Uint8Array> | null
+}
+
+function Editor({ session, name, entry }: EditorProps) {
+  const stored = entry === null ? '' : textOrNull(entry.value)
+  const editing = editText(stored ?? '')
+  /** The edited text and the entry that it is based on; null if there is no edit. */
+  const [draft, setDraft] = useState<{ readonly text: string; readonly base: Entry<Uint8Array> | null } | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  /** True while a write is in progress. Edits made meanwhile would be lost with the draft. */
+  const [isBusy, setBusy] = useState(false)
+  const change = async (write: () => Promise<unknown>): Promise<void> => {
+    setBusy(true)
+    try {
+      await write()
+      setDraft(null)
+      setFault(null)
+    } catch (error) {
+      const isConflict = error instanceof StrettoError && error.code === 'CONDITION_FAILED'
+      setFault(
+        isConflict
+          ? 'Someone else has changed the entry. Discard your edit to see the current value.'
+          : errorText(error)
+      )
+    } finally {
+      setBusy(false)
+    }
+  }
+  const [isWhole, setWhole] = useState(false)
+  const isLong = stored !== null && stored.length > editedLengthMax && !isWhole
+  const isOutdated = draft !== null && draft.base?.modRevision !== entry?.modRevision
+  const value = draft?.text ?? (stored === null || isLong ? '' : isWhole ? stored : editing.shown)
+  return (
+    <section class="card">
+      {entry === null ? (
+        <p class="quiet">This key does not exist. Save a value to create it.</p>
+      ) : (
+        <dl class="facts">
+          <Fact name="Revision" value={formatNumber(entry.modRevision)} />
+          <Fact name="Created at" value={formatNumber(entry.createRevision)} />
+          <Fact name="Version" value={formatNumber(entry.version)} />
+          <Fact name="Size" value={formatSize(entry.value.length)} />
+          {entry.leaseId !== 0 && <LeaseFacts session={session} lease={entry.leaseIdText ?? entry.leaseId} />}
+        </dl>
+      )}
+      {stored === null ? (
+        <pre class="value">{hexLines(entry!.value)}</pre>
+      ) : isLong ? (
+        <p>
+          <code>{stored.slice(0, startLength)} …</code>
+        </p>
+      ) : (
+        <textarea
+          aria-label="Value"
+          spellcheck={false}
+          rows={Math.min(24, Math.max(4, value.split('\n').length + 1))}
+          value={value}
+          readOnly={isBusy}
+          onInput={({ currentTarget }) =>
+            setDraft({ text: currentTarget.value, base: draft === null ? entry : draft.base })
+          }
+        />
+      )}
+      {(fault !== null || isOutdated) && (
+        <p class="warn" role="alert">
+          {fault ?? 'The entry has changed since you started editing it.'}
+        </p>
+      )}
+      <div class="actions">
+        {draft !== null && (
+          <>
+            <button type="button" class="plain" disabled={isBusy} onClick={() => setDraft(null)}>
+              Discard
+            </button>
+            <button
+              type="button"
+              disabled={isBusy}
+              onClick={() => {
+                const text = editing.toStored(draft.text)
+                const breaksJson = isJson(stored ?? '') && !isJson(text)
+                if (breaksJson && !confirm('The text is no longer valid JSON. Save it anyway?')) return
+                void change(() => session.db.put(name, new TextEncoder().encode(text), keeping(draft.base)))
+              }}
+            >
+              Save
+            </button>
+          </>
+        )}
+        {isLong && (
+          <button type="button" class="plain" onClick={() => setWhole(true)}>
+            Show and edit the whole value
+          </button>
+        )}
+        {draft === null && entry !== null && (
+          <button
+            type="button"
+            class="plain"
+            disabled={isBusy}
+            onClick={() => {
+              if (confirm(`Delete ${displayKey(name)}?`))
+                void change(() => session.db.delete(name, { ifRevision: entry.modRevision }))
+            }}
+          >
+            Delete
+          </button>
+        )}
+      </div>
+    </section>
+  )
+}
+
+/** When the lease of an entry ends, and the entry with it. */
+function LeaseFacts({ session, lease }: { readonly session: ConsoleSession; readonly lease: string | number }) {
+  const { data } = usePolling(() => session.db.leases.ttl(lease), 1_000, [session, lease])
+  return (
+    <>
+      {data !== null && <Fact name="Ends in" value={formatDuration(data.remaining)} />}
+      <Fact name="Lease" value={String(lease)} />
+    </>
+  )
+}
+
+/** A browser takes seconds to lay out a megabyte of text. */
+const editedLengthMax = 100_000
+const startLength = 2_000
+const hexBytesMax = 1_024
+
+function hexLines(bytes: Uint8Array): string {
+  const lines: string[] = []
+  for (let at = 0; at < Math.min(bytes.length, hexBytesMax); at += 16) {
+    lines.push(Array.from(bytes.subarray(at, at + 16), byte => byte.toString(16).padStart(2, '0')).join(' '))
+  }
+  return bytes.length > hexBytesMax ? `${lines.join('\n')}\n…` : lines.join('\n')
+}

@@ -1,0 +1,162 @@
+// Browses the keys by prefix, searches them, and shows changes as they happen.
+import { useEffect, useState } from 'preact/hooks'
+import { errorText } from '../../base/usage-error.ts'
+import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
+import { Fault } from '../elements/fault.tsx'
+import { countText, formatNumber } from '../elements/format.ts'
+import type { ConsoleSession, ViewProps } from '../session/session.ts'
+import { Breadcrumbs } from './breadcrumbs.tsx'
+import { EntryView } from './entry-view.tsx'
+import { displayKey, fromPath, type StoredKey, splitPath, storedKeyOf, toPath } from './key-path.ts'
+import { LiveChanges } from './live-changes.tsx'
+
+const itemsMax = 200
+const foundMax = 100
+/** Keys between two updates of the progress of a search. */
+const progressKeys = 5_000
+
+/** `path` is `in/PREFIX` for a directory and `at/KEY` for an entry. */
+export function KeysView({ session, path }: ViewProps) {
+  const [kind, rest] = splitPath(path)
+  if (kind === 'at') return <EntryView key={rest} session={session} name={fromPath(rest)} />
+  return <Folder key={rest} session={session} prefix={displayKey(fromPath(rest))} />
+}
+
+interface FolderProps {
+  readonly session: ConsoleSession
+  readonly prefix: string
+}
+
+function Folder({ session, prefix }: FolderProps) {
+  const [page, setPage] = useState<TreePage | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  const [search, setSearch] = useState('')
+  const load = async (from: StoredKey | undefined, before: TreePage['items']): Promise<void> => {
+    try {
+      const { items, next } = await listFolder(session.db, prefix, { from, itemsMax, consistency: 'session' })
+      setPage({ items: [...before, ...items], next })
+      setFault(null)
+    } catch (error) {
+      setFault(errorText(error))
+    }
+  }
+  useEffect(() => void load(undefined, []), [])
+  const create = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const name = new FormData(event.currentTarget as HTMLFormElement).get('name') as string
+    location.hash = `#/keys/at/${toPath(prefix + name)}`
+  }
+  return (
+    <>
+      <Breadcrumbs prefix={prefix} />
+      <div class="tools">
+        <input
+          type="search"
+          placeholder={`Search in ${prefix === '' ? 'all keys' : prefix}`}
+          aria-label="Search keys"
+          onInput={event => setSearch(event.currentTarget.value)}
+        />
+        <form onSubmit={create}>
+          <input name="name" placeholder="new key" aria-label="New key" required />
+          <button class="plain">Open</button>
+        </form>
+      </div>
+      <Fault text={fault} place="card" />
+      {search !== '' ? (
+        <SearchResults key={search} session={session} prefix={prefix} text={search} />
+      ) : page === null ? (
+        <p class="quiet">Loading …</p>
+      ) : (
+        <section class="card">
+          <ul class="keys">
+            {page.items.length === 0 && <li class="quiet">no keys</li>}
+            {page.items.map(item =>
+              item.kind === 'folder' ? (
+                <li key={item.prefix} class="folder">
+                  <a href={`#/keys/in/${toPath(item.prefix)}`}>{item.prefix.slice(prefix.length)}</a>
+                  {item.keys !== null && <span class="quiet">{countText(item.keys, 'key')}</span>}
+                </li>
+              ) : (
+                <li key={toPath(item.key)}>
+                  <a href={`#/keys/at/${toPath(item.key)}`}>
+                    {displayKey(item.key).slice(prefix.length) || displayKey(item.key)}
+                  </a>
+                  <span class="quiet">revision {formatNumber(item.modRevision)}</span>
+                </li>
+              )
+            )}
+          </ul>
+          {page.next !== null && (
+            <button type="button" class="plain" onClick={() => void load(page.next!, page.items)}>
+              More
+            </button>
+          )}
+        </section>
+      )}
+      <LiveChanges session={session} prefix={prefix} />
+    </>
+  )
+}
+
+interface SearchState {
+  readonly found: readonly StoredKey[]
+  readonly seen: number
+  readonly isDone: boolean
+}
+
+function SearchResults({ session, prefix, text }: FolderProps & { readonly text: string }) {
+  const [state, setState] = useState<SearchState>({ found: [], seen: 0, isDone: false })
+  const [fault, setFault] = useState<string | null>(null)
+  useEffect(() => {
+    const control = new AbortController()
+    const run = async (): Promise<void> => {
+      const terms = { keysOnly: true, consistency: 'stale', signal: control.signal } as const
+      const found = new Map<string, StoredKey>()
+      const add = (key: StoredKey): unknown => found.set(toPath(key), key)
+      let seen = 0
+      const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
+      // The cluster finds the keys that begin with the text without reading the others.
+      for await (const entry of session.db.range({ ...terms, prefix: prefix + text, limit: foundMax }))
+        add(storedKeyOf(entry))
+      if (found.size < foundMax) {
+        show(false)
+        for await (const entry of session.db.range({ ...terms, prefix })) {
+          seen++
+          if (entry.key.toLowerCase().includes(text.toLowerCase())) add(storedKeyOf(entry))
+          if (found.size === foundMax) break
+          if (seen % progressKeys === 0) show(false)
+        }
+      }
+      show(true)
+    }
+    // A pause, so that typing does not start a search for each letter.
+    const timer = window.setTimeout(() => {
+      run().catch((error: unknown) => {
+        if (!control.signal.aborted) setFault(errorText(error))
+      })
+    }, 200)
+    return () => {
+      window.clearTimeout(timer)
+      control.abort()
+    }
+  }, [])
+  const { found, seen, isDone } = state
+  return (
+    <section class="card">
+      <Fault text={fault} />
+      <p class="quiet" role="status">
+        {isDone || fault !== null ? '' : 'Searching … '}
+        {found.length === foundMax
+          ? `${foundMax} matches, perhaps more`
+          : `${found.length} ${found.length === 1 ? 'match' : 'matches'} in ${formatNumber(seen)} keys`}
+      </p>
+      <ul class="keys">
+        {found.map(key => (
+          <li key={toPath(key)}>
+            <a href={`#/keys/at/${toPath(key)}`}>{displayKey(key)}</a>
+          </li>
+        ))}
+      </ul>
+    </section>
+  )
+}

@@ -1,0 +1,57 @@
+// The latest changes below a prefix, as they happen.
+import { useEffect, useState } from 'preact/hooks'
+import { errorText } from '../../base/usage-error.ts'
+import type { Change } from '../../client/client.ts'
+import { Fault } from '../elements/fault.tsx'
+import { formatNumber, previewOf } from '../elements/format.ts'
+import type { ConsoleSession } from '../session/session.ts'
+import { displayKey, storedKeyOf, toPath } from './key-path.ts'
+
+const shownMax = 50
+/** Under load, the list is updated no more often than this. */
+const updateMs = 250
+
+export function LiveChanges({ session, prefix }: { readonly session: ConsoleSession; readonly prefix: string }) {
+  const [isOpen, setOpen] = useState(false)
+  const [changes, setChanges] = useState<readonly Change<Uint8Array>[]>([])
+  const [fault, setFault] = useState<string | null>(null)
+  useEffect(() => {
+    if (!isOpen) return
+    setFault(null)
+    const control = new AbortController()
+    let latest: Change<Uint8Array>[] = []
+    let timer = 0
+    const follow = async (): Promise<void> => {
+      for await (const batch of session.db.watch({ prefix, signal: control.signal })) {
+        latest = [...batch.changes.slice(-shownMax).toReversed(), ...latest].slice(0, shownMax)
+        timer ||= window.setTimeout(() => {
+          timer = 0
+          setChanges(latest)
+        }, updateMs)
+      }
+    }
+    follow().catch((error: unknown) => {
+      if (!control.signal.aborted) setFault(errorText(error))
+    })
+    return () => {
+      control.abort()
+      window.clearTimeout(timer)
+    }
+  }, [isOpen])
+  return (
+    <details class="card" onToggle={event => setOpen(event.currentTarget.open)}>
+      <summary>Live changes</summary>
+      <Fault text={fault} />
+      {changes.length === 0 && fault === null && <p class="quiet">Waiting for changes …</p>}
+      <ul class="changes">
+        {changes.map(({ type, entry }) => (
+          <li key={`${entry.modRevision} ${toPath(storedKeyOf(entry))}`}>
+            <span class="quiet">{formatNumber(entry.modRevision)}</span>
+            <a href={`#/keys/at/${toPath(storedKeyOf(entry))}`}>{displayKey(storedKeyOf(entry))}</a>
+            <code>{type === 'put' ? previewOf(entry.value) : 'deleted'}</code>
+          </li>
+        ))}
+      </ul>
+    </details>
+  )
+}

@@ -1,0 +1,127 @@
+// The leases with their remaining time and their keys.
+import { useMemo, useState } from 'preact/hooks'
+import { formatDuration } from '../../base/duration-text.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { LeaseInfo } from '../../client/client.ts'
+import { countText } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import { displayKey, type StoredKey, toPath } from '../keys/key-path.ts'
+import type { ConsoleSession, ViewProps } from '../session/session.ts'
+import { lockOfKey } from './lock-queues.ts'
+
+const leasesMax = 200
+/** The keys of a lease with more are loaded when somebody asks for them. */
+const keysLoadedMax = 20
+const keysShown = 3
+
+interface ShownLease extends LeaseInfo {
+  readonly keys: readonly StoredKey[] | null
+}
+
+type KnownLeases = Map<string | number, ShownLease>
+
+export function LeasesView({ session }: ViewProps) {
+  const known: KnownLeases = useMemo(() => new Map(), [session])
+  const { data, error } = usePolling(() => firstLeases(session, known), 2_000, [session])
+  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  return (
+    <section class="card">
+      <h2>Leases</h2>
+      {error !== null && <p class="warn">{error}</p>}
+      {data.length === 0 && <p class="quiet">There are no leases.</p>}
+      <ul class="changes">
+        {data.map(lease => (
+          <Lease key={lease.idText ?? lease.id} session={session} lease={lease} />
+        ))}
+      </ul>
+      {data.length === leasesMax && <p class="quiet">Only the first {leasesMax} are shown.</p>}
+    </section>
+  )
+}
+
+/**
+ * Reads the first leases, with their keys if they have few, because the keys show what a lease is for. A lease in
+ * `known` with an unchanged key count is not read again, since the requests would count as traffic.
+ */
+async function firstLeases({ db }: ConsoleSession, known: KnownLeases): Promise<readonly ShownLease[]> {
+  const leases: LeaseInfo[] = []
+  for await (const lease of db.leases.list()) {
+    leases.push(lease)
+    if (leases.length === leasesMax) break
+  }
+  const shown = await Promise.all(
+    leases.map(async lease => {
+      if (lease.keyCount > keysLoadedMax) return { ...lease, keys: null }
+      const ref = lease.idText ?? lease.id
+      const before = known.get(ref)
+      if (before?.keyCount === lease.keyCount) return { ...lease, keys: before.keys }
+      const found = await db.leases.ttl(ref, { keys: true, consistency: 'session' })
+      return { ...lease, keys: found?.keys ?? [] }
+    })
+  )
+  known.clear()
+  for (const lease of shown) known.set(lease.idText ?? lease.id, lease)
+  return shown
+}
+
+function Lease({ session, lease }: { readonly session: ConsoleSession; readonly lease: ShownLease }) {
+  /** All keys, after somebody has asked for them. */
+  const [asked, setAsked] = useState<readonly StoredKey[] | null>(null)
+  const [fault, setFault] = useState<string | null>(null)
+  const { id, idText, ttl, remaining, keyCount } = lease
+  const ref = idText ?? id
+  const keys = asked ?? lease.keys?.slice(0, keysShown) ?? []
+  const show = (): void => {
+    setFault(null)
+    session.db.leases.ttl(ref, { keys: true }).then(
+      found => setAsked(found?.keys ?? []),
+      (error: unknown) => setFault(errorText(error))
+    )
+  }
+  return (
+    <li>
+      <div class="names">
+        {keys.map(key => (
+          <LeasedKey key={toPath(key)} name={key} />
+        ))}
+        {keyCount === 0 && <span class="quiet">no keys</span>}
+        {keyCount > (asked === null ? keys.length : keysShown) && (
+          <button
+            type="button"
+            class="plain"
+            onClick={asked === null ? show : () => setAsked(null)}
+            aria-expanded={asked !== null}
+          >
+            {asked === null ? `All ${countText(keyCount, 'key')}` : 'Fewer'}
+          </button>
+        )}
+      </div>
+      <span>
+        ends in {formatDuration(remaining)} <span class="quiet">of {formatDuration(ttl)}</span>
+      </span>
+      <span class="quiet">lease {ref}</span>
+      <button
+        type="button"
+        class="plain"
+        onClick={() => {
+          if (confirm(`Revoke lease ${ref} and delete ${countText(keyCount, 'key')}?`))
+            session.db.leases.revoke(ref).catch((error: unknown) => setFault(errorText(error)))
+        }}
+      >
+        Revoke
+      </button>
+      {fault !== null && <span class="bad">{fault}</span>}
+    </li>
+  )
+}
+
+function LeasedKey({ name }: { readonly name: StoredKey }) {
+  const text = displayKey(name)
+  const lock = lockOfKey(text)
+  if (lock === null) return <a href={`#/keys/at/${toPath(name)}`}>{text}</a>
+  return (
+    <a href="#/locks">
+      {lock.kind} {lock.name}
+    </a>
+  )
+}

@@ -1,0 +1,69 @@
+// Reads who holds the locks, semaphores and elections of a namespace, and who waits for them.
+import type { Client, Entry, Holder, LockKind } from '../../client/client.ts'
+import { holderOf } from '../../client/lock/holder.ts'
+
+interface Place extends Holder {
+  readonly value: Uint8Array
+  readonly remaining: number | null
+}
+
+export interface ShownQueue {
+  readonly kind: LockKind
+  readonly name: string
+  readonly holders: readonly Place[]
+  readonly waiting: readonly Place[]
+}
+
+const entriesMax = 1_000
+/** The remaining time is shown for this many holders. */
+const remainingMax = 100
+
+interface LockPlace {
+  readonly kind: LockKind
+  readonly name: string
+  /** What follows the name: where in the queue this key stands. */
+  readonly rest: string
+}
+
+/** The lock, semaphore or election whose queue has this key; null for any other key. */
+export function lockOfKey(key: string): LockPlace | null {
+  // The client keeps these keys apart from others by a character 0 after the namespace.
+  const [, kind, name = '', rest = ''] = key.split('\0')
+  return kind === 'lock' || kind === 'semaphore' || kind === 'election' ? { kind, name, rest } : null
+}
+
+/** @param namespace - The prefix of the keys; empty for those outside of namespaces. */
+export async function loadQueues(db: Client<Uint8Array>, namespace: string): Promise<readonly ShownQueue[]> {
+  const queues = new Map<
+    string,
+    { kind: LockKind; name: string; entries: { entry: Entry<Uint8Array>; group: string }[] }
+  >()
+  for await (const entry of db.range({ prefix: `${namespace}\0`, limit: entriesMax })) {
+    const place = lockOfKey(entry.key.slice(namespace.length))
+    if (place === null) continue
+    const { kind, name, rest } = place
+    const id = `${kind} ${name}`
+    const queue = queues.get(id) ?? { kind, name, entries: [] }
+    queue.entries.push({ entry, group: rest.slice(0, 2) })
+    queues.set(id, queue)
+  }
+  let shown = 0
+  return Promise.all(
+    [...queues.values()].map(async ({ kind, name, entries }) => {
+      const inOrder = entries.toSorted((a, b) => a.entry.createRevision - b.entry.createRevision)
+      const holds = ({ group }: { group: string }, at: number): boolean =>
+        kind === 'semaphore' ? group === 'h/' : at === 0
+      const holders = inOrder.filter(holds).map(({ entry }) => entry)
+      const waiting = inOrder.filter((each, at) => !holds(each, at)).map(({ entry }) => placeOf(entry, null))
+      const withTime = holders.map(async entry => {
+        const lease = shown++ < remainingMax ? await db.leases.ttl(entry.leaseId).catch(() => null) : null
+        return placeOf(entry, lease?.remaining ?? null)
+      })
+      return { kind, name, holders: await Promise.all(withTime), waiting }
+    })
+  )
+}
+
+function placeOf(entry: Entry<Uint8Array>, remaining: number | null): Place {
+  return { ...holderOf(entry), value: entry.value, remaining }
+}

@@ -1,0 +1,67 @@
+// Locks, semaphores and elections, with who holds them and who waits.
+import { useState } from 'preact/hooks'
+import { formatDuration } from '../../base/duration-text.ts'
+import { formatHolder } from '../../client/lock/holder.ts'
+import { previewOf } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import type { ConsoleSession, ViewProps } from '../session/session.ts'
+import { loadQueues } from './lock-queues.ts'
+
+export function LocksView({ session }: ViewProps) {
+  const [namespace, setNamespace] = useState('')
+  return (
+    <section class="card">
+      <h2>Locks, semaphores and elections</h2>
+      <div class="tools">
+        <input
+          type="search"
+          placeholder="namespace, such as team-a/"
+          aria-label="Namespace"
+          onInput={event => setNamespace(event.currentTarget.value)}
+        />
+      </div>
+      <Queues key={namespace} session={session} namespace={namespace} />
+    </section>
+  )
+}
+
+function Queues({ session, namespace }: { readonly session: ConsoleSession; readonly namespace: string }) {
+  const { data, error } = usePolling(() => loadQueues(session.db, namespace), 1_000, [session])
+  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  return (
+    <>
+      {error !== null && <p class="warn">{error}</p>}
+      {data.length === 0 && (
+        <p class="quiet">
+          No client holds a lock or leads an election {namespace === '' ? 'outside of namespaces' : `in ${namespace}`}.
+        </p>
+      )}
+      <ul class="changes">
+        {data.map(({ kind, name, holders, waiting }) => (
+          <li key={`${kind} ${name}`}>
+            <strong>{name}</strong>
+            <span class="quiet">{kind}</span>
+            {holders.map(holder => (
+              <span class="line" key={holder.fencingToken}>
+                {kind === 'election' ? 'led by ' : 'held by '}
+                {holder.value.length > 0 && `${previewOf(holder.value)}, `}
+                {formatHolder(holder)}, token {holder.fencingToken}
+                {holder.remaining !== null && `, ends in ${formatDuration(holder.remaining)} unless renewed`}
+              </span>
+            ))}
+            {waiting.length > 0 && (
+              <span class="line quiet">
+                {waiting.length} waiting:{' '}
+                {waiting
+                  .slice(0, 5)
+                  .map(place => (place.value.length > 0 ? previewOf(place.value, 20) : formatHolder(place)))
+                  .join(', ')}
+                {waiting.length > 5 && ' …'}
+              </span>
+            )}
+          </li>
+        ))}
+      </ul>
+    </>
+  )
+}

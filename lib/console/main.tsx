@@ -1,0 +1,100 @@
+// The console in the browser: login, navigation and the selected view.
+import { type ComponentType, options, render } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import { StrettoError } from '../client/browser.ts'
+import { BackupView } from './backup-view.tsx'
+import { ClusterView } from './cluster/cluster-view.tsx'
+import { visibleText } from './elements/format.ts'
+import { KeysView } from './keys/keys-view.tsx'
+import { LeasesView } from './locks/leases-view.tsx'
+import { LocksView } from './locks/locks-view.tsx'
+import { QueuesView } from './queues-view.tsx'
+import { QuotasView } from './quotas-view.tsx'
+import { LoginForm } from './session/login-form.tsx'
+import { type ConsoleLogin, ConsoleSession, type ViewProps } from './session/session.ts'
+import { TrafficView } from './traffic/traffic-view.tsx'
+
+const views: Readonly<Record<string, { readonly title: string; readonly view: ComponentType<ViewProps> }>> = {
+  cluster: { title: 'Cluster', view: ClusterView },
+  traffic: { title: 'Traffic', view: TrafficView },
+  keys: { title: 'Keys', view: KeysView },
+  leases: { title: 'Leases', view: LeasesView },
+  locks: { title: 'Locks', view: LocksView },
+  queues: { title: 'Queues', view: QueuesView },
+  quotas: { title: 'Quotas', view: QuotasView },
+  backup: { title: 'Backup', view: BackupView }
+}
+
+/**
+ * Text of clients must not turn the words around it: marks of direction are shown escaped, wherever a view has them.
+ */
+options.vnode = vnode => {
+  const { type, props } = vnode as { type: unknown; props: { children?: unknown } }
+  if (typeof type === 'string') props.children = visibleChildren(props.children)
+}
+
+function visibleChildren(children: unknown): unknown {
+  if (Array.isArray(children)) return children.map(visibleChildren)
+  return typeof children === 'string' ? visibleText(children) : children
+}
+
+function useHash(): string {
+  const [hash, setHash] = useState(location.hash)
+  useEffect(() => {
+    const changed = (): void => setHash(location.hash)
+    addEventListener('hashchange', changed)
+    return () => removeEventListener('hashchange', changed)
+  }, [])
+  return hash
+}
+
+function Console() {
+  const [session, setSession] = useState<ConsoleSession | null>(null)
+  const [needsLogin, setNeedsLogin] = useState(false)
+  const [fault, setFault] = useState<string | null>(null)
+  const hash = useHash()
+
+  const open = async (credentials: ConsoleLogin): Promise<void> => {
+    const next = new ConsoleSession(credentials)
+    try {
+      // Fails without a valid login if users are enabled.
+      await next.db.get('console', { consistency: 'stale', timeout: '3s' }).catch((error: unknown) => {
+        const code = error instanceof StrettoError ? error.code : ''
+        if (code === 'UNAUTHENTICATED') throw error
+      })
+      setSession(next)
+    } catch (error) {
+      next.close()
+      setNeedsLogin(true)
+      if (credentials !== null) setFault((error as Error).message)
+    }
+  }
+  useEffect(() => void open(null), [])
+
+  if (session === null)
+    return needsLogin ? <LoginForm fault={fault} login={open} /> : <p class="quiet wait">Connecting …</p>
+  const [, name = 'cluster', path = ''] = /^#\/(\w+)\/?(.*)$/.exec(hash) ?? []
+  const { view: View } = views[name] ?? views['cluster']!
+  return (
+    <>
+      <header>
+        <a class="brand" href="#/cluster">
+          stretto
+        </a>
+        <nav>
+          {Object.entries(views).map(([id, { title }]) => (
+            <a key={id} href={`#/${id}`} aria-current={id === name ? 'page' : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        {session.user !== null && <span class="quiet user">{session.user}</span>}
+      </header>
+      <main>
+        <View key={name} session={session} path={path} />
+      </main>
+    </>
+  )
+}
+
+render(<Console />, document.body)

@@ -1,0 +1,120 @@
+// Shows quotas with their use, and changes them.
+import { useState } from 'preact/hooks'
+import { formatSize, parseSize } from '../base/size-text.ts'
+import { errorText } from '../base/usage-error.ts'
+import type { QuotaInfo } from '../client/client.ts'
+import { Fault } from './elements/fault.tsx'
+import { formatNumber } from './elements/format.ts'
+import { usePolling } from './elements/polling.ts'
+import { displayKey, toPath } from './keys/key-path.ts'
+import type { ViewProps } from './session/session.ts'
+
+export function QuotasView({ session: { db } }: ViewProps) {
+  const [changes, setChanges] = useState(0)
+  const [fault, setFault] = useState<string | null>(null)
+  const { data, error } = usePolling(() => db.quotas.list({ timeout: '3s' }), 2_000, [db, changes])
+  const change = (work: () => Promise<void>): void => {
+    work().then(
+      () => {
+        setFault(null)
+        setChanges(changes + 1)
+      },
+      (reason: unknown) => setFault(errorText(reason))
+    )
+  }
+  const save = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const fields = new FormData(event.currentTarget as HTMLFormElement)
+    const size = fields.get('size') as string
+    const keys = fields.get('keys') as string
+    change(async () =>
+      db.quotas.set(fields.get('prefix') as string, {
+        maxBytes: size === '' ? undefined : parseSize(size),
+        maxKeys: keys === '' ? undefined : Number(keys)
+      })
+    )
+  }
+  return (
+    <>
+      <Fault text={fault ?? error} place="card" />
+      <section class="card">
+        <h2>Quotas</h2>
+        <p class="quiet">A write that would exceed the quota of its prefix is refused. Deletes always work.</p>
+        {data !== null && data.length > 0 && (
+          <table>
+            <thead>
+              <tr>
+                <th>Keys below</th>
+                <th>Size</th>
+                <th>Number</th>
+                <th />
+              </tr>
+            </thead>
+            <tbody>
+              {data.map(quota => (
+                <Row
+                  key={toPath(quota.prefix)}
+                  quota={quota}
+                  remove={() => change(() => db.quotas.delete(quota.prefix))}
+                />
+              ))}
+            </tbody>
+          </table>
+        )}
+        <form class="tools" onSubmit={save}>
+          <input name="prefix" placeholder="prefix, empty for all keys" aria-label="Prefix" />
+          <input name="size" placeholder="size, such as 10MiB" aria-label="Size" />
+          <input
+            name="keys"
+            placeholder="number of keys"
+            aria-label="Number of keys"
+            inputMode="numeric"
+            pattern="\d*"
+          />
+          <button>Set quota</button>
+        </form>
+      </section>
+    </>
+  )
+}
+
+function Row({ quota, remove }: { readonly quota: QuotaInfo; readonly remove: () => void }) {
+  const { prefix, bytes, maxBytes, keys, maxKeys, counting } = quota
+  return (
+    <tr>
+      <td>
+        <a href={`#/keys/in/${toPath(prefix)}`}>{prefix.length === 0 ? 'all keys' : displayKey(prefix)}</a>
+        {counting && <span class="quiet"> is being counted</span>}
+      </td>
+      <td>
+        <Use use={bytes} limit={maxBytes} format={formatSize} />
+      </td>
+      <td>
+        <Use use={keys} limit={maxKeys} format={formatNumber} />
+      </td>
+      <td>
+        <button type="button" class="plain" onClick={remove}>
+          Delete
+        </button>
+      </td>
+    </tr>
+  )
+}
+
+interface UseProps {
+  readonly use: number
+  /** Null for none. */
+  readonly limit: number | null
+  readonly format: (value: number) => string
+}
+
+function Use({ use, limit, format }: UseProps) {
+  if (limit === null) return <>{format(use)}</>
+  return (
+    <>
+      {format(use)} of {format(limit)}
+      <br />
+      <meter value={use} max={Math.max(1, limit)} high={0.9 * limit} optimum={0} />
+    </>
+  )
+}

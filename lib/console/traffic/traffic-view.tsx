@@ -1,0 +1,197 @@
+// Operations and their latency in the last hour, slow requests, and the most active clients and keys.
+import { useMemo, useState } from 'preact/hooks'
+import { formatDuration } from '../../base/duration-text.ts'
+import { formatSize } from '../../base/size-text.ts'
+import { formatNumber } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import { toPath } from '../keys/key-path.ts'
+import type { ViewProps } from '../session/session.ts'
+import { TimeChart } from './time-chart.tsx'
+import { type NodeTraffic, type SlowRequest, type TotalTraffic, TrafficLoader, totalOf } from './traffic-data.ts'
+
+const slowShown = 20
+const hotShown = 10
+
+export function TrafficView({ session }: ViewProps) {
+  const loader = useMemo(() => new TrafficLoader(session), [session])
+  const { data, error } = usePolling(() => loader.load(), 2_000, [loader])
+  const [chosen, setChosen] = useState<string | null>(null)
+  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+  const nodes = chosen === null ? data : data.filter(({ id }) => id === chosen)
+  const total = totalOf(nodes)
+  return (
+    <>
+      {error !== null && <p class="card warn">{error}</p>}
+      <div class="tools" role="group" aria-label="Nodes">
+        {[null, ...data.map(({ id }) => id)].map(id => (
+          <button type="button" class="plain" key={id} aria-pressed={id === chosen} onClick={() => setChosen(id)}>
+            {id ?? 'All nodes'}
+          </button>
+        ))}
+      </div>
+      <Operations key={chosen ?? ''} total={total} />
+      <section class="card">
+        <h2>Slow requests</h2>
+        <SlowRequests requests={total.slow.slice(0, slowShown)} />
+      </section>
+      <section class="card tables">
+        <HotClients nodes={nodes} />
+        <HotKeys nodes={nodes} />
+      </section>
+    </>
+  )
+}
+
+function Operations({ total: { times, operations } }: { readonly total: TotalTraffic }) {
+  if (operations.size === 0)
+    return <p class="card quiet">No requests in the last hour. The first figures appear after five seconds.</p>
+  const seconds = times.map(time => time / 1_000)
+  const all = [...operations]
+  const rates = new Map(all.map(([name, series]) => [name, series.map(each => each?.perSecond ?? 0)]))
+  const latencies = new Map(all.map(([name, series]) => [name, series.map(each => each?.p99Ms ?? null)]))
+  return (
+    <section class="card">
+      <h2>Operations</h2>
+      <table>
+        <thead>
+          <tr>
+            <th>Now</th>
+            <th>Rate</th>
+            <th>p50</th>
+            <th>p99</th>
+            <th>Failed</th>
+          </tr>
+        </thead>
+        <tbody>
+          {all.map(([name, series]) => {
+            const { perSecond, failedPerSecond, p50Ms, p99Ms } = series.at(-1) ?? idle
+            return (
+              <tr key={name} class={perSecond === 0 ? 'quiet' : undefined}>
+                <td>{name}</td>
+                <td>{formatRate(perSecond)}</td>
+                <td>{perSecond === 0 ? '–' : formatDuration(p50Ms)}</td>
+                <td>{perSecond === 0 ? '–' : formatDuration(p99Ms)}</td>
+                <td class={failedPerSecond > 0 ? 'bad' : undefined}>{formatRate(failedPerSecond)}</td>
+              </tr>
+            )
+          })}
+        </tbody>
+      </table>
+      <div class="tables">
+        <TimeChart title="Operations per second" times={seconds} series={rates} format={formatCount} />
+        <TimeChart title="Latency, p99" times={seconds} series={latencies} format={formatDuration} />
+      </div>
+    </section>
+  )
+}
+
+const idle = { perSecond: 0, failedPerSecond: 0, p50Ms: 0, p99Ms: 0 }
+
+function SlowRequests({ requests }: { readonly requests: readonly SlowRequest[] }) {
+  if (requests.length === 0) return <p class="quiet">None in the last hour took longer than --slow (default 500ms).</p>
+  return (
+    <table>
+      <thead>
+        <tr>
+          <th>Request</th>
+          <th>Took</th>
+          <th>Slowest stage</th>
+          <th>Client</th>
+          <th>Until</th>
+        </tr>
+      </thead>
+      <tbody>
+        {requests.map(({ node, at, ms, operation, prefix, client, address, stage, stages, refused }, row) => (
+          <tr key={`${node} ${at} ${row}`}>
+            <td>
+              {operation} {prefix !== '' && <code>{prefix}</code>}{' '}
+              {refused !== null && <span class="bad">{refused}</span>}
+            </td>
+            <td>{formatDuration(ms)}</td>
+            <td>{stage === null ? '–' : `${stage}, ${formatDuration(stages[stage] ?? 0)}`}</td>
+            <td>
+              {client ?? address} at {node}
+            </td>
+            <td>{new Date(at).toLocaleTimeString()}</td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
+  )
+}
+
+function HotClients({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
+  const clients = nodes.flatMap(({ id, hot }) => hot.clients.map(each => ({ ...each, node: id })))
+  clients.sort((a, b) => b.operationsPerSecond - a.operationsPerSecond)
+  return (
+    <div>
+      <h2>Most active clients</h2>
+      <table>
+        <thead>
+          <tr>
+            <th>Client</th>
+            <th>Operations</th>
+            <th>Traffic</th>
+          </tr>
+        </thead>
+        <tbody>
+          {clients.slice(0, hotShown).map(({ node, client, address, operationsPerSecond, bytesPerSecond }) => (
+            <tr key={`${node} ${client} ${address}`}>
+              <td>
+                {client || address} at {node}
+              </td>
+              <td>{formatRate(operationsPerSecond)}</td>
+              <td>{formatSize(bytesPerSecond)}/s</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+function HotKeys({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
+  const keys = new Map<string, { readonly key: string | null; reads: number; writes: number; watches: number }>()
+  for (const { key, keyBase64, readsPerSecond, writesPerSecond, watchers } of nodes.flatMap(({ hot }) => hot.keys)) {
+    const name = key ?? keyBase64!
+    const sum = keys.get(name) ?? { key: key ?? null, reads: 0, writes: 0, watches: 0 }
+    sum.reads += readsPerSecond
+    sum.writes += writesPerSecond
+    sum.watches += watchers
+    keys.set(name, sum)
+  }
+  const hottest = [...keys].toSorted(([, a], [, b]) => b.reads + b.writes - a.reads - a.writes).slice(0, hotShown)
+  return (
+    <div>
+      <h2>Hot keys</h2>
+      <table>
+        <thead>
+          <tr>
+            <th>Key</th>
+            <th>Reads</th>
+            <th>Writes</th>
+            <th>Watches</th>
+          </tr>
+        </thead>
+        <tbody>
+          {hottest.map(([name, { key, reads, writes, watches }]) => (
+            <tr key={name}>
+              <td>{key === null ? name : <a href={`#/keys/at/${toPath(key)}`}>{key}</a>}</td>
+              <td>{formatRate(reads)}</td>
+              <td>{formatRate(writes)}</td>
+              <td>{watches}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+function formatRate(perSecond: number): string {
+  return `${formatCount(perSecond)}/s`
+}
+
+function formatCount(value: number): string {
+  return formatNumber(value < 10 ? Math.round(value * 10) / 10 : Math.round(value))
+}

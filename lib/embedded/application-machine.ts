@@ -1,0 +1,163 @@
+// The application's own state machine, as its node opens it in a directory.
+import { join } from 'node:path'
+import { isBytes } from '../base/bytes.ts'
+import { textOfThrown } from '../base/message-text.ts'
+import { catchRejection, printFailureOf } from '../base/process/guard.ts'
+import { realEnv } from '../base/process/real-env.ts'
+import { toPromise } from '../base/process/to-promise.ts'
+import { errorText, UsageError } from '../base/usage-error.ts'
+import type { ServerMachine } from '../node/server-machine.ts'
+import { markOwner, refuseState } from '../node/state-owner.ts'
+import { memoryShare, type ServerOptions } from '../options/options.ts'
+import { applicationVersionMax, invalidText } from '../state/application/command-execution.ts'
+import { fromMemoryMachine } from '../state/application/in-memory-machine.ts'
+import { type MemoryMachine, newestForm } from '../state/application/memory-machine.ts'
+import { memoryStateName } from '../state/application/state-file.ts'
+import { isTableMachine, type TableMachine } from '../state/application/table-machine.ts'
+import { fromTableMachine, tableMachineDefaults } from '../state/application/table-machine-adapter.ts'
+import { withCurrentNames } from '../state/former-names.ts'
+import type { AuthTable } from '../state/kv/auth/auth-table.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import { AtomicStateFile } from '../storage/files/atomic-state-file.ts'
+import { createStateFiles } from '../storage/files/state-files.ts'
+import { OpenError } from '../storage/log/errors.ts'
+import { manifestName } from '../storage/lsm/manifest.ts'
+import { copyOfAnswer, handOver, separateStates } from './machine-states.ts'
+
+/**
+ * A machine in memory that is saved as a whole, one whose state is in tables on disk, or a function that opens one with
+ * its own files in a directory.
+ */
+export type ApplicationMachine = MemoryMachine | TableMachine | ((folder: string) => StateMachine)
+
+const methods = ['apply', 'query', 'save', 'load'] as const
+
+/** @throws UsageError */
+export function checkMachine(machine: ApplicationMachine): void {
+  if (typeof machine === 'function') {
+    if (/^class\b/.test(Function.prototype.toString.call(machine)))
+      throw new UsageError(`\`machine\` is the class ${machine.name}: write new ${machine.name}()`)
+    return
+  }
+  const hasTables = isTableMachine(machine)
+  const missing = hasTables
+    ? []
+    : methods.filter(name => typeof (machine as MemoryMachine | undefined)?.[name] !== 'function')
+  if (missing.length > 0)
+    throw new UsageError(`\`machine\` needs the methods ${methods.join(', ')}: ${missing.join(', ')} missing`)
+  const { version = 1 } = machine
+  if (!Number.isInteger(version) || version < 1 || version > applicationVersionMax)
+    throw new UsageError(`\`version\` of the machine must be a whole number from 1 to ${applicationVersionMax}`)
+  if (hasTables) return
+  const state: unknown = machine.save(newestForm(machine))
+  if (!isBytes(state)) throw new UsageError(invalidText('save', state))
+}
+
+/** The machine of a running node. A module that is evaluated again, as after a hot reload, brings another one. */
+export class RunningMachine {
+  #current: ApplicationMachine
+
+  constructor(machine: ApplicationMachine) {
+    this.#current = machine
+  }
+
+  get current(): ApplicationMachine {
+    return this.#current
+  }
+
+  /**
+   * Lets `next` execute all further commands on the current state. Code cannot be compared, because an edit may be in
+   * any function that a method calls. Returns why `next` cannot take over; null if the node can continue.
+   */
+  replace(next: ApplicationMachine): string | null {
+    const current = this.#current
+    if (next === current) return null
+    checkMachine(next)
+    if (typeof current === 'function' || typeof next === 'function') {
+      if (typeof current !== 'function' || typeof next !== 'function') return 'with a machine of another kind'
+      if (current.toString() !== next.toString()) return 'with another machine that has files of its own'
+      // Only warn: the module may have been evaluated again without an edit, which must not fail.
+      process.emitWarning(
+        'startNode: a machine with files of its own cannot be replaced, so the first one keeps running'
+      )
+      return null
+    }
+    if (isTableMachine(current) !== isTableMachine(next)) return 'with a machine of another kind'
+    // The other nodes have been told which versions this one supports.
+    const [version, nextVersion] = [current.version ?? 1, next.version ?? 1]
+    if (version !== nextVersion) return `with version ${version} of the machine instead of ${nextVersion}`
+    try {
+      if (!isTableMachine(current) && !isTableMachine(next)) handOver(current, next)
+    } catch (error) {
+      return `with a state that the new machine cannot take over (${errorText(error)})`
+    }
+    this.#current = next
+    return null
+  }
+}
+
+/**
+ * @param users - Those that may call the machine; null: everybody.
+ * @internal
+ */
+export function machineFactory(
+  running: RunningMachine,
+  options: Pick<ServerOptions, 'memoryBytes'>,
+  users: AuthTable | null
+): (folder: string) => ServerMachine {
+  const machine = running.current
+  const logins = users === null ? {} : { users }
+  const shared = { isKeyValue: false, revision: () => 0, compactedRevision: () => 0, ...logins }
+  if (typeof machine === 'function')
+    return folder => ({
+      ...shared,
+      machine: withCurrentNames(createOwnMachine(machine, folder)),
+      bytes: async () => 0,
+      hasOwnFiles: true
+    })
+  const env = realEnv()
+  if (isTableMachine(machine)) {
+    const memtableBytesMax = memoryShare(options, tableMachineDefaults.memtableBytesMax)
+    const current = (): TableMachine => running.current as TableMachine
+    const copying: TableMachine = {
+      ...(machine.version !== undefined && { version: machine.version }),
+      apply: (command, table, context) => copyOfAnswer(current().apply(command, table, context)),
+      query: (question, view, context) => copyOfAnswer(current().query(question, view, context))
+    }
+    return folder => {
+      refuseState(folder, memoryStateName, 'a machine in memory')
+      markOwner(folder, true)
+      const store = createStateFiles(folder, { cacheBytesMax: Math.floor(options.memoryBytes / 2) })
+      return {
+        ...shared,
+        machine: fromTableMachine(copying, store, env, { memtableBytesMax }),
+        bytes: async () => store.bytes,
+        reclaim: () => toPromise(done => store.compact(done))
+      }
+    }
+  }
+  // After a disk fault the node restarts with the initial state. The saved state and the log restore the rest.
+  const newState = separateStates(machine, () => running.current as MemoryMachine)
+  return folder => {
+    refuseState(folder, manifestName, 'a machine with tables')
+    markOwner(folder, true)
+    const stateFile = new AtomicStateFile(join(folder, memoryStateName))
+    return { ...shared, machine: fromMemoryMachine(newState(), stateFile, env), bytes: () => stateFile.bytes() }
+  }
+}
+
+/** @throws OpenError that names the function of the application, unless that returns a machine */
+function createOwnMachine(create: (folder: string) => StateMachine, folder: string): StateMachine {
+  let machine: StateMachine
+  try {
+    machine = create(folder)
+  } catch (cause) {
+    throw new OpenError('io', `the function \`machine\` has failed: ${textOfThrown(cause)}`, cause)
+  }
+  if (!catchRejection(machine, printFailureOf('the function `machine`')) && typeof machine?.open === 'function')
+    return machine
+  throw new OpenError(
+    'io',
+    'the function `machine` must return a state machine, not a promise: open its files in `open`'
+  )
+}

@@ -1,0 +1,31 @@
+// Embedding: runs a node in the process of an application, with the key-value store or the
+// application's own state machine.
+
+export { StrettoError } from '../base/errors.ts'
+export { UsageError } from '../base/usage-error.ts'
+export {
+  type ByteClient,
+  connectMachine,
+  type EventsOptions,
+  type JsonClient,
+  jsonClient,
+  type MachineConnection,
+  type MachineOptions,
+  type Proposed,
+  type PublishedEvent,
+  type QueryOptions
+} from '../client/client.ts'
+export type { NodeLog } from '../node/run/log.ts'
+export type { NodeStatus } from '../node/status.ts'
+export type { Outcome } from '../protocol/command-result.ts'
+export type { ServerEvents } from '../server/server-events.ts'
+export type { CommandContext, QueryContext } from '../state/application/command-execution.ts'
+export { type JsonContext, type JsonMachine, jsonMachine } from '../state/application/json-machine.ts'
+export type { MemoryMachine, StateContext } from '../state/application/memory-machine.ts'
+export type { Table, TableMachine, TableRange, TableView } from '../state/application/table-machine.ts'
+export type { CommandBatch as Batch, Outcomes, Source, StateMachine } from '../state/state-machine.ts'
+export type { SnapshotSink, SnapshotSource } from '../storage/snapshot.ts'
+export type { ReadyOptions, StopOptions } from './embedded-server.ts'
+export { EmbeddedNode, type NodeOptions, startNode } from './node.ts'
+export type { EmbeddedOptions } from './options.ts'
+export { EmbeddedStore, type StartStore, type StoreOptions, startStore } from './store.ts'

@@ -1,0 +1,215 @@
+// A node in the process of an application: what the key-value store and the application's own state machine share.
+
+import type { Cluster } from 'node:cluster'
+import type { Server } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { formatDuration } from '../base/duration-text.ts'
+import { StrettoError } from '../base/errors.ts'
+import { respell } from '../base/option-text.ts'
+import { callGuarded, printFailureOf } from '../base/process/guard.ts'
+import { systemErrorCode, UsageError } from '../base/usage-error.ts'
+import { checkFunction, type Duration, knownOptions, parseMs, rejectUnknownOptions } from '../client/options.ts'
+import type { SessionClient } from '../client/session-client.ts'
+import type { NodeStatus, Readiness } from '../node/status.ts'
+import { formatAddress } from '../options/address.ts'
+import type { ServerOptions } from '../options/options.ts'
+import { startErrorOf } from '../options/start-error.ts'
+import { closeSoon } from '../server/clients/own-node-net.ts'
+import type { NodeServer } from '../server/server.ts'
+import type { ServerEvents } from '../server/server-events.ts'
+import { OpenError } from '../storage/log/errors.ts'
+import { endServer } from './end-server.ts'
+import { asProperty } from './read-options.ts'
+import { explainReadiness, type WaitReport } from './wait-report.ts'
+
+/** Options of `stop`. */
+export interface StopOptions {
+  readonly after?: Server | undefined
+}
+
+/** Options of `ready`. */
+export interface ReadyOptions {
+  /**
+   * How long to wait, in milliseconds or as a string such as `'1m'`.
+   * @defaultValue no limit
+   */
+  readonly timeout?: Duration | undefined
+  /** Cancels the wait, which then rejects with the reason of the signal. The node keeps running. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * A node in this thread or in another one.
+ * @internal
+ */
+export interface ControlledServer extends Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'> {
+  /** Only for a node in another thread, whose `status` blocks this one. */
+  askReadiness?(): Promise<Readiness>
+}
+
+function readinessOf(server: ControlledServer): Readiness | Promise<Readiness> {
+  return server.askReadiness?.() ?? explainReadiness(server.status())
+}
+
+/** `ready` asks the node at intervals that double up to this. */
+const readyPollMsMax = 100
+
+/** A running node in this process: what `startStore` and `startNode` have in common. */
+export class EmbeddedServer implements AsyncDisposable {
+  readonly #server: ControlledServer
+  readonly #client: SessionClient
+  readonly #endListeners: ServerEvents['ended'][] = []
+  readonly #wait: WaitReport
+  /** Why the node will never be ready again; null while it may. */
+  #end: Error | null = null
+  #onStop = (): void => {}
+
+  /** @internal */
+  constructor(server: ControlledServer, client: SessionClient, wait: WaitReport) {
+    this.#server = server
+    this.#client = client
+    this.#wait = wait
+    server.on('leader', () => this.#checkOneCluster())
+    server.on('ended', error => this.#ends(respell(error, asProperty)))
+  }
+
+  /**
+   * While the node waits, the client uses the other nodes, and stays with their cluster. If that ends and the node
+   * enters the next one, this instance would report ready while all its calls fail.
+   */
+  #checkOneCluster(): void {
+    const used = this.#client.clusterId
+    const own = used === null ? '' : this.#server.status().clusterId
+    if (own === '' || own === used) return
+    const text = `the client has used cluster ${used}, and the node belongs to cluster ${own}: start this instance again`
+    const error = new StrettoError('STOPPED', text, { fate: 'not-applied' })
+    this.#ends(error)
+    const listeners = this.#endListeners.splice(0)
+    const report = (): void => {
+      for (const listener of listeners) listener(error)
+    }
+    void this.#server.stop().then(report, report)
+  }
+
+  #ends(error: Error): void {
+    this.#end ??= error
+    this.#wait.end()
+  }
+
+  /** `host:port` at which the node listens. */
+  get address(): string {
+    return this.#server.address
+  }
+
+  /** What `/status` reports: role, leader, members, and `reasons` while the node is not ready. */
+  status(): NodeStatus {
+    return this.#server.status()
+  }
+
+  /**
+   * Resolves when this node serves: it has a leader and has caught up. If that takes longer than a few seconds, a line
+   * on standard error says what it waits for, such as the other instances.
+   *
+   * @throws StrettoError TIMED_OUT with the reasons, STOPPED after `stop`, or the error with which the node has ended
+   * @example
+   * await store.ready()
+   */
+  async ready(options: ReadyOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, knownOptions.call)
+    const { timeout, signal } = options
+    const timeoutMs = timeout === undefined ? Infinity : parseMs(timeout, 'timeout', Infinity)
+    const deadline = performance.now() + timeoutMs
+    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, readyPollMsMax)) {
+      const { ready, reasons } = await readinessOf(this.#server)
+      signal?.throwIfAborted()
+      if (this.#end !== null) throw this.#end
+      if (ready) return this.#wait.ready()
+      if (performance.now() >= deadline) {
+        const text = `the node is not ready after ${formatDuration(timeoutMs)}: ${reasons.join('; ')}`
+        throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied' })
+      }
+      this.#wait.begin()
+      await sleep(pauseMs)
+    }
+  }
+
+  /**
+   * Calls `listener` when the known leader changes (`leader`), or when this node has stopped with an error (`ended`).
+   *
+   * @example
+   * store.on('ended', error => console.error('the node has stopped', error))
+   */
+  on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): this {
+    checkFunction(listener, 'listener')
+    const call = (fact: unknown): void =>
+      callGuarded(() => (listener as (fact: unknown) => unknown)(fact), printFailureOf(`a listener of '${event}'`))
+    if (event !== 'ended') {
+      this.#server.on(event, call)
+      return this
+    }
+    const ended: ServerEvents['ended'] = error => call(respell(error, asProperty))
+    this.#endListeners.push(ended)
+    this.#server.on('ended', ended)
+    return this
+  }
+
+  /**
+   * Calls the listener when the node begins to stop.
+   * @internal
+   */
+  onStop(listener: () => void): void {
+    this.#onStop = listener
+  }
+
+  /**
+   * Closes the client, transfers leadership, completes accepted requests and closes the node. If `after` is the
+   * application's HTTP server, that server first completes its requests and is closed.
+   *
+   * @example
+   * process.once('SIGTERM', () => void store.stop())
+   */
+  async stop(options: StopOptions = {}): Promise<void> {
+    if (options.after !== undefined) await endServer(options.after)
+    this.#ends(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
+    this.#onStop()
+    await closeSoon(this.#client)
+    await this.#server.stop()
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop()
+  }
+}
+
+/**
+ * Starts the node.
+ * @throws UsageError for an address or a directory that cannot be used, OpenError
+ * @internal
+ */
+export async function startEmbedded(server: ControlledServer, options: ServerOptions, wait: WaitReport): Promise<void> {
+  wait.follow(() => readinessOf(server))
+  try {
+    await server.start()
+  } catch (error) {
+    if (isInUse(error) && isClusterWorker()) throw workerError(error, options)
+    const explained = error instanceof StrettoError ? null : startErrorOf(error, options, true)
+    throw respell(explained ?? error, asProperty)
+  }
+}
+
+/** The address is taken, or the data directory is locked. */
+export function isInUse(error: unknown): boolean {
+  return systemErrorCode(error) === 'EADDRINUSE' || (error instanceof OpenError && error.fault === 'locked')
+}
+
+/** The module is loaded only here, because it brings those for child processes and UDP along. */
+function isClusterWorker(): boolean {
+  return (process.getBuiltinModule('node:cluster') as unknown as Cluster).isWorker
+}
+
+/** The workers of node:cluster and of `pm2 -i` all run the same program, so each of them tries to start the node. */
+function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptions): Error {
+  const remedy = `The workers of a machine share one store: run it in a separate process, and connect the workers to ${advertise}`
+  if (cause instanceof OpenError) return new OpenError('locked', `${dataDir} is already in use. ${remedy}`, cause)
+  return new UsageError(`${formatAddress(listen)} is already in use. ${remedy}`, { cause, code: 'EADDRINUSE' })
+}

@@ -1,0 +1,34 @@
+// Creates a node in the calling thread. The library loads this module on demand: an application whose node has a thread
+// of its own never runs the server, LevelDB or the console.
+import { UsageError } from '../base/usage-error.ts'
+import type { NodeLog } from '../node/run/log.ts'
+import type { ServerOptions } from '../options/options.ts'
+import { usersWithToken } from '../server/auth/shared-token.ts'
+import { createKvMachine } from '../server/kv-server-machine.ts'
+import { NodeServer } from '../server/server.ts'
+import { type ApplicationMachine, checkMachine, machineFactory, RunningMachine } from './application-machine.ts'
+
+/** The node of `startStore`. */
+export function createKvServer(options: ServerOptions, log: NodeLog): NodeServer {
+  return new NodeServer(options, log, folder => createKvMachine(folder, options, log))
+}
+
+/**
+ * The node of `startNode`.
+ * @throws UsageError
+ */
+export function createMachineServer(
+  machine: ApplicationMachine,
+  token: string | undefined,
+  options: ServerOptions,
+  log: NodeLog
+): { readonly server: NodeServer; readonly running: RunningMachine } {
+  checkMachine(machine)
+  if (typeof machine === 'function' && options.copyTo !== null)
+    throw new UsageError('`copyTo` needs a machine in memory or with tables: only this one can read its own files')
+  if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
+    throw new UsageError('`token` must be a string of ASCII characters without spaces')
+  const users = token === undefined ? null : usersWithToken(token)
+  const running = new RunningMachine(machine)
+  return { server: new NodeServer(options, log, machineFactory(running, options, users)), running }
+}

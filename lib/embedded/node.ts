@@ -1,0 +1,145 @@
+// `startNode`: a node with the application's own state machine in the application's process.
+import { isBytes } from '../base/bytes.ts'
+import { StrettoError } from '../base/errors.ts'
+import { toPromise } from '../base/process/to-promise.ts'
+import type { AsyncItems } from '../client/core/queued-iterator.ts'
+import { MachineClient, type Proposed, type QueryOptions } from '../client/machine-client.ts'
+import { type ChangeOptions, parseMs } from '../client/options.ts'
+import type { EventsOptions, PublishedEvent } from '../client/watch/events.ts'
+import { commandBytesMax } from '../client/write/write-batch.ts'
+import { clientPartsOf, linksInMemory, otherEndpoints } from '../server/clients/own-node-net.ts'
+import type { NodeServer } from '../server/server.ts'
+import type { ApplicationMachine, RunningMachine } from './application-machine.ts'
+import { logOrDefault } from './default-log.ts'
+import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
+import type { EmbeddedOptions } from './options.ts'
+import { readEmbeddedOptions } from './read-options.ts'
+import { alreadyStarted, startOnce } from './start-once.ts'
+import type { WaitReport } from './wait-report.ts'
+
+/** Options of `startNode`. */
+export interface NodeOptions extends EmbeddedOptions {
+  /** The state machine: an object with `apply` and `query`, or a function that creates one with files of its own. */
+  readonly machine: ApplicationMachine
+  /**
+   * Memory for the recent changes and the cached rows of a machine with tables, such as `64MiB`.
+   * @defaultValue 256 MiB
+   */
+  readonly memory?: string | undefined
+  /** Serves only clients that send this token, also over HTTP. It must be the same on all nodes. */
+  readonly token?: string | undefined
+}
+
+/**
+ * Starts a node with the application's own state machine.
+ * Resolves when its data is open, or when it begins to wait for other nodes; `node.ready()` waits for the cluster.
+ *
+ * A second call with the same options returns the same node. If that call has another machine of the same kind and
+ * version, as after a hot reload, the new machine takes over the state.
+ *
+ * @param options - `dataDir` and `machine` are required.
+ *   Without `cluster` or `join`, the node is a single-node cluster.
+ * @throws UsageError for an invalid option or address, or a StrettoError if the data directory cannot be used
+ * @example
+ * const node = await startNode({ id: 'n1', dataDir: 'data', machine: jsonMachine(new Orders()) })
+ */
+export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
+  const node = await startOnce('startNode', options, wait => openNode(options, wait))
+  node.useMachine(options)
+  return node
+}
+
+async function openNode(options: NodeOptions, wait: WaitReport): Promise<EmbeddedNode> {
+  // Applications may pass an object that has more than these options.
+  const warn = ({ message }: Error): void => process.emitWarning(`startNode: ${message}`)
+  const known = await readEmbeddedOptions(options, ['log', 'machine', 'startTimeout', 'token'], wait, warn)
+  if (known.etcdApi) warn(new Error("'etcdApi' has no effect: etcd's API needs the key-value store of startStore"))
+  const { machine, token } = options
+  const serverOptions = { ...known, etcdApi: false }
+  const { createMachineServer } = await import('./local-server.ts')
+  const { server, running } = createMachineServer(machine, token, serverOptions, logOrDefault('startNode', options.log))
+  await startEmbedded(server, serverOptions, wait)
+  const [parts, own] = clientPartsOf(linksInMemory(server), serverOptions)
+  const endpoints = [...own, ...otherEndpoints(server, serverOptions)]
+  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }), wait, running)
+}
+
+/** A node with the application's own state machine in this process. */
+export class EmbeddedNode extends EmbeddedServer {
+  readonly #server: NodeServer
+  readonly #client: MachineClient
+  readonly #machine: RunningMachine
+
+  /** @internal */
+  constructor(server: NodeServer, client: MachineClient, wait: WaitReport, machine: RunningMachine) {
+    super(server, client, wait)
+    this.#server = server
+    this.#client = client
+    this.#machine = machine
+  }
+
+  /**
+   * Runs the machine of a later call of `startNode`.
+   * @throws UsageError if that machine is invalid or cannot take over
+   * @internal
+   */
+  useMachine({ machine, dataDir }: NodeOptions): void {
+    const obstacle = this.#machine.replace(machine)
+    if (obstacle !== null) throw alreadyStarted(dataDir, obstacle)
+  }
+
+  /**
+   * Replicates a command, which the machine executes once on every node, and resolves with its result. If the machine
+   * refuses it, the call rejects with the machine's message and code.
+   *
+   * @param command - Bytes, or a string, which is sent as UTF-8.
+   * @example
+   * const { answer } = await node.propose('ship 42')
+   */
+  propose(command: Uint8Array | string, options?: ChangeOptions): Promise<Proposed> {
+    // The caller may use the buffer again before the command is sent.
+    const isCopied = isBytes(command) && command.length <= commandBytesMax
+    return this.#client.propose(isCopied ? new Uint8Array(command) : command, options)
+  }
+
+  /**
+   * Queries the machine on this node, or on another one while this one does not serve yet. By default, the result
+   * reflects every write acknowledged before the call.
+   *
+   * @param question - Bytes, or a string, which is sent as UTF-8.
+   * @example
+   * const total = await node.query('total')
+   */
+  async query(question: Uint8Array | string, options: QueryOptions = {}): Promise<Uint8Array> {
+    // The caller may use the buffer again, and its machine may rely on the methods of a Buffer.
+    const kept =
+      typeof question === 'string' || Buffer.isBuffer(question) ? Buffer.from(question) : new Uint8Array(question)
+    const { runtime } = this.#server
+    if (runtime === null) return this.#client.query(kept, options)
+    const { consistency = 'linearizable', timeoutMs = 0, timeout = timeoutMs } = options
+    const point = consistency === 'stale' ? 'local' : consistency
+    const askedMs = timeout === 0 ? 0 : parseMs(timeout, 'timeout')
+    const terms = { consistency: point, leastIndex: 0, timeoutMs: askedMs, until: null } as const
+    const endsAt = performance.now() + askedMs
+    try {
+      await toPromise(done => runtime.node.read(terms, error => done(error)))
+    } catch (error) {
+      if (!(error instanceof StrettoError && (error.code === 'STOPPED' || error.code === 'UNAVAILABLE'))) throw error
+      // The run has ended by a fault, and the next one begins.
+      const left = askedMs === 0 ? {} : { timeout: Math.max(1, endsAt - performance.now()) }
+      return this.#client.query(kept, { ...options, ...left })
+    }
+    return toPromise<Uint8Array>(done => runtime.machine.query(kept, done, runtime.node.clusterTime))
+  }
+
+  /**
+   * Iterates over the events that commands publish, in order and once each. Ends with `break`, its signal or an error,
+   * such as COMPACTED if no node has the next events any more. Throws a StrettoError BAD_REQUEST for an invalid option.
+   *
+   * @example
+   * for await (const { index, event } of node.events()) console.log(index, event)
+   */
+  events(options?: EventsOptions): AsyncItems<PublishedEvent> {
+    return this.#client.events(options)
+  }
+}

@@ -1,0 +1,119 @@
+// The options of a node in the process of an application.
+import type { Duration } from '../client/options.ts'
+import type { NodeLog } from '../node/run/log.ts'
+
+/** Options of every embedded node. */
+export interface EmbeddedOptions {
+  /**
+   * The id of the node: at most 63 lower-case letters, digits and hyphens.
+   * @defaultValue `n1`, or what DNS has for this machine
+   */
+  readonly id?: string
+  /**
+   * The `host:port` at which the node listens.
+   * @defaultValue its address in `cluster`
+   */
+  readonly listen?: string | undefined
+  /**
+   * The `host:port` at which the other nodes and clients reach this one.
+   * @defaultValue its address in `cluster`, or else `listen`
+   */
+  readonly advertise?: string | undefined
+  /** The data directory of this node. Keep it across restarts. */
+  readonly dataDir: string
+  /**
+   * The initial members, including this node: `{ n1: 'host:port', ... }`, a string such as `n1=host:port,n2=host:port`,
+   * or `dns:NAME/3` to find them in DNS.
+   * @defaultValue a single-node cluster
+   */
+  readonly cluster?: Readonly<Record<string, string>> | string | undefined
+  /** `host:port` of nodes of a running cluster, which this node joins if `dataDir` is empty. */
+  readonly join?: readonly string[] | undefined
+  /** Creates a new cluster only after `stretto init`. Use it for instances with ephemeral disks. */
+  readonly waitForInit?: boolean | undefined
+  /**
+   * `dataDir` ends with the process, as in a container without a volume. The cluster may then shrink to one instance.
+   * With `copyTo` it may also shrink to none, and the next instance restores the backup. Set it on all nodes.
+   */
+  readonly ephemeral?: boolean | undefined
+  /** The failure domain of this node, such as `eu-west-1a`. The cluster spreads its votes over the zones. */
+  readonly zone?: string | undefined
+  /** With `join`, or a `cluster` in DNS: replicate without voting. */
+  readonly learner?: boolean | undefined
+  /** A file with the secret that all nodes share. */
+  readonly peerSecretFile?: string | undefined
+  /** While the secret is being rotated, the file of the previous one, or `none`. */
+  readonly oldPeerSecretFile?: string | undefined
+  /**
+   * `{ cert: 'n1.crt', key: 'n1.key', ca: 'ca.crt' }`: PEM files of this node, as `stretto certs` makes them. The node
+   * notices changed files.
+   */
+  readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined
+  /** Allows addresses that other machines can reach without TLS: for trusted networks, with `peerSecretFile`. */
+  readonly insecure?: boolean | undefined
+  /** The size at which the log is compacted, such as `1GiB`. */
+  readonly logMax?: string | undefined
+  /**
+   * Where the cluster keeps its continuous backup: `s3://BUCKET/PREFIX`, or a directory as `file:///mnt/backup`. Set it
+   * on all nodes. The credentials come from the usual variables, such as `AWS_ACCESS_KEY_ID`.
+   */
+  readonly copyTo?: string | undefined
+  /**
+   * With `copyTo`, how far back the cluster can be restored, such as `30d`.
+   * @defaultValue 7 days
+   */
+  readonly keep?: string | undefined
+  /** With `copyTo`, a new cluster begins by restoring the continuous backup. */
+  readonly restoreFromCopy?: boolean | undefined
+  /**
+   * With `ephemeral` and `copyTo`: below three voters, a write is applied and answered only when it is in the backup,
+   * so that a killed instance loses nothing.
+   */
+  readonly waitForCopy?: boolean | undefined
+  /**
+   * The size of the file that is deleted when the disk is full, such as `16MiB`; `0` disables it.
+   * @defaultValue up to 64 MiB
+   */
+  readonly ballast?: string | undefined
+  /** 0 to 1000: votes and leadership move to the nodes with the highest priority. Default: 100. */
+  readonly priority?: number | undefined
+  /**
+   * How long a learner may be unreachable before the cluster removes it, such as `12h`. Set it on all nodes.
+   * @defaultValue a day
+   */
+  readonly forgetAfter?: string | undefined
+  /**
+   * Leaders answer reads with the consistency `lease` without a message to other nodes. Set it on all nodes; their
+   * clocks must run within 10 % of the true rate.
+   */
+  readonly leaseReads?: boolean | undefined
+  /** Further host names of this node, which HTTP requests may name. */
+  readonly allowHost?: readonly string[] | undefined
+  /** Origins whose web pages may access this node, such as `https://console.example.org`. */
+  readonly allowOrigin?: readonly string[] | undefined
+  /**
+   * Logs requests that take at least this long, such as `200ms`; `0` disables it.
+   * @defaultValue 500 ms
+   */
+  readonly slow?: string | undefined
+  /**
+   * What the audit log records: administrative actions and refusals (`admin`), or also each change of data (`writes`).
+   * @defaultValue `'admin'`
+   */
+  readonly audit?: 'admin' | 'writes' | undefined
+  /** Serves `/metrics` without a login. */
+  readonly openMetrics?: boolean | undefined
+  /** Serves etcd's v3 API on the port of the node; only with `startStore`. */
+  readonly etcdApi?: boolean | undefined
+  /**
+   * How long to wait while another process, such as the one being replaced, holds the directory or the address. With 0,
+   * the node does not wait.
+   * @defaultValue 30 s
+   */
+  readonly startTimeout?: Duration | undefined
+  /**
+   * A pino logger, or `console`.
+   * @defaultValue no log
+   */
+  readonly log?: NodeLog | undefined
+}

@@ -1,0 +1,110 @@
+// The client in a node's own process reads entries from the local state. The node asks the leader only for the read
+// index, and not even for that if the consistency is `session`.
+import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../client/connection/seen-state.ts'
+import { KvSessionClient } from '../client/kv-session-client.ts'
+import type { PendingRead, ReadRequirements } from '../client/read/read-queue.ts'
+import { numberOf, unpackResult } from '../client/results.ts'
+import type { SessionOptions } from '../client/session-client.ts'
+import { type QueryReply, writeQueryFrame } from '../protocol/client.ts'
+import { type MsgpackValue, pack } from '../protocol/msgpack.ts'
+import type { OwnClientParts } from '../server/clients/own-node-net.ts'
+
+interface OwnRead {
+  readonly read: PendingRead
+  readonly requirements: ReadRequirements
+}
+
+/** Reads that one query answers. */
+const readsMax = 256
+/** How long the node in this process may take for a read before the client asks another one. */
+const answerMsMax = 200
+/** After it was too slow, other nodes answer for this long, because it may be far behind. */
+const avoidedMs = 2_000
+
+/** A client session that prefers the node in its own process for reads. */
+export class OwnNodeSession extends KvSessionClient {
+  readonly #connection: OwnClientParts['ownConnection']
+  /** Reads for the next query. */
+  #gathered: OwnRead[] = []
+  /** The number of reads without an answer. */
+  #open = 0
+  /** Linearizable reads are not for the own node until then. */
+  #avoidedUntil = 0
+
+  constructor(parts: OwnClientParts, endpoints: readonly string[], options: SessionOptions) {
+    super(parts, endpoints, options)
+    this.#connection = parts.ownConnection
+  }
+
+  override get isIdle(): boolean {
+    return this.#open === 0 && super.isIdle
+  }
+
+  override sendRead(read: PendingRead, requirements: ReadRequirements, signal?: AbortSignal): Promise<never> {
+    const isOwn = read.kind === 'entry' && read.calledAt === null && this.#mayAnswer(requirements)
+    if (!isOwn) return super.sendRead(read, requirements, signal)
+    if (signal !== undefined) read.abortOn(signal)
+    this.#open++
+    // The calls that a program makes together share a query, which has one consistency.
+    if (this.#gathered[0]?.requirements.consistency !== requirements.consistency) this.#ask()
+    if (this.#gathered.push({ read, requirements }) === 1) queueMicrotask(() => this.#ask())
+    else if (this.#gathered.length === readsMax) this.#ask()
+    return read.promise
+  }
+
+  #mayAnswer({ consistency, minRevision, maxAgeMs, deadline }: ReadRequirements): boolean {
+    if (consistency === 'session') return true
+    if (consistency !== 'linearizable' || minRevision > 0 || maxAgeMs > 0) return false
+    const now = this.context.env.now()
+    return now >= this.#avoidedUntil && now + answerMsMax < deadline
+  }
+
+  #ask(): void {
+    const reads = this.#gathered
+    if (reads.length === 0) return
+    this.#gathered = []
+    const { consistency } = reads[0]!.requirements
+    let minRevision = 0
+    const requests: MsgpackValue[] = []
+    for (const { read, requirements } of reads) {
+      minRevision = Math.max(minRevision, requirements.minRevision)
+      requests.push(...read.requests)
+    }
+    const frame = writeQueryFrame({
+      scan: false,
+      number: 0,
+      consistency,
+      timeoutMs: answerMsMax,
+      maxAgeMs: 0,
+      ...leastStateOf(this.context, consistency, minRevision),
+      body: pack(requests)
+    })
+    const isAsked = this.#connection()?.answerOwn(frame, (error, reply) => {
+      if (error === null) return reply === null ? this.#sendAll(reads) : this.#deliver(reads, reply)
+      if (consistency === 'linearizable') this.#avoidedUntil = this.context.env.now() + avoidedMs
+      this.#sendAll(reads)
+    })
+    if (isAsked !== true) this.#sendAll(reads)
+  }
+
+  #deliver(reads: readonly OwnRead[], reply: QueryReply): void {
+    const fields = unpackResult(reply.body)
+    recordSeenIndex(this.context, reply.index)
+    recordSeenRevision(this.context, numberOf(fields[0]))
+    for (const [at, { read }] of reads.entries()) read.deliver(fields, at + 1, reply, '')
+    this.#end(reads)
+  }
+
+  /** Another node may be able to answer, or this one later. */
+  #sendAll(reads: readonly OwnRead[]): void {
+    for (const { read, requirements } of reads) {
+      if (!read.settled) super.sendRead(read, requirements).catch((refusal: unknown) => read.fail(refusal))
+    }
+    this.#end(reads)
+  }
+
+  #end({ length }: readonly OwnRead[]): void {
+    this.#open -= length
+    if (this.context.requests.isClosing) this.context.scheduleTurn()
+  }
+}

@@ -1,0 +1,127 @@
+// Validates the options of an embedded node: those of `stretto start`, named as in JavaScript.
+
+import { unescape } from 'node:querystring'
+import { respell } from '../base/option-text.ts'
+import { requirePermissions } from '../base/process/permissions.ts'
+import { UsageError } from '../base/usage-error.ts'
+import { warnOfClientVariables, warnOfUnreadVariable } from '../client/unread-variables.ts'
+import { embeddedLog, type NodeLog, silentLog } from '../node/run/log.ts'
+import { closestName } from '../options/closest-name.ts'
+import { isInDns } from '../options/dns-cluster.ts'
+import { ownVariables } from '../options/environment.ts'
+import { serverOptionTexts } from '../options/option-texts.ts'
+import { readServerOptions, type ServerOptions } from '../options/options.ts'
+import type { EmbeddedOptions } from './options.ts'
+import type { WaitReport } from './wait-report.ts'
+
+/** They belong to the process, not to the node. */
+const processOptions: ReadonlySet<string> = new Set(['config', 'log-level', 'log-file'])
+
+/** Such as `process.env.DATA_DIR` without that variable: the default would be another node with an empty state. */
+const required: ReadonlySet<string> = new Set(['id', 'dataDir'])
+
+/** Option as in JavaScript -> as on the command line. */
+const names: ReadonlyMap<string, string> = new Map(
+  serverOptionTexts.filter(({ name }) => !processOptions.has(name)).map(({ name }) => [camelCase(name), name])
+)
+
+/**
+ * Validates the options of a node; `others` are those of the caller. `unknown` is called for an option
+ * that does not exist.
+ * @throws UsageError
+ */
+export async function readEmbeddedOptions(
+  options: object,
+  others: readonly string[],
+  wait: Pick<WaitReport, 'waitsFor'> = { waitsFor: () => {} },
+  unknown = refuseOption
+): Promise<ServerOptions> {
+  if (typeof options !== 'object' || options === null)
+    throw new UsageError("options are missing: give at least { id: 'n1', dataDir: 'data/n1' }")
+  const flags: Record<string, string | undefined> = {}
+  for (const [key, value] of entriesOf(options)) {
+    if (value === null || (value === undefined && required.has(key)))
+      throw new UsageError(`\`${key}\` is ${value}: give it a value`)
+    const name = names.get(key)
+    if (name !== undefined) flags[name] = textOf(value)
+    else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
+  }
+  warnOfVariables(flags, options, others)
+  warnOfClientVariables(options, others)
+  // Before the options are read, which looks into the data directory.
+  const { cluster, 'data-dir': dataDir, 'copy-to': copyTo } = flags
+  const backupDirectory = copyTo?.startsWith('file:///') === true ? unescape(copyTo.slice('file://'.length)) : undefined
+  requirePermissions([dataDir, backupDirectory].filter(path => path !== undefined))
+  try {
+    if (cluster !== undefined && isInDns(cluster)) wait.waitsFor(`waiting for DNS to answer for ${cluster}`)
+    const waitingLog = () => logWaits(embeddedLog((options as EmbeddedOptions).log), wait)
+    return await readServerOptions({ flags, env: {}, directory: '.', waitingLog })
+  } catch (error) {
+    throw respell(error, asProperty)
+  }
+}
+
+/** An option that is given may well come from its variable, and would override it anyway. */
+function warnOfVariables(
+  flags: Readonly<Record<string, string | undefined>>,
+  options: object,
+  others: readonly string[]
+): void {
+  const logins = ['user', 'password', 'token'].filter(name => others.includes(name))
+  const hasLogin = logins.some(name => name in options)
+  const known = [...serverOptionTexts.map(({ name }) => name), ...(hasLogin ? [] : logins)]
+  for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
+    if (option === null || isEmpty || flags[option] !== undefined) continue
+    warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))
+  }
+}
+
+/** The log for the time in which the node looks for itself in DNS. */
+function logWaits(log: NodeLog, wait: Pick<WaitReport, 'waitsFor'>): NodeLog {
+  const info = (facts: { readonly reasons?: readonly string[] }, text: string): void => {
+    wait.waitsFor(facts.reasons?.join('; ') ?? text)
+    log.info(facts, text)
+  }
+  return { ...silentLog, info }
+}
+
+function refuseOption(error: UsageError): void {
+  throw error
+}
+
+/** Flattens the options, so that `tls: { cert }` becomes `tls.cert`. */
+function entriesOf(options: object): [string, unknown][] {
+  return Object.entries(options as Readonly<Record<string, unknown>>).flatMap(([key, value]): [string, unknown][] => {
+    if (key !== 'tls' || typeof value !== 'object' || value === null) return [[key, value]]
+    return Object.entries(value).map(([name, file]) => [`tls.${name}`, file])
+  })
+}
+
+/** Spells an option as a program passes it: `dataDir` for data-dir. */
+export function asProperty(name: string): string {
+  return `\`${camelCase(name)}\``
+}
+
+function unknownOption(key: string, others: readonly string[]): UsageError {
+  const known = [...names.keys(), ...others]
+  const near = closestName(key, known)
+  return new UsageError(
+    `unknown option '${key}': ${near === null ? `valid: ${known.join(', ')}` : `did you mean '${near}'?`}`
+  )
+}
+
+/** The value as on the command line. */
+function textOf(value: unknown): string | undefined {
+  if (value === undefined) return undefined
+  if (Array.isArray(value)) return value.join(',')
+  if (typeof value === 'object' && value !== null) {
+    return Object.entries(value)
+      .map(([name, each]) => `${name}=${String(each)}`)
+      .join(',')
+  }
+  return typeof value === 'string' ? value : JSON.stringify(value)
+}
+
+function camelCase(name: string): string {
+  return name.replace(/^tls-/, 'tls.').replaceAll(/-([a-z])/g, (_, letter: string) => letter.toUpperCase())
+}

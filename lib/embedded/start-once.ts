@@ -1,0 +1,121 @@
+// Starts a node in the process of an application, which may have just replaced another one or
+// evaluate its modules twice.
+
+import { realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
+import { formatDuration } from '../base/duration-text.ts'
+import { errorText, UsageError } from '../base/usage-error.ts'
+import { parseMs } from '../client/options.ts'
+import { platformFinding } from '../storage/log/directory.ts'
+import { type EmbeddedServer, isInUse } from './embedded-server.ts'
+import type { EmbeddedOptions } from './options.ts'
+import { reportOnStderr, WaitReport } from './wait-report.ts'
+
+/** One attempt to start a node. It keeps `wait` informed of its steps. */
+type OpenNode<Node> = (wait: WaitReport) => Promise<Node>
+
+interface StartedNode {
+  /** The data directory as it was given, made absolute. */
+  readonly path: string
+  readonly terms: Readonly<Record<string, string>>
+  readonly node: Promise<EmbeddedServer>
+}
+
+/** The term that says which function was called. No option has this name. */
+const callTerm = '()'
+const startTimeoutDefault = 30_000
+const retryMs = 100
+
+/**
+ * The running nodes by data directory. They are global, because frameworks evaluate this module for each page, and
+ * again when a file has changed.
+ */
+const startedNodes = ((globalThis as Record<symbol, unknown>)[Symbol.for('stretto.startedNodes')] ??= new Map()) as Map<
+  string,
+  StartedNode
+>
+
+/**
+ * Gives a second call with the same options the node that already runs. `open` is called again while the directory or
+ * the address is in use. `kind`: the function that the application has called.
+ * @throws UsageError if this process runs a node there with other options
+ */
+export async function startOnce<Node extends EmbeddedServer>(
+  kind: string,
+  options: EmbeddedOptions,
+  open: OpenNode<Node>
+): Promise<Node> {
+  const wait = new WaitReport(kind)
+  // `open` refuses such options.
+  if (typeof options?.dataDir !== 'string') return open(wait)
+  const path = resolve(options.dataDir)
+  const folder = realFolderOf(path)
+  const terms = termsOf(kind, options)
+  const known = startedNodes.get(folder)
+  if (known !== undefined) {
+    const names = Object.keys({ ...known.terms, ...terms }).filter(name => known.terms[name] !== terms[name])
+    if (names.length === 0) return known.node as Promise<Node>
+    const differences = names.includes(callTerm)
+      ? `started by ${known.terms[callTerm]}`
+      : `with other options (${names.join(', ')})`
+    const refusal = alreadyStarted(folder, differences)
+    // Within one process, LevelDB's lock holds only for the same path. There, the attempt also finds invalid options.
+    if (known.path !== path) throw refusal
+    return open(wait).catch((error: unknown) => {
+      throw isInUse(error) ? refusal : error
+    })
+  }
+  wait.begin()
+  const node = openWhenFree(options, wait, open)
+  const started = { path, terms, node }
+  const forget = (): void => {
+    wait.end()
+    if (startedNodes.get(folder) === started) startedNodes.delete(folder)
+  }
+  startedNodes.set(folder, started)
+  const finding = platformFinding()
+  if (finding !== null) reportOnStderr(`${kind}: ${finding}`)
+  node.then(opened => opened.onStop(forget), forget)
+  return node
+}
+
+/** The error for a call that cannot get the node which this process runs in `folder`. */
+export function alreadyStarted(folder: string, difference: string): UsageError {
+  const text = `this process is already running a node in ${folder}, ${difference}: stop that one first, or restart the process`
+  return new UsageError(text, { code: 'ALREADY_STARTED' })
+}
+
+/** The directory without symbolic links, as far as it exists: two paths can lead to the same one. */
+function realFolderOf(absolute: string): string {
+  try {
+    return realpathSync(absolute)
+  } catch {
+    const parent = dirname(absolute)
+    return parent === absolute ? absolute : join(realFolderOf(parent), basename(absolute))
+  }
+}
+
+/** Returns the options as strings. A re-evaluated module has a new logger and a new machine, so those are left out. */
+function termsOf(kind: string, options: EmbeddedOptions): Readonly<Record<string, string>> {
+  const given = Object.entries(options).filter(
+    ([name, value]) => value !== undefined && name !== 'log' && name !== 'machine'
+  )
+  const terms = given.map(([name, value]) => [name, inspect(value, { depth: 2, sorted: true })])
+  return { ...(Object.fromEntries(terms) as Record<string, string>), [callTerm]: kind }
+}
+
+async function openWhenFree<Node>(options: EmbeddedOptions, wait: WaitReport, open: OpenNode<Node>): Promise<Node> {
+  const { startTimeout = startTimeoutDefault } = options
+  const begunAt = performance.now()
+  const waitMs = startTimeout === 0 ? 0 : parseMs(startTimeout, 'startTimeout')
+  for (; ; await sleep(retryMs)) {
+    try {
+      return await open(wait)
+    } catch (error) {
+      if (!isInUse(error) || performance.now() - begunAt >= waitMs) throw error
+      wait.retries(`it retries for up to ${formatDuration(waitMs)}: ${errorText(error)}`)
+    }
+  }
+}

@@ -1,0 +1,160 @@
+// `startStore`: a node of a key-value cluster in the process of an application, with a client of the cluster.
+import { type Codec, isCodec } from '../client/encoding.ts'
+import { Client } from '../client/kv-client.ts'
+import type { ClientOptions } from '../client/options.ts'
+import type { SessionClient } from '../client/session-client.ts'
+import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
+import { logOrDefault } from './default-log.ts'
+import { type ControlledServer, EmbeddedServer, startEmbedded } from './embedded-server.ts'
+import type { EmbeddedOptions } from './options.ts'
+import { OwnNodeSession } from './own-node-session.ts'
+import { readEmbeddedOptions } from './read-options.ts'
+import { startOnce } from './start-once.ts'
+import { createStoreServer } from './store-server.ts'
+import { reportOnStderr, type WaitReport } from './wait-report.ts'
+
+/** Options of the client. Where the cluster has users, it logs in as one. */
+const clientNames = ['valueEncoding', 'timeout', 'user', 'password', 'token'] as const
+
+/** Options of `startStore`. */
+export interface StoreOptions<V = string>
+  extends EmbeddedOptions,
+    Pick<ClientOptions<V>, (typeof clientNames)[number]> {
+  /**
+   * Memory for recent writes and cached values, such as `64MiB`.
+   * @defaultValue 256 MiB
+   */
+  readonly memory?: string | undefined
+  /**
+   * How much history to keep: an age, a log size or both, such as `1h,1GiB`.
+   * @defaultValue limited only by `logMax`
+   */
+  readonly history?: string | undefined
+  /**
+   * Runs the node in a worker thread, so that a busy application does not hold up the cluster. Where no thread can
+   * start, the node runs in the thread of the application and logs why.
+   * @defaultValue true if `cluster` or `join` names other nodes
+   */
+  readonly thread?: boolean | undefined
+}
+
+/** The type of `startStore`: values have the type that belongs to their encoding. */
+export interface StartStore {
+  (options: StoreOptions & { readonly valueEncoding?: 'utf8' | undefined }): Promise<EmbeddedStore>
+  (options: StoreOptions<Uint8Array> & { readonly valueEncoding: 'bytes' }): Promise<EmbeddedStore<Uint8Array>>
+  <V = unknown>(options: StoreOptions<V> & { readonly valueEncoding: 'json' }): Promise<EmbeddedStore<V>>
+  <V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>>
+}
+
+/**
+ * Starts a node of a key-value cluster in this process. Resolves when its data is open, or when it begins to wait for
+ * other nodes; `store.ready()` waits for the cluster.
+ *
+ * A second call with the same options returns the same store. It then uses the functions of that call's
+ * `valueEncoding`, which a hot reload may have changed.
+ *
+ * @param options - Only `dataDir` is required. Without `cluster` or `join`, the node is a single-node cluster.
+ * @throws UsageError for an invalid option or address, or a StrettoError if the data directory cannot be used
+ * @example
+ * const store = await startStore({ id: 'n1', dataDir: 'data' })
+ * @example
+ * // One of three instances. Each passes its own id and the same cluster.
+ * const cluster = { n1: '127.0.0.1:7001', n2: '127.0.0.1:7002', n3: '127.0.0.1:7003' }
+ * const store = await startStore({ id: 'n1', dataDir: 'data/n1', cluster, valueEncoding: 'json' })
+ * await store.ready()
+ * await store.db.put('config/theme', { name: 'dark' })
+ * await store.stop()
+ */
+export const startStore: StartStore = async <V>(options: StoreOptions<V>): Promise<EmbeddedStore<V>> => {
+  const store = await startOnce('startStore', options, wait => openStore(options, wait))
+  store.useEncoding(options.valueEncoding)
+  return store
+}
+
+/**
+ * Forwards to the custom encoding of the latest `startStore`, because an edit of its code does not show in the options.
+ */
+class LatestCodec<V> implements Codec<V> {
+  current: Codec<V>
+
+  constructor(first: Codec<V>) {
+    this.current = first
+  }
+
+  encode(value: V): Uint8Array {
+    return this.current.encode(value)
+  }
+
+  decode(bytes: Uint8Array): V {
+    return this.current.decode(bytes)
+  }
+}
+
+async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise<EmbeddedStore<V>> {
+  const known = await readEmbeddedOptions(options, ['log', 'startTimeout', 'thread', ...clientNames], wait)
+  const serverOptions = { ...known, mayStandBy: true }
+  const { valueEncoding, timeout, user, password, token } = options
+  const log = logOrDefault('startStore', options.log)
+  wait.waitsFor('loading its code')
+  const { server, links, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
+  // Before the start, which would be in vain with an invalid option.
+  const [parts, own] = clientPartsOf(links, serverOptions)
+  const endpoints = [...own, ...otherEndpoints(links, serverOptions)]
+  const login = { user, password, token }
+  const codec = isCodec(valueEncoding) ? new LatestCodec(valueEncoding) : null
+  let db: StoreClient<V>
+  try {
+    db = new StoreClient<V>(parts, endpoints, {
+      valueEncoding: codec ?? valueEncoding,
+      timeout,
+      ...login,
+      name: serverOptions.id
+    })
+  } catch (error) {
+    // It already polls its certificates, which would keep the process alive.
+    await server.stop()
+    throw error
+  }
+  await startEmbedded(server, serverOptions, wait)
+  if (mainThreadReason !== null) {
+    const text = `the node runs in the thread of the application, which can hold up the cluster: ${mainThreadReason}`
+    if (options.thread === true && options.log === undefined) reportOnStderr(`startStore: ${text}`)
+    log.warn({ event: 'finding' }, text)
+  }
+  return new EmbeddedStore(server, db, wait, codec)
+}
+
+class StoreClient<V> extends Client<V> {
+  constructor(parts: OwnClientParts, endpoints: readonly string[], options: ClientOptions<V>) {
+    super(parts, endpoints, options, new OwnNodeSession(parts, endpoints, options))
+  }
+
+  get session(): SessionClient {
+    return this.sessionClient
+  }
+}
+
+/** A node of a key-value cluster in this process. */
+export class EmbeddedStore<V = string> extends EmbeddedServer {
+  /**
+   * A client of the cluster. It reaches its own node without a network and continues with the other nodes when its own
+   * one restarts or ends.
+   */
+  readonly db: Client<V>
+  readonly #codec: LatestCodec<V> | null
+
+  /** @internal */
+  constructor(server: ControlledServer, client: StoreClient<V>, wait: WaitReport, codec: LatestCodec<V> | null) {
+    super(server, client.session, wait)
+    this.db = client
+    this.#codec = codec
+  }
+
+  /**
+   * Uses the custom encoding of a later call of `startStore`.
+   * @internal
+   */
+  useEncoding(encoding: StoreOptions<V>['valueEncoding']): void {
+    if (this.#codec !== null && typeof encoding === 'object') this.#codec.current = encoding
+  }
+}

@@ -1,0 +1,148 @@
+// One worker thread with a node, as the thread of the application controls it. `node-worker.ts` is its counterpart.
+import { getHeapStatistics } from 'node:v8'
+import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads'
+import { OwnThread } from '../../base/process/own-thread.ts'
+import { packageVersion } from '../../node/package-version.ts'
+import type { NodeLog } from '../../node/run/log.ts'
+import type { NodeStatus, Readiness } from '../../node/status.ts'
+import type { ServerOptions } from '../../options/options.ts'
+import { haltAtExit } from './halt.ts'
+import {
+  createSharedCounter,
+  type NodeNotice,
+  type NodeWorkerData,
+  type SharedCounter,
+  type StepResult,
+  type ToApplication,
+  type ToNode
+} from './messages.ts'
+import { answerFetch, hasOwnDispatcher } from './port-fetch.ts'
+import { logLevelsOf, receiveLogLine } from './port-log.ts'
+import { proxyVariables, readProcessSettings } from './process-settings.ts'
+import { fromSentError } from './sent-error.ts'
+
+/** How long `status` may block the application. A thread that runs answers within a millisecond. */
+const statusMsMax = 1_000
+
+/**
+ * The limits of the thread's heap. They decide how much garbage V8 allows, and change nothing in other threads.
+ * - With the default young generation of 48 MiB, the thread keeps about 25 MiB more after its first burst of requests.
+ * - From a limit of 2 GiB on, the old generation may grow to four times its live size. Below that, it may only double.
+ */
+function heapLimits(): ResourceLimits {
+  const processLimitMiB = Math.floor(getHeapStatistics().heap_size_limit / 1_048_576)
+  return { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: Math.min(processLimitMiB, 2_000) }
+}
+
+export interface NodeThreadParts {
+  /** Loads the built `node-worker.ts`. */
+  readonly code: string
+  readonly options: ServerOptions
+  readonly log: NodeLog
+  readonly notify: (notice: NodeNotice) => void
+}
+
+/** The application's handle to one worker thread. */
+export class NodeThread {
+  /** Resolves when the thread has ended and its files and sockets are closed, with the reason. */
+  readonly exited: Promise<Error>
+  readonly #thread: OwnThread<ToNode, ToApplication>
+  readonly #statusPort: MessagePort
+  readonly #statusAnswers = createSharedCounter()
+  #statusQuestions = 0
+  readonly #halted = createSharedCounter()
+  readonly #readinessListeners: ((readiness: Readiness) => void)[] = []
+  readonly #awaited = new Map<StepResult['step'], (result: StepResult) => void>()
+
+  /** @throws if this runtime cannot start a thread, or is not permitted to */
+  constructor({ code, options, log, notify }: NodeThreadParts) {
+    const { port1, port2: statusPort } = new MessageChannel()
+    const unreadLines = createSharedCounter()
+    const hasBucket = options.copyTo?.startsWith('s3:') === true
+    const data: NodeWorkerData = {
+      version: packageVersion,
+      options,
+      logLevels: logLevelsOf(log),
+      unreadLines,
+      statusPort,
+      statusAnswers: this.#statusAnswers,
+      halted: this.#halted,
+      settings: readProcessSettings(hasBucket),
+      borrowsFetch: hasBucket && hasOwnDispatcher()
+    }
+    this.#statusPort = port1
+    const receive = (message: ToApplication): void => {
+      if (message.kind === 'log') receiveLogLine(log, unreadLines, message)
+      else if (message.kind === 'result') this.#awaited.get(message.step)?.(message)
+      else if (message.kind === 'readiness') this.#readinessListeners.shift()!(message.readiness)
+      else if (message.kind === 'fetch') void answerFetch(message)
+      else notify(message)
+    }
+    // Node.js would warn of the experimental features that the thread uses, which the application cannot avoid.
+    const variables = { ...proxyVariables(), NODE_NO_WARNINGS: '1' }
+    const resourceLimits = heapLimits()
+    this.#thread = new OwnThread({ code, data, variables, transferList: [statusPort], resourceLimits, receive })
+    this.exited = this.#thread.exited
+  }
+
+  /** Resolves when the thread has loaded its code. Call it before any other step. */
+  loaded(): Promise<StepResult> {
+    return this.#resultOf('load')
+  }
+
+  /** If the start fails, this rejects after the thread has ended. */
+  start(): Promise<StepResult> {
+    void this.exited.then(haltAtExit(this.#halted, () => this.#thread.post({ kind: 'halt' })))
+    this.#thread.post({ kind: 'start' })
+    return this.#resultOf('start')
+  }
+
+  /** Stops the node, and ends the thread. */
+  async stop(): Promise<StepResult> {
+    this.#thread.post({ kind: 'stop' })
+    const result = await this.#resultOf('stop')
+    await this.#thread.terminate()
+    return result
+  }
+
+  /** Gives the node the other end of a link. */
+  connect(port: MessagePort, unreadBytes: SharedCounter): void {
+    this.#thread.post({ kind: 'connect', port, unreadBytes }, [port])
+  }
+
+  /**
+   * Asks the node for its status, and blocks until it answers. Null if it has not answered in time. Later calls then
+   * return null immediately, until that answer has arrived.
+   */
+  status(): NodeStatus | null {
+    const answers = Atomics.load(this.#statusAnswers, 0)
+    if (answers !== this.#statusQuestions || Atomics.load(this.#halted, 0) === 1) return null
+    this.#statusQuestions = (answers + 1) | 0
+    this.#thread.post({ kind: 'status' })
+    // The notification of the previous answer may come late, and end this wait early.
+    const deadline = performance.now() + statusMsMax
+    while (Atomics.load(this.#statusAnswers, 0) === answers) {
+      if (Atomics.wait(this.#statusAnswers, 0, answers, deadline - performance.now()) === 'timed-out') return null
+    }
+    let status: NodeStatus | null = null
+    for (let received; (received = receiveMessageOnPort(this.#statusPort)); ) status = received.message as NodeStatus
+    return status
+  }
+
+  /** Asks the node without blocking. `listener` is not called if the thread exits first. */
+  askReadiness(listener: (readiness: Readiness) => void): void {
+    this.#readinessListeners.push(listener)
+    this.#thread.post({ kind: 'readiness' })
+  }
+
+  /** Rejects if the step fails or the thread exits. */
+  async #resultOf(step: StepResult['step']): Promise<StepResult> {
+    const result = await new Promise<StepResult>((resolve, reject) => {
+      this.#awaited.set(step, resolve)
+      void this.exited.then(reject)
+    })
+    if (result.error === null) return result
+    await this.#thread.terminate()
+    throw fromSentError(result.error)
+  }
+}

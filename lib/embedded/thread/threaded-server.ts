@@ -1,0 +1,203 @@
+// The node of `startStore` in a worker thread, with the methods that the application and its client need of a node.
+//
+// A thread that fails is replaced by a new one on the same data directory and address, as a supervisor would restart a
+// crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile.
+import { EventEmitter } from 'node:events'
+import { MessageChannel } from 'node:worker_threads'
+import { StrettoError } from '../../base/errors.ts'
+import { createGuard, type Guard } from '../../base/process/guard.ts'
+import { realEnv } from '../../base/process/real-env.ts'
+import { errorText } from '../../base/usage-error.ts'
+import { faultsMax, faultWindowMs } from '../../cluster/life-cycle/phases.ts'
+import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
+import { nodeDialOptions } from '../../network/tls/dial.ts'
+import type { NodeLog } from '../../node/run/log.ts'
+import type { NodeStatus, Readiness } from '../../node/status.ts'
+import { parseAddress } from '../../options/address.ts'
+import type { ServerOptions } from '../../options/options.ts'
+import type { NodeId } from '../../raft/types.ts'
+import { createDialNet, failedLink, type OwnLinks, type OwnReads } from '../../server/clients/own-node-net.ts'
+import { createFaultLog } from '../../server/http/reply.ts'
+import { tlsDialling } from '../../server/node-tls.ts'
+import type { ServerEvents } from '../../server/server-events.ts'
+import { createSharedCounter, type NodeNotice, type StepResult } from './messages.ts'
+import { NodeThread } from './node-thread.ts'
+import { PortClientLink } from './port-link.ts'
+import { fromSentError } from './sent-error.ts'
+
+const restartReason = 'the thread of the node restarts'
+const silence: Readiness = { ready: false, reasons: ['the thread of the node does not answer'] }
+const readinessMsMax = 500
+
+/** Runs a node in a worker thread, and replaces the thread if it fails. */
+export class ThreadedServer implements OwnLinks {
+  /** `host:port` at which the node listens. */
+  address: string
+  /** See `OwnNode`. */
+  otherAddresses: readonly string[]
+  /** See `OwnNode`. */
+  endReason: string | null = null
+  readonly #code: string
+  readonly #log: NodeLog
+  readonly #env = realEnv()
+  readonly #guard: Guard
+  readonly #events = new EventEmitter()
+  /** With the certificates that are in use now. */
+  #options: ServerOptions
+  #dialOptions: ReturnType<typeof nodeDialOptions> | null = null
+  /** Null while no thread has a node that has started. */
+  #thread: NodeThread | null
+  #links: PortClientLink[] = []
+  #lastStatus: NodeStatus
+  #leader: NodeId | null = null
+  #faultTimes: readonly number[] = []
+  #restarted: Promise<void> = Promise.resolve()
+  #stopped: Promise<void> | null = null
+
+  /** Resolves when a thread has loaded the node, which has not started yet. Rejects if no thread can. */
+  static async load(code: string, options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
+    const thread = new NodeThread({ code, options, log, notify: notice => server.#receive(notice) })
+    const server: ThreadedServer = new ThreadedServer(code, options, log, thread, await thread.loaded())
+    return server
+  }
+
+  private constructor(code: string, options: ServerOptions, log: NodeLog, thread: NodeThread, loaded: StepResult) {
+    this.#code = code
+    this.#options = options
+    this.#log = log
+    this.#guard = createGuard(createFaultLog(this.#env, log))
+    this.#thread = thread
+    this.address = loaded.address
+    this.otherAddresses = loaded.otherAddresses
+    this.#lastStatus = loaded.status
+  }
+
+  /** Rejects once all that it has opened is closed again. */
+  start(): Promise<void> {
+    return this.#startIn(this.#thread!)
+  }
+
+  /** Transfers leadership, completes accepted requests, closes the node and ends its thread. */
+  stop(): Promise<void> {
+    this.#stopped ??= this.#stop()
+    return this.#stopped
+  }
+
+  status(): NodeStatus {
+    const status = this.#thread?.status() ?? null
+    if (status !== null) return (this.#lastStatus = status)
+    if (this.#thread === null) return this.#lastStatus
+    return { ...this.#lastStatus, ...silence }
+  }
+
+  askReadiness(): Promise<Readiness> {
+    const thread = this.#thread
+    if (thread === null) return Promise.resolve(this.#lastStatus)
+    return new Promise(resolve => {
+      // After the application has blocked its event loop, timers fire before the answers that have arrived.
+      const cancel = this.#env.after(readinessMsMax, () => this.#env.defer(() => resolve(silence)))
+      thread.askReadiness(readiness => {
+        cancel()
+        resolve(readiness)
+      })
+    })
+  }
+
+  on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): void {
+    this.#events.on(event, listener)
+  }
+
+  dialOwn(handler: ClientLinkHandler): ClientLink {
+    if (this.#thread === null)
+      return failedLink(this.#env, handler, { by: 'them', reason: this.#lastStatus.reasons.join('; ') })
+    const { port1, port2 } = new MessageChannel()
+    const unreadBytes = createSharedCounter()
+    const link = new PortClientLink(this.#env, this.#guard, port1, unreadBytes, handler)
+    this.#links = [...this.#links.filter(({ isClosed }) => !isClosed), link]
+    this.#thread.connect(port2, unreadBytes)
+    return link
+  }
+
+  ownConnection(): OwnReads | null {
+    return this.#links.at(-1) ?? null
+  }
+
+  dialNet(): ClientNet {
+    const current = () => (this.#dialOptions ??= nodeDialOptions(this.#options.tls!.credentials))
+    return createDialNet(this.#env, this.#guard, tlsDialling(this.#options, current))
+  }
+
+  async #startIn(thread: NodeThread): Promise<void> {
+    const { address, status } = await thread.start()
+    this.#thread = thread
+    this.address = address
+    this.#lastStatus = status
+    // If the system has chosen the port, a new thread must listen at the same one.
+    this.#options = { ...this.#options, listen: { ...this.#options.listen, port: parseAddress(address).port } }
+    void thread.exited.then(error => {
+      if (this.#stopped !== null || this.endReason !== null)
+        return this.#lose(this.endReason ?? 'the node has been stopped', 'ended')
+      this.#lose(restartReason, 'restarting')
+      this.#restarted = this.#restart(error)
+    })
+  }
+
+  async #stop(): Promise<void> {
+    await this.#restarted
+    const thread = this.#thread
+    if (thread !== null) this.#lastStatus = (await thread.stop()).status
+  }
+
+  #receive(notice: NodeNotice): void {
+    switch (notice.kind) {
+      case 'leader':
+        return this.#setLeader(notice.id)
+      case 'ended':
+        return this.#end(fromSentError(notice.error))
+      case 'dial-facts':
+        this.otherAddresses = notice.facts.otherAddresses
+        this.#options = { ...this.#options, tls: notice.facts.tls }
+        this.#dialOptions = null
+    }
+  }
+
+  #setLeader(id: NodeId | null): void {
+    if (id === this.#leader) return
+    this.#leader = id
+    this.#env.defer(() => this.#events.emit('leader', id))
+  }
+
+  #end(error: Error): void {
+    this.endReason = `this node has ended: ${errorText(error)}`
+    if (this.#thread === null) this.#lose(errorText(error), 'ended')
+    this.#env.defer(() => this.#events.emit('ended', error))
+  }
+
+  /** There is no thread any more. */
+  #lose(reason: string, phase: string): void {
+    this.#thread = null
+    for (const link of this.#links.splice(0)) link.end({ by: 'them', reason })
+    const known = { role: 'follower', leader: null, ready: false, reasons: [reason], phase } as const
+    this.#lastStatus = { ...this.#lastStatus, ...known }
+  }
+
+  /** Like a node after faults of its own, it ends if its threads fail too often. */
+  async #restart(cause: Error): Promise<void> {
+    const text = `the thread of the node has failed: ${errorText(cause)}`
+    const error = new StrettoError('STOPPED', text, { cause, fate: 'unknown' })
+    const now = this.#env.now()
+    this.#faultTimes = [...this.#faultTimes.filter(at => now - at < faultWindowMs), now]
+    this.#log.error({ event: 'fault', err: error }, error.message)
+    this.#setLeader(null)
+    if (this.#faultTimes.length >= faultsMax) return this.#end(error)
+    try {
+      const notify = (notice: NodeNotice): void => this.#receive(notice)
+      const thread = new NodeThread({ code: this.#code, options: this.#options, log: this.#log, notify })
+      await thread.loaded()
+      await this.#startIn(thread)
+    } catch (failure) {
+      this.#log.error({ event: 'fault', err: failure }, `the node cannot restart: ${errorText(failure)}`)
+      this.#end(failure as Error)
+    }
+  }
+}

@@ -1,0 +1,37 @@
+// Writes values of any size that etcd accepts. Values above 1 MiB can be stored only by a transaction.
+import { StrettoError } from '../../base/errors.ts'
+import { cmp } from '../../client/client.ts'
+import type { Key } from '../../client/encoding.ts'
+import type { PutOptions } from '../../client/options.ts'
+import { leaseOf } from '../../client/request-options.ts'
+import type { Store } from '../../client/store.ts'
+import { Op } from '../../client/txn/operations.ts'
+import { putValueBytesMax } from '../store/store-operations.ts'
+
+/** Returns false if the key exists and `ifAbsent` is set. */
+export async function putValue(
+  db: Store<Uint8Array>,
+  key: Key,
+  value: Uint8Array,
+  { ifAbsent = false, lease, ttl }: Pick<PutOptions, 'ifAbsent' | 'lease' | 'ttl'> = {}
+): Promise<boolean> {
+  if (value.length > putValueBytesMax) {
+    const put = new Op<'put', never>(
+      'put',
+      namespace => {
+        const stored = namespace.toStoredKey(key)
+        return { op: 'put', key: stored, value, ifRevision: null, previous: false, ...leaseOf({ lease, ttl }) }
+      },
+      () => ({})
+    )
+    const txn = ifAbsent ? db.txn().if(cmp(key).absent()) : db.txn()
+    return (await txn.then(put).commit()).succeeded
+  }
+  try {
+    await db.put(key, value, { ifAbsent, lease, ttl })
+    return true
+  } catch (error) {
+    if (ifAbsent && error instanceof StrettoError && error.code === 'CONDITION_FAILED') return false
+    throw error
+  }
+}

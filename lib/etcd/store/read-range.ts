@@ -1,0 +1,182 @@
+// Ranges of etcd's API, as reads of the store.
+import { StrettoError } from '../../base/errors.ts'
+import type { Client } from '../../client/client.ts'
+import { unimplemented } from '../errors.ts'
+import { headerOf, keyValueAt, keyValueOf, type NodeView, presentHeaderOf } from '../node-view.ts'
+import type { EarlierParts } from '../response-parts.ts'
+import type { Header, KeyValue, RangeRequest, rangeResponse, ValueOf } from '../wire/messages.ts'
+import { ArrangedEntries } from './arranged-entries.ts'
+import { arrange, arrangementOf, type EtcdKeyRange, isPlain, keyRangeOf } from './key-range.ts'
+
+export type RangeResponse = Partial<ValueOf<typeof rangeResponse>>
+
+/** The size of the entries in one piece, which is small enough to be encoded between two other requests. */
+const pieceBytesMax = 65_536
+
+/**
+ * Reads a range at one revision. For a long range, all but the last entries are added to `earlier`. The last ones are
+ * returned, with the header and the count.
+ * @throws EtcdError, StrettoError
+ */
+export function readEtcdRange(
+  node: NodeView,
+  request: RangeRequest,
+  timeout: number,
+  earlier: EarlierParts<RangeResponse>
+): Promise<RangeResponse> {
+  const { keys, terms } = planOf(request, timeout)
+  return 'key' in keys ? readKey(node, request, keys.key, terms) : readSeveral(node, request, timeout, earlier)
+}
+
+async function readSeveral(
+  node: NodeView,
+  request: RangeRequest,
+  timeout: number,
+  earlier: EarlierParts<RangeResponse>
+): Promise<RangeResponse> {
+  const until = node.env.now() + timeout
+  for (;;) {
+    try {
+      return await readOnce(node, request, until - node.env.now(), earlier)
+    } catch (error) {
+      // Between the entries and the count, a compaction has passed the revision of both: nothing has been returned yet.
+      const isOvertaken = error instanceof StrettoError && error.code === 'COMPACTED' && request.revision <= 0
+      if (!isOvertaken || node.env.now() >= until) throw error
+    }
+  }
+}
+
+async function readOnce(
+  node: NodeView,
+  request: RangeRequest,
+  timeout: number,
+  earlier: EarlierParts<RangeResponse>
+): Promise<RangeResponse> {
+  const plan = planOf(request, timeout)
+  const [pieces, held] = [new Pieces(earlier), new ArrangedEntries(node.env, request, earlier)]
+  const { keys, terms, order } = plan
+  const { revision, length } = await readEntries(node.db(), plan, kv => {
+    return plan.isArranged ? pieces.add(kv) : held.add(kv)
+  })
+  const count = order.limit === length ? await countAt(node.db(), keys, revision, terms.timeout) : length
+  const header = headerOfRead(node, request, revision)
+  if (request.countOnly) return { header, count }
+  if (plan.isArranged) return { header, kvs: pieces.last, more: false, count }
+  const { kvs, more } = await held.end()
+  for (const kv of kvs) {
+    const added = pieces.add(kv)
+    if (added === null) continue
+    await added
+    // Other requests have their turn.
+    await new Promise<void>(resolve => node.env.defer(resolve))
+  }
+  return { header, kvs: pieces.last, more: more || count > length, count }
+}
+
+async function readKey(
+  node: NodeView,
+  request: RangeRequest,
+  key: Uint8Array,
+  terms: ReadPlan['terms']
+): Promise<RangeResponse> {
+  const { entry, revision } = await node.db().read(key, terms)
+  const header = headerOfRead(node, request, revision)
+  if (entry === null) return { header }
+  if (request.countOnly) return { header, count: 1 }
+  const kvs = [keyValueAt(key, entry)]
+  return { header, kvs: isPlain(request) ? kvs : arrange(kvs, request).kvs, count: 1 }
+}
+
+/** Reads like `readRange`, but as a stream, for ranges that need not be read as a whole. */
+export async function streamRange(
+  node: NodeView,
+  request: RangeRequest,
+  timeout: number,
+  send: (piece: RangeResponse) => Promise<void>
+): Promise<void> {
+  if (arrangementOf(request).needsAll) throw unimplemented('streams of sorted or filtered ranges')
+  await send(await readEtcdRange(node, request, timeout, { add: send, hold: () => {} }))
+}
+
+/** Bytes of an entry as protobuf, at most. */
+function sizeOf({ key, value }: KeyValue): number {
+  return 64 + key.length + value.length
+}
+
+/** Gathers entries into pieces. */
+class Pieces {
+  /** The entries after the last full piece. */
+  last: KeyValue[] = []
+  readonly #earlier: EarlierParts<RangeResponse>
+  #bytes = 0
+
+  constructor(earlier: EarlierParts<RangeResponse>) {
+    this.#earlier = earlier
+  }
+
+  /** Null unless a piece is full. */
+  add(kv: KeyValue): Promise<void> | null {
+    const bytes = sizeOf(kv)
+    const { last } = this
+    const isFull = this.#bytes > 0 && this.#bytes + bytes > pieceBytesMax
+    if (isFull) {
+      this.last = []
+      this.#bytes = 0
+    }
+    this.last.push(kv)
+    this.#bytes += bytes
+    return isFull ? Promise.resolve(this.#earlier.add({ kvs: last })) : null
+  }
+}
+
+/** How the store reads a range. @throws EtcdError */
+function planOf(request: RangeRequest, timeout: number) {
+  const keys = keyRangeOf(request.key, request.rangeEnd)
+  const { reverse, needsAll } = arrangementOf(request)
+  const { revision: asked, serializable, countOnly, keysOnly } = request
+  // As in etcd, even a serializable read sees everything that this member has shown to a client before.
+  const consistency = serializable ? 'session' : 'linearizable'
+  // To count, only the revision is needed.
+  const limit = !('from' in keys) ? 0 : countOnly ? 1 : needsAll ? 0 : Math.max(0, request.limit)
+  return {
+    keys,
+    terms: { timeout, consistency, ...(asked > 0 && { atRevision: asked }) },
+    order: { reverse, keysOnly: keysOnly && !needsAll, ...(limit > 0 && { limit }) },
+    /** The store returns exactly the entries of the response, in their order, and their number is the count. */
+    isArranged: 'from' in keys && !needsAll && limit === 0
+  } as const
+}
+
+type ReadPlan = ReturnType<typeof planOf>
+
+/** The header has the current revision, also where the request reads an older one. */
+function headerOfRead(node: NodeView, { revision: asked }: RangeRequest, revision: number): Header {
+  return asked > 0 ? presentHeaderOf(node, revision) : headerOf(node, revision)
+}
+
+/** Returns the revision, and the number of entries. */
+async function readEntries(
+  db: Client<Uint8Array>,
+  { keys, terms, order }: ReadPlan,
+  take: (kv: KeyValue) => Promise<void> | null
+): Promise<{ readonly revision: number; readonly length: number }> {
+  if ('from' in keys) {
+    const entries = db.range({ ...keys, ...terms, ...order })
+    let length = 0
+    for await (const entry of entries) {
+      length++
+      const taken = take(keyValueOf(entry))
+      if (taken !== null) await taken
+    }
+    return { revision: entries.revision ?? 0, length }
+  }
+  // An empty range still has a revision.
+  const { revision } = await db.read(new Uint8Array(1), terms)
+  return { revision, length: 0 }
+}
+
+/** Any node that has reached the revision counts the same keys. */
+function countAt(db: Client<Uint8Array>, keys: EtcdKeyRange, revision: number, timeout: number): Promise<number> {
+  if (revision === 0 || !('from' in keys)) return Promise.resolve(0)
+  return db.count({ ...keys, atRevision: revision, minRevision: revision, consistency: 'session', timeout })
+}

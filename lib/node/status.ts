@@ -1,0 +1,167 @@
+// The status of a node, as JSON at /status, in `stretto status` and in the console.
+
+import { formatDuration } from '../base/duration-text.ts'
+import type { NodeId, Term } from '../raft/types.ts'
+import type { SpaceLevel } from './health/disk-space.ts'
+import type { NodeHealth } from './health/stall-detector.ts'
+
+export type StatusRole = 'leader' | 'follower' | 'candidate' | 'learner'
+
+/** Field names are stable: programs read them. More may be added. */
+export interface NodeStatus {
+  /** Empty until the cluster is created; `incarnation` is empty until the node has one. */
+  readonly clusterId: string
+  readonly id: NodeId
+  readonly incarnation: string
+  readonly role: StatusRole
+  readonly leader: NodeId | null
+  readonly term: Term
+  readonly firstIndex: number
+  readonly lastIndex: number
+  readonly durableIndex: number
+  readonly commitIndex: number
+  readonly appliedIndex: number
+  readonly revision: number
+  readonly compactedRevision: number
+  /** False if the log is corrupt and is missing acknowledged records. */
+  readonly trusted: boolean
+  /** True if the node can serve linearizable reads; otherwise `reasons` says why not. */
+  readonly ready: boolean
+  readonly reasons: readonly string[]
+  readonly members: readonly StatusMember[]
+  /** Voters without a link to this node, and for how long, as far as it has run. */
+  readonly silentVoters: readonly SilentVoter[]
+  /** The two sets of voters while they are being changed, each of which needs a majority; null otherwise. */
+  readonly jointVoters: readonly (readonly NodeId[])[] | null
+  /** The number of voters that the cluster is to have; 0 before it is created. Absent for earlier releases. */
+  readonly wantedVoters?: number
+  /**
+   * The zones without which the voters that this node reaches would be no majority: empty if the cluster survives the
+   * loss of any zone, null if no voter has a zone. Absent for earlier releases.
+   */
+  readonly criticalZones?: readonly string[] | null
+  /** The --zone of this node; null for none. Absent for earlier releases. */
+  readonly zone?: string | null
+  /** The node was started with --ephemeral. Absent for earlier releases. */
+  readonly ephemeral?: boolean
+  /** Other clusters that answer at the addresses of --cluster or --join. There must be none. */
+  readonly otherClusters: readonly OtherCluster[]
+  /** The phase of the node's life cycle, such as `discovering`, `joining` or `serving`. More phases may be added. */
+  readonly phase: string
+  /** Health as the node measures it. */
+  readonly health: NodeHealth
+  /** Leader priority; the highest is preferred. */
+  readonly priority: number
+  /** Free disk space: `low` is a warning, and writes that need space are refused from `scarce` on. */
+  readonly space: SpaceLevel
+  readonly freeBytes: number
+  readonly logBytes: number
+  readonly stateBytes: number
+  readonly rssBytes: number
+  readonly uptimeMs: number
+  /** The active version of the state machine. It rises when every voter supports a higher one. */
+  readonly machineVersion: number
+  /** The highest version of the state machine that the program of this node supports. */
+  readonly machineVersionMax?: number
+  /**
+   * Voters whose states were found to differ and have not agreed since; if a majority agrees, those
+   * that differ from it.
+   */
+  readonly differing: readonly NodeId[]
+  /** The node has executed commands since its start, and the comparison that can confirm its state is still to come. */
+  readonly comparisonPending?: boolean
+  /** Version of the program. */
+  readonly version: string
+  /** The node was started with --insecure. */
+  readonly insecure: boolean
+  /** When the TLS certificate of this node expires, in milliseconds since 1970; null without TLS. */
+  readonly certificateExpiresAt: number | null
+  /** The continuous backup; null without `--copy-to`. */
+  readonly backup: BackupStatus | null
+}
+
+export interface BackupStatus {
+  /** A restore has every write that was acknowledged before this time, in milliseconds since 1970; null for none. */
+  readonly restorableUpTo: number | null
+  /** The last record of that restore; 0 for none. */
+  readonly restorableIndex: number
+  /** This node leads, and the backup belongs to another cluster. */
+  readonly refused: boolean
+  /** Why this node cannot write or read the backup; null if it can. */
+  readonly problem: string | null
+}
+
+/** `restorable up to 2026-12-23T10:15:02.000Z`, and the problem if there is one. */
+export function backupText({ restorableUpTo, problem }: BackupStatus): string {
+  const reach =
+    restorableUpTo === null ? 'nothing restorable' : `restorable up to ${new Date(restorableUpTo).toISOString()}`
+  return problem === null ? reach : `${reach}; ${problem}`
+}
+
+export interface StatusMember {
+  readonly id: NodeId
+  readonly address: string
+  readonly role: 'voter' | 'learner'
+  readonly incarnation: string
+  /** Absent if the member has none, or has not connected to this node. */
+  readonly zone?: string
+}
+
+export interface OtherCluster {
+  readonly clusterId: string
+  readonly address: string
+}
+
+export interface SilentVoter {
+  readonly id: NodeId
+  /** Null if it is not known. */
+  readonly silentMs: number | null
+}
+
+/**
+ * How many failures the cluster survives: `4 voters, 3 alive, survives no failure: n1 gone for 2h 0m`. While states
+ * differ, it names those voters instead. It adds that voters are missing, and whether the loss of a zone is survived.
+ */
+export function redundancyText(
+  members: readonly { readonly role: string }[],
+  silentVoters: readonly SilentVoter[],
+  status: Partial<Pick<NodeStatus, 'differing' | 'jointVoters' | 'wantedVoters' | 'criticalZones'>> = {}
+): string {
+  const { differing = [], jointVoters = null, wantedVoters = 0, criticalZones = null } = status
+  const voters = members.filter(({ role }) => role === 'voter').length
+  const alive = voters - silentVoters.length
+  const margin = (count: number, silent: number): number => count - silent - Math.floor(count / 2) - 1
+  const silentIn = (ids: readonly NodeId[]): number => silentVoters.filter(({ id }) => ids.includes(id)).length
+  const survived =
+    jointVoters === null
+      ? margin(voters, silentVoters.length)
+      : Math.min(...jointVoters.map(ids => margin(ids.length, silentIn(ids))))
+  const failures =
+    survived < 0 ? 'has no majority' : `survives ${survived || 'no'} ${survived > 1 ? 'failures' : 'failure'}`
+  const gone = silentVoters.map(({ id, silentMs }) =>
+    silentMs === null ? `${id} gone` : `${id} gone for ${formatDuration(silentMs)}`
+  )
+  const whom = gone.length === 0 ? '' : `: ${gone.join(', ')}`
+  return [
+    `${voters} ${voters === 1 ? 'voter' : 'voters'}, ${alive} alive, ${differing.length > 0 ? differenceText(differing) : failures}${whom}`,
+    ...(voters < wantedVoters ? [`fewer voters than the ${wantedVoters} wanted`] : []),
+    ...(criticalZones === null || survived < 0 ? [] : [zonesText(criticalZones)])
+  ].join('; ')
+}
+
+function zonesText(critical: readonly string[]): string {
+  if (critical.length === 0) return 'survives the loss of any zone'
+  return `would not survive the loss of zone ${critical.join(' or ')}`
+}
+
+/** `the state of n1 differs`, or `the states of n1, n2 differ`. */
+export function differenceText(differing: readonly NodeId[]): string {
+  const names = differing.join(', ')
+  return differing.length === 1 ? `the state of ${names} differs` : `the states of ${names} differ`
+}
+
+export interface Readiness {
+  readonly ready: boolean
+  /** Empty if ready. */
+  readonly reasons: readonly string[]
+}

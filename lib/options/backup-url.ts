@@ -1,0 +1,100 @@
+// Reads the URL of a continuous backup and the AWS variables. A typo in them would name a different, empty location, so
+// they are checked like paths. No error quotes a value that may contain a secret.
+import { setMaxListeners } from 'node:events'
+import { fileURLToPath } from 'node:url'
+import { FolderStore } from '../backup/stores/directory-store.ts'
+import type { ObjectStore } from '../backup/stores/object-store.ts'
+import { connectS3, platformCredentials, type S3Endpoint } from '../backup/stores/s3-endpoint.ts'
+import { S3Store } from '../backup/stores/s3-store.ts'
+import { realEnv } from '../base/process/real-env.ts'
+import { UsageError } from '../base/usage-error.ts'
+import { checkWord } from './pasted-value.ts'
+import { checkPathText, readPath } from './paths.ts'
+
+type Variables = Readonly<Record<string, string | undefined>>
+
+const source = 'the URL of the backup'
+const forms = 'write s3://BUCKET/PREFIX, or a directory as file:///mnt/backup'
+const bucketPattern = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/
+
+const prefixFaults: readonly (readonly [pattern: RegExp, fault: string])[] = [
+  [/:\/\//, 'names several places: write only one'],
+  [/\?\w+=/, 'has parameters: set AWS_REGION and AWS_ENDPOINT_URL instead'],
+  [/(?:^|\/)\.{0,2}\/|(?:^|\/)\.{1,2}$/, "has two slashes in a row, '.' or '..' in its prefix: remove them"]
+]
+
+/** Whether an argument is meant as the URL of a continuous backup, and not as the name of a file. */
+export function isStoreUrl(text: string): boolean {
+  return /^(?:s3:|file:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)
+}
+
+/**
+ * Sends no request. `signal` aborts all later requests of the store.
+ * @throws UsageError
+ */
+export function openObjectStore(
+  url: string,
+  variables: Variables,
+  signal: AbortSignal = new AbortController().signal
+): ObjectStore {
+  checkWord(source, url)
+  if (/^file:\/\/\/./.test(url)) return new FolderStore(url, readFolder(url))
+  const [, bucket, path = ''] = bucketPattern.exec(url) ?? []
+  if (bucket === undefined) {
+    if (!/[@?]/.test(url)) throw new UsageError(`'${url}' is not a valid backup location: ${forms}`)
+    throw new UsageError(`${source} has credentials or parameters, which belong in the AWS variables: ${forms}`)
+  }
+  const prefix = path.replace(/\/+$/, '')
+  const fault = prefixFaults.find(([pattern]) => pattern.test(prefix))?.[1]
+  if (fault !== undefined) throw new UsageError(`${source} ${fault}`)
+  checkPathText(source, prefix)
+  const endpoint = readEndpoint(url, bucket, variables)
+  const send = connectS3(endpoint, () => new Date().toISOString())
+  const service = endpoint.service === null ? undefined : new URL(endpoint.service).host
+  // Each request in progress listens to it.
+  setMaxListeners(0, signal)
+  return new S3Store({ url, service, prefix: prefix === '' ? '' : `${prefix}/`, send, env: realEnv(), signal })
+}
+
+function readFolder(url: string): string {
+  let path: string
+  try {
+    // `?` and `#` would end the path, and so hide a comment or a parameter after it.
+    path = fileURLToPath(url.replaceAll(/[?#]/g, encodeURIComponent))
+  } catch {
+    throw new UsageError(`'${url}' is not a valid backup location: ${forms}`)
+  }
+  return readPath(source, path)
+}
+
+function readEndpoint(url: string, bucket: string, variables: Variables): S3Endpoint {
+  /** The first of these variables that is set. */
+  const read = (names: readonly string[], isValid: (value: string) => boolean, expected: string): string | null => {
+    const name = names.find(each => variables[each])
+    if (name === undefined) return null
+    const value = checkWord(name, variables[name]!)
+    if (!isValid(value)) throw new UsageError(`${name} must be ${expected}`)
+    return value
+  }
+  const isAscii = (value: string): boolean => /^[ -~]+$/.test(value) && !/\s#|\$\{|\{\{/.test(value)
+  const readKey = (name: string) => read([name], isAscii, 'ASCII text without a comment or a placeholder')
+  const accessKeyId = readKey('AWS_ACCESS_KEY_ID')
+  const secretAccessKey = readKey('AWS_SECRET_ACCESS_KEY')
+  const sessionToken = readKey('AWS_SESSION_TOKEN')
+  if ((accessKeyId === null) !== (secretAccessKey === null))
+    throw new UsageError(`${url} needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and only one is set`)
+  const isRegion = (value: string): boolean => /^[\w-]+$/.test(value) && !/^(?:undefined|null)$/.test(value)
+  const region = read(['AWS_REGION', 'AWS_DEFAULT_REGION'], isRegion, 'a region, such as eu-west-1') ?? 'us-east-1'
+  const service = read(
+    ['AWS_ENDPOINT_URL_S3', 'AWS_ENDPOINT_URL'],
+    value => /^https?:\/\/[^\s@?#${}]+$/i.test(value) && URL.canParse(value),
+    'a URL without credentials or parameters, such as https://s3.example.org'
+  )
+  const isStyle = (value: string): boolean => ['virtual', 'path', 'auto'].includes(value)
+  const style = read(['AWS_S3_ADDRESSING_STYLE'], isStyle, 'virtual, path or auto')
+  const credentials =
+    accessKeyId === null || secretAccessKey === null
+      ? platformCredentials(url)
+      : () => Promise.resolve({ accessKeyId, secretAccessKey, ...(sessionToken !== null && { sessionToken }) })
+  return { bucket, region, service, addressStyle: style === 'virtual' || style === 'path' ? style : null, credentials }
+}

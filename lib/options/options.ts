@@ -1,0 +1,349 @@
+// The options of a node. Flags override environment variables, which override the config file; each value is validated.
+
+import { resolve } from 'node:path'
+import { domainToASCII } from 'node:url'
+import { parseDuration } from '../base/duration-text.ts'
+import { optionNamed, type TextPart } from '../base/option-text.ts'
+import { parseSize } from '../base/size-text.ts'
+import { usageError } from '../base/usage-error.ts'
+import type { DnsCluster } from '../cluster/dns/dns-members.ts'
+import { nodeLimits } from '../node/limits.ts'
+import type { NodeLog } from '../node/run/log.ts'
+import type { NodeId } from '../raft/types.ts'
+import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
+import { openObjectStore } from './backup-url.ts'
+import { parseCluster, readAdvertise, readId, readJoin, refuseExposure } from './cluster-options.ts'
+import { readConfig } from './config-file.ts'
+import { type DnsClusterSources, findSelf, takeDnsCluster, withSelf } from './dns-cluster.ts'
+import { environmentNameOf } from './environment.ts'
+import { serverOptionTexts } from './option-texts.ts'
+import { listOf, parseOption } from './option-value.ts'
+import { findOwnId } from './own-id.ts'
+import { readPath } from './paths.ts'
+import { readPeerSecrets } from './peer-secret.ts'
+import { readSwitch } from './switches.ts'
+import { readTls, type ServerTls } from './tls-options.ts'
+import { readPriority, readZone } from './voter-options.ts'
+import { WaitingPort } from './waiting-port.ts'
+
+/** Validated options of a node. */
+export interface ServerOptions {
+  readonly id: NodeId
+  readonly listen: Address
+  /** `host:port` at which the other nodes and the clients reach this one. */
+  readonly advertise: string
+  /** Absolute. */
+  readonly dataDir: string
+  /** Node id -> `host:port`, this node included. */
+  readonly cluster: ReadonlyMap<NodeId, string>
+  /** The name by which DNS has the members of the cluster; null: `cluster` or `join` has them. */
+  readonly dnsCluster: DnsCluster | null
+  /** `host:port` of nodes of the cluster that an empty node asks to join; empty for none. */
+  readonly join: readonly string[]
+  /** A new cluster is created only after `stretto init`. */
+  readonly waitForInit: boolean
+  /** The node stays a learner: it does not ask for promotion to voter. */
+  readonly learner: boolean
+  /** The disk ends with the process, so the node gives up its vote whenever it stops in order. */
+  readonly ephemeral: boolean
+  /** The failure domain of this node; null for none. */
+  readonly zone: string | null
+  /** Set by `startStore`, whose application can use a full cluster as a client. */
+  readonly mayStandBy?: boolean
+  readonly peerSecret: Uint8Array | null
+  /** Accepted as well, while the secret is changed on one node after the other; empty: nodes without a secret. */
+  readonly oldPeerSecret: Uint8Array | null
+  /** Null: this node does not serve TLS. With `insecure`, it serves plaintext besides TLS. */
+  readonly tls: ServerTls | null
+  readonly insecure: boolean
+  /** Bounds the memtable and the cache of the state machine. */
+  readonly memoryBytes: number
+  /** Size of the log on disk that starts its compaction. */
+  readonly logBytesMax: number
+  /** Where the cluster keeps a copy of itself, as a URL; null for nowhere. */
+  readonly copyTo: string | null
+  /** Any time since then can be restored from the copy. */
+  readonly keepMs: number
+  /** A new cluster begins with what the copy has. */
+  readonly restoreFromCopy: boolean
+  /** Below three voters, a write is applied only when it is in the continuous backup. */
+  readonly waitForCopy: boolean
+  /** Null: history goes back as far as the log. */
+  readonly history: HistoryRetention | null
+  /** Size of the ballast file, which is deleted when the disk is full; 0 disables it, null derives it from the disk. */
+  readonly ballastBytes: number | null
+  /** Leader priority: leadership moves to a voter with the highest one. */
+  readonly priority: number
+  /** A leader removes a learner that has been unreachable for this long. */
+  readonly forgetAfterMs: number
+  /** Leaders answer reads with the consistency `lease` without a message round, if the voters have this option too. */
+  readonly leaseReads: boolean
+  /** Accepted Host headers besides loopback and the advertised host, in lower case. */
+  readonly hosts: readonly string[]
+  /** Accepted Origin headers. */
+  readonly origins: readonly string[]
+  /** Requests that take at least this long are logged; 0 disables the slow log. */
+  readonly slowMs: number
+  /** Changes of data are audited, too. */
+  readonly auditWrites: boolean
+  /** Metrics need no login. */
+  readonly openMetrics: boolean
+  /** Serves etcd's v3 API on the port of the node. */
+  readonly etcdApi: boolean
+  readonly logLevel: LogLevel
+  /** Absolute; null: standard output. */
+  readonly logFile: string | null
+}
+
+export const logLevels = ['debug', 'info', 'warn', 'error', 'silent'] as const
+export type LogLevel = (typeof logLevels)[number]
+
+/** Older history, and history followed by more bytes of log, is compacted; null disables a bound. */
+export interface HistoryRetention {
+  readonly ageMs: number | null
+  readonly bytes: number | null
+}
+
+const memoryBytesDefault = 268_435_456
+const memoryBytesMin = 16_777_216
+/** The other parts of a node take up to this much: measured in a container of 256 MiB whose 400 MB of data are read. */
+const otherPartsBytes = 251_658_240
+const logBytesMin = 1_048_576
+/** A node that restarts, or gets a new state, is silent for some time. */
+const forgetAfterMsMin = 60_000
+const slowMsDefault = 500
+const keepMsDefault = 604_800_000
+
+export interface OptionSources extends DnsClusterSources {
+  /** Options given on the command line, by name. */
+  readonly flags: Readonly<Record<string, string | boolean | undefined>>
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** A running node reads its options again. */
+  readonly isReload?: boolean
+  /**
+   * Called once if the node has to wait for DNS. All options are valid then, but the id and the
+   * address are placeholders.
+   */
+  readonly waitingLog?: (options: ServerOptions) => NodeLog | Promise<NodeLog>
+}
+
+/** @throws UsageError for the first invalid option */
+export async function readServerOptions(sources: OptionSources): Promise<ServerOptions> {
+  const values = await gatherValues(sources)
+  const dnsCluster = takeDnsCluster(values)
+  if (dnsCluster === null) return optionsOf(values, null, sources)
+  const { waitingLog } = sources
+  let port: WaitingPort | undefined
+  const waits = async (reason: string): Promise<void> => {
+    if (port === undefined && waitingLog !== undefined) {
+      const placeholder = { id: values.get('id') ?? 'unknown', address: `127.0.0.1:${dnsCluster.port}` }
+      const options = await optionsOf(withSelf(values, placeholder), dnsCluster, sources, values.has('id'))
+      port = new WaitingPort(options, values.has('listen'), await waitingLog(options))
+    }
+    port?.report(reason)
+  }
+  const self = await findSelf(dnsCluster, values, sources, waits).finally(() => port?.close())
+  return optionsOf(withSelf(values, self), dnsCluster, sources)
+}
+
+async function optionsOf(
+  values: Map<string, string>,
+  dnsCluster: DnsCluster | null,
+  sources: OptionSources,
+  isIdKnown = true
+): Promise<ServerOptions> {
+  const cluster = parseCluster(values.get('cluster'))
+  const found = values.has('id') ? undefined : await findOwnId(values, cluster, sources.directory)
+  if (found !== undefined) values.set('id', found)
+  const id = readId(values, cluster)
+  const listen = parseOption('listen', values.get('listen') ?? cluster?.get(id) ?? '127.0.0.1:7001', parseAddress)
+  const advertise = readAdvertise(values.get('advertise'), cluster?.get(id), listen)
+  const join = readJoin(values.get('join'), advertise)
+  const learner = isOn('learner', values)
+  if (learner && join.length === 0 && dnsCluster === null && cluster?.has(id) !== false)
+    throw usageError`--learner requires --join, or --cluster with a name in DNS`
+  const nodes = cluster ?? new Map(join.length === 0 ? [[id, advertise]] : [])
+  const secrets = readPeerSecrets(values, sources.directory)
+  const tls = await readTls(values, sources.directory, isIdKnown ? id : null)
+  const insecure = isOn('insecure', values)
+  if (!insecure && tls === null) refuseExposure([formatAddress(listen), advertise, ...nodes.values(), ...join])
+  const logFile = values.get('log-file')
+  const logLevel = values.get('log-level') ?? 'info'
+  if (!isLogLevel(logLevel)) throw usageError`invalid --log-level '${logLevel}': use one of ${logLevels.join(', ')}`
+  return {
+    id,
+    listen,
+    advertise,
+    dataDir: resolve(sources.directory, values.get('data-dir') ?? `stretto-data/${id}`),
+    cluster: nodes,
+    dnsCluster,
+    join,
+    waitForInit: isOn('wait-for-init', values),
+    learner,
+    ephemeral: isOn('ephemeral', values),
+    zone: readZone(values.get('zone')),
+    ...secrets,
+    tls,
+    insecure,
+    memoryBytes: readMemory(values.get('memory')),
+    logBytesMax: readLogMax(values.get('log-max')),
+    ...readCopy(values),
+    history: readHistory(values.get('history')),
+    ballastBytes: readBallast(values.get('ballast')),
+    priority: readPriority(values.get('priority')),
+    forgetAfterMs: readForgetAfter(values.get('forget-after')),
+    leaseReads: isOn('lease-reads', values),
+    hosts: listOf(values.get('allow-host')).map(readHostName),
+    origins: listOf(values.get('allow-origin')).map(readOrigin),
+    slowMs: readSlow(values.get('slow')),
+    auditWrites: readAudit(values.get('audit')),
+    openMetrics: isOn('open-metrics', values),
+    etcdApi: isOn('etcd-api', values),
+    logLevel,
+    logFile: logFile === undefined ? null : resolve(sources.directory, logFile)
+  }
+}
+
+/** Without any other option, nothing says which cluster a node belongs to. */
+const ownOptions: ReadonlySet<string> = new Set(['config', 'id', 'data-dir', 'log-level', 'log-file'])
+
+const paths: ReadonlySet<string> = new Set(
+  serverOptionTexts.filter(({ placeholder }) => placeholder === 'DIR' || placeholder === 'FILE').map(({ name }) => name)
+)
+
+async function gatherValues({ flags, env, directory, isReload = false }: OptionSources): Promise<Map<string, string>> {
+  const values = new Map<string, string>()
+  const check = (source: TextPart, name: string, value: string): string =>
+    paths.has(name) ? readPath(source, value, directory) : value
+  const given = (name: string) => {
+    const flag = flags[name]
+    if (flag !== undefined) return check(optionNamed(name), name, String(flag))
+    const variable = environmentNameOf(name)
+    const value = env[variable]
+    return value === undefined || value === '' ? undefined : check(variable, name, value)
+  }
+  const file = given('config')
+  const config = file === undefined ? undefined : await readConfig(resolve(directory, file))
+  for (const [name, value] of config ?? []) values.set(name, check(`'${name}' in the config file ${file}`, name, value))
+  for (const { name } of serverOptionTexts) {
+    const value = given(name)
+    if (value !== undefined) values.set(name, value)
+    // An empty path would be the current directory.
+    if (paths.has(name) && values.get(name) === '')
+      throw usageError`${optionNamed(name)} is empty: write a path, or omit the option`
+  }
+  // An empty file is more likely a lost one than the wish for a new cluster of one node, or for the defaults.
+  if (config === null && (isReload || [...values.keys()].every(name => ownOptions.has(name)))) {
+    throw usageError`the config file ${file!} is empty: write options, such as 'id: n1', or omit --config`
+  }
+  return values
+}
+
+/** @param limit - Of the container or service; 0 or a huge number for none. */
+export function defaultMemory(limit: number): number {
+  if (limit === 0) return memoryBytesDefault
+  return Math.min(memoryBytesDefault, Math.max(memoryBytesMin, limit - otherPartsBytes))
+}
+
+/** One part of a node takes at most a quarter of `--memory`. */
+export function memoryShare({ memoryBytes }: Pick<ServerOptions, 'memoryBytes'>, bytesMax: number): number {
+  return Math.min(bytesMax, Math.floor(memoryBytes / 4))
+}
+
+function readMemory(text: string | undefined): number {
+  if (text === undefined) return defaultMemory(process.constrainedMemory())
+  const bytes = parseOption('memory', text, parseSize)
+  if (bytes < memoryBytesMin) throw usageError`--memory '${text}' is too small: use at least 16MiB`
+  return bytes
+}
+
+function readLogMax(text: string | undefined): number {
+  if (text === undefined) return nodeLimits.logBytesMax
+  const bytes = parseOption('log-max', text, parseSize)
+  if (bytes < logBytesMin) throw usageError`--log-max '${text}' is too small: use at least 1MiB`
+  return bytes
+}
+
+function readCopy(
+  values: ReadonlyMap<string, string>
+): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy' | 'waitForCopy'> {
+  const copyTo = values.get('copy-to') ?? null
+  const restoreFromCopy = isOn('restore-from-copy', values)
+  if (copyTo !== null) openObjectStore(copyTo, process.env)
+  else if (restoreFromCopy || values.has('keep'))
+    throw usageError`${optionNamed(restoreFromCopy ? 'restore-from-copy' : 'keep')} requires --copy-to`
+  const keep = values.get('keep')
+  const keepMs =
+    keep === undefined ? keepMsDefault : parseOption('keep', keep, text => parseDuration(text, Number.MAX_SAFE_INTEGER))
+  // Where disks do not stay, the backup is all that a new cluster can begin with.
+  const isImplied = copyTo !== null && isOn('ephemeral', values) && !values.has('restore-from-copy')
+  const waitForCopy = isOn('wait-for-copy', values)
+  if (waitForCopy && (copyTo === null || !isOn('ephemeral', values)))
+    throw usageError`--wait-for-copy requires --ephemeral and --copy-to`
+  return { copyTo, keepMs, restoreFromCopy: restoreFromCopy || isImplied, waitForCopy }
+}
+
+function readHistory(text: string | undefined): HistoryRetention | null {
+  if (text === undefined) return null
+  const parts = listOf(text)
+  const ages = parts.filter(part => /(?:\d\s?|^)(?:ms|s|m|h|d)$/.test(part))
+  const sizes = parts.filter(part => !ages.includes(part))
+  if (parts.length === 0 || ages.length > 1 || sizes.length > 1) {
+    throw usageError`invalid --history '${text}': use an age, a size or both, such as 1h, 1GiB or 1h,1GiB`
+  }
+  const ageMs = ages[0] === undefined ? null : parseDuration(ages[0])
+  return { ageMs, bytes: sizes[0] === undefined ? null : parseOption('history', sizes[0], parseSize) }
+}
+
+function readBallast(text: string | undefined): number | null {
+  if (text === undefined) return null
+  return text.trim() === '0' ? 0 : parseOption('ballast', text, parseSize)
+}
+
+function readForgetAfter(text: string | undefined): number {
+  if (text === undefined) return nodeLimits.memberGoneMs
+  const ms = parseOption('forget-after', text, after => parseDuration(after, Number.MAX_SAFE_INTEGER))
+  if (ms < forgetAfterMsMin) throw usageError`--forget-after '${text}' is too short: use at least 1m`
+  return ms
+}
+
+function readSlow(text: string | undefined): number {
+  if (text === undefined) return slowMsDefault
+  return text.trim() === '0' ? 0 : parseOption('slow', text, slow => parseDuration(slow))
+}
+
+function readAudit(text = 'admin'): boolean {
+  if (text === 'admin' || text === 'writes') return text === 'writes'
+  throw usageError`invalid --audit '${text}': use admin or writes`
+}
+
+/** A switch that is not given is off. */
+function isOn(name: string, values: ReadonlyMap<string, string>): boolean {
+  const text = values.get(name)
+  return text !== undefined && readSwitch(optionNamed(name), text)
+}
+
+export function readHostName(text: string): string {
+  refuseCredentials(text)
+  // Browsers and clients send the ASCII form of a name.
+  const name = /^[\p{L}\p{M}\p{N}.-]+$/u.test(text) ? domainToASCII(text) || text : text
+  try {
+    return parseAddress(`${name}:0`).host.toLowerCase()
+  } catch {
+    throw usageError`invalid host name '${text}' in --allow-host: write a name without a port, such as db.example.org`
+  }
+}
+
+function readOrigin(text: string): string {
+  refuseCredentials(text)
+  if (text.includes('*')) throw usageError`invalid origin '${text}' in --allow-origin: name each origin, without '*'`
+  const origin = URL.canParse(text) ? new URL(text).origin : 'null'
+  if (origin === text && origin !== 'null') return origin
+  // Browsers leave out the port that belongs to the scheme, and write the host in lower case.
+  const accepted = origin === 'null' ? 'scheme://host:port without a path' : origin
+  throw usageError`invalid origin '${text}' in --allow-origin: write ${accepted}`
+}
+
+function isLogLevel(text: string): text is LogLevel {
+  return (logLevels as readonly string[]).includes(text)
+}

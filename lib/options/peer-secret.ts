@@ -1,0 +1,112 @@
+// The shared secret with which the nodes of a cluster authenticate each other: a file that only its owner can read.
+import { randomBytes } from 'node:crypto'
+import { mkdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { textOf } from '../base/text.ts'
+import { errorText, systemErrorCode, UsageError, usageError } from '../base/usage-error.ts'
+
+const secretBytesMin = 16
+const secretBytesMax = 4_096
+/** `TMPFS_MAGIC` of Linux. */
+const tmpfsType = 0x0102_1994
+
+/**
+ * The content of the file without surrounding white space and marks of its encoding.
+ * @throws UsageError if the file cannot be read, has an invalid size, or is readable by all users
+ */
+export function readPeerSecret(file: string): Uint8Array {
+  return trimmed(withoutEncoding(readSmallFile(file)), file)
+}
+
+/**
+ * The content that earlier versions have read where it differs: with the marks of its encoding.
+ * Null where it is the same.
+ * @throws UsageError
+ */
+function readMarkedSecret(file: string): Uint8Array | null {
+  const bytes = readSmallFile(file)
+  return withoutEncoding(bytes) === bytes ? null : trimmed(bytes, file)
+}
+
+/**
+ * A secret in UTF-16, or with a byte order mark, as the bytes of its characters.
+ * Any other secret is bytes, not text: returns `bytes`.
+ */
+function withoutEncoding(bytes: Buffer): Buffer {
+  let text: string
+  try {
+    text = textOf(bytes)
+  } catch {
+    return bytes
+  }
+  const plain = Buffer.from(text)
+  if (plain.equals(bytes)) return bytes
+  if (plain.equals(bytes.subarray(-plain.length))) return plain
+  const characters = Buffer.from(text, 'latin1')
+  return characters.toString('latin1') === text ? characters : bytes
+}
+
+function trimmed(bytes: Buffer, file: string): Uint8Array {
+  const secret = Buffer.from(bytes.toString('latin1').trim(), 'latin1')
+  if (secret.length < secretBytesMin) {
+    throw new UsageError(
+      `the peer secret in ${file} is shorter than ${secretBytesMin} bytes: make one with 'openssl rand -hex 32'`
+    )
+  }
+  return Uint8Array.from(secret)
+}
+
+function readSmallFile(file: string): Buffer {
+  try {
+    const { mode, size } = statSync(file)
+    if (size > secretBytesMax) throw new UsageError(`the peer secret in ${file} is larger than ${secretBytesMax} bytes`)
+    if (process.platform !== 'win32' && (mode & 0o007) !== 0 && !isMountedSecret(file, mode)) {
+      throw new UsageError(`the peer secret in ${file} is readable by all users: run chmod 600 ${file}`)
+    }
+    return readFileSync(file)
+  } catch (error) {
+    if (error instanceof UsageError) throw error
+    throw new UsageError(`cannot read the peer secret: ${errorText(error)}`)
+  }
+}
+
+/**
+ * Docker and Kubernetes make secrets readable by all users of a container, where only the node runs: as a file that
+ * nobody can change, or in a file system in memory. Nobody could run chmod there.
+ */
+function isMountedSecret(file: string, mode: number): boolean {
+  return (mode & 0o222) === 0 || ((mode & 0o002) === 0 && statfsSync(file).type === tmpfsType)
+}
+
+/**
+ * The secrets of `--peer-secret-file` and `--old-peer-secret-file`, of which the latter may be `none`.
+ * @throws UsageError
+ */
+export function readPeerSecrets(
+  values: ReadonlyMap<string, string>,
+  directory: string
+): { readonly peerSecret: Uint8Array | null; readonly oldPeerSecret: Uint8Array | null } {
+  const [file, oldFile] = [values.get('peer-secret-file'), values.get('old-peer-secret-file')]
+  const read = (name: string): Uint8Array => readPeerSecret(resolve(directory, name))
+  if (file === undefined && oldFile !== undefined) {
+    throw usageError`--old-peer-secret-file requires --peer-secret-file: the new secret`
+  }
+  const readOldSecret = (): Uint8Array | null => {
+    if (oldFile !== undefined) return oldFile === 'none' ? new Uint8Array(0) : read(oldFile)
+    return file === undefined ? null : readMarkedSecret(resolve(directory, file))
+  }
+  return {
+    peerSecret: file === undefined ? null : read(file),
+    oldPeerSecret: readOldSecret()
+  }
+}
+
+/** Creates the file with a random secret and mode 0600, unless it exists. */
+export function makePeerSecret(file: string): void {
+  mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
+  try {
+    writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flag: 'wx' })
+  } catch (error) {
+    if (systemErrorCode(error) !== 'EEXIST') throw error
+  }
+}

@@ -1,0 +1,119 @@
+// Decides which user may call which path over plain HTTP: logins with Basic and Bearer, or with a client certificate.
+import type { IncomingMessage } from 'node:http'
+import { TLSSocket } from 'node:tls'
+import { StrettoError } from '../../base/errors.ts'
+import { identityOf, userOf } from '../../network/tls/identity.ts'
+import { textOfBytes } from '../../node/json-entry.ts'
+import type { Caller } from '../../protocol/record.ts'
+import type { Audit } from '../auth/audit.ts'
+import type { Logins, PresentedCredentials } from '../auth/logins.ts'
+import { kvPath, prefixInPath } from './kv-http.ts'
+
+/** What each path of plain HTTP needs once users are enabled. Any other path needs a login. */
+export const httpPaths = {
+  '/livez': 'nothing',
+  '/readyz': 'nothing',
+  // Both only answer that they need a WebSocket.
+  '/v1': 'nothing',
+  '/peer': 'nothing',
+  '/metrics': 'login',
+  '/status': 'login',
+  '/init': 'login',
+  // The console asks for a login itself.
+  '/': 'nothing',
+  '/console/console.js': 'nothing',
+  '/console/style.css': 'nothing',
+  // These contain keys of all users.
+  '/hot': 'administration',
+  '/traffic': 'administration',
+  '/snapshot': 'administration'
+} as const
+export type HttpPath = keyof typeof httpPaths
+type HttpNeed = (typeof httpPaths)[HttpPath]
+
+const confirmMsMax = 500
+
+type HttpRequest = Pick<IncomingMessage, 'headers' | 'socket'>
+
+/** Authenticates and authorizes HTTP requests. */
+export class HttpAccess {
+  readonly #logins: Logins
+  readonly #metricsAreOpen: boolean
+  readonly #audit: Audit
+
+  constructor(logins: Logins, metricsAreOpen: boolean, audit: Audit) {
+    this.#logins = logins
+    this.#audit = audit
+    this.#metricsAreOpen = metricsAreOpen
+  }
+
+  /** Whether anybody may call the path. */
+  isOpen(path: string): boolean {
+    if (!this.#logins.required || (path === '/metrics' && this.#metricsAreOpen)) return true
+    return needOf(path) === 'nothing'
+  }
+
+  /**
+   * Returns the user that may call the path; null if no login is needed after all. Pass `need` if the path alone does
+   * not determine the required permission.
+   * @throws StrettoError UNAUTHENTICATED, PERMISSION_DENIED, OVERLOADED, UNAVAILABLE
+   */
+  async authorize(request: HttpRequest, path: string, need: HttpNeed = needOf(path)): Promise<Caller | null> {
+    const address = request.socket.remoteAddress ?? ''
+    let caller: Caller | null = null
+    try {
+      caller = await this.#logins.login(credentialsOf(request), address)
+      // Without a leader the answer is the same as to all without a login, so that browsers ask for one.
+      if (caller === null && !(await this.#logins.isStillRequired(confirmMsMax).catch(() => true))) return null
+      if (caller === null) throw new StrettoError('UNAUTHENTICATED', 'the cluster requires a login: Basic or Bearer')
+      if (need === 'administration') await this.#logins.requireAdmin(caller)
+    } catch (error) {
+      const isForKey = path.startsWith(kvPath)
+      const [action, target] = isForKey ? [kvPath, prefixInPath(path)] : [path]
+      if (error instanceof StrettoError) this.#audit.refused({ caller, address }, action, error, target)
+      throw error
+    }
+    return caller
+  }
+
+  /**
+   * Authorizes a request again when its backup is open: only then has this node applied all changes of users that the
+   * backup contains.
+   * @throws StrettoError as `authorize`
+   */
+  async authorizeBackup(request: HttpRequest): Promise<void> {
+    const caller = this.isOpen('/snapshot') ? null : await this.authorize(request, '/snapshot')
+    if (caller !== null) this.#audit.done({ caller, address: request.socket.remoteAddress ?? '' }, 'snapshot')
+  }
+
+  /**
+   * Authorizes a request that another node refused because users were enabled, which this node may
+   * not have applied yet.
+   */
+  async authorizeAgain(request: HttpRequest, path: string): Promise<Caller | null> {
+    await this.#logins.catchUp()
+    return this.authorize(request, path)
+  }
+}
+
+function needOf(path: string): HttpNeed {
+  return Object.hasOwn(httpPaths, path) ? httpPaths[path as HttpPath] : 'login'
+}
+
+/** @throws StrettoError UNAUTHENTICATED if the header cannot be read */
+export function credentialsOf({ headers, socket }: HttpRequest): PresentedCredentials {
+  const { authorization } = headers
+  if (authorization === undefined) {
+    const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined
+    return { ...none, certificate: certificate === undefined ? null : userOf(identityOf(certificate)) }
+  }
+  const [, scheme = '', text = ''] = /^(\w+) +(\S+)$/.exec(authorization) ?? []
+  if (scheme.toLowerCase() === 'bearer') return { ...none, token: text }
+  const login = scheme.toLowerCase() === 'basic' ? textOfBytes(Buffer.from(text, 'base64')) : ''
+  if (login === null) throw new StrettoError('UNAUTHENTICATED', 'user and password are not valid UTF-8')
+  const colon = login.indexOf(':')
+  if (colon === -1) throw new StrettoError('UNAUTHENTICATED', 'malformed Authorization header: use Basic or Bearer')
+  return { ...none, user: login.slice(0, colon), password: login.slice(colon + 1) }
+}
+
+const none: PresentedCredentials = { user: null, password: null, token: null, certificate: null }

@@ -1,0 +1,67 @@
+// When the owner of a continuous backup counts as stopped.
+import { t } from 'tap'
+import { OwnerWatch } from '../../lib/backup/lease/owner-watch.ts'
+import { readLineage } from '../../lib/backup/objects/lineage.ts'
+import { ownerName } from '../../lib/backup/objects/object-names.ts'
+import { usualPace } from '../../lib/backup/pace.ts'
+import { type S3Answer, type S3Request, S3Store } from '../../lib/backup/stores/s3-store.ts'
+import { realEnv } from '../../lib/base/process/real-env.ts'
+import { MemoryBucket } from '../helpers/sim/object-store.ts'
+
+const cluster = 'a'.repeat(32)
+
+/** A long log in the first layout, in a bucket whose answers take 200 ms. */
+async function firstLayoutOwner() {
+  const bucket = new MemoryBucket()
+  bucket.pageKeys = 10
+  let [now, last] = [0, 0]
+  const upload = (): void => {
+    const number = String(++last).padStart(16, '0')
+    bucket.objects.set(`${cluster}/log/${number}-${number}-${number}`, new Uint8Array())
+  }
+  bucket.objects.set(ownerName(1), Buffer.from(cluster))
+  for (let count = 0; count < 500; count++) upload()
+  const send = async (request: S3Request): Promise<S3Answer> => {
+    now += 200
+    return bucket.answer(request)
+  }
+  const store = new S3Store({
+    url: 's3://test',
+    prefix: '',
+    send,
+    env: realEnv(),
+    signal: new AbortController().signal
+  })
+  const [owner] = await readLineage(store)
+  const watch = new OwnerWatch(store, { now: () => now }, usualPace)
+  const observe = (afterMs = 200) => {
+    now += afterMs
+    return watch.observe(owner!)
+  }
+  const secondsUntilStopped = async (): Promise<number> => {
+    const since = now
+    for (let count = 0; count < 200; count++) if ((await observe()) === 'stopped') break
+    return Math.round((now - since) / 1_000)
+  }
+  return { upload, observe, secondsUntilStopped }
+}
+
+t.test('an owner of the first layout has stopped after 12 s without an upload, however long its log is', async t => {
+  const { observe, secondsUntilStopped } = await firstLayoutOwner()
+  t.equal(await observe(), 'unknown')
+  t.equal(await secondsUntilStopped(), 13)
+})
+
+t.test('an owner that was seen running must be silent for a minute', async t => {
+  const { upload, observe, secondsUntilStopped } = await firstLayoutOwner()
+  await observe()
+  upload()
+  t.equal(await observe(), 'running')
+  t.equal(await secondsUntilStopped(), 61)
+})
+
+t.test('time without answers is not silence', async t => {
+  const { observe } = await firstLayoutOwner()
+  await observe()
+  t.equal(await observe(3_600_000), 'unknown')
+})

@@ -1,0 +1,31 @@
+// Which times between two generations of a continuous backup can be restored.
+import { join } from 'node:path'
+import { t } from 'tap'
+import { claimGeneration, readCopyHead, readLineage, writeCopyHead } from '../../lib/backup/objects/lineage.ts'
+import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
+import { FolderStore } from '../../lib/backup/stores/directory-store.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
+import { until } from '../helpers/time/awaited.ts'
+
+t.test('the time until the next generation is restored only if the owner has closed the backup', async t => {
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
+  const node = await startStore({ listen: '127.0.0.1:0', ballast: '0', dataDir: join(directory, 'n1'), copyTo })
+  await node.db.put('a', '1')
+  await until('the backup is restorable', () => node.status().backup!.restorableUpTo !== null)
+  await node.stop()
+
+  const store = new FolderStore(copyTo, join(directory, 'copy'))
+  const [owner] = await readLineage(store)
+  const head = (await readCopyHead(store, owner!))!
+  const { index } = await planRestore(store, [owner!], {})
+  const parent = { cluster: owner!.cluster, generation: owner!.number, index }
+  const time = Date.now() + 60_000
+  await claimGeneration(store, 2, { cluster: 'b'.repeat(32), parent, revision: 2 ** 33, time: time + 60_000 })
+  const lineage = await readLineage(store)
+  t.match(await planRestore(store, lineage, { time }), { index })
+
+  // An owner that was lost may have acknowledged writes after its last upload.
+  await writeCopyHead(store, owner!, { ...head, isClosed: false })
+  await t.rejects(planRestore(store, lineage, { time }), { message: /cannot restore \S+: the nearest moment is / })
+})

@@ -1,0 +1,149 @@
+// What is removed from a continuous backup, and what every moment since the limit still needs.
+import { t } from 'tap'
+import { type Branch, claimGeneration } from '../../lib/backup/objects/lineage.ts'
+import {
+  type GenerationId,
+  headName,
+  logName,
+  ownerName,
+  partName,
+  stateFolder
+} from '../../lib/backup/objects/object-names.ts'
+import { S3Store } from '../../lib/backup/stores/s3-store.ts'
+import { removeOldCopies } from '../../lib/backup/upload/retention.ts'
+import { realEnv } from '../../lib/base/process/real-env.ts'
+import { MemoryBucket } from '../helpers/sim/object-store.ts'
+
+const [first, second, third] = ['a', 'b', 'c'].map((digit, at) => ({ cluster: digit.repeat(32), number: at + 1 })) as [
+  GenerationId,
+  GenerationId,
+  GenerationId
+]
+
+/** A full backup up to the record `index`, made at the time 10 * `index`. */
+function backup(generation: GenerationId, index: number, isComplete = true): string[] {
+  const folder = stateFolder(generation, { index, time: 10 * index, revision: index, chain: index, bytes: 1 }, 0)
+  return [folder + partName(0, false), ...(isComplete ? [folder + partName(1, true)] : [])]
+}
+
+function log(generation: GenerationId, from: number, index: number): string {
+  return logName(generation, {
+    first: from,
+    index,
+    time: 10 * index,
+    slackMs: 0,
+    previousChain: from - 1,
+    chain: index,
+    bytes: 1
+  })
+}
+
+const recordsOf = (generation: GenerationId): string[] => [ownerName(generation.number), headName(generation)]
+
+/** The names that are left after `owner` has removed what is older than `since`, and the number of listings. */
+async function leftOf(
+  generations: readonly (readonly [GenerationId, Branch | null])[],
+  names: readonly string[],
+  owner: GenerationId,
+  since: number
+): Promise<{ readonly left: string[]; readonly listings: number }> {
+  const bucket = new MemoryBucket()
+  let listings = 0
+  const store = new S3Store({
+    url: 's3://test',
+    prefix: '',
+    env: realEnv(),
+    signal: new AbortController().signal,
+    send: async request => {
+      if (request.query !== undefined) listings++
+      return bucket.answer(request)
+    }
+  })
+  for (const [{ cluster, number }, parent] of generations)
+    await claimGeneration(store, number, { cluster, parent, revision: 0, time: 1 })
+  for (const name of names) bucket.objects.set(name, new Uint8Array())
+  await removeOldCopies(store, { owner, now: since + 1_000, keepMs: 1_000 })
+  return { left: [...bucket.objects.keys()].toSorted(), listings }
+}
+
+const branch = (generation: GenerationId, index: number): Branch => ({
+  cluster: generation.cluster,
+  generation: generation.number,
+  index
+})
+
+t.test('the last full backup before the limit stays, with everything after it', async t => {
+  const kept = [
+    ...backup(second, 200),
+    ...backup(second, 300),
+    ...backup(second, 400, false),
+    log(second, 150, 250),
+    log(second, 251, 350),
+    'notes.txt'
+  ]
+  const removed = [
+    ...backup(second, 100),
+    ...backup(second, 250, false),
+    log(second, 101, 149),
+    ...backup(first, 10),
+    log(first, 11, 50)
+  ]
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 50)]
+    ],
+    [...kept, ...removed],
+    second,
+    2_300
+  )
+  t.strictSame(left, [...kept, ...recordsOf(second)].toSorted())
+})
+
+t.test('an earlier generation stays while the limit lies within it', async t => {
+  const kept = [...backup(first, 20), log(first, 21, 50), ...backup(second, 100)]
+  const removed = [...backup(first, 10), log(first, 11, 20)]
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 50)]
+    ],
+    [...kept, ...removed],
+    second,
+    300
+  )
+  t.strictSame(left, [...kept, ...recordsOf(first), ...recordsOf(second)].toSorted())
+})
+
+t.test('what a generation without a full backup began with stays, however old it is', async t => {
+  const names = [...backup(first, 10), log(first, 11, 20), ...backup(first, 20), ...backup(second, 30)]
+  const lineage = [
+    [first, null],
+    [second, branch(first, 20)],
+    [third, branch(first, 15)]
+  ] as const
+  const { left } = await leftOf(lineage, names, third, 1_000_000)
+  t.strictSame(left, [...names, ...[first, second, third].flatMap(recordsOf)].toSorted())
+})
+
+t.test('a cluster that was replaced removes nothing', async t => {
+  const names = [...backup(first, 10), ...backup(first, 20)]
+  const { left } = await leftOf(
+    [
+      [first, null],
+      [second, branch(first, 10)]
+    ],
+    names,
+    first,
+    1_000_000
+  )
+  t.strictSame(left, [...names, ...recordsOf(first), ...recordsOf(second)].toSorted())
+})
+
+t.test('the number of listings does not grow with the objects that are kept', async t => {
+  const listingsWith = async (count: number): Promise<number> => {
+    const logs = Array.from({ length: count }, (_, at) => log(first, at + 11, at + 11))
+    return (await leftOf([[first, null]], [...backup(first, 10), ...backup(first, 20), ...logs], first, 300)).listings
+  }
+  t.equal(await listingsWith(20_000), await listingsWith(100))
+})

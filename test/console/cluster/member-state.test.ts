@@ -1,0 +1,86 @@
+// The state of the cluster as the console shows it, depending on what the browser reaches.
+import { t } from 'tap'
+import { loadCluster, resilienceOf } from '../../../lib/console/cluster/member-state.ts'
+import type { NodeStatus } from '../../../lib/node/status.ts'
+import type { MemberStatus } from '../../../lib/protocol/admin.ts'
+
+const ids = ['n1', 'n2', 'n3']
+const listed = ids.map(id => ({ id, address: `${id}:7001`, role: 'voter', incarnation: id }) as const)
+const healthy = { ready: true, leader: 'n2', space: 'ample', health: { diskStallMs: 0, unfit: null }, members: listed }
+
+interface Reached {
+  /** What the leader answers; absent if the browser does not reach it. */
+  readonly members?: readonly MemberStatus[]
+  /** Other nodes that the browser reaches. */
+  readonly others?: readonly string[]
+  /** The status of n1, which serves the page, as far as it differs from that of a healthy node. */
+  readonly own?: Partial<NodeStatus>
+}
+
+function unreachable(name: string): never {
+  throw new Error(`no answer from ${name}`)
+}
+
+async function shown({ members, others = [], own }: Reached): Promise<object> {
+  const state = await loadCluster({
+    db: { cluster: { members: async () => [...(members ?? unreachable('the leader'))] } },
+    fetch: async <T>(_: string, address = 'n1:7001') => {
+      const id = address.slice(0, 2)
+      if (id === 'n1') return { ...healthy, id, ...own } as T
+      if (others.includes(id)) return { ...healthy, id } as T
+      return unreachable(id)
+    }
+  })
+  return { tolerates: state.tolerates, voters: state.redundancy, texts: state.members.map(({ text }) => text) }
+}
+
+t.test('the leader tells the state of members that the browser does not reach', async t => {
+  const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
+  t.same(await shown({ members }), {
+    tolerates: 1,
+    voters: '3 voters, 3 alive, survives 1 failure',
+    texts: ['follower', 'leader', 'follower']
+  })
+  const [first, second, third] = members as [MemberStatus, MemberStatus, MemberStatus]
+  t.same(await shown({ members: [first, second, { ...third, silentMs: 60_000 }] }), {
+    tolerates: 0,
+    voters: '3 voters, 2 alive, survives no failure: n3 gone for 1m 0s',
+    texts: ['follower', 'leader', 'unreachable for 1m 0s']
+  })
+})
+
+t.test('without a way to the leader, the console claims nothing about members that it does not see', async t => {
+  t.same(await shown({}), { tolerates: null, voters: null, texts: ['follower', 'leader', 'not visible from here'] })
+  const own = { ready: false, reasons: ['still applying the log'] }
+  t.same(await shown({ own }), {
+    tolerates: null,
+    voters: null,
+    texts: ['still applying the log', 'leader', 'not visible from here']
+  })
+  t.same(await shown({ others: ['n3'] }), {
+    tolerates: 1,
+    voters: '3 voters, 3 alive, survives 1 failure',
+    texts: ['follower', 'leader', 'follower']
+  })
+})
+
+t.test('without a leader, members that do not answer are unreachable', async t => {
+  const own = { ready: false, leader: null, reasons: ['no leader is known'] }
+  t.same(await shown({ own }), {
+    tolerates: -1,
+    voters: '3 voters, 1 alive, has no majority: n2 gone, n3 gone',
+    texts: ['no leader is known', 'unreachable', 'unreachable']
+  })
+})
+
+t.test('only a cluster that survives a failure is shown in green', async t => {
+  const levels = [
+    [5, 2, 'good', 'Survives 2 failures'],
+    [3, 1, 'good', 'Survives 1 failure'],
+    [3, 0, 'warn', 'Available, but survives no further failure'],
+    [1, 0, 'warn', 'Available, but survives no failure'],
+    [3, -1, 'bad', 'No majority: writes and linearizable reads wait'],
+    [3, null, 'quiet', 'Available, but not all voters are visible from here']
+  ] as const
+  for (const [voters, tolerates, level, text] of levels) t.same(resilienceOf({ voters, tolerates }), { level, text })
+})

@@ -1,0 +1,158 @@
+// What connects an application with the thread of its node: the link, the log, errors, and the choice of the thread.
+import { once } from 'node:events'
+import { createServer, type TLSSocket } from 'node:tls'
+import { MessageChannel } from 'node:worker_threads'
+import { type Test, t } from 'tap'
+import type { Done } from '../../../lib/base/env.ts'
+import { unguarded } from '../../../lib/base/process/guard.ts'
+import { readEmbeddedOptions } from '../../../lib/embedded/read-options.ts'
+import { createSharedCounter, type LogLine } from '../../../lib/embedded/thread/messages.ts'
+import { nodeWorkerCode, placeNode } from '../../../lib/embedded/thread/placement.ts'
+import { PortClientLink, PortNodeLink } from '../../../lib/embedded/thread/port-link.ts'
+import { createPortLog, receiveLogLine, unreadLinesMax } from '../../../lib/embedded/thread/port-log.ts'
+import { fromSentError, toSentError } from '../../../lib/embedded/thread/sent-error.ts'
+import { ThreadedServer } from '../../../lib/embedded/thread/threaded-server.ts'
+import type { QueryReply } from '../../../lib/protocol/client.ts'
+import { clientServiceLimits } from '../../../lib/server/clients/client-service-parts.ts'
+import { OpenError } from '../../../lib/storage/log/errors.ts'
+import { awaited, until } from '../../helpers/time/awaited.ts'
+import { realEnv } from '../../helpers/time/real-time.ts'
+import { CertificateFolder, TestAuthority } from '../../helpers/tls/certificates.ts'
+
+/** Both ends of an open link in this thread, with what each has received. */
+async function openLink(t: Test) {
+  const { port1, port2 } = new MessageChannel()
+  const unreadBytes = createSharedCounter()
+  const atClient: unknown[] = []
+  const atNode: unknown[] = []
+  const queries: Done<QueryReply>[] = []
+  const connection = {
+    message: (bytes: Uint8Array) => atNode.push(bytes[0]),
+    closed: ({ by }: { readonly by: string }) => atNode.push(by),
+    answerOwn: (_: Uint8Array, done: Done<QueryReply>) => queries.push(done) > 0
+  }
+  const node = new PortNodeLink(realEnv, { guard: unguarded, accept: () => connection as never }, port2, unreadBytes)
+  const client = new PortClientLink(realEnv, unguarded, port1, unreadBytes, {
+    open: () => atClient.push('open'),
+    message: bytes => atClient.push(bytes.buffer.byteLength),
+    closed: ({ by }) => atClient.push(by)
+  })
+  t.teardown(() => client.close())
+  await until('the open link', () => atClient.shift() === 'open')
+  const ask = (): Promise<unknown> =>
+    new Promise(resolve => client.answerOwn(new Uint8Array(1), (error, reply) => resolve(error?.message ?? reply)))
+  return { client, node, atClient, atNode, queries, ask }
+}
+
+t.test('the node sees what the application has not received, and its close comes last', async t => {
+  const { node, atClient, atNode } = await openLink(t)
+  node.send(new Uint8Array(8_192).subarray(0, 100))
+  node.send(new Uint8Array(20))
+  t.equal(node.buffered, 120)
+  node.close()
+  await until('the end of the link', () => atClient.length === 3)
+  t.same([atClient, atNode, node.buffered], [[100, 20, 'them'], ['us'], 0])
+})
+
+t.test('a paused link keeps the messages of the client in their order', async t => {
+  const { client, node, atNode, queries, ask } = await openLink(t)
+  node.pause()
+  node.pause()
+  for (const byte of [1, 2, 3]) client.send(Uint8Array.of(byte))
+  void ask()
+  await until('the query behind the messages', () => queries.length === 1)
+  node.resume()
+  t.same(atNode, [])
+  node.resume()
+  client.send(Uint8Array.of(4))
+  await until('the messages', () => atNode.length === 4)
+  t.same(atNode, [1, 2, 3, 4])
+})
+
+t.test('a query returns to the client if the port is full, the node hangs, or the link closes', async t => {
+  const { client, node, queries, ask } = await openLink(t)
+  const body = new Uint8Array(clientServiceLimits.pauseBytes + 1)
+  const reply = { number: 0, consistency: 'session', term: 1, index: 1, ageMs: 0, body } as const
+  void ask()
+  void ask()
+  await until('the queries', () => queries.length === 2)
+  for (const done of queries) done(null, reply)
+  t.equal(node.buffered, body.length, 'the second answer is not sent')
+  t.equal(await awaited('the timeout', ask()), 'the own node has not answered')
+  const open = ask()
+  client.close()
+  t.equal(await open, null)
+})
+
+t.test('lines for a blocked application are limited, and the loss is logged', async t => {
+  const unreadLines = createSharedCounter()
+  const lines: LogLine[] = []
+  const log = createPortLog(['info', 'warn'], unreadLines, line => lines.push(line))
+  t.equal(log.debug, undefined)
+  for (let count = 0; count < unreadLinesMax + 7; count++) log.info({}, 'a line')
+  t.equal(lines.length, unreadLinesMax)
+  for (const line of lines.splice(0)) receiveLogLine({ ...log, info: () => {} }, unreadLines, line)
+  log.info({}, 'the next line')
+  t.match(lines, [{ level: 'warn', text: /^7 lines of this log were dropped/ }, { text: 'the next line' }])
+})
+
+t.test('an error keeps its class, its properties and its cause', async t => {
+  const sent = new OpenError('locked', 'in use', Object.assign(new Error('busy'), { code: 'EBUSY', retry: () => {} }))
+  const received = fromSentError(structuredClone(toSentError(sent)))
+  t.ok(received instanceof OpenError)
+  t.match(received, {
+    name: 'StrettoError',
+    fault: 'locked',
+    code: 'BAD_REQUEST',
+    message: 'in use',
+    stack: sent.stack
+  })
+  t.match(received.cause, { message: 'busy', code: 'EBUSY' })
+})
+
+t.test('by default only a node with other nodes gets a thread, and only if it has the memory', async t => {
+  const alone = { id: 'n1', cluster: new Map([['n1', 'a:1']]), join: [], dnsCluster: null }
+  const ample = { memoryLimit: 0, maySync: true }
+  const small = { memoryLimit: 256 * 2 ** 20, maySync: true }
+  t.same(placeNode(undefined, alone, small), { isThread: false, reason: null })
+  t.same(placeNode(true, alone, small), { isThread: true })
+  t.same(placeNode(undefined, alone, { ...small, maySync: false }), { isThread: true }, 'it cannot run without one')
+  const dnsCluster = { host: 'nodes', port: 1, members: 3, statedPort: null, hasGivenId: false }
+  for (const others of [{ cluster: new Map([['n2', 'b:1']]) }, { join: ['b:1'] }, { dnsCluster }]) {
+    const options = { ...alone, ...others }
+    t.same(placeNode(undefined, options, ample), { isThread: true })
+    t.same(placeNode(false, options, ample), { isThread: false, reason: null })
+    t.match(placeNode(undefined, options, small), { isThread: false, reason: /memory/ })
+  }
+})
+
+t.test('the client dials with the certificate that the node has taken over', async t => {
+  const folder = new CertificateFolder()
+  const authority = await TestAuthority.create()
+  const tls = folder.write('n1', await authority.node('n1'))
+  const given = { id: 'n1', listen: '127.0.0.1:0', dataDir: folder.file('data'), ballast: '0', tls }
+  const texts: string[] = []
+  const keep = (_: object, text: string): void => void texts.push(text)
+  const log = { info: keep, warn: keep, error: keep }
+  const server = await ThreadedServer.load(nodeWorkerCode(), await readEmbeddedOptions(given, []), log)
+  const other = createServer({ ...(await authority.node('n2')), requestCert: true }).listen(0, '127.0.0.1')
+  t.teardown(async () => {
+    other.close()
+    await server.stop()
+    folder.remove()
+  })
+  await Promise.all([server.start(), once(other, 'listening')])
+  const net = server.dialNet()
+  const shownSerial = async (): Promise<string> => {
+    const { port } = other.address() as { readonly port: number }
+    net.dial(`127.0.0.1:${port}/v1`, { open: () => {}, message: () => {}, closed: () => {} })
+    const [socket] = (await once(other, 'secureConnection')) as [TLSSocket]
+    const { serialNumber } = socket.getPeerCertificate()
+    socket.destroy()
+    return serialNumber
+  }
+  const before = await shownSerial()
+  folder.write('n1', await authority.node('n1'))
+  await until('the new certificate', () => texts.some(text => text.startsWith('new certificate in use')))
+  t.not(await shownSerial(), before)
+})

@@ -1,0 +1,80 @@
+// The errors of `startStore`: they have a class and a code, quote what was given, and name only what was observed.
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import fc from 'fast-check'
+import { t } from 'tap'
+import { optionNamed, optionText, respell } from '../../lib/base/option-text.ts'
+import { usageError } from '../../lib/base/usage-error.ts'
+import { StrettoError, startStore, UsageError } from '../../lib/embedded/embed.ts'
+import { asProperty } from '../../lib/embedded/read-options.ts'
+import { startErrorOf } from '../../lib/options/start-error.ts'
+
+const failureOf = (options: Parameters<typeof startStore>[0]): Promise<unknown> =>
+  startStore({ listen: '127.0.0.1:0', ballast: '0', startTimeout: 0, ...options }).then(
+    store => store.stop(),
+    (error: unknown) => error
+  )
+
+t.test('a template spells its own options, and never changes a value', async t => {
+  const value = fc.array(fc.constantFrom('--', 'data-dir', 'id', ' ', '$&', '`', '/')).map(parts => parts.join(''))
+  fc.assert(
+    fc.property(value, text => {
+      const error = usageError`--data-dir ${text}: ${optionText`add ${optionNamed('tls-ca')}`}`
+      return (
+        error.message === `--data-dir ${text}: add --tls-ca` &&
+        respell(error, asProperty).message === `\`dataDir\` ${text}: add \`tls.ca\``
+      )
+    })
+  )
+  const plain = new Error('--id')
+  t.equal(respell(plain, asProperty), plain)
+})
+
+t.test('paths, ids and values with two hyphens are quoted as they were given', async t => {
+  const folder = t.testdir({ 'shop--blue': '' })
+  const dataDir = join(folder, 'data')
+  const cases = [
+    [{ dataDir: join(folder, 'shop--blue/data') }, 'ENOTDIR', `cannot write to ${folder}/shop--blue/data (`],
+    [{ dataDir, peerSecretFile: join(folder, 'a--id') }, 'BAD_REQUEST', `${folder}/a--id`],
+    [
+      { dataDir, id: 'web--green', listen: undefined, cluster: { n1: '127.0.0.1:1' } },
+      'BAD_REQUEST',
+      "`id` 'web--green' is not in `cluster`"
+    ],
+    [{ dataDir, memory: '--log-max' }, 'BAD_REQUEST', "invalid `memory`: '--log-max' is not a size"]
+  ] as const
+  for (const [options, code, text] of cases) {
+    const error = (await failureOf(options)) as UsageError
+    t.ok(error instanceof UsageError, text)
+    t.equal(error.code, code)
+    t.ok(error.message.includes(text), error.message)
+    t.ok(error.stack!.includes(error.message), 'an uncaught error prints the same message')
+  }
+})
+
+t.test('a refused data directory keeps its class, and its message names the option of the call', async t => {
+  const dataDir = t.testdir({})
+  t.equal(await failureOf({ id: 'a--id', dataDir }), undefined)
+  const error = await failureOf({ id: 'b--id', dataDir })
+  t.ok(error instanceof StrettoError)
+  t.match(error, { code: 'BAD_REQUEST', message: /a--id/ })
+})
+
+t.test('no other process is blamed for what this process holds', async t => {
+  const folder = t.testdir({ data: {} })
+  const running = await startStore({ listen: '127.0.0.1:0', dataDir: join(folder, 'data'), ballast: '0' })
+  t.teardown(() => running.stop())
+  const taken = await failureOf({ listen: running.address, dataDir: join(folder, 'other') })
+  t.match(taken, { code: 'EADDRINUSE', message: /^127.0.0.1:\d+ is already in use: / })
+  symlinkSync(join(folder, 'data'), join(folder, 'link'))
+  t.match(await failureOf({ dataDir: join(folder, 'link') }), { code: 'ALREADY_STARTED', message: /^this process/ })
+})
+
+t.test('an error of the system is explained by the call that has failed', async t => {
+  const explain = (code: string, syscall: string) =>
+    startErrorOf(Object.assign(new Error(code), { code, syscall }), { listen: { host: 'db', port: 80 }, dataDir: '/d' })
+  t.match(explain('EACCES', 'listen'), { code: 'EACCES', message: /^cannot listen on db:80 \(EACCES\)/ })
+  t.match(explain('EACCES', 'mkdir'), { code: 'EACCES', message: /^cannot write to \/d \(EACCES\)/ })
+  t.match(explain('ENOTFOUND', 'getaddrinfo'), { message: /^no address was found for the name db: / })
+  t.equal(explain('EMFILE', 'open'), null)
+})
