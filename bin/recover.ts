@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline/promises'
 import type { Command } from 'commander'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { SurvivorComparison } from '../lib/offline/recover.ts'
-import { readServerOptions } from '../lib/options/options.ts'
+import { locateNode } from '../lib/server/locate-node.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { addOutputOption, type OfflineOptions, runOffline } from './support/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from './support/print.ts'
@@ -39,7 +39,7 @@ async function runRecover(directories: string[], options: RecoverOptions): Promi
   const { requireEmptyDirectory } = await import('../lib/offline/new-cluster.ts')
   const { id = 'n1', address = '127.0.0.1:7001' } = options
   const flags = { id, 'data-dir': options.dataDir, cluster: `${id}=${address}`, insecure: true }
-  const serverOptions = await readServerOptions({ flags, env: {}, directory: process.cwd() })
+  const serverOptions = await locateNode({ flags, env: {}, directory: process.cwd() })
   const directory = serverOptions.dataDir
   if (options.dataDir !== undefined) await runOffline(() => requireEmptyDirectory(directory))
   const comparison = await runOffline(() => compareSurvivors(directories))

@@ -7,14 +7,15 @@ import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
 import type { CopiedRange } from '../lib/backup/restore/restorable-ranges.ts'
 import type { RestoredMoment } from '../lib/backup/restore/restore-cluster.ts'
+import { openObjectStore } from '../lib/backup/stores/open-store.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { toPromise } from '../lib/base/process/to-promise.ts'
 import { formatSize } from '../lib/base/size-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { NewCluster } from '../lib/offline/new-cluster.ts'
-import { isStoreUrl, openObjectStore } from '../lib/options/backup-url.ts'
-import { readServerOptions } from '../lib/options/options.ts'
+import { isStoreUrl } from '../lib/options/backup-url.ts'
 import { readPath } from '../lib/options/paths.ts'
+import { locateNode } from '../lib/server/locate-node.ts'
 import { syncFolder } from '../lib/storage/log/directory.ts'
 import { defaultEndpoints } from './support/client-options.ts'
 import { downloadBackup } from './support/download-backup.ts'
@@ -172,7 +173,7 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
   // `insecure` accepts any address in --cluster: `stretto start` checks it.
   const flags = { id, 'data-dir': dataDir, cluster, insecure: true }
   const { restoreBackup } = await import('../lib/offline/restore.ts')
-  const order = await readServerOptions({ flags, env: {}, directory: process.cwd() })
+  const order = await locateNode({ flags, env: {}, directory: process.cwd() })
   const target = { id: order.id, directory: order.dataDir, cluster: order.cluster, withoutUsers }
   if (options.at !== undefined && !isStoreUrl(file))
     throw new UsageError('--at needs the URL of a continuous backup: a backup file contains only one state')

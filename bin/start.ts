@@ -9,9 +9,10 @@ import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import { isOpen } from '../lib/cluster/membership/join-proof.ts'
 import { packageVersion } from '../lib/node/package-version.ts'
 import { serverOptionTexts } from '../lib/options/option-texts.ts'
-import { readServerOptions, type ServerOptions } from '../lib/options/options.ts'
+import { type ServerOptions } from '../lib/options/options.ts'
 import { compareOptions, formatReload, withReloaded } from '../lib/options/reload.ts'
 import { startErrorOf } from '../lib/options/start-error.ts'
+import { locateNode } from '../lib/server/locate-node.ts'
 import type { OpenLogger } from '../lib/server/logger.ts'
 import type { Server } from '../lib/server/server.ts'
 import { platformFinding } from '../lib/storage/log/directory.ts'
@@ -54,11 +55,11 @@ async function runStart(command: Command): Promise<void> {
   const begin = (options: ServerOptions) => (opened ??= beginProcess(options, hangups, stop, deadline))
   const waitingLog = async (options: ServerOptions) => (await begin(options)).logger
   try {
-    const options = await readServerOptions({ ...sources, signal: halt, waitingLog }).catch((error: unknown) => {
+    const options = await locateNode({ ...sources, signal: halt, waitingLog }).catch((error: unknown) => {
       if (!halt.aborted) throw error
     })
     if (options !== undefined) {
-      const read = () => readServerOptions({ ...sources, isReload: true })
+      const read = () => locateNode({ ...sources, isReload: true })
       await runNode(options, await begin(options), {
         halt,
         deadline,

@@ -54,7 +54,7 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
     const run = (read: ReadEarlierEntries, revision: number) =>
       putRangeBack(db, read(range), { ...options, ttlMs, revision })
     if (from === undefined) return run(historyOf(db, limit.revision!), limit.revision!)
-    const { openObjectStore } = await import('../lib/options/backup-url.ts')
+    const { openObjectStore } = await import('../lib/backup/stores/open-store.ts')
     const { withCopiedEntries } = await import('../lib/backup/restore/past-entries.ts')
     const store = openObjectStore(from, process.env)
     await runOffline(() =>

@@ -3,7 +3,6 @@
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
 import type { StateDisk } from '../offline/state-directory.ts'
-import { openObjectStore } from '../options/backup-url.ts'
 import type { ServerOptions } from '../options/options.ts'
 import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
@@ -13,6 +12,7 @@ import { CopyStart, type CopyStartParts } from './start/cold-start.ts'
 import { SurvivalWatch } from './start/survival-watch.ts'
 import type { ObjectStore } from './stores/object-store.ts'
 import type { OpenRequests } from './stores/open-requests.ts'
+import { openObjectStore } from './stores/open-store.ts'
 import { CopyUploader, type CopyUploaderParts } from './upload/uploader.ts'
 
 /** What the life cycle of an ephemeral node asks its backup. */

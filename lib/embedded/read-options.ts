@@ -10,7 +10,8 @@ import { closestName } from '../options/closest-name.ts'
 import { isInDns } from '../options/dns-cluster.ts'
 import { ownVariables } from '../options/environment.ts'
 import { serverOptionTexts } from '../options/option-texts.ts'
-import { readServerOptions, type ServerOptions } from '../options/options.ts'
+import { type ServerOptions } from '../options/options.ts'
+import { locateNode } from '../server/locate-node.ts'
 import type { EmbeddedOptions } from './options.ts'
 import type { WaitReport } from './wait-report.ts'
 
@@ -55,7 +56,7 @@ export async function readEmbeddedOptions(
   try {
     if (cluster !== undefined && isInDns(cluster)) wait.waitsFor(`waiting for DNS to answer for ${cluster}`)
     const waitingLog = () => logWaits(embeddedLog((options as EmbeddedOptions).log), wait)
-    return await readServerOptions({ flags, env: {}, directory: '.', waitingLog })
+    return await locateNode({ flags, env: {}, directory: '.', waitingLog })
   } catch (error) {
     throw respell(error, asProperty)
   }

@@ -1,17 +1,31 @@
 // Reads the URL of a continuous backup and the AWS variables. A typo in them would name a different, empty location, so
 // they are checked like paths. No error quotes a value that may contain a secret.
-import { setMaxListeners } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { FolderStore } from '../backup/stores/directory-store.ts'
-import type { ObjectStore } from '../backup/stores/object-store.ts'
-import { connectS3, platformCredentials, type S3Endpoint } from '../backup/stores/s3-endpoint.ts'
-import { S3Store } from '../backup/stores/s3-store.ts'
-import { realEnv } from '../base/process/real-env.ts'
 import { UsageError } from '../base/usage-error.ts'
 import { checkWord } from './pasted-value.ts'
 import { checkPathText, readPath } from './paths.ts'
 
-type Variables = Readonly<Record<string, string | undefined>>
+export type Variables = Readonly<Record<string, string | undefined>>
+
+export interface S3Credentials {
+  readonly accessKeyId: string
+  readonly secretAccessKey: string
+  readonly sessionToken?: string
+}
+
+export interface BucketAddress {
+  readonly bucket: string
+  readonly region: string
+  /** The URL of a service other than Amazon's; null for Amazon's. */
+  readonly service: string | null
+  /** Whether the bucket is named in the host or in the path; null chooses what the service usually needs. */
+  readonly addressStyle: 'virtual' | 'path' | null
+}
+
+/** `keys`: null if the platform provides them. */
+type Bucket = BucketAddress & { readonly keys: S3Credentials | null }
+
+export type BackupLocation = { readonly directory: string } | (Bucket & { readonly prefix: string })
 
 const source = 'the URL of the backup'
 const forms = 'write s3://BUCKET/PREFIX, or a directory as file:///mnt/backup'
@@ -28,17 +42,10 @@ export function isStoreUrl(text: string): boolean {
   return /^(?:s3:|file:|[a-z][a-z\d+.-]*:\/\/)/i.test(text)
 }
 
-/**
- * Sends no request. `signal` aborts all later requests of the store.
- * @throws UsageError
- */
-export function openObjectStore(
-  url: string,
-  variables: Variables,
-  signal: AbortSignal = new AbortController().signal
-): ObjectStore {
+/** @throws UsageError */
+export function readBackupUrl(url: string, variables: Variables): BackupLocation {
   checkWord(source, url)
-  if (/^file:\/\/\/./.test(url)) return new FolderStore(url, readFolder(url))
+  if (/^file:\/\/\/./.test(url)) return { directory: readFolder(url) }
   const [, bucket, path = ''] = bucketPattern.exec(url) ?? []
   if (bucket === undefined) {
     if (!/[@?]/.test(url)) throw new UsageError(`'${url}' is not a valid backup location: ${forms}`)
@@ -48,12 +55,7 @@ export function openObjectStore(
   const fault = prefixFaults.find(([pattern]) => pattern.test(prefix))?.[1]
   if (fault !== undefined) throw new UsageError(`${source} ${fault}`)
   checkPathText(source, prefix)
-  const endpoint = readEndpoint(url, bucket, variables)
-  const send = connectS3(endpoint, () => new Date().toISOString())
-  const service = endpoint.service === null ? undefined : new URL(endpoint.service).host
-  // Each request in progress listens to it.
-  setMaxListeners(0, signal)
-  return new S3Store({ url, service, prefix: prefix === '' ? '' : `${prefix}/`, send, env: realEnv(), signal })
+  return { prefix: prefix === '' ? '' : `${prefix}/`, ...readBucket(url, bucket, variables) }
 }
 
 function readFolder(url: string): string {
@@ -67,7 +69,7 @@ function readFolder(url: string): string {
   return readPath(source, path)
 }
 
-function readEndpoint(url: string, bucket: string, variables: Variables): S3Endpoint {
+function readBucket(url: string, bucket: string, variables: Variables): Bucket {
   /** The first of these variables that is set. */
   const read = (names: readonly string[], isValid: (value: string) => boolean, expected: string): string | null => {
     const name = names.find(each => variables[each])
@@ -92,9 +94,9 @@ function readEndpoint(url: string, bucket: string, variables: Variables): S3Endp
   )
   const isStyle = (value: string): boolean => ['virtual', 'path', 'auto'].includes(value)
   const style = read(['AWS_S3_ADDRESSING_STYLE'], isStyle, 'virtual, path or auto')
-  const credentials =
+  const keys =
     accessKeyId === null || secretAccessKey === null
-      ? platformCredentials(url)
-      : () => Promise.resolve({ accessKeyId, secretAccessKey, ...(sessionToken !== null && { sessionToken }) })
-  return { bucket, region, service, addressStyle: style === 'virtual' || style === 'path' ? style : null, credentials }
+      ? null
+      : { accessKeyId, secretAccessKey, ...(sessionToken !== null && { sessionToken }) }
+  return { bucket, region, service, addressStyle: style === 'virtual' || style === 'path' ? style : null, keys }
 }

@@ -1,4 +1,7 @@
 // The options of a node. Flags override environment variables, which override the config file; each value is validated.
+//
+// The options are a function of these sources and of the files that they name. What a node learns about itself from its
+// data directory, its machine or DNS is an input too: `server/locate-node.ts` finds it.
 
 import { resolve } from 'node:path'
 import { domainToASCII } from 'node:url'
@@ -6,25 +9,21 @@ import { parseDuration } from '../base/duration-text.ts'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
 import { parseSize } from '../base/size-text.ts'
 import { usageError } from '../base/usage-error.ts'
-import type { DnsCluster } from '../cluster/dns/dns-members.ts'
 import { nodeLimits } from '../node/limits.ts'
-import type { NodeLog } from '../node/run/log.ts'
 import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
-import { openObjectStore } from './backup-url.ts'
+import { readBackupUrl } from './backup-url.ts'
 import { parseCluster, readAdvertise, readId, readJoin, refuseExposure } from './cluster-options.ts'
 import { readConfig } from './config-file.ts'
-import { type DnsClusterSources, findSelf, takeDnsCluster, withSelf } from './dns-cluster.ts'
+import { type DnsCluster, takeDnsCluster } from './dns-cluster.ts'
 import { environmentNameOf } from './environment.ts'
 import { serverOptionTexts } from './option-texts.ts'
 import { listOf, parseOption } from './option-value.ts'
-import { findOwnId } from './own-id.ts'
 import { readPath } from './paths.ts'
 import { readPeerSecrets } from './peer-secret.ts'
 import { readSwitch } from './switches.ts'
 import { readTls, type ServerTls } from './tls-options.ts'
 import { readPriority, readZone } from './voter-options.ts'
-import { WaitingPort } from './waiting-port.ts'
 
 /** Validated options of a node. */
 export interface ServerOptions {
@@ -114,47 +113,45 @@ const forgetAfterMsMin = 60_000
 const slowMsDefault = 500
 const keepMsDefault = 604_800_000
 
-export interface OptionSources extends DnsClusterSources {
+export interface OptionSources {
   /** Options given on the command line, by name. */
   readonly flags: Readonly<Record<string, string | boolean | undefined>>
   readonly env: Readonly<Record<string, string | undefined>>
+  /** The base of relative paths. */
+  readonly directory: string
   /** A running node reads its options again. */
   readonly isReload?: boolean
-  /**
-   * Called once if the node has to wait for DNS. All options are valid then, but the id and the
-   * address are placeholders.
-   */
-  readonly waitingLog?: (options: ServerOptions) => NodeLog | Promise<NodeLog>
+}
+
+/** The options as they are written. Many nodes can share them, so they need not name this node. */
+export interface GivenOptions {
+  /** By the name of the option. A name in DNS is in `dnsCluster` instead. */
+  readonly values: ReadonlyMap<string, string>
+  readonly dnsCluster: DnsCluster | null
+  readonly directory: string
+}
+
+/** What a node has found out about itself. Its options override the address. */
+export interface OwnIdentity {
+  readonly id?: NodeId | undefined
+  readonly address?: string
+  /** The node does not know its id yet, so its certificate cannot be compared with it. */
+  readonly isPlaceholder?: boolean
+}
+
+/** @throws UsageError */
+export async function readGivenOptions(sources: OptionSources): Promise<GivenOptions> {
+  const values = await gatherValues(sources)
+  return { dnsCluster: takeDnsCluster(values), values, directory: sources.directory }
 }
 
 /** @throws UsageError for the first invalid option */
-export async function readServerOptions(sources: OptionSources): Promise<ServerOptions> {
-  const values = await gatherValues(sources)
-  const dnsCluster = takeDnsCluster(values)
-  if (dnsCluster === null) return optionsOf(values, null, sources)
-  const { waitingLog } = sources
-  let port: WaitingPort | undefined
-  const waits = async (reason: string): Promise<void> => {
-    if (port === undefined && waitingLog !== undefined) {
-      const placeholder = { id: values.get('id') ?? 'unknown', address: `127.0.0.1:${dnsCluster.port}` }
-      const options = await optionsOf(withSelf(values, placeholder), dnsCluster, sources, values.has('id'))
-      port = new WaitingPort(options, values.has('listen'), await waitingLog(options))
-    }
-    port?.report(reason)
-  }
-  const self = await findSelf(dnsCluster, values, sources, waits).finally(() => port?.close())
-  return optionsOf(withSelf(values, self), dnsCluster, sources)
-}
-
-async function optionsOf(
-  values: Map<string, string>,
-  dnsCluster: DnsCluster | null,
-  sources: OptionSources,
-  isIdKnown = true
-): Promise<ServerOptions> {
+export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Promise<ServerOptions> {
+  const { dnsCluster, directory } = given
+  const addresses = own.address === undefined ? {} : { advertise: own.address, listen: own.address }
+  const values = new Map([...Object.entries(addresses), ...given.values])
+  if (own.id !== undefined) values.set('id', own.id)
   const cluster = parseCluster(values.get('cluster'))
-  const found = values.has('id') ? undefined : await findOwnId(values, cluster, sources.directory)
-  if (found !== undefined) values.set('id', found)
   const id = readId(values, cluster)
   const listen = parseOption('listen', values.get('listen') ?? cluster?.get(id) ?? '127.0.0.1:7001', parseAddress)
   const advertise = readAdvertise(values.get('advertise'), cluster?.get(id), listen)
@@ -163,8 +160,8 @@ async function optionsOf(
   if (learner && join.length === 0 && dnsCluster === null && cluster?.has(id) !== false)
     throw usageError`--learner requires --join, or --cluster with a name in DNS`
   const nodes = cluster ?? new Map(join.length === 0 ? [[id, advertise]] : [])
-  const secrets = readPeerSecrets(values, sources.directory)
-  const tls = await readTls(values, sources.directory, isIdKnown ? id : null)
+  const secrets = readPeerSecrets(values, directory)
+  const tls = await readTls(values, directory, own.isPlaceholder === true ? null : id)
   const insecure = isOn('insecure', values)
   if (!insecure && tls === null) refuseExposure([formatAddress(listen), advertise, ...nodes.values(), ...join])
   const logFile = values.get('log-file')
@@ -174,7 +171,7 @@ async function optionsOf(
     id,
     listen,
     advertise,
-    dataDir: resolve(sources.directory, values.get('data-dir') ?? `stretto-data/${id}`),
+    dataDir: resolve(directory, values.get('data-dir') ?? `stretto-data/${id}`),
     cluster: nodes,
     dnsCluster,
     join,
@@ -200,7 +197,7 @@ async function optionsOf(
     openMetrics: isOn('open-metrics', values),
     etcdApi: isOn('etcd-api', values),
     logLevel,
-    logFile: logFile === undefined ? null : resolve(sources.directory, logFile)
+    logFile: logFile === undefined ? null : resolve(directory, logFile)
   }
 }
 
@@ -269,7 +266,7 @@ function readCopy(
 ): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy' | 'waitForCopy'> {
   const copyTo = values.get('copy-to') ?? null
   const restoreFromCopy = isOn('restore-from-copy', values)
-  if (copyTo !== null) openObjectStore(copyTo, process.env)
+  if (copyTo !== null) readBackupUrl(copyTo, process.env)
   else if (restoreFromCopy || values.has('keep'))
     throw usageError`${optionNamed(restoreFromCopy ? 'restore-from-copy' : 'keep')} requires --copy-to`
   const keep = values.get('keep')

@@ -149,3 +149,8 @@ function membershipOf(bytes: Uint8Array, count: number): Membership | null {
   if (count !== 1 || bytes[blockHeaderBytes + recordOffset.kind] !== recordKind.membership) return null
   return readMembership(bytes.subarray(blockHeaderBytes + recordHeaderBytes))
 }
+
+/** The cluster time of the records of a block. */
+export function clusterTimeOf(block: Block): number {
+  return readU64(block.bytes, blockHeaderBytes + recordOffset.time)
+}

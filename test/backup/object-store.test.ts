@@ -3,7 +3,7 @@ import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import type { ObjectStore } from '../../lib/backup/stores/object-store.ts'
-import { openObjectStore } from '../../lib/options/backup-url.ts'
+import { openObjectStore } from '../../lib/backup/stores/open-store.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
 
 const bytesOf = (text: string): Uint8Array => Buffer.from(text)

@@ -7,6 +7,7 @@ import { t } from 'tap'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
 /** The rooms of `lib/`, from the bottom up, and the rooms that each may import. */
+const core = ['base', 'raft', 'protocol', 'network', 'storage', 'state']
 const table: Record<string, readonly string[]> = {
   base: [],
   raft: ['base'],
@@ -14,25 +15,30 @@ const table: Record<string, readonly string[]> = {
   network: ['base', 'raft', 'protocol'],
   storage: ['base', 'raft', 'protocol'],
   state: ['base', 'raft', 'protocol', 'storage'],
-  node: ['base', 'raft', 'protocol', 'network', 'storage', 'state'],
   client: ['base', 'protocol', 'network'],
-  integrations: ['base', 'client'],
-  server: ['base', 'raft', 'protocol', 'network', 'storage', 'state', 'node', 'client', 'integrations', 'offline'],
-  offline: ['base', 'raft', 'protocol', 'network', 'storage', 'state'],
-  sim: ['base', 'raft', 'protocol', 'network', 'storage', 'state', 'node', 'client', 'integrations', 'server']
+  adapters: ['base', 'client'],
+  etcd: ['base', 'client'],
+  node: core,
+  offline: core,
+  options: ['base', 'raft', 'protocol', 'network', 'node'],
+  backup: [...core, 'node', 'offline', 'options'],
+  cluster: [...core, 'client', 'node', 'options', 'backup'],
+  server: [...core, 'client', 'etcd', 'node', 'offline', 'options', 'backup', 'cluster'],
+  embedded: [...core, 'client', 'node', 'options', 'backup', 'cluster', 'server'],
+  console: ['base', 'protocol', 'storage', 'client', 'node', 'server'],
+  sim: [...core, 'client', 'etcd', 'node', 'options', 'backup', 'cluster', 'server']
 }
 
 /** What has no clock, disk, network or chance of its own. */
 const isPure = (path: string): boolean => /^lib\/(base|raft|state)\/[^/]+$/.test(path)
 /** What the simulator runs: time and chance reach it through `Env`. */
 const isSimulated = (path: string): boolean =>
-  /^lib\/(base|raft|protocol|storage|state|node|client|sim|network|integrations\/etcd)\//.test(path) &&
-  !/^lib\/(base\/process|storage\/(files|leveldb)|network\/tls|node\/run|integrations\/etcd\/(copy|http2|ports))\//.test(
-    path
-  )
+  /^lib\/(base|raft|protocol|storage|state|node|client|sim|network|etcd|backup\/(objects|stores))\//.test(path) &&
+  path !== 'lib/backup/stores/open-store.ts' &&
+  !/^lib\/(base\/process|storage\/(files|leveldb)|network\/tls|node\/run|etcd\/(copy|http2|ports))\//.test(path)
 /** What calls back instead of making promises, so that the simulator decides each step. */
 const mayMakePromises = (path: string): boolean =>
-  /^lib\/(base\/process|client|integrations|network\/tls|node\/run|offline|server|sim|storage\/(backup|files|leveldb))\//.test(
+  /^lib\/(base\/process|adapters|backup|client|cluster|console|embedded|etcd|network\/tls|node\/run|offline|options|server|sim|storage\/(backup|files|leveldb))\//.test(
     path
   )
 /** The only files of the simulated folders that may use the real clock, random numbers and the event loop. */
@@ -202,7 +208,9 @@ t.test('every exported class has a doc comment, and no doc comment leaves out it
 })
 
 t.test('an error that a node can throw names options in a template that each caller can spell', async t => {
-  const files = [...filesUnder('lib/server'), ...filesUnder('lib/node')]
+  const files = ['node', 'options', 'backup', 'cluster', 'server', 'embedded'].flatMap(room =>
+    filesUnder(`lib/${room}`)
+  )
   const withFlag = /new (?:Usage|Open|Stretto)Error\(\s*(?:'[\w-]+',\s*)?(?:`[^`]*|'[^']*)(?<!\w)--[a-z]/
   const found = files.filter(path => withFlag.test(readFileSync(join(root, path), 'utf8')))
   t.same(found, [], 'use usageError`...` or optionError')

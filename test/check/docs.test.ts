@@ -12,7 +12,6 @@ import { buildStatus } from '../../lib/cluster/build-status.ts'
 import { Counters } from '../../lib/node/counters.ts'
 import { thresholdsFor } from '../../lib/node/health/disk-space.ts'
 import { packageVersion } from '../../lib/node/package-version.ts'
-import { readServerOptions } from '../../lib/options/options.ts'
 import { clientFrameKind as clientKind, consistencies } from '../../lib/protocol/client.ts'
 import { commandOp } from '../../lib/protocol/kv/commands.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
@@ -20,6 +19,7 @@ import { peerFrameKind as peerKind, refusalCodes } from '../../lib/protocol/peer
 import { recordKind } from '../../lib/protocol/record.ts'
 import { SlowLog } from '../../lib/server/clients/slow-log.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { faultClasses } from '../../lib/sim/faults/schedule.ts'
 
 // Some sources are imported by their names.
@@ -108,7 +108,7 @@ async function constantOf(where: string, name: string): Promise<unknown> {
 }
 
 const stillStarting = await (async () => {
-  const options = await readServerOptions({ flags: {}, env: {}, directory: '/' })
+  const options = await locateNode({ flags: {}, env: {}, directory: '/' })
   const space = { level: 'ample', space: { freeBytes: 0, thresholds: thresholdsFor(0), readingNumber: 0 } } as const
   return buildStatus({
     id: options.id,

@@ -25,8 +25,9 @@ import { revisionOffset } from '../../lib/offline/adopt-state.ts'
 import { readBackup } from '../../lib/offline/backup-file.ts'
 import { inspectDirectory } from '../../lib/offline/inspect.ts'
 import { restoreBackup, verifyBackup } from '../../lib/offline/restore.ts'
-import { readServerOptions, type ServerOptions } from '../../lib/options/options.ts'
+import { type ServerOptions } from '../../lib/options/options.ts'
 import { kvVersionMax } from '../../lib/protocol/kv/commands.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { startServer } from '../../lib/server/server.ts'
 import { KvMachine } from '../../lib/state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../../lib/state/replicated-machine.ts'
@@ -201,7 +202,7 @@ t.test('three separately restored members form one cluster', async t => {
   const servers = await Promise.all(
     [...cluster].map(async ([id, listen]) => {
       const flags = { id, listen, 'data-dir': join(folder, id), cluster: list }
-      return startServer(await readServerOptions({ flags, env: {}, directory: '/' }), log)
+      return startServer(await locateNode({ flags, env: {}, directory: '/' }), log)
     })
   )
   t.teardown(() => Promise.all(servers.map(server => server.stop())))

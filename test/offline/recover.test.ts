@@ -11,8 +11,8 @@ import { connect } from '../../lib/client/client.ts'
 import { revisionOffset } from '../../lib/offline/adopt-state.ts'
 import { inspectDirectory } from '../../lib/offline/inspect.ts'
 import { compareSurvivors, recoverCluster } from '../../lib/offline/recover.ts'
-import { readServerOptions } from '../../lib/options/options.ts'
 import { cutBlock } from '../../lib/protocol/block.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { type Server, startServer } from '../../lib/server/server.ts'
 import { hashRecord } from '../../lib/state/divergence.ts'
 import { decodeSidecar, encodeSidecar } from '../../lib/state/sidecar.ts'
@@ -49,7 +49,7 @@ const filled = (async () => {
   const servers: Server[] = await Promise.all(
     addresses.map(async ([id, listen]) => {
       const flags = { id, listen, 'data-dir': join(home, id), cluster }
-      return startServer(await readServerOptions({ flags, env: {}, directory: '/' }), log)
+      return startServer(await locateNode({ flags, env: {}, directory: '/' }), log)
     })
   )
   t.ok(await eventually(() => servers.every(server => server.readiness().ready)))
@@ -116,7 +116,7 @@ t.test('nodes with empty directories join the new cluster and get all data', asy
   await runNode(options, async () => {
     const [port] = await freePorts(1)
     const flags = { id: 'm2', listen: `127.0.0.1:${port}`, 'data-dir': join(folder, 'm2'), join: options.advertise }
-    const joins = await readServerOptions({ flags, env: {}, directory: '/' })
+    const joins = await locateNode({ flags, env: {}, directory: '/' })
     const server = await startServer(joins, pino({ level: 'silent' }))
     const isLevel = (): boolean => server.readiness().ready && server.status().appliedIndex > index
     t.ok(await eventually(isLevel, 30_000))

@@ -9,7 +9,8 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import { inspectDirectory } from '../../lib/offline/inspect.ts'
 import { compareSurvivors, recoverCluster } from '../../lib/offline/recover.ts'
 import { repairDirectory } from '../../lib/offline/repair.ts'
-import { readServerOptions, type ServerOptions } from '../../lib/options/options.ts'
+import { type ServerOptions } from '../../lib/options/options.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { startServer } from '../../lib/server/server.ts'
 import { createStateDatabase } from '../../lib/storage/leveldb/create-database.ts'
 import { authKey, isRowKey, rowKind } from '../../lib/storage/rows/row-format.ts'
@@ -171,10 +172,7 @@ t.test('a member with lost blocks keeps its state, because the running node repa
       'data-dir': join(folderOf(t), 'n2'),
       join: options.advertise
     }
-    const server = await startServer(
-      await readServerOptions({ flags, env: {}, directory: '/' }),
-      pino({ level: 'silent' })
-    )
+    const server = await startServer(await locateNode({ flags, env: {}, directory: '/' }), pino({ level: 'silent' }))
     t.ok(await eventually(() => server.readiness().ready, 30_000))
     await server.stop()
   })

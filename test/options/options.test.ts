@@ -10,8 +10,9 @@ import { UsageError } from '../../lib/base/usage-error.ts'
 import { formatAddress, isLoopback, parseAddress } from '../../lib/options/address.ts'
 import { closestName } from '../../lib/options/closest-name.ts'
 import { environmentNameOf, refuseMisspeltVariables } from '../../lib/options/environment.ts'
-import { defaultMemory, memoryShare, readServerOptions } from '../../lib/options/options.ts'
+import { defaultMemory, memoryShare } from '../../lib/options/options.ts'
 import { makePeerSecret, readPeerSecret } from '../../lib/options/peer-secret.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 
 const directory = t.testdir({})
 const three = 'n1=127.0.0.1:7001,n2=127.0.0.1:7002,n3=127.0.0.1:7003'
@@ -19,7 +20,7 @@ const three = 'n1=127.0.0.1:7001,n2=127.0.0.1:7002,n3=127.0.0.1:7003'
 type Given = Readonly<Record<string, string | boolean>>
 
 function read(flags: Given, env: Readonly<Record<string, string>> = {}) {
-  return readServerOptions({ flags, env, directory })
+  return locateNode({ flags, env, directory })
 }
 
 function faultOf(error: Error): string {
@@ -140,7 +141,7 @@ t.test('a joining node that knows its address does not wait for members in DNS',
   }
   const resolver = { resolveSrv: asked, resolve4: asked, resolve6: asked, cancel: asked }
   const flags = { id: 'n1', advertise: '127.0.0.1:7001', cluster: 'dns:db.example/5', join: '127.0.0.1:7002' }
-  const { cluster, join } = await readServerOptions({ flags, env: {}, directory, resolver })
+  const { cluster, join } = await locateNode({ flags, env: {}, directory, resolver })
   t.same([[...cluster], join], [[], ['127.0.0.1:7002']])
 })
 
@@ -368,7 +369,7 @@ t.test('errors in the file', async t => {
   await t.rejects(read(flags), { message: /is empty/ })
   const whole = { ...flags, listen: '127.0.0.1:7007' }
   t.match(await read(whole), { id: 'n7' }, 'other options suffice')
-  const again = readServerOptions({ flags: whole, env: {}, directory, isReload: true })
+  const again = locateNode({ flags: whole, env: {}, directory, isReload: true })
   await t.rejects(again, { message: /is empty/ }, 'a running node keeps its options')
 })
 

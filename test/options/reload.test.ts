@@ -1,11 +1,12 @@
 // Reloaded options: which apply at once, and which wait for a restart.
 import { t } from 'tap'
-import { readServerOptions, type ServerOptions } from '../../lib/options/options.ts'
+import { type ServerOptions } from '../../lib/options/options.ts'
 import { compareOptions, formatReload, withReloaded } from '../../lib/options/reload.ts'
 import type { ServerTls } from '../../lib/options/tls-options.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 
 const read = (flags: Readonly<Record<string, string>> = {}): Promise<ServerOptions> =>
-  readServerOptions({ flags, env: {}, directory: '/' })
+  locateNode({ flags, env: {}, directory: '/' })
 
 function tls(cert: string): ServerTls {
   return { files: { cert: 'c', key: 'k', ca: 'a' }, credentials: { cert, key: '', ca: '', expiresAt: 0 } }

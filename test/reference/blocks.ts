@@ -2,8 +2,8 @@
 // of them, and `<!-- end -->` ends it.
 import { errorCodes } from '../../lib/base/errors.ts'
 import { serverOptionTexts } from '../../lib/options/option-texts.ts'
-import { readServerOptions } from '../../lib/options/options.ts'
 import { compareOptions } from '../../lib/options/reload.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import type { ExportedTypes, Member, Shape } from './types.ts'
 
 /** Options that a page explains once for all calls. */
@@ -112,7 +112,7 @@ function shortened(type: string): string {
 
 /** The options of `stretto start`, with what a reload does to each. */
 async function nodeOptionRows(): Promise<string> {
-  const started = await readServerOptions({ flags: {}, env: {}, directory: '/' })
+  const started = await locateNode({ flags: {}, env: {}, directory: '/' })
   const inForce = { ...started, tls: {} } as typeof started
   const reloaded = Object.keys(inForce).flatMap(
     field => compareOptions(inForce, { ...inForce, [field]: 'changed' }).taken

@@ -9,7 +9,7 @@ import { pino } from 'pino'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
-import { readServerOptions } from '../../lib/options/options.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { type Server, startServer } from '../../lib/server/server.ts'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
 import { filledDirectory, folderOf, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
@@ -62,7 +62,7 @@ t.test('a member of a cluster gives the old form up once it can get another stat
   const log = pino({}, { write: text => void lines.push(text) })
   const start = async ([id, listen]: readonly [string, string]): Promise<Server> => {
     const flags = { id, listen, 'data-dir': join(home, id), cluster, ballast: '0' }
-    const server = await startServer(await readServerOptions({ flags, env: {}, directory: '/' }), log)
+    const server = await startServer(await locateNode({ flags, env: {}, directory: '/' }), log)
     t.teardown(() => server.stop())
     return server
   }
@@ -99,7 +99,7 @@ t.test(
       Promise.all(
         addresses.map(async ([id, listen]) => {
           const flags = { id, listen, 'data-dir': join(home, id), cluster, ballast: '0', 'log-max': '1MiB' }
-          const server = await startServer(await readServerOptions({ flags, env: {}, directory: '/' }), log)
+          const server = await startServer(await locateNode({ flags, env: {}, directory: '/' }), log)
           t.teardown(() => server.stop())
           return server
         })

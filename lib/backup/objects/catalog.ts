@@ -1,7 +1,6 @@
 // Lists the objects of one generation of a continuous backup, and finds how far they continue each other.
-import { readU32, readU64 } from '../../base/bytes.ts'
-import { blockHeaderBytes, readBlock } from '../../protocol/block.ts'
-import { recordOffset } from '../../protocol/record.ts'
+import { readU32 } from '../../base/bytes.ts'
+import { readBlock } from '../../protocol/block.ts'
 import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { damagedObjectError, type Generation } from './lineage.ts'
@@ -103,9 +102,4 @@ export async function readLogObject(store: ObjectStore, log: CopiedLog): Promise
   }
   if (end.index !== log.index || chainsDiffer(end.chain, log.chain)) throw damagedObjectError(store, log.name)
   return blocks
-}
-
-/** The cluster time of the records of a block. */
-export function clusterTimeOf(block: Block): number {
-  return readU64(block.bytes, blockHeaderBytes + recordOffset.time)
 }

@@ -25,7 +25,7 @@ import {
   type StateLocation,
   stateMachineOf
 } from '../../offline/state-directory.ts'
-import { recordOffsets } from '../../protocol/block.ts'
+import { clusterTimeOf, recordOffsets } from '../../protocol/block.ts'
 import { readMembership } from '../../protocol/membership.ts'
 import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../protocol/record.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf, type NodeId } from '../../raft/types.ts'
@@ -34,7 +34,6 @@ import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { BackupHeader } from '../../storage/backup/backup-format.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
 import type { SnapshotSource } from '../../storage/snapshot.ts'
-import { clusterTimeOf } from '../objects/catalog.ts'
 import { type Generation, readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { blocksOfGeneration, copiedBlocks, type ObjectRead, openCopiedState } from './read-objects.ts'

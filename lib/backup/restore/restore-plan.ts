@@ -5,9 +5,10 @@
 import { StrettoError } from '../../base/errors.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { revisionOffset } from '../../offline/adopt-state.ts'
+import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
-import { clusterTimeOf, followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
+import { followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
 import {
   type Branch,
   findParent,

@@ -2,28 +2,17 @@
 import { AwsV4Signer } from 'aws4fetch'
 import { concatBytes } from '../../base/bytes.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
+import type { BucketAddress, S3Credentials } from '../../options/backup-url.ts'
 import { signForGoogle } from './google-signature.ts'
 import type { SendS3Request } from './s3-store.ts'
 
-export interface S3Credentials {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  readonly sessionToken?: string
-}
-
-export interface S3Endpoint {
-  readonly bucket: string
-  readonly region: string
-  /** The URL of a service other than Amazon's; null for Amazon's. */
-  readonly service: string | null
-  /** Whether the bucket is named in the host or in the path; null chooses what the service usually needs. */
-  readonly addressStyle: 'virtual' | 'path' | null
+export interface S3Endpoint extends BucketAddress {
   /** Called for each request, since temporary credentials expire. */
   readonly credentials: () => Promise<S3Credentials>
 }
 
 /** The URL of the bucket, with a slash at its end. */
-export function bucketUrl({ bucket, region, service, addressStyle }: Omit<S3Endpoint, 'credentials'>): string {
+export function bucketUrl({ bucket, region, service, addressStyle }: BucketAddress): string {
   const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
   const { protocol, host, pathname } = new URL(service ?? `https://s3.${region}.${domain}`)
   const path = pathname.replace(/\/*$/, '/')

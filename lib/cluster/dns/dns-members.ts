@@ -6,22 +6,11 @@
 // are plainly those of the nodes.
 import type { RecordWithTtl, SrvRecord } from 'node:dns'
 import { formatAddress } from '../../options/address.ts'
+import type { DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { addressesInHosts, type DnsResolver, fullNamesOf, SystemResolver, turnOfHosts } from './system-resolver.ts'
 
 export type { DnsResolver }
-
-export interface DnsCluster {
-  readonly host: string
-  /** The port of members that are found by their addresses. */
-  readonly port: number
-  /** The port that the options state for this node, which identifies its SRV records; null if they state none. */
-  readonly statedPort: number | null
-  /** This many members create the cluster, and vote. */
-  readonly members: number
-  /** False if the id of this node comes from DNS, so that the node may choose another one. */
-  readonly hasGivenId: boolean
-}
 
 export interface FoundMember {
   readonly id: NodeId

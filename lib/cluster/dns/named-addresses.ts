@@ -1,7 +1,9 @@
 // The addresses of other nodes that the options of a node name, directly or through DNS.
 import type { Env } from '../../base/env.ts'
-import type { DiscoveryOptions } from '../life-cycle/discovery.ts'
+import type { ServerOptions } from '../../options/options.ts'
 import { type DnsAnswer, DnsMembers, type DnsResolver, noAnswer } from './dns-members.ts'
+
+type NamingOptions = Pick<ServerOptions, 'advertise' | 'cluster' | 'join' | 'dnsCluster'>
 
 /** The addresses at which a node looks for its cluster. */
 export class NamedAddresses {
@@ -9,10 +11,10 @@ export class NamedAddresses {
   inDns: readonly string[] = []
   /** Called after each answer of DNS. */
   onResolved = (): void => {}
-  readonly #options: DiscoveryOptions
+  readonly #options: NamingOptions
   readonly #dns: DnsMembers | null
 
-  constructor(env: Pick<Env, 'now'>, options: DiscoveryOptions, resolver: DnsResolver | undefined) {
+  constructor(env: Pick<Env, 'now'>, options: NamingOptions, resolver: DnsResolver | undefined) {
     const { dnsCluster } = options
     this.#options = options
     this.#dns = dnsCluster && new DnsMembers(dnsCluster, resolver, undefined, () => env.now())

@@ -10,12 +10,12 @@ import { setTimeout as pass } from 'node:timers/promises'
 import { isError } from '../../base/errors.ts'
 import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
 import { type Address, isWildcard, parseAddress } from '../../options/address.ts'
+import { type DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'
 import {
   beginCurrency,
   currencyAfter,
   type DnsAnswer,
-  type DnsCluster,
   DnsMembers,
   type DnsResolver,
   type FoundMember,

@@ -12,7 +12,7 @@ import type { Command, TxnOperation } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import { type Caller, commandOffset, commandsIn, recordKind, recordOffset } from '../../protocol/record.ts'
 import { readCommands } from '../../state/kv/commands/command-table.ts'
-import { prefixOf } from '../clients/slow-log.ts'
+import { prefixOf } from '../key-prefix.ts'
 
 export interface AuditLine {
   /** Null without a login. */

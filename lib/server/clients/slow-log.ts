@@ -3,6 +3,7 @@
 import { codeOfNumber } from '../../base/errors.ts'
 import { LineLimit } from '../../node/run/log.ts'
 import { readStages, writeStages } from '../../protocol/timings.ts'
+import { prefixOf } from '../key-prefix.ts'
 import {
   type ClientIdentity,
   type ClientRequest,
@@ -17,10 +18,6 @@ import {
  */
 const linesMax = 5
 const windowMs = 10_000
-const prefixCharactersMax = 64
-/** A character takes up to four bytes. */
-const prefixBytesMax = 4 * prefixCharactersMax
-const slash = 0x2f
 
 interface Subject {
   readonly operation: string
@@ -99,14 +96,6 @@ export function slowText({ client, operation, prefix, ms, stage, refused }: Slow
   const why = stage === null ? '' : `, most of it in ${stage}`
   const end = refused === null ? '' : `, refused: ${refused}`
   return `${operation}${where} of ${JSON.stringify(client)} took ${ms} ms${why}${end}`
-}
-
-/** The key up to its last `/`, at most 64 characters. */
-export function prefixOf(key: Uint8Array | null): string {
-  const end = key === null ? 0 : key.lastIndexOf(slash) + 1
-  if (key === null || end === 0) return ''
-  const head = key.subarray(0, Math.min(end, prefixBytesMax))
-  return Buffer.from(head.buffer, head.byteOffset, head.length).toString('utf8').slice(0, prefixCharactersMax)
 }
 
 /** Rounds to two decimal places. */

@@ -10,7 +10,7 @@ import { type Consistency, consistencies } from '../../protocol/client.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { Audit, AuditSource, KeyAction } from '../auth/audit.ts'
-import { prefixOf } from '../clients/slow-log.ts'
+import { prefixOf } from '../key-prefix.ts'
 import { type JsonReply, reply, replyWithError } from './reply.ts'
 
 export const kvPath = '/v1/kv/'

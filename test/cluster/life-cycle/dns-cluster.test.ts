@@ -13,8 +13,8 @@ import { findOwnRecord } from '../../../lib/cluster/dns/own-record.ts'
 import { fullNamesOf, SystemResolver } from '../../../lib/cluster/dns/system-resolver.ts'
 import { silentLog } from '../../../lib/node/run/log.ts'
 import { takeDnsCluster } from '../../../lib/options/dns-cluster.ts'
-import { readServerOptions } from '../../../lib/options/options.ts'
 import { compareOptions } from '../../../lib/options/reload.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { slotBytesMax, writeMetadata } from '../../../lib/storage/log/metadata/format.ts'
 import { answerDns } from '../../helpers/deploy/dns-answer.ts'
 
@@ -61,14 +61,14 @@ t.test('SRV records name the members and their ports', async t => {
     ]
   })
   const flags = { cluster: 'dns:_peer._tcp.db.localhost', id: 'db-1' }
-  const options = await readServerOptions({ flags, env: {}, directory: '/', resolver })
+  const options = await locateNode({ flags, env: {}, directory: '/', resolver })
   t.same((await new DnsMembers(options.dnsCluster!, resolver).read()).members, [
     { id: 'db-0', address: 'db-0.db.localhost:7101' },
     { id: 'db-1', address: 'db-1.db.localhost:7102' },
     { id: 'db-2', address: 'db-2.db.localhost:7103' }
   ])
   t.equal(options.advertise, 'db-1.db.localhost:7102')
-  await t.rejects(readServerOptions({ flags: { ...flags, id: 'n1' }, env: {}, directory: '/', resolver }), {
+  await t.rejects(locateNode({ flags: { ...flags, id: 'n1' }, env: {}, directory: '/', resolver }), {
     message: /--id 'n1' is not in --cluster, which lists db-0, db-1, db-2/
   })
 })
@@ -77,7 +77,7 @@ t.test('addresses are members, too: all nodes have the same options but for --li
   const records = { a: [] as string[] }
   const resolver = await resolverOf(t, records)
   const flags = { cluster: 'dns:db.example:7100/2', listen: '127.0.0.2:7100' }
-  const read = readServerOptions({ flags, env: {}, directory: '/', resolver, pollMs: 20 })
+  const read = locateNode({ flags, env: {}, directory: '/', resolver, pollMs: 20 })
   setTimeout(() => records.a.push('127.0.0.2'), 100)
   t.match(await read, { id: '127-0-0-2', advertise: '127.0.0.2:7100', dnsCluster: { port: 7100, members: 2 } })
 })
@@ -119,7 +119,7 @@ t.test('the data of a node have its id, also after it has got another address', 
   writeMemory(directory, 'cd'.repeat(16))
   const resolver = await resolverOf(t, { a: ['127.0.0.1', '127.0.0.9'] })
   const flags = { cluster: 'dns:db.example', listen: '127.0.0.9:7001', 'data-dir': directory }
-  const read = () => readServerOptions({ flags, env: {}, directory: '/', resolver })
+  const read = () => locateNode({ flags, env: {}, directory: '/', resolver })
   t.match(await read(), { id: 'n1', advertise: '127.0.0.9:7001' })
   // The creation of the cluster has been interrupted.
   writeMemory(directory, null)
@@ -131,7 +131,7 @@ t.test('a node that has data does not ask DNS', async t => {
   writeMemory(directory, 'cd'.repeat(16))
   const flags = { cluster: 'dns:db.example', id: 'n1', advertise: '127.0.0.1:7009', 'data-dir': directory }
   const resolver = {} as DnsResolver
-  const { cluster, listen } = await readServerOptions({ flags, env: {}, directory: '/', resolver })
+  const { cluster, listen } = await locateNode({ flags, env: {}, directory: '/', resolver })
   t.same([...cluster], [['n1', '127.0.0.1:7009']])
   t.same(listen, { host: '127.0.0.1', port: 7009 }, 'where it listened at its first start')
 })
@@ -143,10 +143,10 @@ t.test('a node that has data needs only itself in DNS', async t => {
   const flags = { cluster: 'dns:db.example', id: 'n1', 'data-dir': directory }
   writeMemory(directory, 'cd'.repeat(16))
   const sources = { flags, env: {}, directory: '/', resolver, foundClusters: new Map() }
-  const atStart = await readServerOptions(sources)
+  const atStart = await locateNode(sources)
   t.match(atStart, { id: 'n1', advertise: 'n1.localhost:7001', listen: { port: 7001 } })
   records.srv.push(['n2.localhost', 7002])
-  t.same(compareOptions(atStart, await readServerOptions(sources)), { taken: [], needRestart: [] })
+  t.same(compareOptions(atStart, await locateNode(sources)), { taken: [], needRestart: [] })
 })
 
 t.test('a node with addresses of both kinds is one member', async t => {
@@ -172,19 +172,19 @@ t.test('a reload after the first start changes nothing, and does not ask DNS', a
     const flags = { cluster: 'dns:db.localhost', id, advertise, 'data-dir': directory }
     const resolver = await resolverOf(t, records)
     const sources = { flags, env: {}, directory: '/', resolver, foundClusters: new Map() }
-    const atStart = await readServerOptions(sources)
+    const atStart = await locateNode(sources)
     mkdirSync(join(directory, 'state-1'))
     writeMemory(directory, 'cd'.repeat(16))
     delete records.srv
-    t.same(compareOptions(atStart, await readServerOptions(sources)), { taken: [], needRestart: [] }, id)
+    t.same(compareOptions(atStart, await locateNode(sources)), { taken: [], needRestart: [] }, id)
     const moved = { ...sources, flags: { ...flags, advertise: 'db-9.db.localhost:7109' } }
-    t.ok(compareOptions(atStart, await readServerOptions(moved)).needRestart.includes('advertise'), 'a new address')
+    t.ok(compareOptions(atStart, await locateNode(moved)).needRestart.includes('advertise'), 'a new address')
   }
 })
 
 t.test('a name that is none is refused', async t => {
   const flags = { cluster: 'dns:a b' }
-  await t.rejects(readServerOptions({ flags, env: {}, directory: '/' }), { message: /write dns:NAME/ })
+  await t.rejects(locateNode({ flags, env: {}, directory: '/' }), { message: /write dns:NAME/ })
 })
 
 t.test('an impossible port or number of voters is refused before DNS is asked', async t => {
@@ -193,7 +193,7 @@ t.test('an impossible port or number of voters is refused before DNS is asked', 
     ['dns:db.localhost:65536', /in --cluster has port 65536/],
     ['dns:db.localhost/0', /in --cluster asks for no voters/]
   ] as const) {
-    await t.rejects(readServerOptions({ flags: { cluster }, env: {}, directory: '/' }), { message })
+    await t.rejects(locateNode({ flags: { cluster }, env: {}, directory: '/' }), { message })
   }
 })
 
@@ -350,7 +350,7 @@ t.test('a node does not name itself after the answer of a wildcard', async t => 
 t.test('a node that DNS does not list takes the address by which it reaches the others', async t => {
   const resolver = await resolverOf(t, { a: ['127.0.0.2', '127.0.0.3'] })
   const flags = { cluster: 'dns:db.example', listen: '0.0.0.0:7001', insecure: true }
-  t.match(await readServerOptions({ flags, env: {}, directory: '/', resolver }), {
+  t.match(await locateNode({ flags, env: {}, directory: '/', resolver }), {
     id: '127-0-0-1',
     advertise: '127.0.0.1:7001'
   })
@@ -361,7 +361,7 @@ t.test('a node with data takes its present address, also if its former one is st
   writeMemory(directory, 'cd'.repeat(16), '127-0-0-2')
   const resolver = await resolverOf(t, { a: ['127.0.0.2', '127.0.0.3'] })
   const flags = { cluster: 'dns:db.example', listen: '127.0.0.3:7001', 'data-dir': directory }
-  t.match(await readServerOptions({ flags, env: {}, directory: '/', resolver }), {
+  t.match(await locateNode({ flags, env: {}, directory: '/', resolver }), {
     id: '127-0-0-2',
     advertise: '127.0.0.3:7001'
   })
@@ -370,7 +370,7 @@ t.test('a node with data takes its present address, also if its former one is st
 t.test('a node that waits for DNS refuses bad options immediately', async t => {
   const resolver = await resolverOf(t, {})
   const flags = { cluster: 'dns:db.example', memory: 'much' }
-  await t.rejects(readServerOptions({ flags, env: {}, directory: '/', resolver, waitingLog: () => silentLog }), {
+  await t.rejects(locateNode({ flags, env: {}, directory: '/', resolver, waitingLog: () => silentLog }), {
     message: /--memory/
   })
 })

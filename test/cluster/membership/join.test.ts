@@ -6,7 +6,7 @@ import { pino } from 'pino'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
-import { readServerOptions } from '../../../lib/options/options.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { type Server, startServer } from '../../../lib/server/server.ts'
 import { eventually } from '../../helpers/time/real-time.ts'
 
@@ -55,7 +55,7 @@ class Place {
     const own = { id, listen: options.listen ?? advertise, advertise, 'data-dir': join(this.#folder, id) }
     const cluster = options.cluster ?? options.found?.map(listed => `${listed}=${this.address(listed)}`).join(',')
     const flags = { ...own, join: others?.join(','), learner, cluster }
-    const read = await readServerOptions({ flags, env: {}, directory: this.#folder })
+    const read = await locateNode({ flags, env: {}, directory: this.#folder })
     const server = await startServer({ ...read, memoryBytes: 33_554_432 }, log)
     this.#t.teardown(() => server.stop())
     return server

@@ -8,8 +8,9 @@ import type { Test } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
-import { readServerOptions, type ServerOptions } from '../../../lib/options/options.ts'
+import { type ServerOptions } from '../../../lib/options/options.ts'
 import { createKvMachine } from '../../../lib/server/kv-server-machine.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { NodeServer } from '../../../lib/server/server.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { createStateDatabase } from '../../../lib/storage/leveldb/create-database.ts'
@@ -35,7 +36,7 @@ export async function optionsFor(dataDir: string, id = 'n1'): Promise<ServerOpti
   const [port] = await freePorts(1)
   const address = `127.0.0.1:${port}`
   const flags = { id, listen: address, 'data-dir': dataDir, cluster: `${id}=${address}` }
-  return readServerOptions({ flags, env: {}, directory: '/' })
+  return locateNode({ flags, env: {}, directory: '/' })
 }
 
 const quiet = pino({ level: 'silent' })

@@ -4,8 +4,8 @@ import { parseArgs } from 'node:util'
 import { type Logger, pino } from 'pino'
 import { errorText } from '../../../lib/base/usage-error.ts'
 import { serverOptionTexts } from '../../../lib/options/option-texts.ts'
-import { readServerOptions } from '../../../lib/options/options.ts'
 import { createKvMachine } from '../../../lib/server/kv-server-machine.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { NodeServer } from '../../../lib/server/server.ts'
 import { awaited } from '../time/awaited.ts'
 import { type Ended, RunningNode } from './running-node.ts'
@@ -34,7 +34,7 @@ export class InProcessNode extends RunningNode {
 
   async #start(args: readonly string[], log: Logger): Promise<NodeServer> {
     const { 'machine-version': version, ...flags } = parseArgs({ args: [...args], options: argumentTypes }).values
-    const options = await readServerOptions({ flags, env: {}, directory: process.cwd() })
+    const options = await locateNode({ flags, env: {}, directory: process.cwd() })
     const server = new NodeServer(options, log, folder => {
       const inUse = createKvMachine(folder, options, log)
       if (version !== undefined) Object.defineProperty(inUse.machine, 'versionMax', { value: Number(version) })

@@ -6,8 +6,8 @@ import { pino } from 'pino'
 import type { Test } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
-import { readServerOptions } from '../../../lib/options/options.ts'
 import { makePeerSecret } from '../../../lib/options/peer-secret.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { type Server, startServer } from '../../../lib/server/server.ts'
 
 interface Line {
@@ -34,7 +34,7 @@ export class NodeWithUsers {
     const secret = join(folder, 'peer-secret')
     makePeerSecret(secret)
     const own = { listen: harness.address, 'data-dir': join(folder, 'data'), 'peer-secret-file': secret, ballast: '0' }
-    const options = await readServerOptions({
+    const options = await locateNode({
       flags: { ...own, ...flags },
       env: {},
       directory: folder

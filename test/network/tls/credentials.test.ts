@@ -5,7 +5,7 @@ import { unguarded } from '../../../lib/base/process/guard.ts'
 import { checkTlsTexts } from '../../../lib/network/tls/credentials.ts'
 import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 import { nodeNamedIn } from '../../../lib/network/tls/identity.ts'
-import { readServerOptions } from '../../../lib/options/options.ts'
+import { locateNode } from '../../../lib/server/locate-node.ts'
 import { NodeTls } from '../../../lib/server/node-tls.ts'
 import { CertificateFolder, TestAuthority, validity } from '../../helpers/tls/certificates.ts'
 
@@ -18,7 +18,7 @@ const n1 = await authority.node('n1')
 async function read(files: TlsFiles, id = 'n1'): Promise<string> {
   const flags = { id, 'tls-cert': files.cert, 'tls-key': files.key, 'tls-ca': files.ca, listen: '10.0.0.1:7001' }
   try {
-    const { tls, insecure } = await readServerOptions({ flags, env: {}, directory: '/' })
+    const { tls, insecure } = await locateNode({ flags, env: {}, directory: '/' })
     return tls === null || insecure ? 'no TLS' : ''
   } catch (error) {
     return String(error)

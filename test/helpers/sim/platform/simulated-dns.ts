@@ -2,12 +2,8 @@
 // They change late, and each node asks a cache of its own.
 import type { Env } from '../../../../lib/base/env.ts'
 import type { Random } from '../../../../lib/base/random.ts'
-import {
-  type DnsCluster,
-  DnsMembers,
-  type DnsResolver,
-  type FoundMember
-} from '../../../../lib/cluster/dns/dns-members.ts'
+import { DnsMembers, type DnsResolver, type FoundMember } from '../../../../lib/cluster/dns/dns-members.ts'
+import { type DnsCluster } from '../../../../lib/options/dns-cluster.ts'
 
 interface DnsRecord {
   readonly name: string

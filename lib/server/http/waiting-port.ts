@@ -1,12 +1,12 @@
 // The port of a node that cannot be built yet, because DNS has not provided its id and address. A platform probes an
 // instance from its first second, and kills one that does not answer.
 import { createServer, type Server } from 'node:http'
-import type { DnsCluster } from '../cluster/dns/dns-members.ts'
-import { serveTls } from '../network/tls/port.ts'
-import type { NodeLog } from '../node/run/log.ts'
-import { notServingError, sendJson } from '../server/http/reply.ts'
-import type { Address } from './address.ts'
-import type { ServerTls } from './tls-options.ts'
+import { serveTls } from '../../network/tls/port.ts'
+import type { NodeLog } from '../../node/run/log.ts'
+import type { Address } from '../../options/address.ts'
+import type { DnsCluster } from '../../options/dns-cluster.ts'
+import type { ServerTls } from '../../options/tls-options.ts'
+import { notServingError, sendJson } from './reply.ts'
 
 interface WaitingPortOptions {
   readonly listen: Address

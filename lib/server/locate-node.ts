@@ -1,0 +1,114 @@
+// The first phase of a node: it completes its options with its id and its address, so that all nodes can share them.
+//
+// The id is the one in the options, else the one in the data directory, else that of the listed member which runs on
+// this machine. With a name in DNS the node may have to wait for its record, and answers health checks meanwhile.
+//
+// This phase precedes the state machine of `cluster/life-cycle/phases.ts`, because its result decides what that machine
+// runs in: the data directory, the port, the fields of the log and the thread.
+import { existsSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { toPromise } from '../base/process/to-promise.ts'
+import type { FoundMember } from '../cluster/dns/dns-members.ts'
+import { findOwnRecord, membersHere, type OwnRecordSources } from '../cluster/dns/own-record.ts'
+import type { NodeLog } from '../node/run/log.ts'
+import { parseCluster } from '../options/cluster-options.ts'
+import type { DnsCluster } from '../options/dns-cluster.ts'
+import {
+  type GivenOptions,
+  type OptionSources,
+  readGivenOptions,
+  type ServerOptions,
+  serverOptionsOf
+} from '../options/options.ts'
+import type { NodeId } from '../raft/types.ts'
+import { FileSlots } from '../storage/log/metadata/file-slots.ts'
+import { readMetadata } from '../storage/log/metadata/format.ts'
+import { WaitingPort } from './http/waiting-port.ts'
+
+export interface NodeSources extends OptionSources, OwnRecordSources {
+  /** What this node has found in DNS since the start of the process; absent if the options are read only once. */
+  readonly foundClusters?: Map<string, FoundMember>
+  /**
+   * Called once if the node has to wait for DNS. All options are valid then, but the id and the
+   * address are placeholders.
+   */
+  readonly waitingLog?: (options: ServerOptions) => NodeLog | Promise<NodeLog>
+}
+
+/**
+ * Returns the complete options of the node.
+ * @throws UsageError for the first invalid option, or if DNS does not have this node in time
+ */
+export async function locateNode(sources: NodeSources): Promise<ServerOptions> {
+  const given = await readGivenOptions(sources)
+  const { dnsCluster } = given
+  const own = dnsCluster === null ? { id: await idInList(given) } : await findInDns(given, dnsCluster, sources)
+  return serverOptionsOf(given, own)
+}
+
+/** Undefined if nothing determines the id. */
+async function idInList({ values, directory }: GivenOptions): Promise<NodeId | undefined> {
+  const cluster = parseCluster(values.get('cluster'))
+  const dataDir = values.get('data-dir')
+  const known = values.get('id') ?? (dataDir === undefined ? undefined : await heldId(resolve(directory, dataDir)))
+  if (known !== undefined || cluster === null) return known
+  const listed = [...cluster].map(([id, address]) => ({ id, address }))
+  const here = membersHere(listed, [values.get('advertise'), values.get('listen')])
+  // Several nodes can run on one machine.
+  return here.length === 1 ? here[0]!.id : undefined
+}
+
+async function findInDns(given: GivenOptions, cluster: DnsCluster, sources: NodeSources): Promise<FoundMember> {
+  const { values, directory } = given
+  const { foundClusters, waitingLog } = sources
+  const [named, listen, advertise] = ['id', 'listen', 'advertise'].map(name => values.get(name))
+  // At a reload, DNS may have changed.
+  const asked = JSON.stringify([cluster, named, listen, advertise])
+  const earlier = foundClusters?.get(asked)
+  if (earlier !== undefined) return earlier
+
+  const held = await heldId(resolve(directory, values.get('data-dir') ?? `stretto-data/${named ?? ''}`))
+  const id = named ?? held
+  const hints = { id, isHeld: held !== undefined, addresses: [advertise, listen].filter(text => text !== undefined) }
+  let port: WaitingPort | undefined
+  const waits = async (reason: string): Promise<void> => {
+    if (port === undefined && waitingLog !== undefined) {
+      const address = `127.0.0.1:${cluster.port}`
+      const options = await serverOptionsOf(given, {
+        id: named ?? 'unknown',
+        address,
+        isPlaceholder: named === undefined
+      })
+      port = new WaitingPort(options, listen !== undefined, await waitingLog(options))
+    }
+    port?.report(reason)
+  }
+  const own =
+    id !== undefined && advertise !== undefined
+      ? { id, address: advertise }
+      : await findOwnRecord(cluster, hints, sources, waits).finally(() => port?.close())
+  foundClusters?.set(asked, own)
+  return own
+}
+
+/**
+ * The id of the node whose data are in the directory.
+ * A state directory proves less: it exists before the cluster id is durable.
+ */
+export async function heldId(dataDir: string): Promise<NodeId | undefined> {
+  const path = join(dataDir, 'memory')
+  // Reading the slots would create them.
+  if (!existsSync(path)) return undefined
+  try {
+    const file = new FileSlots(path)
+    const slots = await toPromise<readonly (Uint8Array | null)[]>(done => file.read(done))
+    await toPromise(done => file.close(done))
+    for (const slot of slots) {
+      const content = slot === null ? null : readMetadata(slot)
+      if (content !== null && content !== 'newer' && content.metadata.clusterId !== null) return content.metadata.id
+    }
+  } catch {
+    // The start of the node reports it.
+  }
+  return undefined
+}
