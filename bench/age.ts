@@ -75,7 +75,7 @@ async function age(cluster: TestCluster, writes: number): Promise<number> {
   const { readyMs } = await restart(cluster)
   await cluster.killAndWait(['n1'])
   const begun = performance.now()
-  await appendWrites(join(cluster.folder, 'n1'), store, writes)
+  await appendWrites(join(cluster.directory, 'n1'), store, writes)
   await cluster.startNode('n1')
   const fillMs = performance.now() - begun - readyMs
   await sleep(afterReadyMs)

@@ -20,14 +20,14 @@ export function holdCpu(pids: readonly number[], share: number): CpuShare {
 function byGroups(pids: readonly number[], share: number): CpuShare | null {
   const made: string[] = []
   const end = (): void => {
-    for (const [at, folder] of made.entries()) {
+    for (const [at, directory] of made.entries()) {
       try {
         // A group can be removed once its process has moved to another one or has ended.
-        writeFileSync(join(folder, '..', 'cgroup.procs'), String(pids[at]))
+        writeFileSync(join(directory, '..', 'cgroup.procs'), String(pids[at]))
       } catch {
         // It has ended.
       }
-      removeGroup(folder)
+      removeGroup(directory)
     }
   }
   try {
@@ -43,10 +43,10 @@ function byGroups(pids: readonly number[], share: number): CpuShare | null {
 }
 
 /** The system may need a moment to see that a group is empty. One that remains does no harm. */
-function removeGroup(folder: string): void {
+function removeGroup(directory: string): void {
   for (let tries = 0; tries < 20; tries++) {
     try {
-      return rmdirSync(folder)
+      return rmdirSync(directory)
     } catch {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
     }
@@ -56,18 +56,18 @@ function removeGroup(folder: string): void {
 function holdInGroup(pid: number, quotaUs: number): string {
   const name = `stretto-bench-${pid}`
   try {
-    const folder = `/sys/fs/cgroup/cpu/${name}`
-    mkdirSync(folder)
-    writeFileSync(`${folder}/cpu.cfs_period_us`, String(periodUs))
-    writeFileSync(`${folder}/cpu.cfs_quota_us`, String(quotaUs))
-    writeFileSync(`${folder}/cgroup.procs`, String(pid))
-    return folder
+    const directory = `/sys/fs/cgroup/cpu/${name}`
+    mkdirSync(directory)
+    writeFileSync(`${directory}/cpu.cfs_period_us`, String(periodUs))
+    writeFileSync(`${directory}/cpu.cfs_quota_us`, String(quotaUs))
+    writeFileSync(`${directory}/cgroup.procs`, String(pid))
+    return directory
   } catch {
-    const folder = `/sys/fs/cgroup/${name}`
-    mkdirSync(folder)
-    writeFileSync(`${folder}/cpu.max`, `${quotaUs} ${periodUs}`)
-    writeFileSync(`${folder}/cgroup.procs`, String(pid))
-    return folder
+    const directory = `/sys/fs/cgroup/${name}`
+    mkdirSync(directory)
+    writeFileSync(`${directory}/cpu.max`, `${quotaUs} ${periodUs}`)
+    writeFileSync(`${directory}/cgroup.procs`, String(pid))
+    return directory
   }
 }
 

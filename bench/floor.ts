@@ -53,7 +53,11 @@ export class FloorRuns {
   }
 
   async #spawn(number: number, others: readonly string[]): Promise<string> {
-    const port = await this.#processes.spawn(folder => ({ role: 'bare', file: `${folder}/disk-${number}`, others }))
+    const port = await this.#processes.spawn(directory => ({
+      role: 'bare',
+      file: `${directory}/disk-${number}`,
+      others
+    }))
     return `127.0.0.1:${port}`
   }
 

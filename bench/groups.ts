@@ -24,7 +24,7 @@ if (role === 'host') await host(args)
 else await measure(Number(role || 1), Number(args[0] ?? 256), Number(args[1] ?? 5))
 
 /** Runs one replica of each group, and answers each message with the CPU time of this process. */
-async function host([folder = '', self = '', ...groups]: readonly string[]): Promise<void> {
+async function host([directory = '', self = '', ...groups]: readonly string[]): Promise<void> {
   for (const [group, ports] of groups.entries()) {
     const addresses = ports.split(',').map(port => `127.0.0.1:${port}`)
     const cluster = Object.fromEntries(addresses.map((address, at) => [`n${at}`, address]))
@@ -32,7 +32,7 @@ async function host([folder = '', self = '', ...groups]: readonly string[]): Pro
       id: `n${self}`,
       cluster,
       thread: false,
-      dataDir: join(folder, `${group}-${self}`),
+      dataDir: join(directory, `${group}-${self}`),
       memory: '32MiB'
     })
   }
@@ -41,11 +41,11 @@ async function host([folder = '', self = '', ...groups]: readonly string[]): Pro
 }
 
 async function measure(groups: number, inFlight: number, seconds: number): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-groups-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-groups-'))
   const all = await freePorts(groups * replicas)
   const ports = Array.from({ length: groups }, (_, at) => all.slice(at * replicas, (at + 1) * replicas))
   const hosts = Array.from({ length: replicas }, (_, self) =>
-    fork(fileURLToPath(import.meta.url), ['host', folder, String(self), ...ports.map(String)])
+    fork(fileURLToPath(import.meta.url), ['host', directory, String(self), ...ports.map(String)])
   )
   try {
     await Promise.all(hosts.map(host => once(host, 'message')))
@@ -69,7 +69,7 @@ async function measure(groups: number, inFlight: number, seconds: number): Promi
     await Promise.all(clients.map(db => db.close()))
   } finally {
     await killAll(hosts)
-    rmSync(folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
   }
 }
 

@@ -18,7 +18,7 @@ export type NoConsensusRole =
 
 /** Processes with a role each, and a temporary folder for their files. They run until `stop`. */
 export class BaselineProcesses {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'stretto-ceiling-'))
+  readonly #directory = mkdtempSync(join(tmpdir(), 'stretto-ceiling-'))
   readonly #children: ChildProcess[] = []
 
   get pids(): number[] {
@@ -27,11 +27,11 @@ export class BaselineProcesses {
 
   async stop(): Promise<void> {
     await killAll(this.#children)
-    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
   /** Starts a process and returns its port. */
-  async spawn(roleIn: (folder: string) => NoConsensusRole): Promise<number> {
+  async spawn(roleIn: (directory: string) => NoConsensusRole): Promise<number> {
     const child = spawn(process.execPath, [launcherFile, 'bench-ceiling'], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       env: { ...nodeEnvironment, ...process.env }
@@ -41,7 +41,7 @@ export class BaselineProcesses {
       Promise.reject(new Error('a process of the no-consensus baseline has ended'))
     )
     ended.catch(() => {})
-    child.send(roleIn(this.#folder))
+    child.send(roleIn(this.#directory))
     const [port] = (await Promise.race([once(child, 'message'), ended])) as [number]
     return port
   }
@@ -78,9 +78,9 @@ export class NoConsensusCluster {
 
   /** Starts a follower, or the leader of these followers, and returns its address. */
   async #spawn(number: number, followers: readonly string[] | null): Promise<string> {
-    const port = await this.#processes.spawn(folder => {
-      const folders = { log: join(folder, `log-${number}`), state: join(folder, `state-${number}`) }
-      return followers === null ? { role: 'follower', ...folders } : { role: 'leader', ...folders, followers }
+    const port = await this.#processes.spawn(directory => {
+      const directories = { log: join(directory, `log-${number}`), state: join(directory, `state-${number}`) }
+      return followers === null ? { role: 'follower', ...directories } : { role: 'leader', ...directories, followers }
     })
     return `127.0.0.1:${port}`
   }

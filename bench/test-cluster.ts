@@ -12,16 +12,16 @@ import type { NodeStatus } from '../lib/node/status.ts'
 
 export class TestCluster extends LocalCluster {
   readonly nodes: ReadonlyMap<string, string>
-  readonly folder: string
+  readonly directory: string
   /** Number of elections won by the running nodes. */
   elections = 0
   readonly #remove = (): void => this.remove()
 
-  private constructor(folder: string, nodes: ReadonlyMap<string, string>, certificates?: string) {
+  private constructor(directory: string, nodes: ReadonlyMap<string, string>, certificates?: string) {
     const line = (_id: string, text: string): void => void (this.elections += text.includes('"role":"leader"') ? 1 : 0)
     // Other stores run in this session too, so all compete with their load generators on equal terms.
-    super({ dataDir: folder, nodes, certificates, sharesSession: true, line, ended: () => {} })
-    this.folder = folder
+    super({ dataDir: directory, nodes, certificates, sharesSession: true, line, ended: () => {} })
+    this.directory = directory
     this.nodes = nodes
     process.once('exit', this.#remove)
     // A script without handlers of its own would end without the event above.
@@ -46,11 +46,11 @@ export class TestCluster extends LocalCluster {
 
   /** Starts all nodes with TLS, with certificates in `certs` of the folder. */
   static async beginWithTls(count = 3): Promise<TestCluster> {
-    const { folder, nodes } = await TestCluster.create(count)
-    const certificates = join(folder, 'certs')
+    const { directory, nodes } = await TestCluster.create(count)
+    const certificates = join(directory, 'certs')
     const hosts = new Map([...nodes.keys()].map(id => [id, ownHosts]))
     await makeCertificates(certificates, { nodes: hosts, clients: [], days: 1, renew: false })
-    const cluster = new TestCluster(folder, nodes, certificates)
+    const cluster = new TestCluster(directory, nodes, certificates)
     await cluster.start()
     return cluster
   }
@@ -89,7 +89,7 @@ export class TestCluster extends LocalCluster {
   remove(): void {
     process.off('exit', this.#remove)
     this.killAll()
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 })
   }
 }
 

@@ -22,8 +22,8 @@ const loads = [
 ] as const
 
 const clusters = [await TestCluster.begin(), await TestCluster.beginWithTls()] as const
-const [plain, secure] = clusters.map(({ endpoints, folder }, at) => {
-  const tls = at === 0 ? undefined : { ca: readFileSync(join(folder, 'certs', 'ca.crt')) }
+const [plain, secure] = clusters.map(({ endpoints, directory }, at) => {
+  const tls = at === 0 ? undefined : { ca: readFileSync(join(directory, 'certs', 'ca.crt')) }
   return Array.from({ length: connections }, () => connect(endpoints, { valueEncoding: 'bytes', timeout: '60s', tls }))
 })
 try {

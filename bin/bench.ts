@@ -136,7 +136,7 @@ async function runBench(options: BenchOptions): Promise<void> {
   const cluster = given === null ? await TestCluster.create() : null
   const stops: CleanupTasks = []
   try {
-    const machine = describeMachine(cluster?.folder ?? tmpdir())
+    const machine = describeMachine(cluster?.directory ?? tmpdir())
     const measured = (async () => {
       await cluster?.start()
       const where = { cluster, endpoints: given ?? cluster!.endpoints, pids: () => cluster?.pids ?? [] }

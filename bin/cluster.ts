@@ -190,12 +190,12 @@ async function refuseTaken(port: number): Promise<void> {
 }
 
 /** Creates the certificates that are missing, and all of them once one has expired. */
-async function makeLocalCertificates(folder: string, ids: readonly string[]): Promise<void> {
+async function makeLocalCertificates(directory: string, ids: readonly string[]): Promise<void> {
   const { makeCertificates } = await import('../lib/network/tls/directory.ts')
   const orders = { nodes: new Map(ids.map(id => [id, ownHosts])), clients: [clientName], days: 365 }
-  const made = await makeCertificates(folder, { ...orders, renew: false })
+  const made = await makeCertificates(directory, { ...orders, renew: false })
   if (made.some(({ expires }) => Date.parse(expires) < Date.now()))
-    await makeCertificates(folder, { ...orders, renew: true })
+    await makeCertificates(directory, { ...orders, renew: true })
 }
 
 function welcome(

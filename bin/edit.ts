@@ -26,8 +26,8 @@ async function runEdit(text: string, options: EditOptions): Promise<void> {
   await useClient(options, async db => {
     const entry = await db.get(key)
     const before = Buffer.from(entry?.value ?? '')
-    const folder = await mkdtemp(join(tmpdir(), 'stretto-edit-'))
-    const file = join(folder, 'value')
+    const directory = await mkdtemp(join(tmpdir(), 'stretto-edit-'))
+    const file = join(directory, 'value')
     await writeFile(file, before, { mode: 0o600 })
     try {
       await openEditor(file)
@@ -42,7 +42,7 @@ async function runEdit(text: string, options: EditOptions): Promise<void> {
     } catch (error) {
       throw new CommandError(exitCodeOf(error), `${errorLine(error)}; your text is in ${file}`)
     }
-    await rm(folder, { recursive: true })
+    await rm(directory, { recursive: true })
   })
 }
 

@@ -5,7 +5,7 @@ import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
-import type { CopiedRange } from '../lib/backup/restore/restorable-ranges.ts'
+import type { RestorableRange } from '../lib/backup/restore/restorable-ranges.ts'
 import type { RestoredMoment } from '../lib/backup/restore/restore-cluster.ts'
 import { openObjectStore } from '../lib/backup/stores/open-store.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
@@ -16,7 +16,7 @@ import type { NewCluster } from '../lib/offline/new-cluster.ts'
 import { isStoreUrl } from '../lib/options/backup-url.ts'
 import { readPath } from '../lib/options/paths.ts'
 import { locateNode } from '../lib/server/locate-node.ts'
-import { syncFolder } from '../lib/storage/log/directory.ts'
+import { syncDirectory } from '../lib/storage/log/directory.ts'
 import { defaultEndpoints } from './support/client-options.ts'
 import { downloadBackup } from './support/download-backup.ts'
 import { addLoginOptions, type LoginOptions, readLogin } from './support/login-options.ts'
@@ -94,7 +94,7 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
     await runOffline(() => downloadBackup({ nodes, timeoutMs, signal, createTarget }))
     const { header, fingerprint } = await readBackup(part)
     await runOffline(() => publish(part, file))
-    await toPromise(done => syncFolder(dirname(file), done))
+    await toPromise(done => syncDirectory(dirname(file), done))
     const { clusterId, last, size } = header
     if (outputOf(options) === 'json') printJson({ file, clusterId, ...last, bytes: size, fingerprint })
     else
@@ -110,9 +110,9 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
 async function withFile<T>(file: string, use: (file: string) => Promise<T>): Promise<T> {
   const isInput = file === standardStream || file === '/dev/stdin'
   if (!isInput && !(await isPipe(file))) return await use(file)
-  const { withTemporaryFolder } = await import('../lib/offline/temporary-directory.ts')
-  return withTemporaryFolder(async folder => {
-    const copy = join(folder, 'backup')
+  const { withTemporaryDirectory } = await import('../lib/offline/temporary-directory.ts')
+  return withTemporaryDirectory(async directory => {
+    const copy = join(directory, 'backup')
     await pipeline(isInput ? process.stdin : createReadStream(file), createWriteStream(copy, { mode: 0o600 }))
     return await use(copy)
   })
@@ -179,9 +179,9 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
     throw new UsageError('--at needs the URL of a continuous backup: a backup file contains only one state')
   const restored: NewCluster & { readonly restored?: RestoredMoment } = await runOffline(async () => {
     if (!isStoreUrl(file)) return withFile(file, copy => restoreBackup({ file: copy, ...target }))
-    const { restoreCopy } = await import('../lib/backup/restore/restore-cluster.ts')
+    const { restoreCluster } = await import('../lib/backup/restore/restore-cluster.ts')
     const limit = options.at === undefined ? {} : readMoment(options.at)
-    return restoreCopy({ store: openObjectStore(file, process.env), limit, progress: restoreProgress(), ...target })
+    return restoreCluster({ store: openObjectStore(file, process.env), limit, progress: restoreProgress(), ...target })
   })
   if (outputOf(options) === 'json') return printJson(restored)
   printLine(
@@ -197,8 +197,8 @@ function momentText({ clusterId, time, index, revision }: RestoredMoment): strin
 }
 
 async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
-  const { verifyCopy } = await import('../lib/backup/restore/verify-objects.ts')
-  const verified = await runOffline(() => verifyCopy(openObjectStore(url, process.env), restoreProgress()))
+  const { verifyObjects } = await import('../lib/backup/restore/verify-objects.ts')
+  const verified = await runOffline(() => verifyObjects(openObjectStore(url, process.env), restoreProgress()))
   if (outputOf(options) === 'json') return printJson(verified)
   const content =
     verified.machine === 'key-value' ? `${verified.keys} keys` : "the state of an application's own machine"
@@ -211,16 +211,16 @@ async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
 }
 
 async function list(url: string, options: SnapshotOptions): Promise<void> {
-  const { listCopies } = await import('../lib/backup/restore/restorable-ranges.ts')
+  const { listRestorableRanges } = await import('../lib/backup/restore/restorable-ranges.ts')
   const { readLineage } = await import('../lib/backup/objects/lineage.ts')
   const store = openObjectStore(url, process.env)
-  const ranges = await runOffline(async () => listCopies(store, await readLineage(store)))
+  const ranges = await runOffline(async () => listRestorableRanges(store, await readLineage(store)))
   if (outputOf(options) === 'json') return printJson(ranges)
   if (ranges.length === 0) return printLine(formatText(`${url} has no backup that can be restored`))
   await printRanges(ranges)
 }
 
-async function printRanges(ranges: readonly CopiedRange[]): Promise<void> {
+async function printRanges(ranges: readonly RestorableRange[]): Promise<void> {
   const rows = ranges.map(({ clusterId, generation, from, to, backups, lastIndex }) => [
     clusterId,
     new Date(from).toISOString(),

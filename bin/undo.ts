@@ -55,10 +55,10 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
       putRangeBack(db, read(range), { ...options, ttlMs, revision })
     if (from === undefined) return run(historyOf(db, limit.revision!), limit.revision!)
     const { openObjectStore } = await import('../lib/backup/stores/open-store.ts')
-    const { withCopiedEntries } = await import('../lib/backup/restore/past-entries.ts')
+    const { withPastEntries } = await import('../lib/backup/restore/past-entries.ts')
     const store = openObjectStore(from, process.env)
     await runOffline(() =>
-      withCopiedEntries(store, limit, restoreProgress(), (read, { revision }) => run(read, revision))
+      withPastEntries(store, limit, restoreProgress(), (read, { revision }) => run(read, revision))
     )
   })
 }

@@ -8,7 +8,7 @@ import { startStore } from 'stretto/node'
 
 const port = Number(process.env['PORT'] ?? 7101)
 const cluster = { n1: `127.0.0.1:${port}`, n2: `127.0.0.1:${port + 1}`, n3: `127.0.0.1:${port + 2}` }
-const folder = await mkdtemp(join(tmpdir(), 'web-application-'))
+const directory = await mkdtemp(join(tmpdir(), 'web-application-'))
 
 interface Instance {
   readonly url: string
@@ -17,7 +17,7 @@ interface Instance {
 
 /** In production, each instance is a separate process. */
 async function startInstance(id: string): Promise<Instance> {
-  const store = await startStore({ id, cluster, dataDir: join(folder, id) })
+  const store = await startStore({ id, cluster, dataDir: join(directory, id) })
   const server = createServer((_request, response) => {
     store.db.increment('visits').then(
       ({ value }) => response.end(`${id}: visit ${value}`),
@@ -45,4 +45,4 @@ await first!.stop()
 console.log('n1 is stopped')
 for (const instance of others) await visit(instance)
 await Promise.all(others.map(instance => instance.stop()))
-await rm(folder, { recursive: true })
+await rm(directory, { recursive: true })

@@ -10,12 +10,12 @@ import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 
 const calls = 200
-const folder = mkdtempSync(join(tmpdir(), 'stretto-files-'))
-process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+const directory = mkdtempSync(join(tmpdir(), 'stretto-files-'))
+process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 const ports = await freePorts(3)
 const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
 const stores = await Promise.all(
-  Object.keys(cluster).map(id => startStore({ id, cluster, thread: false, dataDir: join(folder, id), ballast: '0' }))
+  Object.keys(cluster).map(id => startStore({ id, cluster, thread: false, dataDir: join(directory, id), ballast: '0' }))
 )
 const db = connect(Object.values(cluster))
 const requests: Readonly<Record<string, () => Promise<unknown>>> = {
@@ -57,12 +57,12 @@ async function filesOf(request: () => Promise<unknown>): Promise<string[]> {
 
 for (const name of process.argv[2] === undefined ? Object.keys(requests) : [process.argv[2]]) {
   const files = await filesOf(requests[name]!)
-  const folders = new Map<string, number>()
+  const directories = new Map<string, number>()
   for (const file of files) {
-    const folder = file.split('/')[1]!
-    folders.set(folder, (folders.get(folder) ?? 0) + 1)
+    const directory = file.split('/')[1]!
+    directories.set(directory, (directories.get(directory) ?? 0) + 1)
   }
-  const each = [...folders].map(([folder, count]) => `${folder} ${count}`)
+  const each = [...directories].map(([directory, count]) => `${directory} ${count}`)
   console.log(`${files.join('\n')}\n${name}: ${files.length} files: ${each.join(', ')}\n`)
 }
 await db.close()

@@ -30,8 +30,8 @@ const keysPerRecord = 100
 const keys = Array.from({ length: 10_000 }, (_, at) => `bench/${String(at).padStart(8, '0')}`)
 const value = new Uint8Array(valueBytes).fill(7)
 const env = realEnv()
-const folder = mkdtempSync(join(tmpdir(), 'stretto-ranges-'))
-const machine = new KvMachine(createStateFiles(folder), env)
+const directory = mkdtempSync(join(tmpdir(), 'stretto-ranges-'))
+const machine = new KvMachine(createStateFiles(directory), env)
 let last: ChainedLogId = { term: 1, index: 0, chain: 0 }
 
 function promised<T>(call: (done: Done<T>) => void): Promise<T> {
@@ -170,5 +170,5 @@ await measure('both')
 await promised(done => machine.flush(last, new Uint8Array(0), done))
 await write(half)
 await measure('both, and replaced on disk')
-rmSync(folder, { recursive: true })
+rmSync(directory, { recursive: true })
 process.exit()

@@ -17,8 +17,8 @@ export class BlockDisk {
   }
 
   /** Calls `synced` with the index of the last durable record after each sync. */
-  static async open(folder: string, synced: (last: number) => void): Promise<BlockDisk> {
-    const level = new LevelDatabase<Uint8Array, Uint8Array>(folder, {
+  static async open(directory: string, synced: (last: number) => void): Promise<BlockDisk> {
+    const level = new LevelDatabase<Uint8Array, Uint8Array>(directory, {
       keyEncoding: 'view',
       valueEncoding: 'view',
       compression: false

@@ -16,12 +16,12 @@ export const peerMessageBytesMax = 16_777_216
 export const roundBytes = 8
 
 /** Listens on a free port and returns it. */
-export async function serveFollower(logFolder: string, stateFolder: string): Promise<number> {
+export async function serveFollower(logDirectory: string, stateDirectory: string): Promise<number> {
   const env = realEnv()
   const net = new WsNet({ env, messageBytesMax: peerMessageBytesMax, subprotocol: peerSubprotocol })
   let leader: Link | null = null
-  const disk = await BlockDisk.open(logFolder, last => leader?.send(numbered(last)))
-  const state = await AppliedState.open(stateFolder, env, () => {})
+  const disk = await BlockDisk.open(logDirectory, last => leader?.send(numbered(last)))
+  const state = await AppliedState.open(stateDirectory, env, () => {})
   return await new Promise((resolve, reject) => {
     const accept = (link: Link) => {
       leader = link

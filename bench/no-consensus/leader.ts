@@ -31,12 +31,12 @@ const env = realEnv()
 
 /** Listens on a free port and returns it. */
 export async function serveLeader(
-  logFolder: string,
-  stateFolder: string,
+  logDirectory: string,
+  stateDirectory: string,
   followers: readonly string[]
 ): Promise<number> {
   const leader = new Leader()
-  await leader.start(logFolder, stateFolder, followers)
+  await leader.start(logDirectory, stateDirectory, followers)
   return await leader.listen()
 }
 
@@ -83,9 +83,9 @@ class Leader {
   #turnAsked = false
   #port = 0
 
-  async start(logFolder: string, stateFolder: string, followers: readonly string[]): Promise<void> {
-    this.#disk = await BlockDisk.open(logFolder, last => this.#persisted(0, last))
-    this.#state = await AppliedState.open(stateFolder, env, answers => this.#answer(answers))
+  async start(logDirectory: string, stateDirectory: string, followers: readonly string[]): Promise<void> {
+    this.#disk = await BlockDisk.open(logDirectory, last => this.#persisted(0, last))
+    this.#state = await AppliedState.open(stateDirectory, env, answers => this.#answer(answers))
     const net = new WsNet({ env, messageBytesMax: peerMessageBytesMax, subprotocol: peerSubprotocol })
     await Promise.all(followers.map((at, number) => this.#dial(net, at, number + 1)))
   }

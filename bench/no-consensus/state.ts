@@ -25,11 +25,11 @@ export class AppliedState {
 
   /** Opens the state in an empty folder. Calls `applied` with one response per record, in order. */
   static async open(
-    folder: string,
+    directory: string,
     env: Env,
     applied: (answers: readonly RecordResult[]) => void
   ): Promise<AppliedState> {
-    const kv = new KvMachine(createStateFiles(folder), env)
+    const kv = new KvMachine(createStateFiles(directory), env)
     const machine = new ReplicatedMachine(kv)
     await new Promise<void>((resolve, reject) => machine.open(error => (error === null ? resolve() : reject(error))))
     return new AppliedState(kv, machine, applied)

@@ -16,7 +16,7 @@ const usualNodesCount = 3
 
 export class Peer {
   readonly name: PeerName
-  readonly #folder: string
+  readonly #directory: string
   readonly #ports: readonly Ports[]
   readonly #load: PeerCommand
   readonly #children: ChildProcess[] = []
@@ -25,7 +25,7 @@ export class Peer {
     this.name = name
     this.#ports = ports
     this.#load = peerKinds[name].load()
-    this.#folder = mkdtempSync(join(tmpdir(), `stretto-${name}-`))
+    this.#directory = mkdtempSync(join(tmpdir(), `stretto-${name}-`))
   }
 
   /** @throws UsageError if the store is not installed or its load generator is not built */
@@ -37,7 +37,7 @@ export class Peer {
     })
     const peer = new Peer(name, ports)
     try {
-      for (let place = 0; place < nodesCount; place++) mkdirSync(peer.#folderOf(place))
+      for (let place = 0; place < nodesCount; place++) mkdirSync(peer.#directoryOf(place))
       await Promise.all(ports.map((_, place) => peer.startNode(place)))
       await peer.leader()
       return peer
@@ -66,7 +66,7 @@ export class Peer {
 
   /** Starts node `place` with its existing data, and waits until it listens. */
   async startNode(place: number): Promise<void> {
-    const { file, args, env } = peerKinds[this.name].node(place, this.#ports, this.#folderOf(place))
+    const { file, args, env } = peerKinds[this.name].node(place, this.#ports, this.#directoryOf(place))
     // Not `detached`: Linux gives each session the same share of the processors, and our nodes and the
     // load have one session.
     const child = spawn(file, args, { stdio: 'ignore', env: { ...env, ...process.env } })
@@ -117,11 +117,11 @@ export class Peer {
 
   async stop(): Promise<void> {
     await killAll(this.#children)
-    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
-  #folderOf(place: number): string {
-    return join(this.#folder, `n${place}`)
+  #directoryOf(place: number): string {
+    return join(this.#directory, `n${place}`)
   }
 }
 

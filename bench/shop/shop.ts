@@ -35,11 +35,11 @@ export function findShopProgram(): string {
 }
 
 export class Shop {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'stretto-shop-'))
+  readonly #directory = mkdtempSync(join(tmpdir(), 'stretto-shop-'))
   readonly #children: ChildProcess[] = []
   readonly #remove = (): void => {
     for (const child of this.#children) child.kill('SIGKILL')
-    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
   /** Starts a shop for `measure`, and removes it afterwards, also if the benchmark is interrupted. */
@@ -79,7 +79,7 @@ export class Shop {
       const options =
         backend.system === 'redis'
           ? { redis: backend.address }
-          : { id, cluster, dataDir: join(this.#folder, id), ballast: '0', thread: backend.thread }
+          : { id, cluster, dataDir: join(this.#directory, id), ballast: '0', thread: backend.thread }
       const args = [program, JSON.stringify(options)]
       this.#children.push(spawn(process.execPath, args, { stdio: ['ignore', 'ignore', 'inherit', 'ipc'] }))
     }

@@ -7,7 +7,7 @@ import { basename, dirname, join, posix, relative, sep } from 'node:path'
 import { build, transform } from 'esbuild'
 import { packChunks } from './packs.mjs'
 
-const folder = 'dist/lib'
+const directory = 'dist/lib'
 /** These stay ES modules, because the program awaits its command at the top level. */
 const programEntries = ['bin/stretto', 'bin/sim-worker']
 /** All other files use what these export like global names. */
@@ -50,11 +50,11 @@ export async function buildLibrary(inserted) {
     metafile: true,
     logLevel: 'warning'
   })
-  write(join(folder, 'package.json'), '{ "type": "commonjs" }\n')
+  write(join(directory, 'package.json'), '{ "type": "commonjs" }\n')
   for (const name of globalFiles) await writeAlone(name)
   const globals = globalFiles.map(name => [
     name,
-    Object.keys(createRequire(import.meta.url)(join(process.cwd(), folder, `${name}.js`)))
+    Object.keys(createRequire(import.meta.url)(join(process.cwd(), directory, `${name}.js`)))
   ])
   const files = new Map()
   for (const { path, text } of outputFiles) {
@@ -78,7 +78,7 @@ export async function buildLibrary(inserted) {
 function globalsFor(name, code, globals) {
   const words = new Set(code.match(/\w+/g))
   const statements = globals.map(([file, names]) => {
-    const path = posix.relative(posix.dirname(name), `${folder}/${file}.js`).replace(/^(?!\.)/, './')
+    const path = posix.relative(posix.dirname(name), `${directory}/${file}.js`).replace(/^(?!\.)/, './')
     const used = names.filter(name => words.has(name))
     return used.length === 0 ? '' : `const { ${used.join(', ')} } = require("${path}");\n`
   })
@@ -216,5 +216,5 @@ async function writeAlone(name) {
     platform: 'node',
     target: 'node20.19'
   })
-  write(join(folder, `${name}.js`), code)
+  write(join(directory, `${name}.js`), code)
 }

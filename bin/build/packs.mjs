@@ -17,8 +17,8 @@ export function packChunks(files, outputs, entries) {
   const packs = groupChunks(outputs, entries).map((paths, at) => ({ name: `pack-${at}.js`, paths }))
   const packOf = new Map(packs.flatMap(({ name, paths }) => paths.map(path => [basename(path, '.js'), name])))
   const linked = code =>
-    code.replace(chunkPattern, (call, folder, chunk) =>
-      packOf.has(chunk) ? `require("${folder}${packOf.get(chunk)}")("${chunk}")` : call
+    code.replace(chunkPattern, (call, directory, chunk) =>
+      packOf.has(chunk) ? `require("${directory}${packOf.get(chunk)}")("${chunk}")` : call
     )
   const result = new Map([...files].map(([path, code]) => [path, linked(code)]))
   for (const { name, paths } of packs) {

@@ -63,8 +63,8 @@ function idsOf(nodes: number): string[] {
 
 /** Whether the directory is that of a node which has been a member: before, it has no state. */
 export function hasState(dataDir: string, id: string): boolean {
-  const folder = join(dataDir, id)
-  return existsSync(folder) && readdirSync(folder).some(isStateDirectoryName)
+  const directory = join(dataDir, id)
+  return existsSync(directory) && readdirSync(directory).some(isStateDirectoryName)
 }
 
 export function isRemoved(dataDir: string, id: string): boolean {

@@ -8,12 +8,12 @@ import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
 import { OwnerWatch } from './lease/owner-watch.ts'
 import { usualPace } from './pace.ts'
-import { CopyStart, type CopyStartParts } from './start/cold-start.ts'
+import { ColdStart, type ColdStartParts } from './start/cold-start.ts'
 import { SurvivalWatch } from './start/survival-watch.ts'
 import type { ObjectStore } from './stores/object-store.ts'
 import type { OpenRequests } from './stores/open-requests.ts'
 import { openObjectStore } from './stores/open-store.ts'
-import { CopyUploader, type CopyUploaderParts } from './upload/uploader.ts'
+import { BackupUploader, type BackupUploaderParts } from './upload/uploader.ts'
 
 /** What the life cycle of an ephemeral node asks its backup. */
 export interface EphemeralBackup {
@@ -23,10 +23,10 @@ export interface EphemeralBackup {
   readonly reasonsOf: (runtime: NodeRuntime) => readonly string[]
 }
 
-export interface ClusterCopy {
+export interface ContinuousBackup {
   /** Null unless the node is ephemeral. */
   readonly ephemeral: EphemeralBackup | null
-  readonly uploader: CopyUploader
+  readonly uploader: BackupUploader
   /** What the next run needs. `disk`: the data directory. `hasServed`: this process has had a run before. */
   readonly runParts: (
     disk: StateDisk,
@@ -36,38 +36,38 @@ export interface ClusterCopy {
 }
 
 interface NodeAccess
-  extends Pick<CopyStartParts, 'env' | 'warn' | 'waits' | 'restart' | 'halt'>,
-    Pick<CopyUploaderParts, 'runtime' | 'machine'> {}
+  extends Pick<ColdStartParts, 'env' | 'warn' | 'waits' | 'restart' | 'halt'>,
+    Pick<BackupUploaderParts, 'runtime' | 'machine'> {}
 
-interface ClusterCopyParts extends NodeAccess, Pick<CopyUploaderParts, 'wallTime' | 'completed'> {
-  readonly options: CopyStartParts['options'] & CopyUploaderParts['options']
+interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'wallTime' | 'completed'> {
+  readonly options: ColdStartParts['options'] & BackupUploaderParts['options']
   /** Opens the store with requests that end when the signal aborts. */
   readonly open: (signal: AbortSignal) => ObjectStore
 }
 
 /** Null without the option. */
-export function openClusterCopy(
+export function openContinuousBackup(
   parts: NodeAccess & { readonly options: ServerOptions; readonly lastBackup: Pick<LastBackup, 'completed'> },
   requests: OpenRequests
-): ClusterCopy | null {
+): ContinuousBackup | null {
   const { copyTo } = parts.options
   if (copyTo === null) return null
   const open = (signal: AbortSignal): ObjectStore => requests.watch(openObjectStore(copyTo, process.env, signal))
-  return assembleClusterCopy({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
+  return assembleContinuousBackup({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
 }
 
 /** The simulator calls this with its own clock and bucket. */
-export function assembleClusterCopy(parts: ClusterCopyParts): ClusterCopy {
+export function assembleContinuousBackup(parts: ContinuousBackupParts): ContinuousBackup {
   const { env, options, open } = parts
   const common = { ...parts, pace: usualPace, store: open(parts.halt) }
   // The last upload follows `halt`, so the uploader has requests of its own.
   const requests = new AbortController()
-  const uploader = new CopyUploader({ ...common, store: open(requests.signal), requests })
+  const uploader = new BackupUploader({ ...common, store: open(requests.signal), requests })
   const searchWatch =
     options.ephemeral === true
       ? new OwnerWatch(common.store, env, usualPace, { isEphemeral: true, secrets: options })
       : undefined
-  const origin = new CopyStart({ ...common, searchWatch })
+  const origin = new ColdStart({ ...common, searchWatch })
   return {
     ephemeral:
       searchWatch === undefined

@@ -13,7 +13,7 @@
 // which leaves 10 s for the last upload. In that time the store repeats a request twice, after 2 s and 6 s
 // (`s3-store.ts`).
 
-export interface CopyPace {
+export interface BackupPace {
   /** Between two uploads of the log. */
   readonly uploadMs: number
   /** Between two signs of life. Each is a request that the bucket charges for, also while the cluster is idle. */
@@ -31,7 +31,7 @@ export interface CopyPace {
   readonly stopMs: number
 }
 
-export const usualPace: CopyPace = {
+export const usualPace: BackupPace = {
   uploadMs: 2_000,
   headMs: 4_000,
   checkMs: 60_000,
@@ -63,6 +63,6 @@ export const intervals = {
 export const finalUploadMs = 120_000
 
 /** Returns the pause after consecutive `faults`. It doubles up to eight times the interval of uploads. */
-export function pauseAfterFaults({ uploadMs }: CopyPace, faults: number): number {
+export function pauseAfterFaults({ uploadMs }: BackupPace, faults: number): number {
   return uploadMs * 2 ** Math.min(faults - 2, 3)
 }

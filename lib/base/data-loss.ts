@@ -7,11 +7,11 @@ export function isLostSector({ cause }: StrettoError): boolean {
 }
 
 /** True if the data that were read are corrupt. */
-export function isDamage(error: unknown): error is StrettoError {
+export function isCorruption(error: unknown): error is StrettoError {
   return error instanceof StrettoError && error.code === 'CORRUPT'
 }
 
 /** True if the data that could not be read are corrupt, or in a sector that the disk refuses to read. */
 export function isDataLoss(error: unknown): error is StrettoError {
-  return isDamage(error) || (error instanceof StrettoError && error.code === 'UNAVAILABLE' && isLostSector(error))
+  return isCorruption(error) || (error instanceof StrettoError && error.code === 'UNAVAILABLE' && isLostSector(error))
 }

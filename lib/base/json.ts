@@ -30,7 +30,7 @@ function parsed(text: string): unknown {
     const found = slipIn(text)
     if (found !== null) throw new SyntaxError(found)
     const [rest, at] = / at position (\d+).*$/s.exec(message) ?? []
-    throw at === undefined ? error : new SyntaxError(message.replace(rest!, placeOf(text, Number(at))))
+    throw at === undefined ? error : new SyntaxError(message.replace(rest!, positionOf(text, Number(at))))
   }
 }
 
@@ -42,14 +42,14 @@ function slipIn(text: string): string | null {
     }
     for (const [slip, remedy] of slips) {
       slip.lastIndex = at
-      if (slip.test(text)) return `${remedy}${placeOf(text, at)}`
+      if (slip.test(text)) return `${remedy}${positionOf(text, at)}`
     }
   }
   return null
 }
 
 /** Empty if the text has only one line. */
-function placeOf(text: string, at: number): string {
+function positionOf(text: string, at: number): string {
   return text.trim().includes('\n') ? ` (line ${text.slice(0, at).split('\n').length})` : ''
 }
 

@@ -1,14 +1,14 @@
 // A queue whose operations take constant time at any length. An array moves or copies its items for each `shift`.
 
 /** A power of two, as each later number of places. */
-const placesMin = 4
+const slotsMin = 4
 /** An empty queue with more places than this gives them back. */
 const keptPlacesMax = 1_024
 
 /** A first-in, first-out queue. */
 export class Queue<Item> {
   /** A ring: the items begin at `#first`, and continue at place 0 after the last place. */
-  #places = places<Item>(placesMin)
+  #slots = slots<Item>(slotsMin)
   #first = 0
   #length = 0
 
@@ -17,21 +17,21 @@ export class Queue<Item> {
   }
 
   get last(): Item | undefined {
-    return this.#places[this.#placeOf(this.#length - 1)]
+    return this.#slots[this.#slotOf(this.#length - 1)]
   }
 
   push(item: Item): void {
-    if (this.#length === this.#places.length) this.#double()
-    this.#places[this.#placeOf(this.#length++)] = item
+    if (this.#length === this.#slots.length) this.#double()
+    this.#slots[this.#slotOf(this.#length++)] = item
   }
 
   /** Removes the first item. */
   shift(): Item | undefined {
     if (this.#length === 0) return undefined
-    const item = this.#places[this.#first]
-    this.#places[this.#first] = undefined
-    this.#first = this.#placeOf(1)
-    if (--this.#length === 0 && this.#places.length > keptPlacesMax) this.clear()
+    const item = this.#slots[this.#first]
+    this.#slots[this.#first] = undefined
+    this.#first = this.#slotOf(1)
+    if (--this.#length === 0 && this.#slots.length > keptPlacesMax) this.clear()
     return item
   }
 
@@ -39,27 +39,27 @@ export class Queue<Item> {
   pop(): Item | undefined {
     if (this.#length === 0) return undefined
     const { last } = this
-    this.#places[this.#placeOf(--this.#length)] = undefined
+    this.#slots[this.#slotOf(--this.#length)] = undefined
     return last
   }
 
   clear(): void {
-    this.#places = places(placesMin)
+    this.#slots = slots(slotsMin)
     this.#first = 0
     this.#length = 0
   }
 
-  #placeOf(at: number): number {
-    return (this.#first + at) & (this.#places.length - 1)
+  #slotOf(at: number): number {
+    return (this.#first + at) & (this.#slots.length - 1)
   }
 
   #double(): void {
-    const before = this.#places
-    this.#places = [...before.slice(this.#first), ...before.slice(0, this.#first), ...places<Item>(before.length)]
+    const before = this.#slots
+    this.#slots = [...before.slice(this.#first), ...before.slice(0, this.#first), ...slots<Item>(before.length)]
     this.#first = 0
   }
 }
 
-function places<Item>(count: number): (Item | undefined)[] {
+function slots<Item>(count: number): (Item | undefined)[] {
   return Array.from<undefined>({ length: count })
 }

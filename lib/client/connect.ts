@@ -28,10 +28,10 @@ export interface Connect {
 /** Sees the options of each client that has been created. */
 type OnCreated = (options: object) => void
 
-export function connectOver(place: ClientPlace, netOf: CreateNet, created?: OnCreated): Connect {
+export function connectOver(origin: ClientPlace, netOf: CreateNet, created?: OnCreated): Connect {
   return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}): Client<V> => {
     const env = clientEnv()
-    const client = new Client<V>({ env, net: netOf(env, options.tls, endpoints), place }, endpoints, options)
+    const client = new Client<V>({ env, net: netOf(env, options.tls, endpoints), origin }, endpoints, options)
     created?.(options)
     return client
   }

@@ -14,7 +14,7 @@ export class KvSessionClient extends SessionClient {
   constructor(parts: ClientParts, endpoints: readonly string[], options: SessionOptions) {
     super(parts, endpoints, options, needsKeysFlag)
     this.leases = new Leases(this, parts.env)
-    this.description = parts.place === undefined ? '' : describeClient(this.name, parts.place)
+    this.description = parts.origin === undefined ? '' : describeClient(this.name, parts.origin)
   }
 
   override close(): Promise<void> {

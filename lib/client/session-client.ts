@@ -30,7 +30,7 @@ import {
   parseMs,
   rejectUnknownOptions
 } from './options.ts'
-import { RangePlaces } from './read/range.ts'
+import { RangeSlots } from './read/range.ts'
 import { type PendingRead, ReadQueue, type ReadRequirements } from './read/read-queue.ts'
 import { ClientWatches } from './watch/watches.ts'
 import { Contention } from './write/optimistic-retry.ts'
@@ -59,7 +59,7 @@ export interface ClientParts {
   /** The client serves many callers, so one caller's calls are not refused because others make too many. */
   readonly isShared?: boolean
   /** Where the client runs, as shown to those who wait for one of its locks. */
-  readonly place?: ClientPlace
+  readonly origin?: ClientPlace
 }
 
 export interface SessionOptions {
@@ -85,7 +85,7 @@ export class SessionClient implements AsyncDisposable {
   /** Sends a request about the cluster to the leader. */
   readonly sendClusterRequest: SendClusterRequest
   readonly context: ClientContext
-  readonly ranges = new RangePlaces()
+  readonly ranges = new RangeSlots()
   readonly watches: ClientWatches
   readonly outcomeResolver: OutcomeResolver
   readonly contention: Contention
@@ -111,12 +111,12 @@ export class SessionClient implements AsyncDisposable {
    * @throws StrettoError BAD_REQUEST
    */
   constructor(
-    { env, net, learnsMembers, isShared = false, place }: ClientParts,
+    { env, net, learnsMembers, isShared = false, origin }: ClientParts,
     endpoints: readonly string[],
     options: SessionOptions,
     flags = 0
   ) {
-    this.#observe = place?.observe
+    this.#observe = origin?.observe
     this.timeoutMs = parseMs(options.timeout ?? timeoutMsDefault, 'timeout')
     const wheel = new TimerWheel(env)
     const requests = new Requests(() => this.#scheduleTurn())

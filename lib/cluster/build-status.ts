@@ -19,7 +19,7 @@ export interface StatusParts {
   /** Why the node has no runtime, and other obstacles to serving requests. */
   readonly reasons: readonly string[]
   /** Why the next machine must not be replaced yet; null once this node has had its place. */
-  readonly placeReason: string | null
+  readonly placementReason: string | null
   /** The application reaches the cluster through other nodes, so the state of this one does not matter. */
   readonly servesAsClient?: boolean
   readonly phase: string
@@ -94,10 +94,10 @@ export function buildStatus(parts: StatusParts): NodeStatus {
 /** Whether linearizable reads can be served here now, and if not, why. */
 export function buildReadiness({
   runtime,
-  placeReason,
+  placementReason,
   servesAsClient = false,
   reasons: given
-}: Pick<StatusParts, 'runtime' | 'reasons' | 'placeReason' | 'servesAsClient'>): Readiness {
+}: Pick<StatusParts, 'runtime' | 'reasons' | 'placementReason' | 'servesAsClient'>): Readiness {
   if (servesAsClient) return { ready: true, reasons: [] }
   const reasons = [...given]
   if (runtime !== null) {
@@ -117,7 +117,7 @@ export function buildReadiness({
     ) {
       reasons.push(`still applying the log: ${runtime.node.applied} of ${status.knownCommit}`)
     }
-    if (reasons.length === 0 && placeReason !== null) reasons.push(placeReason)
+    if (reasons.length === 0 && placementReason !== null) reasons.push(placementReason)
     if (!status.logIntact && status.leader === null) {
       const { index, term } = status.last
       reasons.push(`the log is corrupt: it is missing acknowledged records and ends at ${index}@${term}`)

@@ -28,7 +28,7 @@ import { copyOfAnswer, handOver, separateStates } from './machine-states.ts'
  * A machine in memory that is saved as a whole, one whose state is in tables on disk, or a function that opens one with
  * its own files in a directory.
  */
-export type ApplicationMachine = MemoryMachine | TableMachine | ((folder: string) => StateMachine)
+export type ApplicationMachine = MemoryMachine | TableMachine | ((directory: string) => StateMachine)
 
 const methods = ['apply', 'query', 'save', 'load'] as const
 
@@ -104,14 +104,14 @@ export function machineFactory(
   running: RunningMachine,
   options: Pick<ServerOptions, 'memoryBytes'>,
   users: AuthTable | null
-): (folder: string) => ServerMachine {
+): (directory: string) => ServerMachine {
   const machine = running.current
   const logins = users === null ? {} : { users }
   const shared = { isKeyValue: false, revision: () => 0, compactedRevision: () => 0, ...logins }
   if (typeof machine === 'function')
-    return folder => ({
+    return directory => ({
       ...shared,
-      machine: withCurrentNames(createOwnMachine(machine, folder)),
+      machine: withCurrentNames(createOwnMachine(machine, directory)),
       bytes: async () => 0,
       hasOwnFiles: true
     })
@@ -124,10 +124,10 @@ export function machineFactory(
       apply: (command, table, context) => copyOfAnswer(current().apply(command, table, context)),
       query: (question, view, context) => copyOfAnswer(current().query(question, view, context))
     }
-    return folder => {
-      refuseState(folder, memoryStateName, 'a machine in memory')
-      markOwner(folder, true)
-      const store = createStateFiles(folder, { cacheBytesMax: Math.floor(options.memoryBytes / 2) })
+    return directory => {
+      refuseState(directory, memoryStateName, 'a machine in memory')
+      markOwner(directory, true)
+      const store = createStateFiles(directory, { cacheBytesMax: Math.floor(options.memoryBytes / 2) })
       return {
         ...shared,
         machine: fromTableMachine(copying, store, env, { memtableBytesMax }),
@@ -138,19 +138,19 @@ export function machineFactory(
   }
   // After a disk fault the node restarts with the initial state. The saved state and the log restore the rest.
   const newState = separateStates(machine, () => running.current as MemoryMachine)
-  return folder => {
-    refuseState(folder, manifestName, 'a machine with tables')
-    markOwner(folder, true)
-    const stateFile = new AtomicStateFile(join(folder, memoryStateName))
+  return directory => {
+    refuseState(directory, manifestName, 'a machine with tables')
+    markOwner(directory, true)
+    const stateFile = new AtomicStateFile(join(directory, memoryStateName))
     return { ...shared, machine: fromMemoryMachine(newState(), stateFile, env), bytes: () => stateFile.bytes() }
   }
 }
 
 /** @throws OpenError that names the function of the application, unless that returns a machine */
-function createOwnMachine(create: (folder: string) => StateMachine, folder: string): StateMachine {
+function createOwnMachine(create: (directory: string) => StateMachine, directory: string): StateMachine {
   let machine: StateMachine
   try {
-    machine = create(folder)
+    machine = create(directory)
   } catch (cause) {
     throw new OpenError('io', `the function \`machine\` has failed: ${textOfThrown(cause)}`, cause)
   }

@@ -10,7 +10,7 @@ import { type ApplicationMachine, checkMachine, machineFactory, RunningMachine }
 
 /** The node of `startStore`. */
 export function createKvServer(options: ServerOptions, log: NodeLog): NodeServer {
-  return new NodeServer(options, log, folder => createKvMachine(folder, options, log))
+  return new NodeServer(options, log, directory => createKvMachine(directory, options, log))
 }
 
 /**

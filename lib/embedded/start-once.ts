@@ -51,16 +51,16 @@ export async function startOnce<Node extends EmbeddedServer>(
   // `open` refuses such options.
   if (typeof options?.dataDir !== 'string') return open(wait)
   const path = resolve(options.dataDir)
-  const folder = realFolderOf(path)
+  const directory = realDirectoryOf(path)
   const terms = termsOf(kind, options)
-  const known = startedNodes.get(folder)
+  const known = startedNodes.get(directory)
   if (known !== undefined) {
     const names = Object.keys({ ...known.terms, ...terms }).filter(name => known.terms[name] !== terms[name])
     if (names.length === 0) return known.node as Promise<Node>
     const differences = names.includes(callTerm)
       ? `started by ${known.terms[callTerm]}`
       : `with other options (${names.join(', ')})`
-    const refusal = alreadyStarted(folder, differences)
+    const refusal = alreadyStarted(directory, differences)
     // Within one process, LevelDB's lock holds only for the same path. There, the attempt also finds invalid options.
     if (known.path !== path) throw refusal
     return open(wait).catch((error: unknown) => {
@@ -72,28 +72,28 @@ export async function startOnce<Node extends EmbeddedServer>(
   const started = { path, terms, node }
   const forget = (): void => {
     wait.end()
-    if (startedNodes.get(folder) === started) startedNodes.delete(folder)
+    if (startedNodes.get(directory) === started) startedNodes.delete(directory)
   }
-  startedNodes.set(folder, started)
+  startedNodes.set(directory, started)
   const finding = platformFinding()
   if (finding !== null) reportOnStderr(`${kind}: ${finding}`)
   node.then(opened => opened.onStop(forget), forget)
   return node
 }
 
-/** The error for a call that cannot get the node which this process runs in `folder`. */
-export function alreadyStarted(folder: string, difference: string): UsageError {
-  const text = `this process is already running a node in ${folder}, ${difference}: stop that one first, or restart the process`
+/** The error for a call that cannot get the node which this process runs in `directory`. */
+export function alreadyStarted(directory: string, difference: string): UsageError {
+  const text = `this process is already running a node in ${directory}, ${difference}: stop that one first, or restart the process`
   return new UsageError(text, { code: 'ALREADY_STARTED' })
 }
 
 /** The directory without symbolic links, as far as it exists: two paths can lead to the same one. */
-function realFolderOf(absolute: string): string {
+function realDirectoryOf(absolute: string): string {
   try {
     return realpathSync(absolute)
   } catch {
     const parent = dirname(absolute)
-    return parent === absolute ? absolute : join(realFolderOf(parent), basename(absolute))
+    return parent === absolute ? absolute : join(realDirectoryOf(parent), basename(absolute))
   }
 }
 

@@ -5,11 +5,11 @@ import { StrettoError } from '../base/errors.ts'
 import { applicationMarkName } from '../state/application/state-file.ts'
 
 /** @throws StrettoError if the directory has this file, of a machine of the other kind */
-export function refuseState(folder: string, name: string, owner: string): void {
-  if (!existsSync(join(folder, name))) return
+export function refuseState(directory: string, name: string, owner: string): void {
+  if (!existsSync(join(directory, name))) return
   throw new StrettoError(
     'BAD_REQUEST',
-    `${folder} holds the state of ${owner}: start this machine in an empty data directory`
+    `${directory} holds the state of ${owner}: start this machine in an empty data directory`
   )
 }
 
@@ -17,8 +17,8 @@ export function refuseState(folder: string, name: string, owner: string): void {
  * For programs that read the directory while no node runs.
  * Without any command, a machine of another kind may take it over.
  */
-export function markOwner(folder: string, isApplication: boolean): void {
-  const mark = join(folder, applicationMarkName)
+export function markOwner(directory: string, isApplication: boolean): void {
+  const mark = join(directory, applicationMarkName)
   if (isApplication) writeFileSync(mark, '')
   else rmSync(mark, { force: true })
 }

@@ -13,10 +13,10 @@ export function isAbandoned(name: string, start: string): boolean {
 
 /** @param start - The path up to the process id. What cannot be removed stays. */
 export async function removeAbandoned(start: string): Promise<void> {
-  const folder = dirname(start)
-  const names = await readdir(folder).catch(() => [])
+  const directory = dirname(start)
+  const names = await readdir(directory).catch(() => [])
   for (const name of names.filter(name => isAbandoned(name, basename(start)))) {
-    await rm(join(folder, name), { recursive: true, force: true }).catch(() => {})
+    await rm(join(directory, name), { recursive: true, force: true }).catch(() => {})
   }
 }
 

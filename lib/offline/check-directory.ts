@@ -7,7 +7,7 @@ import { isStateDirectoryName, stateDirectoryName } from '../storage/log/base-re
 import { OpenError } from '../storage/log/errors.ts'
 import { integrityFaults, missingStateFault } from '../storage/log/integrity.ts'
 import type { Metadata } from '../storage/log/metadata/format.ts'
-import { checkLog, coverDamage, hasUnusedBlocks, type LogCheck } from './check-log.ts'
+import { checkLog, coverCorruption, hasUnusedBlocks, type LogCheck } from './check-log.ts'
 import { checkMetadata, type MetadataCheck } from './check-metadata.ts'
 import { checkState, type StateCheck } from './check-state.ts'
 import { exists, nullIfAbsent, withLock } from './temporary-directory.ts'
@@ -79,7 +79,7 @@ export async function checkWithLog(
   const state = base === null ? null : await checkState(directory, stateDirectoryName(base.state), scratch)
   const whole = withMembershipOf(state, found)
   const isSound = state !== null && state.isSound && state.applied !== null
-  const log = isSound && !isRescued ? await coverDamage(whole, metadata, state.applied) : whole
+  const log = isSound && !isRescued ? await coverCorruption(whole, metadata, state.applied) : whole
   return {
     metadata: metadataCheck,
     log,

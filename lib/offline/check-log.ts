@@ -27,7 +27,7 @@ export interface LogCheck {
   /** The longest intact part of the log, as the node would use it; null without a base record. */
   readonly recovered: RecoveredLog | null
   /** `recovered` includes corrupt blocks that the state contains: the running node compacts the log past them. */
-  readonly isDamageCovered: boolean
+  readonly isCorruptionCovered: boolean
   /** The last one that can be read, which may be after a corrupt block, or in the state; null without a base record. */
   readonly membership: Membership | null
   /** Index of its record. */
@@ -41,24 +41,24 @@ export interface LogCheck {
 
 /** Reads every block, and compares the log with the last acknowledged log id alone, not with the state. */
 export async function checkLog(directory: string, metadata: Metadata | null, scratch: string): Promise<LogCheck> {
-  const folder = join(directory, 'log')
+  const logDirectory = join(directory, 'log')
   const copy = join(scratch, 'log')
   const empty = { ...unreadable, files: noLevelFiles, copy }
-  if (!(await exists(folder))) return { ...empty, findings: ['the directory log is missing'] }
-  const files = await checkLevelFiles(folder)
+  if (!(await exists(logDirectory))) return { ...empty, findings: ['the directory log is missing'] }
+  const files = await checkLevelFiles(logDirectory)
   const findings = files.faults.map(({ text }) => `log/${text}`)
   if (files.faults.some(({ kind }) => kind === 'structure')) {
     return { ...empty, files, findings: [...findings, 'the log cannot be read before it is repaired'] }
   }
   if (!files.isLevel) return { ...empty, files, findings: [...findings, 'the directory log holds no database'] }
-  await linkDatabase(folder, copy, files)
+  await linkDatabase(logDirectory, copy, files)
   return { ...(await readLog(copy, metadata, findings)), files }
 }
 
 const unreadable = {
   base: null,
   recovered: null,
-  isDamageCovered: false,
+  isCorruptionCovered: false,
   membership: null,
   membershipIndex: 0,
   newer: false
@@ -101,7 +101,7 @@ export async function readLog(
  * Returns the log as the next start will use it. That start skips corrupt blocks if the intact state, which ends at
  * `applied`, already contains them. Otherwise returns `log`.
  */
-export async function coverDamage(log: LogCheck, metadata: Metadata | null, applied: LogId): Promise<LogCheck> {
+export async function coverCorruption(log: LogCheck, metadata: Metadata | null, applied: LogId): Promise<LogCheck> {
   const { base, recovered, files } = log
   if (base === null || recovered === null || metadata?.clusterId !== base.clusterId || !hasUnusedBlocks(log)) return log
   // The node cannot open this database: it has to be rewritten, which needs intact blocks.
@@ -110,10 +110,10 @@ export async function coverDamage(log: LogCheck, metadata: Metadata | null, appl
     const atStart = await withLogDatabase(log.copy, level => recover(level, metadata, applied))
     const { tail } = recovered.blockIndex
     if (!atStart.logIntact || atStart.awaitsSnapshot || atStart.blockIndex.tail.index <= tail.index) return log
-    const damage = `the log is corrupt after ${formatLogId(tail)}, but the state contains the corrupt records`
+    const corruption = `the log is corrupt after ${formatLogId(tail)}, but the state contains the corrupt records`
     const findings = log.findings.filter(finding => !recovered.warnings.includes(finding))
-    findings.push(`${damage}: the running node compacts the log past them`, ...atStart.warnings)
-    return { ...log, recovered: atStart, isDamageCovered: true, findings }
+    findings.push(`${corruption}: the running node compacts the log past them`, ...atStart.warnings)
+    return { ...log, recovered: atStart, isCorruptionCovered: true, findings }
   } catch (error) {
     // LevelDB cannot read what follows the corruption, and the start of a node fails likewise.
     asDataFault(error)
@@ -128,11 +128,11 @@ export function hasUnusedBlocks({ recovered }: LogCheck): boolean {
 
 /** True for the log that a node creates if it starts without one: an intact database without rows. */
 export async function isUnusedLog(directory: string, scratch: string): Promise<boolean> {
-  const folder = join(directory, 'log')
-  const { faults, unused } = await checkLevelFiles(folder)
+  const logDirectory = join(directory, 'log')
+  const { faults, unused } = await checkLevelFiles(logDirectory)
   if (faults.length > 0 || unused.some(isLevelTableName)) return false
   const copy = join(scratch, 'created')
-  await linkDatabase(folder, copy)
+  await linkDatabase(logDirectory, copy)
   return withLogDatabase(copy, async level => (await level.keys({ limit: 1 }).all()).length === 0)
 }
 

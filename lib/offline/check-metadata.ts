@@ -1,6 +1,6 @@
 // Reads both metadata slots of a data directory, without creating or changing them.
 import { join } from 'node:path'
-import { readDamagedFile } from '../storage/leveldb/read-corrupt-file.ts'
+import { readCorruptFile } from '../storage/leveldb/read-corrupt-file.ts'
 import type { Metadata } from '../storage/log/metadata/format.ts'
 import { readMetadata, slotBytesMax } from '../storage/log/metadata/format.ts'
 import { nullIfAbsent } from './temporary-directory.ts'
@@ -16,7 +16,7 @@ export interface MetadataCheck {
 const slotStarts = [0, 4096] as const
 
 export async function checkMetadata(directory: string): Promise<MetadataCheck> {
-  const file = await nullIfAbsent(readDamagedFile(join(directory, 'memory')))
+  const file = await nullIfAbsent(readCorruptFile(join(directory, 'memory')))
   if (file === null) return { metadata: null, findings: ['the file memory is missing'], newer: false }
   const findings: string[] = []
   const slots = slotStarts.map((start, number) => {

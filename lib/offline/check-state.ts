@@ -12,15 +12,15 @@ import { readEntryRow } from '../state/kv/table/entry-row.ts'
 import { readLease, readLeasedKey, readLeaseSum } from '../state/kv/table/lease-rows.ts'
 import { decodeSidecar, newerSidecar, type Sidecar } from '../state/sidecar.ts'
 import { isConversionDue } from '../storage/files/convert-state.ts'
-import { FileFolder } from '../storage/files/file-folder.ts'
+import { FileTableDirectory } from '../storage/files/file-table-directory.ts'
 import { FlushChain } from '../storage/files/flush-chain.ts'
 import { checkLevelFiles } from '../storage/leveldb/check-files.ts'
 import { createStateDatabase } from '../storage/leveldb/create-database.ts'
 import { toStateError } from '../storage/leveldb/state-error.ts'
 import { checkTreeFiles } from '../storage/lsm/check-files.ts'
-import type { Folder } from '../storage/lsm/folder.ts'
 import { isTreeFile, type TreeManifest } from '../storage/lsm/manifest.ts'
 import { RangeCursor } from '../storage/lsm/range-cursor.ts'
+import type { TableDirectory } from '../storage/lsm/table-directory.ts'
 import { versionOf } from '../storage/lsm/version.ts'
 import { entryKeyText, headKey, readHead, rowKind, verifyRow } from '../storage/rows/row-format.ts'
 import { asDataFault, linkDatabase, linkTree, nullIfAbsent } from './temporary-directory.ts'
@@ -69,27 +69,27 @@ const pageBytesMax = 1_048_576
 const rowFindingsMax = 8
 
 export async function checkState(directory: string, name: string, scratch: string): Promise<StateCheck> {
-  const folder = join(directory, name)
+  const stateDirectory = join(directory, name)
   const empty = { ...blank, name }
-  const names = await nullIfAbsent(readdir(folder))
+  const names = await nullIfAbsent(readdir(stateDirectory))
   if (names === null) return { ...empty, findings: [`the directory ${name} is missing`], isSound: false }
-  if (names.includes(memoryStateName)) return readEmbedded(name, await readFile(join(folder, memoryStateName)))
+  if (names.includes(memoryStateName)) return readEmbedded(name, await readFile(join(stateDirectory, memoryStateName)))
   const isMarked = names.includes(applicationMarkName)
   if (isMarked && names.length === 1) return { ...empty, kind: 'embedded' }
   const copy = join(scratch, name)
-  if (names.some(isTreeFile) && !(await isConversionDue(folder))) {
-    await linkTree(folder, copy)
-    const check = checkTables(new FileFolder(copy), name)
+  if (names.some(isTreeFile) && !(await isConversionDue(stateDirectory))) {
+    await linkTree(stateDirectory, copy)
+    const check = checkTables(new FileTableDirectory(copy), name)
     return isMarked ? { ...check, kind: 'embedded' } : check
   }
-  const files = await checkLevelFiles(folder)
+  const files = await checkLevelFiles(stateDirectory)
   if (!files.isLevel) return { ...empty, kind: names.length === 0 ? 'empty' : 'other', applied: emptyOr(names) }
   const findings = files.faults.map(({ text }) => `${name}/${text}`)
   if (files.faults.some(({ kind }) => kind === 'structure')) {
     findings.push('the state cannot be read')
     return { ...empty, kind: 'key-value', bytes: files.bytes, applied: null, findings, isSound: false }
   }
-  await linkDatabase(folder, copy, files)
+  await linkDatabase(stateDirectory, copy, files)
   return { ...(await readState(copy, name, findings)), bytes: files.bytes }
 }
 
@@ -111,22 +111,22 @@ function emptyOr(names: readonly string[]): LogId | null {
 }
 
 /** Checks the state in tables: all bytes, then every row. */
-function checkTables(folder: Folder, name: string): StateCheck {
-  const { manifest, bytes, faults, harmless } = checkTreeFiles(folder)
+function checkTables(directory: TableDirectory, name: string): StateCheck {
+  const { manifest, bytes, faults, harmless } = checkTreeFiles(directory)
   if (manifest === null || faults.length > 0) {
     const findings = faults.map(({ message }) => `${name}: ${message}`)
     const newer = faults.some(({ code }) => code === 'BAD_REQUEST')
     return { ...blank, name, kind: 'key-value', bytes, applied: null, findings, isSound: false, newer }
   }
   const notes = harmless.map(({ message }) => `${name}: ${message}; it can be read from its copy`)
-  const check = checkRows(folder, manifest, name)
+  const check = checkRows(directory, manifest, name)
   return { ...check, findings: [...notes, ...check.findings], bytes }
 }
 
 /** Checks every row that belongs to the state; unused blocks may be corrupt. */
-export function checkRows(folder: Folder, manifest: TreeManifest, name: string): StateCheck {
+export function checkRows(directory: TableDirectory, manifest: TreeManifest, name: string): StateCheck {
   const reading = new StateReader([])
-  const version = versionOf(folder, manifest)
+  const version = versionOf(directory, manifest)
   const rows = new RangeCursor(version, { from: null, to: null }, false)
   while (rows.next()) reading.take(rows.key, rows.value)
   version.release()
@@ -153,7 +153,7 @@ class StateReader {
   readonly #findings: string[]
   readonly #rows: Record<string, number> = {}
   #count = 0
-  #damaged = 0
+  #corrupt = 0
   #newer = false
   #head: ReturnType<typeof readHead> | null = null
   #headSeen = false
@@ -189,8 +189,8 @@ class StateReader {
     } catch (error) {
       if (!(error instanceof StrettoError)) throw error
       if (error.code === 'BAD_REQUEST') this.#newer = true
-      this.#damaged++
-      if (this.#damaged <= rowFindingsMax) this.addFinding(error.message)
+      this.#corrupt++
+      if (this.#corrupt <= rowFindingsMax) this.addFinding(error.message)
     }
   }
 
@@ -220,8 +220,8 @@ class StateReader {
 
   end(name: string): StateCheck {
     const head = this.#head
-    if (this.#damaged > rowFindingsMax) this.addFinding(`${this.#damaged} rows of the state are corrupt in total`)
-    if (this.#count > 0 && this.#damaged === this.#count && !this.#headSeen) {
+    if (this.#corrupt > rowFindingsMax) this.addFinding(`${this.#corrupt} rows of the state are corrupt in total`)
+    if (this.#count > 0 && this.#corrupt === this.#count && !this.#headSeen) {
       return { ...blank, name, kind: 'other', applied: null }
     }
     if (head === null && this.#count > 0 && !this.#headSeen) this.addFinding('the state has lost its head row')
@@ -264,7 +264,7 @@ class StateReader {
 
 /** The saved state of an embedded machine (layout: docs/internals/disk-format.md, "The state"). */
 function readEmbedded(name: string, bytes: Uint8Array): StateCheck {
-  const damaged = (text: string): StateCheck => ({
+  const corrupt = (text: string): StateCheck => ({
     ...blank,
     name,
     kind: 'embedded',
@@ -274,16 +274,16 @@ function readEmbedded(name: string, bytes: Uint8Array): StateCheck {
     isSound: false
   })
   const value = bytes.subarray(4)
-  if (bytes.length < 32 || crc32(value) !== readU32(bytes, 0)) return damaged('the saved machine is corrupt')
+  if (bytes.length < 32 || crc32(value) !== readU32(bytes, 0)) return corrupt('the saved machine is corrupt')
   const later = newerFormatError('the saved machine is', value, 1)
-  if (later !== null) return { ...damaged(later.message), newer: true }
+  if (later !== null) return { ...corrupt(later.message), newer: true }
   const sidecarBytes = readU32(value, 24)
   if (readU16(value, 0) !== 1 || 28 + sidecarBytes > value.length)
-    return damaged('the file machine does not contain a saved machine')
+    return corrupt('the file machine does not contain a saved machine')
   const applied = { term: readU32(value, 4), index: readU64(value, 8) }
   const sidecar = decodeSidecar(value.subarray(28, 28 + sidecarBytes))
   if (sidecar === null || sidecar.applied.index !== applied.index)
-    return damaged('the sessions do not belong to the saved machine')
+    return corrupt('the sessions do not belong to the saved machine')
   const revision = readU64(value, 16)
   return { ...blank, name, kind: 'embedded', applied, revision, sidecar, bytes: bytes.length }
 }

@@ -15,13 +15,13 @@ import { hasUnusedBlocks, readLog } from './check-log.ts'
  * If the log has corrupt blocks, cuts the copy of the log so that it begins where the intact state ends, and returns
  * the new check. Otherwise returns `check`.
  */
-export async function skipDamageBeforeState(check: DirectoryCheck): Promise<DirectoryCheck> {
+export async function skipCorruptionBeforeState(check: DirectoryCheck): Promise<DirectoryCheck> {
   const { log, state, metadata } = check
   const acknowledged = metadata.metadata?.acknowledged
   if (log.base === null || acknowledged === undefined || state === null || !state.isSound || state.applied === null) {
     return check
   }
-  if ((!log.isDamageCovered && !hasUnusedBlocks(log)) || state.applied.index <= log.base.base.index) return check
+  if ((!log.isCorruptionCovered && !hasUnusedBlocks(log)) || state.applied.index <= log.base.base.index) return check
   const { base: record } = log
   const { applied } = state
   await withLogDatabase(log.copy, async level => {
@@ -29,7 +29,7 @@ export async function skipDamageBeforeState(check: DirectoryCheck): Promise<Dire
     const base = { ...record.base, ...start, membership: log.membership! }
     await level.batch([{ type: 'put', key: baseKey(), value: writeBase({ ...record, base }) }], synced)
   })
-  const after = { ...log, ...(await readLog(log.copy, metadata.metadata)), isDamageCovered: false }
+  const after = { ...log, ...(await readLog(log.copy, metadata.metadata)), isCorruptionCovered: false }
   if (after.recovered === null) return check
   const { blockIndex } = after.recovered
   const { tail } = blockIndex

@@ -18,7 +18,7 @@ import type { ClusterOrigin } from '../state/cluster-origin.ts'
 import { withLogDatabase } from '../storage/leveldb/create-database.ts'
 import { stateDirectoryName } from '../storage/log/base-record.ts'
 import { initialLogStart } from '../storage/log/create-log.ts'
-import { syncFolder } from '../storage/log/directory.ts'
+import { syncDirectory } from '../storage/log/directory.ts'
 import { OpenError } from '../storage/log/errors.ts'
 import type { Level } from '../storage/log/leveldb.ts'
 import { FileSlots } from '../storage/log/metadata/file-slots.ts'
@@ -28,7 +28,7 @@ import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
 import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
-import { withPlace } from './temporary-directory.ts'
+import { withDirectory } from './temporary-directory.ts'
 
 /** A member of the new cluster. */
 export interface InitialMember {
@@ -109,15 +109,15 @@ export async function createClusterWith(
     )
     await writeInitialMetadata(join(partial, metadataName), { id, incarnation }, tail, clusterId)
     await giveToOwnerOf(exists ? target : dirname(target), partial)
-    await toPromise(done => syncFolder(partial, done))
+    await toPromise(done => syncDirectory(partial, done))
     if (exists) await moveContents(partial, target)
     else await rename(partial, target)
-    await toPromise(done => syncFolder(dirname(target), done))
+    await toPromise(done => syncDirectory(dirname(target), done))
     const members = initialMembers.map(({ id, address }) => ({ id, address }))
     return { directory, machine, clusterId, id, incarnation, members, index: tail.index, revision }
   } catch (error) {
     await rm(partial, { recursive: true, force: true })
-    throw withPlace(error, dirname(target))
+    throw withDirectory(error, dirname(target))
   }
 }
 
@@ -158,7 +158,7 @@ const metadataName = 'memory'
 /** Begins the name of an incomplete directory; the process id follows. */
 const partialName = 'making-'
 /** Every new ext4 file system has this directory. */
-const fileSystemFolder = 'lost+found'
+const fileSystemDirectory = 'lost+found'
 
 /**
  * Returns whether the directory exists.
@@ -170,7 +170,7 @@ export async function requireEmptyDirectory(directory: string): Promise<boolean>
     if (error.code === 'ENOTDIR') throw new OpenError('corrupt', `${directory} is a file: choose another --data-dir`)
     throw error
   })
-  const isUnused = (name: string): boolean => name === fileSystemFolder || isAbandoned(name, partialName)
+  const isUnused = (name: string): boolean => name === fileSystemDirectory || isAbandoned(name, partialName)
   if (names === null || names.every(isUnused)) return names !== null
   throw new OpenError('corrupt', `${directory} is not empty: choose a new --data-dir`)
 }
@@ -179,12 +179,12 @@ export async function requireEmptyDirectory(directory: string): Promise<boolean>
  * Creates the missing parents of a data directory, durably. The service runs as another user than the one who restores,
  * and has to pass through them: they belong to the owner of the directory that contains them.
  */
-async function makeParents(folder: string): Promise<void> {
-  const first = await mkdir(folder, { recursive: true, mode: 0o755 })
+async function makeParents(directory: string): Promise<void> {
+  const first = await mkdir(directory, { recursive: true, mode: 0o755 })
   if (first === undefined) return
   await giveToOwnerOf(dirname(first), first)
-  for (let created = folder; created !== dirname(first); created = dirname(created)) {
-    await toPromise(done => syncFolder(dirname(created), done))
+  for (let created = directory; created !== dirname(first); created = dirname(created)) {
+    await toPromise(done => syncDirectory(dirname(created), done))
   }
 }
 
@@ -196,7 +196,7 @@ async function moveContents(from: string, to: string): Promise<void> {
     await rename(join(from, name), join(to, name))
   }
   await rmdir(from)
-  await toPromise(done => syncFolder(to, done))
+  await toPromise(done => syncDirectory(to, done))
 }
 
 function membershipOf(initialMembers: readonly InitialMember[]): Membership {

@@ -60,7 +60,7 @@ function planLog(
     plan.unmendable.push('the log belongs to a different cluster than the metadata of this node')
     return
   }
-  if (log.isDamageCovered) {
+  if (log.isCorruptionCovered) {
     plan.notes.push('the state contains the corrupt records of the log: the running node compacts the log past them')
     return
   }

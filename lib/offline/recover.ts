@@ -16,7 +16,7 @@ import type { SnapshotSource } from '../storage/snapshot.ts'
 import { type DirectoryCheck, withDirectoryCheck } from './check-directory.ts'
 import { isOfApplication } from './directory-owner.ts'
 import { describeDirectory, type MemberFacts, membersOf } from './inspect.ts'
-import { skipDamageBeforeState } from './log-after-state.ts'
+import { skipCorruptionBeforeState } from './log-after-state.ts'
 import {
   createClusterFromState,
   type NewCluster,
@@ -136,7 +136,7 @@ async function read(
 /** The parts of the directory that a new cluster can use. */
 async function usableParts(directory: string, check: DirectoryCheck, scratch: string): Promise<Salvage> {
   const salvage = await salvageIfNeeded(await rescueIfNeeded(directory, check, scratch), scratch)
-  return { ...salvage, check: await skipDamageBeforeState(salvage.check) }
+  return { ...salvage, check: await skipCorruptionBeforeState(salvage.check) }
 }
 
 /** Applies the log to the copy of the state, since only a later entry may show that the state differs. */
@@ -331,10 +331,10 @@ async function recoverApplication(
 
 /** A copy of the survivor's state, with all entries of its log applied and flushed. */
 async function applyAll({ log, state }: DirectoryCheck, scratch: string): Promise<ReplicatedMachine> {
-  let folder = join(scratch, state!.name)
+  let directory = join(scratch, state!.name)
   if (!state!.isSound || state!.kind === 'empty') {
-    folder = join(scratch, 'rebuilt')
-    await mkdir(folder)
+    directory = join(scratch, 'rebuilt')
+    await mkdir(directory)
   }
-  return replayLog(stateIn(folder), take => forEachBlockBatch(log, take))
+  return replayLog(stateIn(directory), take => forEachBlockBatch(log, take))
 }

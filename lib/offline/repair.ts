@@ -7,7 +7,7 @@
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toPromise } from '../base/process/to-promise.ts'
-import { syncFolder } from '../storage/log/directory.ts'
+import { syncDirectory } from '../storage/log/directory.ts'
 import { requireDataDirectory, withDirectoryCheck } from './check-directory.ts'
 import { isUnusedLog } from './check-log.ts'
 import { giveToOwnerOf } from './file-owner.ts'
@@ -108,25 +108,25 @@ async function carryOut(directory: string, plan: RepairPlan): Promise<string | n
 
 async function replaceParts(directory: string, plan: RepairPlan, prepared: string): Promise<string | null> {
   const kept = `repaired-${Math.max(0, ...(await keptNumbers(directory))) + 1}`
-  const keptFolder = join(directory, kept)
-  await mkdir(keptFolder, { mode: 0o700 })
-  await giveToOwnerOf(directory, keptFolder)
+  const keptDirectory = join(directory, kept)
+  await mkdir(keptDirectory, { mode: 0o700 })
+  await giveToOwnerOf(directory, keptDirectory)
   await sync(directory)
   try {
-    if (plan.log !== null) await replacePart(directory, 'log', prepared, keptFolder)
-    if (plan.state !== null) await replacePart(directory, plan.state, prepared, keptFolder)
-    await sync(keptFolder)
+    if (plan.log !== null) await replacePart(directory, 'log', prepared, keptDirectory)
+    if (plan.state !== null) await replacePart(directory, plan.state, prepared, keptDirectory)
+    await sync(keptDirectory)
     await sync(directory)
   } finally {
     // Fails if the directory holds a replaced part.
-    await rmdir(keptFolder).catch(() => {})
+    await rmdir(keptDirectory).catch(() => {})
   }
-  return (await exists(keptFolder)) ? kept : null
+  return (await exists(keptDirectory)) ? kept : null
 }
 
-async function replacePart(directory: string, name: string, prepared: string, keptFolder: string): Promise<void> {
+async function replacePart(directory: string, name: string, prepared: string, keptDirectory: string): Promise<void> {
   const part = join(directory, name)
-  const kept = join(keptFolder, name)
+  const kept = join(keptDirectory, name)
   const isReplaced = await exists(part)
   if (isReplaced) await rename(part, kept)
   try {
@@ -137,6 +137,6 @@ async function replacePart(directory: string, name: string, prepared: string, ke
   }
 }
 
-function sync(folder: string): Promise<void> {
-  return toPromise(done => syncFolder(folder, done))
+function sync(directory: string): Promise<void> {
+  return toPromise(done => syncDirectory(directory, done))
 }

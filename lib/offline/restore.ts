@@ -14,7 +14,7 @@ import { checkState } from './check-state.ts'
 import { type MemberFacts, membersOf } from './inspect.ts'
 import { createClusterFromState, type InitialMember, type NewCluster, requireEmptyDirectory } from './new-cluster.ts'
 import { restoreState, stateIn, stateMachineOf } from './state-directory.ts'
-import { withTemporaryFolder } from './temporary-directory.ts'
+import { withTemporaryDirectory } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto snapshot verify -o json`. */
 export interface VerifiedBackup {
@@ -40,13 +40,13 @@ export interface VerifiedBackup {
 /** @throws StrettoError CORRUPT if the backup is truncated or altered, or if the restored state differs from it */
 export async function verifyBackup(file: string): Promise<VerifiedBackup> {
   const { header, fingerprint, snapshot } = await readBackup(file)
-  return withTemporaryFolder(async scratch => {
+  return withTemporaryDirectory(async scratch => {
     const name = 'state'
     const restored = join(scratch, 'restored')
-    const folder = join(restored, name)
-    await mkdir(folder, { recursive: true })
-    const { last, kind } = await restoreState(stateIn(folder), snapshot())
-    const again = await measure(stateMachineOf(stateIn(folder), kind))
+    const directory = join(restored, name)
+    await mkdir(directory, { recursive: true })
+    const { last, kind } = await restoreState(stateIn(directory), snapshot())
+    const again = await measure(stateMachineOf(stateIn(directory), kind))
     if (last.index !== header.last.index || last.term !== header.last.term) throw differs('ends at another record')
     if (again.size !== header.size || again.hash !== header.hash) throw differs('is not what was saved')
     const state = await checkState(restored, name, scratch)

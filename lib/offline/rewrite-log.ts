@@ -39,10 +39,10 @@ export function forEachBlockBatch(log: LogCheck, take: TakeBlocks): Promise<void
 }
 
 /**
- * Creates a database in the empty `folder` with the base and the intact blocks of the log; durable when it resolves.
+ * Creates a database in the empty `directory` with the base and the intact blocks of the log; durable when it resolves.
  */
-export function rewriteLog(log: LogCheck, folder: string): Promise<void> {
-  return withLogDatabase(folder, async level => {
+export function rewriteLog(log: LogCheck, directory: string): Promise<void> {
+  return withLogDatabase(directory, async level => {
     await level.batch([{ type: 'put', key: baseKey(), value: writeBase(log.base!) }], synced)
     await forEachBlockBatch(log, blocks => writeBlocks(level, blocks))
   })

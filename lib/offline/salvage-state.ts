@@ -21,11 +21,11 @@ import {
   writeLeaseSum
 } from '../state/kv/table/lease-rows.ts'
 import { isConversionDue } from '../storage/files/convert-state.ts'
-import { FileFolder } from '../storage/files/file-folder.ts'
+import { FileTableDirectory } from '../storage/files/file-table-directory.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
 import { RowBatch } from '../storage/lsm/batch.ts'
 import { loadManifest, manifestName } from '../storage/lsm/manifest.ts'
-import type { DamagedRange, Replacement } from '../storage/lsm/section.ts'
+import type { CorruptRange, Replacement } from '../storage/lsm/section.ts'
 import type { PartitionCheck } from '../storage/lsm/tree.ts'
 import {
   allRows,
@@ -90,11 +90,11 @@ export async function salvageIfNeeded(check: DirectoryCheck, scratch: string): P
   const beginsAt1 = (log.base?.base.index ?? 0) === 0
   if (state?.kind !== 'key-value' || state.isSound || state.newer || (beginsAt1 && integrityFaults.length === 0))
     return unchanged
-  const folder = join(scratch, state.name)
-  if (!(await exists(join(folder, manifestName))) && !(await isConversionDue(folder))) return unchanged
+  const directory = join(scratch, state.name)
+  if (!(await exists(join(directory, manifestName))) && !(await isConversionDue(directory))) return unchanged
   try {
-    const lost = await salvageState(folder)
-    const files = new FileFolder(folder)
+    const lost = await salvageState(directory)
+    const files = new FileTableDirectory(directory)
     const salvaged = checkRows(files, loadManifest(files), state.name)
     // Only after the salvage is it known where the state ends. A log that reaches this far has the lost entries, too.
     const end = log.recovered?.blockIndex.tail.index ?? 0
@@ -107,8 +107,8 @@ export async function salvageIfNeeded(check: DirectoryCheck, scratch: string): P
 }
 
 /** @throws StrettoError CORRUPT if a row is lost that nothing can replace */
-async function salvageState(folder: string): Promise<StateLosses> {
-  const store = createStateFiles(folder)
+async function salvageState(directory: string): Promise<StateLosses> {
+  const store = createStateFiles(directory)
   try {
     await toPromise(done => store.open(done))
     const lost = noLosses()
@@ -136,14 +136,14 @@ export function isSingleKey({ from, to }: LostRange): boolean {
 }
 
 /** The entries of the range that can be read; history and effects are not needed. */
-function soundRows(store: RowStore, damaged: DamagedRange, lost: StateLosses): Replacement {
-  const { from, to, message } = damaged
-  if (Buffer.compare(from, storedOnce.to) >= 0) return { ...damaged, rows: otherRows(store, damaged, lost).pack() }
+function soundRows(store: RowStore, corrupt: CorruptRange, lost: StateLosses): Replacement {
+  const { from, to, message } = corrupt
+  if (Buffer.compare(from, storedOnce.to) >= 0) return { ...corrupt, rows: otherRows(store, corrupt, lost).pack() }
   if (Buffer.compare(from, storedOnce.from) < 0 || to === null || Buffer.compare(to, storedOnce.to) > 0) {
     throw new StrettoError('CORRUPT', message)
   }
   const batch = new RowBatch()
-  if (Buffer.compare(from, historyRange.from) >= 0) return { ...damaged, rows: batch.pack() }
+  if (Buffer.compare(from, historyRange.from) >= 0) return { ...corrupt, rows: batch.pack() }
   const end = Buffer.compare(to, historyRange.from) < 0 ? Buffer.from(to) : historyRange.from
   const keys: string[] = []
   const rows = store.readableRows({ from: Buffer.from(from), to: end })
@@ -163,14 +163,14 @@ function soundRows(store: RowStore, damaged: DamagedRange, lost: StateLosses): R
   const range: LostRange = { from: entryKeyText(from), to: end === historyRange.from ? null : entryKeyText(end), keys }
   // A newer row may have taken the place of a single corrupt one.
   if (keys.length > 0 || !isSingleKey(range)) lost.ranges.push(range)
-  return { ...damaged, rows: batch.pack() }
+  return { ...corrupt, rows: batch.pack() }
 }
 
 /**
  * Handles the rows of leases, users and quotas. They are stored twice, so their blocks are readable, but the conversion
  * of an older state keeps single rows that were corrupt.
  */
-function otherRows(store: RowStore, { from, to }: DamagedRange, lost: StateLosses): RowBatch {
+function otherRows(store: RowStore, { from, to }: CorruptRange, lost: StateLosses): RowBatch {
   const batch = new RowBatch()
   const rows = store.rows({ from: Buffer.from(from), to: to === null ? allRows.to : Buffer.from(to) })
   while (rows.next()) {

@@ -37,9 +37,9 @@ export interface StateDisk {
   readonly state: (name: string) => StateLocation
 }
 
-export function stateIn(folder: string): StateLocation {
-  const file = (): StateFile => new AtomicStateFile(join(folder, memoryStateName))
-  return { env: realEnv(), rows: () => createStateFiles(folder), file }
+export function stateIn(directory: string): StateLocation {
+  const file = (): StateFile => new AtomicStateFile(join(directory, memoryStateName))
+  return { env: realEnv(), rows: () => createStateFiles(directory), file }
 }
 
 export function stateDiskIn(path: string): StateDisk {

@@ -7,7 +7,7 @@ import { isLostSector } from '../base/data-loss.ts'
 import { StrettoError } from '../base/errors.ts'
 import { type Handle, isLevelTableName, type LevelFiles, noLevelFiles } from '../storage/leveldb/check-files.ts'
 import { LevelDatabase } from '../storage/leveldb/level-database.ts'
-import { lostByte, readDamagedFile } from '../storage/leveldb/read-corrupt-file.ts'
+import { lostByte, readCorruptFile } from '../storage/leveldb/read-corrupt-file.ts'
 import { OpenError, toOpenError } from '../storage/log/errors.ts'
 import { isTreeFile, manifestName } from '../storage/lsm/manifest.ts'
 import { removeAbandoned } from './abandoned-files.ts'
@@ -16,28 +16,28 @@ let created = 0
 let cleaned: Promise<void> | null = null
 
 /** Creates a directory below TMPDIR for as long as `use` runs. It first removes those of interrupted processes. */
-export async function withTemporaryFolder<T>(use: (scratch: string) => Promise<T>): Promise<T> {
+export async function withTemporaryDirectory<T>(use: (scratch: string) => Promise<T>): Promise<T> {
   await (cleaned ??= removeInterrupted())
   // A process can use several at the same time.
-  const folder = join(tmpdir(), `stretto-offline-${++created}-${process.pid}`)
+  const directory = join(tmpdir(), `stretto-offline-${++created}-${process.pid}`)
   // Fails if it exists: the directory of another user could be read by that user.
-  await mkdir(folder, { mode: 0o700 })
+  await mkdir(directory, { mode: 0o700 })
   try {
-    return await use(folder)
+    return await use(directory)
   } catch (error) {
-    throw withPlace(error, tmpdir(), 'free some, or set TMPDIR to another directory')
+    throw withDirectory(error, tmpdir(), 'free some, or set TMPDIR to another directory')
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await rm(directory, { recursive: true, force: true })
   }
 }
 
 /**
- * Rewords a full-disk error to name `folder`. The original does not say which disk, and speaks of a
+ * Rewords a full-disk error to name `directory`. The original does not say which disk, and speaks of a
  * write's unknown fate.
  */
-export function withPlace(error: unknown, folder: string, advice = 'free some, and try again'): unknown {
+export function withDirectory(error: unknown, directory: string, advice = 'free some, and try again'): unknown {
   const isNamed = !(error instanceof StrettoError) || error instanceof OpenError || error.code !== 'NO_SPACE'
-  return isNamed ? error : new OpenError('io', `no space is left in ${folder}: ${advice}`, error)
+  return isNamed ? error : new OpenError('io', `no space is left in ${directory}: ${advice}`, error)
 }
 
 async function removeInterrupted(): Promise<void> {
@@ -57,7 +57,7 @@ export function asDataFault(error: unknown): StrettoError {
 
 /** Holds the lock of the data directory while `use` runs, with a temporary directory. @throws OpenError `locked` */
 export function withLock<T>(directory: string, use: (scratch: string) => Promise<T>): Promise<T> {
-  return withTemporaryFolder(async scratch => {
+  return withTemporaryDirectory(async scratch => {
     const unlock = await holdLock(directory, scratch)
     try {
       return await use(scratch)
@@ -77,10 +77,10 @@ async function holdLock(directory: string, scratch: string): Promise<() => Promi
   const lock = resolve(directory, 'log', 'LOCK')
   if (!(await exists(lock)) || (await isOnReadOnlyDisk(lock))) return async () => {}
   if (isWindows) return await holdOpen(directory, lock)
-  const folder = join(scratch, 'lock')
-  await mkdir(folder)
-  await symlink(lock, join(folder, 'LOCK'))
-  const level = new LevelDatabase(folder)
+  const lockDirectory = join(scratch, 'lock')
+  await mkdir(lockDirectory)
+  await symlink(lock, join(lockDirectory, 'LOCK'))
+  const level = new LevelDatabase(lockDirectory)
   try {
     await level.open()
   } catch (error) {
@@ -126,7 +126,7 @@ async function isOnReadOnlyDisk(path: string): Promise<boolean> {
 export async function linkTree(from: string, to: string): Promise<void> {
   await mkdir(to, { recursive: true, mode: 0o700 })
   for (const name of await readdir(from)) {
-    if (name === manifestName) await copyDamagedFile(join(from, name), join(to, name))
+    if (name === manifestName) await copyCorruptFile(join(from, name), join(to, name))
     else if (isTreeFile(name)) await linkFile(resolve(from, name), join(to, name))
   }
 }
@@ -150,12 +150,12 @@ export async function linkDatabase(
     const lost = faults.flatMap(({ file, disorderedBlocks = [] }) => (file === name ? disorderedBlocks : []))
     const isLink = isLevelTableName(name) && !unreadable.includes(name) && lost.length === 0
     if (isLink) await linkFile(source, join(to, name))
-    else await copyDamagedFile(source, join(to, name), lost)
+    else await copyCorruptFile(source, join(to, name), lost)
   }
 }
 
-async function copyDamagedFile(from: string, to: string, lost: readonly Handle[] = []): Promise<void> {
-  const { bytes } = await readDamagedFile(from)
+async function copyCorruptFile(from: string, to: string, lost: readonly Handle[] = []): Promise<void> {
+  const { bytes } = await readCorruptFile(from)
   for (const { at, size } of lost) bytes.fill(lostByte, at, at + size)
   await writeFile(to, bytes)
 }

@@ -45,7 +45,7 @@ export function isStoreUrl(text: string): boolean {
 /** @throws UsageError */
 export function readBackupUrl(url: string, variables: Variables): BackupLocation {
   checkWord(source, url)
-  if (/^file:\/\/\/./.test(url)) return { directory: readFolder(url) }
+  if (/^file:\/\/\/./.test(url)) return { directory: readDirectory(url) }
   const [, bucket, path = ''] = bucketPattern.exec(url) ?? []
   if (bucket === undefined) {
     if (!/[@?]/.test(url)) throw new UsageError(`'${url}' is not a valid backup location: ${forms}`)
@@ -58,7 +58,7 @@ export function readBackupUrl(url: string, variables: Variables): BackupLocation
   return { prefix: prefix === '' ? '' : `${prefix}/`, ...readBucket(url, bucket, variables) }
 }
 
-function readFolder(url: string): string {
+function readDirectory(url: string): string {
   let path: string
   try {
     // `?` and `#` would end the path, and so hide a comment or a parameter after it.

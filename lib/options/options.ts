@@ -184,7 +184,7 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
     insecure,
     memoryBytes: readMemory(values.get('memory')),
     logBytesMax: readLogMax(values.get('log-max')),
-    ...readCopy(values),
+    ...readBackupOptions(values),
     history: readHistory(values.get('history')),
     ballastBytes: readBallast(values.get('ballast')),
     priority: readPriority(values.get('priority')),
@@ -261,7 +261,7 @@ function readLogMax(text: string | undefined): number {
   return bytes
 }
 
-function readCopy(
+function readBackupOptions(
   values: ReadonlyMap<string, string>
 ): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy' | 'waitForCopy'> {
   const copyTo = values.get('copy-to') ?? null

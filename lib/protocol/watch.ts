@@ -51,7 +51,7 @@ export function readWatchFrame(frame: Uint8Array): WatchFrame {
 /** A watch, and the positions of the changes of one revision that it receives; null for all of them. */
 export interface WatchRecipient {
   readonly number: number
-  readonly places: readonly number[] | null
+  readonly positions: readonly number[] | null
 }
 
 interface WatchEvents<Change> {
@@ -61,7 +61,7 @@ interface WatchEvents<Change> {
 }
 
 export function packReceivers(receivers: readonly WatchRecipient[]): Uint8Array {
-  return pack(receivers.map(({ number, places }) => (places === null ? number : [number, ...places])))
+  return pack(receivers.map(({ number, positions }) => (positions === null ? number : [number, ...positions])))
 }
 
 /** Encodes an events frame from the msgpack array of all `changes` and the `receivers`, which may be packed already. */
@@ -104,13 +104,13 @@ function readReceivers(bytes: Uint8Array, changes: number): WatchRecipient[] {
 }
 
 function readReceiver(reader: EntryReader, changes: number): WatchRecipient {
-  if (!reader.isAtArray) return { number: readCount(reader), places: null }
+  if (!reader.isAtArray) return { number: readCount(reader), positions: null }
   const length = reader.array() - 1
   if (length < 0) throw malformed('watch')
   const number = readCount(reader)
-  const places = Array.from({ length }, () => readCount(reader))
-  if (places.some(place => place >= changes)) throw malformed('watch')
-  return { number, places }
+  const positions = Array.from({ length }, () => readCount(reader))
+  if (positions.some(position => position >= changes)) throw malformed('watch')
+  return { number, positions }
 }
 
 function readCount(reader: EntryReader): number {

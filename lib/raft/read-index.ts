@@ -98,8 +98,8 @@ export class ReadRounds {
   answered(peer: MemberKey, number: number, leaseMs: number): void {
     if (!this.#underWay || number !== this.number || this.#answered.has(peer)) return
     this.#answered.set(peer, leaseMs)
-    const place = this.#order.indexOf(peer)
-    if (place >= 0) this.#order.splice(place, 1)
+    const position = this.#order.indexOf(peer)
+    if (position >= 0) this.#order.splice(position, 1)
     this.#order.splice(Math.min(this.#answered.size - 2, this.#order.length), 0, peer)
   }
 

@@ -81,7 +81,7 @@ function votersToChoose(now: Membership, view: VoterSelectionView): MemberKey[] 
   const wanted = wantedVoterCount(now, view)
   const chosen = spreadOverZones([...present, ...candidatesOf(now, present, absent, view)], wanted, view)
   const joining = chosen.filter(key => !present.includes(key))
-  const unreplaced = absent.filter(voter => !joining.some(key => sharesPlace(now, key, voter)))
+  const unreplaced = absent.filter(voter => !joining.some(key => sharesIdOrAddress(now, key, voter)))
   const staying = absentVotersToKeep(unreplaced, chosen.length, view).slice(0, wanted - chosen.length)
   const count = chosen.length + staying.length
   // An even number survives no more failures than the odd one below it, so it is no step on the way.
@@ -98,7 +98,7 @@ function candidatesOf(
   view: VoterSelectionView
 ): MemberKey[] {
   const replaces = (voters: readonly MemberKey[], key: MemberKey): boolean =>
-    voters.some(voter => sharesPlace(now, key, voter))
+    voters.some(voter => sharesIdOrAddress(now, key, voter))
   // Two voters cannot have one id or address.
   const caughtUp = caughtUpLearners(now, view).filter(key => !replaces(present, key))
   // In a deploy, the older learners are about to get the signal that the voters have got.
@@ -159,7 +159,7 @@ function forgottenMembers(now: Membership, voters: readonly MemberKey[], view: V
     .toReversed()
     .toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
   for (const key of absent) {
-    const isKept = health.silentMs(key) <= limits.goneMs && !kept.some(other => sharesPlace(now, other, key))
+    const isKept = health.silentMs(key) <= limits.goneMs && !kept.some(other => sharesIdOrAddress(now, other, key))
     if (isKept && kept.filter(isAbsent).length < absentLearnersMax) kept.push(key)
   }
   return new Set(keys.filter(key => !kept.includes(key)))
@@ -171,7 +171,7 @@ function joinedAt({ members }: Membership, key: MemberKey): number {
 }
 
 /** Both have one id or one address: only one of them can run. */
-function sharesPlace({ members }: Membership, key: MemberKey, other: MemberKey): boolean {
+function sharesIdOrAddress({ members }: Membership, key: MemberKey, other: MemberKey): boolean {
   const [one, two] = [key, other].map(each => members.find(member => member.key === each)!)
   return one!.id === two!.id || one!.address === two!.address
 }

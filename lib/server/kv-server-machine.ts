@@ -18,13 +18,13 @@ import { createStateFiles } from '../storage/files/state-files.ts'
 import type { RowStore } from '../storage/rows/row-store.ts'
 
 export function createKvMachine(
-  folder: string,
+  directory: string,
   options: ServerOptions,
   log?: Pick<NodeLog, 'info' | 'warn'>
 ): ServerMachine {
-  refuseState(folder, memoryStateName, "an application's own machine")
-  markOwner(folder, false)
-  const store = createStateFiles(folder, {
+  refuseState(directory, memoryStateName, "an application's own machine")
+  markOwner(directory, false)
+  const store = createStateFiles(directory, {
     report: line => log?.info({ event: 'conversion' }, line),
     warn: line => log?.warn({ event: 'finding' }, line),
     cacheBytesMax: memoryShare(options, Number.POSITIVE_INFINITY)
@@ -33,13 +33,13 @@ export function createKvMachine(
     tableBytesMax: memoryShare(options, kvDefaults.tableBytesMax),
     cleanCacheBytesMax: memoryShare(options, kvDefaults.cleanCacheBytesMax),
     hasHistorySpace: answer => {
-      readFileSystemSpace(folder).then(
+      readFileSystemSpace(directory).then(
         ({ sizeBytes, freeBytes }) => answer(levelOf(freeBytes, thresholdsFor(sizeBytes)) === 'ample'),
         () => answer(true)
       )
     }
   }
-  const machine = new ConvertedKvMachine(store, realEnv(), limits, folder)
+  const machine = new ConvertedKvMachine(store, realEnv(), limits, directory)
   return {
     machine,
     isKeyValue: true,
@@ -65,18 +65,18 @@ export function createKvMachine(
 class ConvertedKvMachine extends KvMachine {
   /** Sorted tables. The older release reads only LevelDB, format 1. */
   readonly stateFormat = 2
-  readonly #folder: string
+  readonly #directory: string
   #logBase: Index = 0
   #releasesLog = false
 
-  constructor(store: RowStore, env: Env, options: KvOptions, folder: string) {
+  constructor(store: RowStore, env: Env, options: KvOptions, directory: string) {
     super(store, env, options)
-    this.#folder = folder
+    this.#directory = directory
   }
 
   /** The disk is nearly full: has the log compacted if that allows to remove the old files. */
   releaseOldState(): void {
-    this.#releasesLog = hasOldState(this.#folder)
+    this.#releasesLog = hasOldState(this.#directory)
   }
 
   override attachLog(log: LogReader): void {
@@ -95,6 +95,6 @@ class ConvertedKvMachine extends KvMachine {
     this.#logBase = base
     this.#releasesLog = false
     // After an error the next compaction tries again.
-    if (hasOldState(this.#folder)) removeOldState(this.#folder).catch(() => {})
+    if (hasOldState(this.#directory)) removeOldState(this.#directory).catch(() => {})
   }
 }

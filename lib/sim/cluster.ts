@@ -4,15 +4,15 @@ import { MemoryNetwork } from '../network/memory-net.ts'
 import { hasQuorum } from '../raft/membership.ts'
 import type { NodeId } from '../raft/types.ts'
 import { ClusterChecker } from './checks/cluster-checker.ts'
+import { SimulatedMessages } from './checks/messages.ts'
+import type { ClusterObserver } from './checks/observer.ts'
 import { SimDisk } from './disk/disk.ts'
+import { NetworkLinks } from './faults/links.ts'
 import type { FaultCounts } from './faults/schedule.ts'
 import type { MakeMachine } from './node/machines.ts'
 import { SimNode, type SimNodeParts } from './node/sim-node.ts'
 import { drawSmallLimits, type LimitsMode, withShortTurns } from './node/small-limits.ts'
-import type { ClusterObserver } from './oracle/observer.ts'
 import type { CoreStepReporter } from './trace/core-steps.ts'
-import { NetworkLinks } from './world/links.ts'
-import { SimulatedMessages } from './world/messages.ts'
 import { Scheduler } from './world/scheduler.ts'
 
 export interface SimClusterOptions {
@@ -143,7 +143,7 @@ export class SimCluster {
    * be active on some node now, or soon: a leader that was asked for a change may propose it in the next moment.
    */
   canSpare(gone: readonly SimNode[]): boolean {
-    const whole = new Set(this.nodes.filter(node => !node.diskLost && !node.damaged && !gone.includes(node)))
+    const whole = new Set(this.nodes.filter(node => !node.diskLost && !node.corrupt && !gone.includes(node)))
     const keys = new Set([...whole].map(node => node.key))
     const requested = this.nodes.map(({ node }) => node?.raft.status.requestedMembership ?? null)
     const configurations = [...this.checks.configurations.possible, ...requested.filter(each => each !== null)]

@@ -215,9 +215,9 @@ class Run {
     const core = [...withDisk]
     for (let out = 0; out < spare; out++) {
       // A corrupted disk may hold the only copy of a committed record in this majority, so its node stays in.
-      const candidates = core.filter(node => !node.damaged)
+      const candidates = core.filter(node => !node.corrupt)
       const node = candidates[this.#random.below(candidates.length)]
-      if (node === undefined || core.some(each => each.damaged) || !this.#keepsQuorumWithout(core, node)) break
+      if (node === undefined || core.some(each => each.corrupt) || !this.#keepsQuorumWithout(core, node)) break
       core.splice(core.indexOf(node), 1)
       if (this.#random.below(2) === 0) node.crash('killed')
       else {
@@ -309,7 +309,7 @@ class Run {
   /** All nodes lose power and a random minority its disks: the others must still have every acknowledged write. */
   async #loseMinority(): Promise<void> {
     const { cluster } = this
-    if (cluster.nodes.some(node => node.damaged)) return
+    if (cluster.nodes.some(node => node.corrupt)) return
     cluster.links.heal()
     for (const node of cluster.nodes) node.crash('power')
     for (;;) {
@@ -377,11 +377,11 @@ function haveConverged(nodes: readonly SimNode[]): boolean {
 
 function describe(nodes: readonly SimNode[]): string {
   return nodes
-    .map(({ id, node, diskLost, processRun, damaged }) => {
+    .map(({ id, node, diskLost, processRun, corrupt }) => {
       if (node === null) return `${id} ${diskLost ? 'disk lost' : processRun === null ? 'down' : 'opening'}`
       const { role, term, last, commit, logIntact } = node.raft.status
       const end = `${last.index}@${last.term}`
-      return `${id} ${role} of ${term} ends ${end} commit ${commit} applied ${node.applied}${logIntact ? '' : ' log damaged'}${damaged ? ' damaged' : ''}`
+      return `${id} ${role} of ${term} ends ${end} commit ${commit} applied ${node.applied}${logIntact ? '' : ' log damaged'}${corrupt ? ' damaged' : ''}`
     })
     .join('; ')
 }

@@ -159,7 +159,7 @@ class EventFeed implements WatchFeed {
       const text = `there is no event ${position} yet, only ${this.#log.last}: \`after\` is from another cluster`
       throw new StrettoError('FUTURE_REVISION', text)
     }
-    this.#subscribers.set(number, { position, credit, recipients: [{ number, places: null }] })
+    this.#subscribers.set(number, { position, credit, recipients: [{ number, positions: null }] })
     this.#sink.progress(position, [number])
     this.send()
   }

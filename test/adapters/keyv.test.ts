@@ -153,9 +153,9 @@ t.test('values of a custom serializer are stored as they are', async t => {
 t.test('the node in the same process answers reads', async t => {
   const ports = await freePorts(2)
   const cluster = ports.map((port, at) => `n${at}=127.0.0.1:${port}`).join()
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const nodes = await Promise.all(
-    ['n0', 'n1'].map(id => startStore({ id, cluster, dataDir: `${folder}/${id}`, ballast: '0' }))
+    ['n0', 'n1'].map(id => startStore({ id, cluster, dataDir: `${directory}/${id}`, ballast: '0' }))
   )
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   for (const { db } of nodes) await db.put('key', 'value', { timeout: '60s' })

@@ -25,11 +25,11 @@ async function checkStore(t: Test, store: ObjectStore, other: ObjectStore): Prom
   t.strictSame(await store.list('b/', { after: names[9]! }), names.slice(10))
   t.strictSame(await store.list('b/00', { after: 'b/0028' }), names.slice(28))
   t.strictSame(await store.list('', { after: 'a/1', limit: 2 }), names.slice(0, 2))
-  t.strictSame(await store.folders(''), ['a', 'b', 'owner'])
+  t.strictSame(await store.directories(''), ['a', 'b', 'owner'])
   await store.put('a/x/y/1', bytesOf('deep'))
-  t.strictSame(await store.folders('a/'), ['x'])
+  t.strictSame(await store.directories('a/'), ['x'])
   await store.remove('a/x/y/1')
-  t.strictSame(await store.folders('a/'), [], 'a folder disappears with its last object')
+  t.strictSame(await store.directories('a/'), [], 'a folder disappears with its last object')
   t.equal((await store.get(names[0]!))!.length, 0)
   await store.remove(names[0]!)
   await store.remove(names[0]!)
@@ -38,24 +38,24 @@ async function checkStore(t: Test, store: ObjectStore, other: ObjectStore): Prom
 }
 
 t.test('a folder', async t => {
-  const folder = t.testdir({ one: {}, two: {} })
-  const open = (name: string) => openObjectStore(`file://${folder}/${name}`, {})
+  const directory = t.testdir({ one: {}, two: {} })
+  const open = (name: string) => openObjectStore(`file://${directory}/${name}`, {})
   await checkStore(t, open('one'), open('two'))
-  rmSync(join(folder, 'two'), { recursive: true })
+  rmSync(join(directory, 'two'), { recursive: true })
   await t.rejects(open('two').put('a', bytesOf('a')), { message: /there is no directory .*: create or mount it/ })
   await t.rejects(open('two').list(''), { message: /there is no directory/ }, 'no disk is no empty one')
-  mkdirSync(join(folder, 'two'))
+  mkdirSync(join(directory, 'two'))
   t.strictSame(await open('two').list(''), [])
   const mounted = open('one')
   await mounted.put('mark', bytesOf('a'))
-  renameSync(join(folder, 'one'), join(folder, 'away'))
-  mkdirSync(join(folder, 'one'))
+  renameSync(join(directory, 'one'), join(directory, 'away'))
+  mkdirSync(join(directory, 'one'))
   await t.rejects(
     mounted.put('mark', bytesOf('a')),
     { message: /an empty directory has replaced/ },
     'a mount point is left'
   )
-  renameSync(join(folder, 'away'), join(folder, 'one'))
+  renameSync(join(directory, 'away'), join(directory, 'one'))
   t.ok(await mounted.get('mark'))
 })
 

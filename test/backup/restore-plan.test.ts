@@ -1,9 +1,9 @@
 // Which times between two generations of a continuous backup can be restored.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { claimGeneration, readCopyHead, readLineage, writeCopyHead } from '../../lib/backup/objects/lineage.ts'
+import { claimGeneration, readBackupHead, readLineage, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
 import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
-import { FolderStore } from '../../lib/backup/stores/directory-store.ts'
+import { DirectoryStore } from '../../lib/backup/stores/directory-store.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -15,9 +15,9 @@ t.test('the time until the next generation is restored only if the owner has clo
   await until('the backup is restorable', () => node.status().backup!.restorableUpTo !== null)
   await node.stop()
 
-  const store = new FolderStore(copyTo, join(directory, 'copy'))
+  const store = new DirectoryStore(copyTo, join(directory, 'copy'))
   const [owner] = await readLineage(store)
-  const head = (await readCopyHead(store, owner!))!
+  const head = (await readBackupHead(store, owner!))!
   const { index } = await planRestore(store, [owner!], {})
   const parent = { cluster: owner!.cluster, generation: owner!.number, index }
   const time = Date.now() + 60_000
@@ -26,6 +26,6 @@ t.test('the time until the next generation is restored only if the owner has clo
   t.match(await planRestore(store, lineage, { time }), { index })
 
   // An owner that was lost may have acknowledged writes after its last upload.
-  await writeCopyHead(store, owner!, { ...head, isClosed: false })
+  await writeBackupHead(store, owner!, { ...head, isClosed: false })
   await t.rejects(planRestore(store, lineage, { time }), { message: /cannot restore \S+: the nearest moment is / })
 })

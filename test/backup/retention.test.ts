@@ -7,10 +7,10 @@ import {
   logName,
   ownerName,
   partName,
-  stateFolder
+  stateDirectory
 } from '../../lib/backup/objects/object-names.ts'
 import { S3Store } from '../../lib/backup/stores/s3-store.ts'
-import { removeOldCopies } from '../../lib/backup/upload/retention.ts'
+import { removeOldObjects } from '../../lib/backup/upload/retention.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { MemoryBucket } from '../helpers/sim/object-store.ts'
 
@@ -22,8 +22,8 @@ const [first, second, third] = ['a', 'b', 'c'].map((digit, at) => ({ cluster: di
 
 /** A full backup up to the record `index`, made at the time 10 * `index`. */
 function backup(generation: GenerationId, index: number, isComplete = true): string[] {
-  const folder = stateFolder(generation, { index, time: 10 * index, revision: index, chain: index, bytes: 1 }, 0)
-  return [folder + partName(0, false), ...(isComplete ? [folder + partName(1, true)] : [])]
+  const directory = stateDirectory(generation, { index, time: 10 * index, revision: index, chain: index, bytes: 1 }, 0)
+  return [directory + partName(0, false), ...(isComplete ? [directory + partName(1, true)] : [])]
 }
 
 function log(generation: GenerationId, from: number, index: number): string {
@@ -62,7 +62,7 @@ async function leftOf(
   for (const [{ cluster, number }, parent] of generations)
     await claimGeneration(store, number, { cluster, parent, revision: 0, time: 1 })
   for (const name of names) bucket.objects.set(name, new Uint8Array())
-  await removeOldCopies(store, { owner, now: since + 1_000, keepMs: 1_000 })
+  await removeOldObjects(store, { owner, now: since + 1_000, keepMs: 1_000 })
   return { left: [...bucket.objects.keys()].toSorted(), listings }
 }
 

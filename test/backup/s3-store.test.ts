@@ -293,8 +293,13 @@ t.test('a service that offers HTTP/2 gets HTTP/1.1, so that a repetition has its
  */
 function withPlatform(t: Test, variables: Readonly<Record<string, string>>): void {
   const before = process.env
-  const folder = t.testdir({ credentials: '[backups]\naws_access_key_id = PROFILE\naws_secret_access_key = secret\n' })
-  const files = { AWS_SHARED_CREDENTIALS_FILE: join(folder, 'credentials'), AWS_CONFIG_FILE: join(folder, 'config') }
+  const directory = t.testdir({
+    credentials: '[backups]\naws_access_key_id = PROFILE\naws_secret_access_key = secret\n'
+  })
+  const files = {
+    AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
+    AWS_CONFIG_FILE: join(directory, 'config')
+  }
   const others = Object.entries(before).filter(([name]) => !name.startsWith('AWS_'))
   process.env = { ...Object.fromEntries(others), ...files, AWS_EC2_METADATA_DISABLED: 'true', ...variables }
   t.teardown(() => {

@@ -26,12 +26,12 @@ t.test('without --cluster, the nodes of the folder stay as they are', async t =>
 })
 
 t.test('nodes that DNS has share a certificate', async t => {
-  const folder = join(t.testdir({}), 'certs')
-  const run = (...args: string[]) => runCommand(['certs', '--dir', folder, ...args])
-  const certificate = () => new X509Certificate(readFileSync(join(folder, 'nodes.crt')))
+  const directory = join(t.testdir({}), 'certs')
+  const run = (...args: string[]) => runCommand(['certs', '--dir', directory, ...args])
+  const certificate = () => new X509Certificate(readFileSync(join(directory, 'nodes.crt')))
   const cluster = ['--cluster', 'dns:_stretto._tcp.db.example.org/3']
   t.match(await run(...cluster), { code: 0 })
-  t.same(readdirSync(folder), ['ca.crt', 'ca.key', 'client.crt', 'client.key', 'nodes.crt', 'nodes.key'])
+  t.same(readdirSync(directory), ['ca.crt', 'ca.key', 'client.crt', 'client.key', 'nodes.crt', 'nodes.key'])
   const first = certificate()
   t.match(first.subjectAltName, /^URI:stretto:node:\*, DNS:db\.example\.org, DNS:\*\.db\.example\.org, /)
   t.match(await run(...cluster), { code: 0 }, 'it is kept')
@@ -51,17 +51,17 @@ t.test('--renew issues every certificate of the folder again, and no others', as
     t.match(await runCommand(['certs', '--dir', join(cwd, 'certs'), ...args]), { code: 0 })
   await run('--cluster', 'a=10.0.0.1:7001,b=db2.example.org:7001', '--client', 'alice,bob')
   await run('--cluster', 'n4=[fd00::4]:7001', '--client', 'carol')
-  const folder = join(cwd, 'certs')
+  const directory = join(cwd, 'certs')
   // Not issued by this authority, or a copy under another name.
-  writeFileSync(join(folder, 'note.crt'), 'no certificate')
-  copyFileSync(join(folder, 'alice.crt'), join(folder, 'alice-old.crt'))
+  writeFileSync(join(directory, 'note.crt'), 'no certificate')
+  copyFileSync(join(directory, 'alice.crt'), join(directory, 'alice-old.crt'))
   const serials = () =>
     Object.fromEntries(
       ['a', 'b', 'n4', 'alice', 'bob', 'carol', 'ca', 'alice-old'].map(name => {
-        return [name, new X509Certificate(readFileSync(join(folder, `${name}.crt`))).serialNumber]
+        return [name, new X509Certificate(readFileSync(join(directory, `${name}.crt`))).serialNumber]
       })
     )
-  const files = readdirSync(folder)
+  const files = readdirSync(directory)
   const before = serials()
   await run('--renew')
   const after = serials()
@@ -69,9 +69,9 @@ t.test('--renew issues every certificate of the folder again, and no others', as
     Object.keys(before).filter(name => before[name] === after[name]),
     ['ca', 'alice-old']
   )
-  t.same(readdirSync(folder), files, 'no certificate is added')
-  t.ok(new X509Certificate(readFileSync(join(folder, 'n4.crt'))).checkIP('fd00::4'))
+  t.same(readdirSync(directory), files, 'no certificate is added')
+  t.ok(new X509Certificate(readFileSync(join(directory, 'n4.crt'))).checkIP('fd00::4'))
   await run('--renew', '--cluster', 'a=10.0.0.9:7001')
-  t.ok(new X509Certificate(readFileSync(join(folder, 'a.crt'))).checkIP('10.0.0.9'), 'with a new address')
+  t.ok(new X509Certificate(readFileSync(join(directory, 'a.crt'))).checkIP('10.0.0.9'), 'with a new address')
   t.not(serials()['b'], after['b'], 'the others as well')
 })

@@ -77,10 +77,10 @@ t.test('watch and elect can be started before the cluster', async t => {
   const writing = setInterval(() => void store.db.put('a', '1').catch(() => {}), 200)
   t.teardown(() => clearInterval(writing))
   for (const command of running.slice(0, 2)) await command.printed(/"key":"a"/)
-  const folder = new Running(['watch', 'config/', ...end])
-  t.teardown(() => folder.stop())
-  await once(folder.child.stderr!, 'data')
-  t.equal(folder.err, "watching the single key 'config/': add --prefix for all keys below it\n")
+  const directory = new Running(['watch', 'config/', ...end])
+  t.teardown(() => directory.stop())
+  await once(directory.child.stderr!, 'data')
+  t.equal(directory.err, "watching the single key 'config/': add --prefix for all keys below it\n")
   t.match(await runCli(['elect', 'other', 'ann', '--no-wait', '--endpoints', '127.0.0.1:1', '--timeout', '500ms']), {
     code: 5
   })

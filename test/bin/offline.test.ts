@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
-import { copyOf, folderOf, optionsFor, runNode } from '../helpers/cluster/data-directories.ts'
+import { copyOf, directoryOf, optionsFor, runNode } from '../helpers/cluster/data-directories.ts'
 import { type CliResult, runCli } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
@@ -89,7 +89,7 @@ t.test('snapshot: save, verify, restore and errors', async t => {
   t.match(piped, { code: 0, out: /fingerprint/ }, 'a pipe is read like a file')
   t.match((await runCommand(['snapshot', 'verify', backup, '-o', 'table'])).out, /^valid backup: cluster .*\n30 keys, /)
 
-  const directory = join(folderOf(t), 'm1')
+  const directory = join(directoryOf(t), 'm1')
   const cluster = 'm1=127.0.0.1:7101,m2=127.0.0.1:7102'
   const args = ['snapshot', 'restore', backup, '--id', 'm1', '--data-dir', directory, '--cluster', cluster]
   const restored = await runCommand([...args, '-o', 'table'])
@@ -98,7 +98,7 @@ t.test('snapshot: save, verify, restore and errors', async t => {
     restored.out,
     /^start it with: stretto start --id m1 --data-dir .* --cluster m1=127.0.0.1:7101,m2=127.0.0.1:7102$/m
   )
-  const far = ['--data-dir', join(folderOf(t), 'far'), '--cluster', 'm1=10.0.0.1:7101', '-o', 'table']
+  const far = ['--data-dir', join(directoryOf(t), 'far'), '--cluster', 'm1=10.0.0.1:7101', '-o', 'table']
   const { out } = await runCommand(['snapshot', 'restore', backup, '--id', 'm1', ...far])
   t.match(
     out,
@@ -133,19 +133,19 @@ t.test('an interrupted backup leaves no file, and the next one removes those of 
   })
   breaks.listen(port, '127.0.0.1')
   t.teardown(() => breaks.close())
-  const folder = folderOf(t)
+  const directory = directoryOf(t)
   const killed = `file.part-${spawnSync('true').pid}`
   const others = [`file.part-${process.pid}`, 'file.part-1a', `other.part-${killed.split('-')[1]}`]
-  for (const name of [killed, ...others]) writeFileSync(join(folder, name), '')
-  const broken = await runCli(['snapshot', 'save', join(folder, 'file'), '--endpoints', `127.0.0.1:${port}`])
+  for (const name of [killed, ...others]) writeFileSync(join(directory, name), '')
+  const broken = await runCli(['snapshot', 'save', join(directory, 'file'), '--endpoints', `127.0.0.1:${port}`])
   t.equal(broken.code, 5)
   t.ok(oneLine(broken.err, /the download was interrupted/), broken.err)
-  t.strictSame(readdirSync(folder).toSorted(), others.toSorted())
+  t.strictSame(readdirSync(directory).toSorted(), others.toSorted())
 })
 
 t.test('a check removes the temporary files of an interrupted one', async t => {
   await filled
-  const TMPDIR = folderOf(t)
+  const TMPDIR = directoryOf(t)
   const left = () => readdirSync(TMPDIR).filter(name => name.startsWith('stretto-'))
   const interrupted = new Running(['snapshot', 'verify', '-'], { TMPDIR })
   await until('a temporary file', () => left().length > 0)
@@ -157,8 +157,8 @@ t.test('a check removes the temporary files of an interrupted one', async t => {
 t.test('a file that appears during the download is not replaced, also without hard links', async t => {
   await filled
   const bytes = readFileSync(backup)
-  const folder = folderOf(t)
-  const file = join(folder, 'file')
+  const directory = directoryOf(t)
+  const file = join(directory, 'file')
   const [port] = await freePorts(1)
   let isTaken = true
   const node = createServer((_, response) => {
@@ -167,7 +167,7 @@ t.test('a file that appears during the download is not replaced, also without ha
   })
   node.listen(port, '127.0.0.1')
   t.teardown(() => node.close())
-  const withoutLinks = join(folderOf(t), 'without-links.mjs')
+  const withoutLinks = join(directoryOf(t), 'without-links.mjs')
   writeFileSync(
     withoutLinks,
     `import fs from 'node:fs/promises'
@@ -187,14 +187,14 @@ t.test('a file that appears during the download is not replaced, also without ha
     isTaken = false
     t.match(await save(), { code: 0, err: '' })
     t.ok(readFileSync(file).equals(bytes))
-    t.strictSame(readdirSync(folder), ['file'])
+    t.strictSame(readdirSync(directory), ['file'])
     rmSync(file)
   }
 })
 
 t.test('recover asks for confirmation, or gets --yes', async t => {
   await filled
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   const compared = await runCommand(['recover', whole, '-o', 'table'])
   t.equal(compared.code, 0)
   t.match(compared.out, /n1 \(best\)/)

@@ -530,7 +530,7 @@ t.test('a port in use and data of another cluster size are reported before any n
   const directory = t.testdir({
     single: { n1: {} },
     three: { 'cluster.json': '{"nodes":3,"basePort":7101}' },
-    damaged: { 'cluster.json': '', n1: {}, n2: {} },
+    corrupt: { 'cluster.json': '', n1: {}, n2: {} },
     missing: { 'peer-secret': '', n1: {}, n2: {} }
   })
   const at = (name: string) => join(directory, name)

@@ -65,11 +65,11 @@ t.test('the report does not depend on the number of threads', async t => {
 })
 
 t.test('a case from a file, with an HTML page of its run', async t => {
-  const folder = t.testdir({})
-  const file = join(folder, 'case.json')
+  const directory = t.testdir({})
+  const file = join(directory, 'case.json')
   const schedule = [{ at: 200, kind: 'crash', node: 'leader', ms: 300, amount: 0 }] as const
   writeFileSync(file, formatCase({ seed: 5, nodes: 3, clients: 2, durationMs: 1_000, schedule }))
-  const page = join(folder, 'page.html')
+  const page = join(directory, 'page.html')
   const said = await runCommand(['sim', '--schedule', file, '--trace', page, '-o', 'json'])
   t.match(said, { code: 0, err: '' })
   t.match(JSON.parse(said.out), { seeds: 1, faults: { crash: 1 }, neverFired: [], violations: [] })
@@ -82,8 +82,8 @@ t.test('a case from a file, with an HTML page of its run', async t => {
 })
 
 t.test('invalid arguments are refused with one line', async t => {
-  const folder = t.testdir({ 'odd.json': '{', 'other.json': '{"seed":1}', 'case.json': '{}' })
-  const at = (name: string): string => join(folder, name)
+  const directory = t.testdir({ 'odd.json': '{', 'other.json': '{"seed":1}', 'case.json': '{}' })
+  const at = (name: string): string => join(directory, name)
   const cases: readonly (readonly [args: string[], line: RegExp])[] = [
     [['--threads', '0'], /--threads '0' is not a whole number of 1 or more/],
     [['--seeds', '0'], /--seeds '0' is not a whole number of 1 or more/],
@@ -103,9 +103,9 @@ t.test('invalid arguments are refused with one line', async t => {
       ['--seed', '1', '--trace', at('none/page.html')],
       /cannot write --trace '.*page\.html': no such file or directory/
     ],
-    [['--seed', '1', '--trace', folder], /cannot write --trace '.*': illegal operation on a directory/],
+    [['--seed', '1', '--trace', directory], /cannot write --trace '.*': illegal operation on a directory/],
     [['--schedule', at('none.json')], /cannot read --schedule '.*none\.json': no such file or directory/],
-    [['--schedule', folder], /cannot read --schedule '.*': illegal operation on a directory/],
+    [['--schedule', directory], /cannot read --schedule '.*': illegal operation on a directory/],
     [['--schedule', at('odd.json')], /--schedule '.*odd\.json': this is no JSON: .*/],
     [['--schedule', at('other.json')], /--schedule '.*other\.json': nodes is missing, and must be .*/],
     [['--schedule', at('case.json'), '--faults', 'all'], /--schedule and --faults cannot be used together: .*/],
@@ -166,7 +166,7 @@ async function mutantProgram(name: string): Promise<typeof runProgram> {
 }
 
 t.test('a planted bug is found, shrunk, and repeated by the printed command', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const program = await mutantProgram('acknowledges-entries-before-they-are-durable')
   const run = (args: readonly string[]) => runCommand(args, { program })
   const storm = ['--nodes', '3', '--duration', '3s', '--faults', 'slow-disk,crash']
@@ -186,7 +186,7 @@ t.test('a planted bug is found, shrunk, and repeated by the printed command', as
   t.strictSame(JSON.parse(printed), shrunk, 'both are cut down to the same case')
   t.ok(shrunk.schedule.length <= 2, printed)
 
-  const [file, page] = [join(folder, 'case.json'), join(folder, 'page.html')]
+  const [file, page] = [join(directory, 'case.json'), join(directory, 'page.html')]
   writeFileSync(file, printed)
   const third = await run(['sim', '--schedule', file, '--trace', page, '-o', 'json'])
   t.equal(third.code, 1)

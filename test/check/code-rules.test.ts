@@ -1,47 +1,33 @@
-// The rules for the source code: allowed imports, folders without side effects, and the form of files.
+// The rules for the source code: allowed imports, directories without side effects, and the form of files.
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, normalize, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { t } from 'tap'
+import { type Test, t } from 'tap'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
-/** The rooms of `lib/`, from the bottom up, and the rooms that each may import. */
-const core = ['base', 'raft', 'protocol', 'network', 'storage', 'state']
-const table: Record<string, readonly string[]> = {
-  base: [],
-  raft: ['base'],
-  protocol: ['base', 'raft'],
-  network: ['base', 'raft', 'protocol'],
-  storage: ['base', 'raft', 'protocol'],
-  state: ['base', 'raft', 'protocol', 'storage'],
-  client: ['base', 'protocol', 'network'],
-  adapters: ['base', 'client'],
-  etcd: ['base', 'client'],
-  node: core,
-  offline: core,
-  options: ['base', 'raft', 'protocol', 'network', 'node'],
-  backup: [...core, 'node', 'offline', 'options'],
-  cluster: [...core, 'client', 'node', 'options', 'backup'],
-  server: [...core, 'client', 'etcd', 'node', 'offline', 'options', 'backup', 'cluster'],
-  embedded: [...core, 'client', 'node', 'options', 'backup', 'cluster', 'server'],
-  console: ['base', 'protocol', 'storage', 'client', 'node', 'server'],
-  sim: [...core, 'client', 'etcd', 'node', 'options', 'backup', 'cluster', 'server']
-}
+/** The rooms of `lib/` and the rooms that each may import, as the architecture lists them. */
+const table: Record<string, readonly string[]> = Object.fromEntries(
+  readFileSync(join(root, 'docs/internals/architecture.md'), 'utf8')
+    .split('| Room | May import |')[1]!
+    .split('\n\n')[0]!
+    .split('\n')
+    .map(row => row.match(/\w+(?=`)/g) ?? [])
+    .map(([room, ...allowed]) => [room, allowed])
+)
 
 /** What has no clock, disk, network or chance of its own. */
 const isPure = (path: string): boolean => /^lib\/(base|raft|state)\/[^/]+$/.test(path)
 /** What the simulator runs: time and chance reach it through `Env`. */
 const isSimulated = (path: string): boolean =>
   /^lib\/(base|raft|protocol|storage|state|node|client|sim|network|etcd|backup\/(objects|stores))\//.test(path) &&
-  path !== 'lib/backup/stores/open-store.ts' &&
+  !['lib/backup/stores/open-store.ts', 'lib/node/status.ts'].includes(path) &&
   !/^lib\/(base\/process|storage\/(files|leveldb)|network\/tls|node\/run|etcd\/(copy|http2|ports))\//.test(path)
-/** What calls back instead of making promises, so that the simulator decides each step. */
+/** The lower rooms call back instead of making promises, so that the simulator decides each step. */
 const mayMakePromises = (path: string): boolean =>
-  /^lib\/(base\/process|adapters|backup|client|cluster|console|embedded|etcd|network\/tls|node\/run|offline|options|server|sim|storage\/(backup|files|leveldb))\//.test(
-    path
-  )
-/** The only files of the simulated folders that may use the real clock, random numbers and the event loop. */
+  !/^lib\/(base|raft|protocol|network|storage|state|node)\//.test(path) ||
+  /^lib\/(base\/process|network\/tls|node\/run|storage\/(backup|files|leveldb))\//.test(path)
+/** The only files of the simulated directories that may use the real clock, random numbers and the event loop. */
 const realEnvFiles = new Set(['lib/sim/world/drain-promises.ts'])
 const onlyFileThatImports: Record<string, string> = { ws: 'network/ws-net.ts', msgpackr: 'protocol/msgpack.ts' }
 const namesThatTellNothing = /(^|\/)(utils?|helpers?|common|misc|manager|shared|index)\.ts$/
@@ -52,14 +38,14 @@ const commentWidthMax = 120
 
 interface Source {
   readonly path: string
-  /** The folder of lib/ that contains the file. */
-  readonly folder: string
+  /** The directory of lib/ that contains the file. */
+  readonly directory: string
   readonly text: string
   readonly imports: readonly string[]
 }
 
-function filesUnder(folder: string): string[] {
-  return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
+function filesUnder(directory: string): string[] {
+  return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
     .filter(entry => entry.isFile() && entry.name.endsWith('.ts'))
     .map(entry => relative(root, join(entry.parentPath, entry.name)))
     .sort()
@@ -71,7 +57,7 @@ function read(path: string): Source {
     match => match[1]!
   )
   const lazy = [...text.matchAll(/\bimport\('([^']+)'\)/g)].map(match => match[1]!)
-  return { path, folder: path.split('/')[1]!, text, imports: [...imports, ...lazy] }
+  return { path, directory: path.split('/')[1]!, text, imports: [...imports, ...lazy] }
 }
 
 const sources = filesUnder('lib')
@@ -80,26 +66,20 @@ const sources = filesUnder('lib')
 
 const withoutComments = (text: string): string => text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/(^|\s)\/\/.*$/gm, '')
 
-t.test('each folder imports only what its row allows', async t => {
-  for (const { path, folder, imports } of sources) {
-    const allowed = table[folder]
-    t.ok(allowed, `${path}: the folder ${folder} has a row in the table`)
+t.test('each directory imports only what its row allows', async t => {
+  for (const { path, directory, imports } of sources) {
+    const allowed = table[directory]
+    t.ok(allowed, `${path}: the directory ${directory} has a row in the table`)
     for (const target of imports.filter(name => name.startsWith('.') && !name.endsWith('/package.json'))) {
       const found = relative('lib', normalize(join(dirname(path), target)))
-      const ok = found.startsWith(`${folder}/`) || allowed?.some(to => found === to || found.startsWith(`${to}/`))
+      const ok = found.startsWith(`${directory}/`) || allowed?.some(to => found === to || found.startsWith(`${to}/`))
       if (!ok) t.fail(`${path} imports ${found}`)
     }
   }
 })
 
-t.test('there are no import cycles', async t => {
-  const edges = new Map<string, string[]>()
-  for (const { path, imports } of sources) {
-    edges.set(
-      path,
-      imports.filter(name => name.startsWith('.')).map(name => normalize(join(dirname(path), name)))
-    )
-  }
+/** Fails for each cycle of a graph. */
+function refuseCycles(t: Test, edges: ReadonlyMap<string, Iterable<string>>): void {
   const done = new Set<string>()
   const visit = (path: string, trail: readonly string[]): void => {
     if (trail.includes(path)) t.fail(`a cycle: ${[...trail.slice(trail.indexOf(path)), path].join(' -> ')}`)
@@ -109,9 +89,28 @@ t.test('there are no import cycles', async t => {
   }
   for (const path of edges.keys()) visit(path, [])
   t.ok(done.size > 0)
+}
+
+const importedFiles = ({ path, imports }: Source): string[] =>
+  imports.filter(name => name.startsWith('.')).map(name => normalize(join(dirname(path), name)))
+
+t.test('the directories inside a room form layers', async t => {
+  const directoryOf = (path: string): string | undefined => /^lib\/[^/]+\/[^/]+\//.exec(path)?.[0]
+  const edges = new Map<string, Set<string>>()
+  for (const source of sources) {
+    const from = directoryOf(source.path)
+    if (from === undefined) continue
+    const targets = importedFiles(source).flatMap(file => directoryOf(file) ?? [])
+    edges.set(from, new Set([...(edges.get(from) ?? []), ...targets.filter(to => to !== from)]))
+  }
+  refuseCycles(t, edges)
 })
 
-t.test('folders without side effects use no clock, random numbers, promises or modules of Node', async t => {
+t.test('there are no import cycles', async t => {
+  refuseCycles(t, new Map(sources.map(source => [source.path, importedFiles(source)])))
+})
+
+t.test('directories without side effects use no clock, random numbers, promises or modules of Node', async t => {
   for (const { path, text, imports } of sources) {
     const code = withoutComments(text)
     if (isPure(path)) {

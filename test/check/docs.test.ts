@@ -28,17 +28,17 @@ register()
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const documents = ['README.md', 'CHANGELOG.md', ...filesUnder('docs')]
 
-function filesUnder(folder: string): string[] {
-  return readdirSync(join(root, folder), { recursive: true, withFileTypes: true })
+function filesUnder(directory: string): string[] {
+  return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
     .filter(entry => entry.isFile() && entry.name.endsWith('.md'))
     .map(entry => relative(root, join(entry.parentPath, entry.name)))
     .toSorted()
 }
 
-function sourcesUnder(folder: string): string[] {
-  return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
+function sourcesUnder(directory: string): string[] {
+  return readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' })
     .filter(name => name.endsWith('.ts'))
-    .map(name => join(folder, name))
+    .map(name => join(directory, name))
 }
 
 function textOf(path: string): string {
@@ -115,7 +115,7 @@ const stillStarting = await (async () => {
     options,
     runtime: null,
     reasons: [],
-    placeReason: null,
+    placementReason: null,
     phase: 'opening',
     founders: options.cluster,
     otherClusters: [],
@@ -137,7 +137,7 @@ t.test('documented metrics match the code', async t => {
     requests: () => [],
     peers: () => [],
     quotas: () => [],
-    usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, copyLagMs: 0 })
+    usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
   })()
   const inCode = [...text.matchAll(/^# TYPE (stretto_\w+) (\w+)$/gm)].map(match => `${match[1]} ${match[2]}`)
   const told = table('docs/reference/metrics.md', 'Metric').map(([name, kind]) => `${inBackticks(name!)[0]} ${kind}`)
@@ -217,17 +217,6 @@ t.test('documented protocol numbers match the code', async t => {
     )
   t.match(commandOp, firstNumbers('Command'))
   t.match(queryOp, firstNumbers('Question'))
-})
-
-t.test('the table of allowed imports matches the test', async t => {
-  const rules = /const table[^{]*\{\n([\s\S]*?)\n\}/.exec(textOf('test/check/code-rules.test.ts'))![1]!
-  const inCode: Record<string, string[]> = {}
-  for (const [, room, list] of rules.matchAll(/^ {2}(\w+): \[([^\]]*)\]/gm)) {
-    inCode[room!] = [...list!.matchAll(/'([^']+)'/g)].map(match => match[1]!)
-  }
-  const rows = table('docs/internals/architecture.md', 'Room', 'May import')
-  const told = rows.map(([folder, list]) => [inBackticks(folder!)[0]!, inBackticks(list!)])
-  t.strictSame(Object.fromEntries(told), inCode)
 })
 
 t.test('invariants refer to existing files, assertions and tests', async t => {

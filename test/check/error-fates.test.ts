@@ -19,8 +19,8 @@ t.test('errors that can end a request at any time have the fate `unknown` by def
 t.test('the library always sets the fate of such errors', async t => {
   const isOpen = (code: string): boolean => !errorCodes.some(known => known === code && fateAlone(known) !== 'unknown')
   let count = 0
-  const files = ['lib', 'bin'].flatMap(folder => {
-    return readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' }).map(name => join(folder, name))
+  const files = ['lib', 'bin'].flatMap(directory => {
+    return readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).map(name => join(directory, name))
   })
   for (const path of files.filter(name => name.endsWith('.ts'))) {
     const text = readFileSync(join(root, path), 'utf8')

@@ -13,8 +13,8 @@ import { ExportedTypes, root } from '../reference/types.ts'
 const types = new ExportedTypes()
 t.teardown(() => types.close())
 
-const folder = join(root, 'docs/reference')
-const pages = new Map(readdirSync(folder).map(name => [name, readFileSync(join(folder, name), 'utf8')]))
+const directory = join(root, 'docs/reference')
+const pages = new Map(readdirSync(directory).map(name => [name, readFileSync(join(directory, name), 'utf8')]))
 
 t.test('the references are up to date', async t => {
   for (const [name, page] of pages) {

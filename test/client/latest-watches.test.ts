@@ -34,7 +34,7 @@ t.test('changes that wait are merged into one batch with the last change of each
     packChange({ kind: changeKind.put, entry: entry('c', 'x', 5), previous: null }),
     packChange({ kind: changeKind.delete, entry: entry('b', null, 5), previous: entry('b', '1', 4) })
   ]
-  client.receive(writeEvents(5, pack(changes), [{ number: 1, places: null }]))
+  client.receive(writeEvents(5, pack(changes), [{ number: 1, positions: null }]))
   client.receive(put(1, 6, 'a', '3'))
   const merged = await take(watch)
   t.equal(merged.revision, 6)
@@ -54,7 +54,7 @@ t.test('keys whose bytes are no UTF-8 stay apart, and so does what a mark separa
   for (const byte of [0xfe, 0xff]) {
     const key = new Uint8Array([byte])
     const change = packChange({ kind: changeKind.put, entry: { ...entry('', 'x', byte), key }, previous: undefined })
-    client.receive(writeEvents(byte, pack([change]), [{ number: 1, places: null }]))
+    client.receive(writeEvents(byte, pack([change]), [{ number: 1, positions: null }]))
   }
   client.receive(writeProgress({ revision: 300, numbers: [1] }))
   client.receive(put(1, 301, 'k', '1'))
@@ -108,7 +108,7 @@ t.test('whenever the program reads, it ends with the state of the store', async 
       revision++
       const kind = value === null ? changeKind.delete : changeKind.put
       const change = packChange({ kind, entry: entry(key, value, revision), previous: undefined })
-      client.receive(writeEvents(revision, pack([change]), [{ number: 1, places: null }]))
+      client.receive(writeEvents(revision, pack([change]), [{ number: 1, positions: null }]))
       if (value === null) store.delete(key)
       else store.set(key, value)
       isRead = reads

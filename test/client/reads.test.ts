@@ -626,15 +626,15 @@ void t.test('a read of history that one node has compacted is tried once at anot
 void t.test('data that are corrupt on one node are read from another one', async t => {
   const rig = new ClientHarness()
   const db = await filled(rig, 3)
-  const damaged = (frame: Uint8Array, link: ModelLink): boolean => {
+  const corrupt = (frame: Uint8Array, link: ModelLink): boolean => {
     const isRead = frame[4] === read || frame[4] === scan
     if (isRead) link.refuse(frame, { code: 'CORRUPT' })
     return isRead
   }
-  rig.node('n1').intercept = damaged
+  rig.node('n1').intercept = corrupt
   t.match(await rig.settled(db.get(keyOf(0))), { value: 'value 0' })
   t.equal((await keysIn(rig, db, {})).length, 3)
-  rig.node(warmOf(rig)).intercept = damaged
+  rig.node(warmOf(rig)).intercept = corrupt
   t.match(await rig.rejection(db.get(keyOf(0))), { code: 'CORRUPT' })
   await rig.settled(db.close())
 })

@@ -23,7 +23,7 @@ function putAll(numbers: readonly number[], revision: number, value: string): Ui
   return writeEvents(
     revision,
     pack([change]),
-    numbers.map(number => ({ number, places: null }))
+    numbers.map(number => ({ number, positions: null }))
   )
 }
 

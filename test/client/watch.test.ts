@@ -208,7 +208,7 @@ t.test('`undecodable: skip` reports a key as deleted only if its new value canno
   const watch = harness.watch({ key: 'k', fromRevision: 5, previous: true, undecodable: 'skip' }, json)
   const receive = (kind: number, revision: number, value: string | null, previous: string): void => {
     const change = { kind, entry: entry('k', value, revision), previous: entry('k', previous, revision - 1) }
-    harness.receive(writeEvents(revision, pack([packChange(change)]), [{ number: 1, places: null }]))
+    harness.receive(writeEvents(revision, pack([packChange(change)]), [{ number: 1, positions: null }]))
   }
   receive(changeKind.put, 5, '1', '{')
   receive(changeKind.expired, 6, null, '{')
@@ -268,7 +268,7 @@ t.test('a mirror starts complete, follows changes, and misses no deletion after 
   })
   harness.receive(put(1, 21, 'ab', '3'))
   const gone = packChange({ kind: 1, entry: entry('b', null, 22), previous: undefined })
-  harness.receive(writeEvents(22, pack([gone]), [{ number: 1, places: null }]))
+  harness.receive(writeEvents(22, pack([gone]), [{ number: 1, positions: null }]))
   await microtasks()
   t.strictSame(told.splice(0), [
     [21, 'put ab'],
@@ -292,9 +292,9 @@ t.test('a mirror starts complete, follows changes, and misses no deletion after 
   const both = [one, other].map(key => {
     return packChange({ kind: 0, entry: { ...entry('', 'x', 31), key }, previous: undefined })
   })
-  harness.receive(writeEvents(31, pack(both), [{ number: 1, places: null }]))
+  harness.receive(writeEvents(31, pack(both), [{ number: 1, positions: null }]))
   const last = packChange({ kind: 1, entry: { ...entry('', null, 32), key: one }, previous: undefined })
-  harness.receive(writeEvents(32, pack([last]), [{ number: 1, places: null }]))
+  harness.receive(writeEvents(32, pack([last]), [{ number: 1, positions: null }]))
   await microtasks()
   t.strictSame(
     Array.from(mirror, ({ keyBytes }) => keyBytes),

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
-import { filledDirectory, folderOf, toOldState } from '../helpers/cluster/data-directories.ts'
+import { directoryOf, filledDirectory, toOldState } from '../helpers/cluster/data-directories.ts'
 import { NodeProcess } from '../helpers/cluster/real-cluster.ts'
 
 /** Spoils the order of the keys in the oldest table, so that LevelDB cannot merge it with others. */
@@ -17,7 +17,7 @@ function spoilKey(state: string): void {
 }
 
 t.test('the next start discards the damaged state instead of aborting again', async t => {
-  const directory = join(folderOf(t), 'n1')
+  const directory = join(directoryOf(t), 'n1')
   const { advertise } = await filledDirectory(directory, 4)
   // LevelDB merges four tables when it is opened.
   await toOldState(directory, 4)

@@ -10,18 +10,20 @@ import { Running } from '../helpers/cluster/running-command.ts'
 
 type Cli = (...args: string[]) => Promise<CliResult>
 
-async function startNode(t: Test): Promise<{ readonly cli: Cli; readonly endpoints: string; readonly folder: string }> {
-  const folder = t.testdir({})
-  const node = new InProcessNode(['--listen', '127.0.0.1:0', '--data-dir', join(folder, 'n1'), '--ballast', '0'])
+async function startNode(
+  t: Test
+): Promise<{ readonly cli: Cli; readonly endpoints: string; readonly directory: string }> {
+  const directory = t.testdir({})
+  const node = new InProcessNode(['--listen', '127.0.0.1:0', '--data-dir', join(directory, 'n1'), '--ballast', '0'])
   t.teardown(() => node.stop())
   const endpoints = String((await node.ready())['address'])
   const cli: Cli = (...args) => runCommand(args, { env: { STRETTO_ENDPOINTS: endpoints } })
-  return { endpoints, folder, cli }
+  return { endpoints, directory, cli }
 }
 
 t.test('export and import', async t => {
-  const { cli, endpoints, folder } = await startNode(t)
-  const file = join(folder, 'lines')
+  const { cli, endpoints, directory } = await startNode(t)
+  const file = join(directory, 'lines')
   const binary = Buffer.from([0, 255]).toString('base64')
   const lines = Array.from({ length: 5_000 }, (_, at) => JSON.stringify({ key: `k/${at}`, value: `${at}` }))
   lines.push(JSON.stringify({ keyBase64: binary, valueBase64: binary }), '', JSON.stringify({ key: 'z', value: '\n' }))
@@ -95,11 +97,11 @@ t.test('export and import', async t => {
     const consul = '[{"key":"consul","flags":0,"value":"ODA4MA=="},{"key":"empty","flags":0,"value":""}]'
     t.match(await runCommand(['import'], { input: consul, env: { STRETTO_ENDPOINTS: endpoints } }), { code: 0 })
     t.equal((await cli('get', 'consul', '-o', 'value')).out, '8080\n', 'consul writes values in base64')
-    t.match(await cli('import', join(folder, 'none')), {
+    t.match(await cli('import', join(directory, 'none')), {
       code: 1,
       err: /^stretto import: cannot open '[^\n]+none': no such file or directory\n$/
     })
-    t.match(await cli('import', folder), { code: 1, err: /^stretto import: EISDIR: [^\n;]+\n$/ })
+    t.match(await cli('import', directory), { code: 1, err: /^stretto import: EISDIR: [^\n;]+\n$/ })
   })
 
   await t.test('an interrupted import says where to continue', async t => {
@@ -113,8 +115,8 @@ t.test('export and import', async t => {
 })
 
 t.test('history and edit', async t => {
-  const { cli, endpoints, folder } = await startNode(t)
-  const editor = join(folder, 'editor.sh')
+  const { cli, endpoints, directory } = await startNode(t)
+  const editor = join(directory, 'editor.sh')
   writeFileSync(editor, 'sed -i "s/one/two/" "$1"; echo >> "$1"')
   const edit = (EDITOR: string, ...args: string[]) =>
     runCli(['edit', ...args], { env: { STRETTO_ENDPOINTS: endpoints, VISUAL: '', EDITOR } })
@@ -126,10 +128,10 @@ t.test('history and edit', async t => {
     code: 1,
     err: /the editor 'false' failed: nothing is written; your text is in \/.*\/value\n$/
   })
-  const conflict = join(folder, 'conflict.sh')
+  const conflict = join(directory, 'conflict.sh')
   writeFileSync(conflict, `"${process.execPath}" bin/stretto.js put a other > /dev/null; echo mine > "$1"`)
   t.match(await edit(`sh '${conflict}'`, 'a'), { code: 4, err: /your text is in \/.*\/value\n$/ })
-  const save = (encoding: string): string => join(folder, `${encoding}.sh`)
+  const save = (encoding: string): string => join(directory, `${encoding}.sh`)
   for (const encoding of ['UTF-16', 'LATIN1']) writeFileSync(save(encoding), `printf 'é' | iconv -t ${encoding} > "$1"`)
   t.match(await edit(`sh '${save('UTF-16')}'`, 'encoded'), { code: 0 })
   t.equal((await cli('get', 'encoded', '--raw')).out, 'é', 'whatever the encoding of the editor')
@@ -165,8 +167,8 @@ t.test('watch runs a command for each change, in order, until one fails', async 
 })
 
 t.test('with --latest, a command that was busy skips outdated changes', async t => {
-  const { cli, endpoints, folder } = await startNode(t)
-  const done = join(folder, 'done')
+  const { cli, endpoints, directory } = await startNode(t)
+  const done = join(directory, 'done')
   const script = `read -r line; echo "$line"; while [ ! -e '${done}' ]; do sleep 0.1; done; sleep 0.3; case "$line" in *last*) exit 9; esac`
   const watch = new Running([
     'watch',

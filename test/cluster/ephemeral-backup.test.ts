@@ -1,14 +1,14 @@
 // `--ephemeral --copy-to` with real processes and MinIO: each cluster ends with its disks, and the next has its writes.
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
-import { folderOf } from '../helpers/cluster/data-directories.ts'
+import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
 
 const args = ['--ephemeral', '--copy-to', `s3://${bucket}/shop`]
 
 t.test('writes outlive a stop of all instances, and a kill of the only one', { skip: withoutS3 }, async t => {
-  const server = await S3Server.start(folderOf(t))
+  const server = await S3Server.start(directoryOf(t))
   t.teardown(() => server.stop())
   const before = process.env
   process.env = { ...before, ...server.variables, AWS_EC2_METADATA_DISABLED: 'true' }

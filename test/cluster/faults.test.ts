@@ -98,7 +98,7 @@ async function refused(args: readonly string[]): Promise<{ code: number | null; 
   return { code, err: node.err }
 }
 
-async function damagedLog(t: Test, cluster: RealCluster): Promise<void> {
+async function corruptLog(t: Test, cluster: RealCluster): Promise<void> {
   const db = cluster.client()
   const load = new Load(db, 16, 'log')
   await load.more(1_000)
@@ -106,14 +106,14 @@ async function damagedLog(t: Test, cluster: RealCluster): Promise<void> {
   await Promise.all(cluster.ids.map(id => cluster.node(id).stop()))
 
   flipBit(join(cluster.dataDir('n1'), 'log'))
-  const damaged = cluster.start('n1')
-  const finding = await damaged.line(({ event }) => event === 'finding')
+  const corrupt = cluster.start('n1')
+  const finding = await corrupt.line(({ event }) => event === 'finding')
   t.comment(finding.msg)
-  await damaged.line(({ event }) => event === 'waiting')
+  await corrupt.line(({ event }) => event === 'waiting')
   const lonely = await cluster.status('n1')
   t.match(lonely, { trusted: false, ready: false, leader: null })
   t.match(lonely.reasons.join(), /is missing acknowledged records/)
-  await Promise.all([cluster.start('n2').ready(), cluster.start('n3').ready(), damaged.ready()])
+  await Promise.all([cluster.start('n2').ready(), cluster.start('n3').ready(), corrupt.ready()])
   t.match(await statusOnce(cluster.address('n1'), ({ trusted }) => trusted), { ready: true }, 'repaired by the leader')
 
   await cluster.node('n2').kill()
@@ -124,7 +124,7 @@ async function damagedLog(t: Test, cluster: RealCluster): Promise<void> {
   await cluster.start('n2').ready()
 }
 
-async function damagedState(t: Test, cluster: RealCluster): Promise<void> {
+async function corruptState(t: Test, cluster: RealCluster): Promise<void> {
   const db = cluster.client()
   const text = 'a value of which one bit will be flipped'
   // So large that it has a block of its own: with a block, all rows in it are damaged.
@@ -142,9 +142,9 @@ async function damagedState(t: Test, cluster: RealCluster): Promise<void> {
   await cluster.node('n3').stop()
   t.ok(flipWithin(join(cluster.dataDir('n3'), 'state-1'), text) > 0)
   await cluster.start('n3').ready()
-  const damaged = cluster.clientOf('n3')
-  await t.rejects(damaged.get('state/damaged'), { code: 'CORRUPT' })
-  t.equal((await damaged.get('state/sound'))?.value, 'sound')
+  const corrupt = cluster.clientOf('n3')
+  await t.rejects(corrupt.get('state/damaged'), { code: 'CORRUPT' })
+  t.equal((await corrupt.get('state/sound'))?.value, 'sound')
   t.equal((await cluster.clientOf('n1').get('state/damaged'))?.value, value, 'the others have it')
 
   // To write the key anew its entry is needed: a node that cannot read it gets it from another one, and does not go on
@@ -209,7 +209,7 @@ async function refusals(t: Test, cluster: RealCluster): Promise<void> {
 t.test('one cluster, fault after fault', async t => {
   const cluster = await RealCluster.start(t)
   t.test('paused nodes cause no unnecessary election and no stale read', t => stalls(t, cluster))
-  t.test('a flipped bit in a log is reported, and repaired by the others', t => damagedLog(t, cluster))
+  t.test('a flipped bit in a log is reported, and repaired by the others', t => corruptLog(t, cluster))
   t.test('foreign, locked and newer data directories are refused with one line', t => refusals(t, cluster))
-  t.test('a flipped bit in a value is detected, and the value never served', t => damagedState(t, cluster))
+  t.test('a flipped bit in a value is detected, and the value never served', t => corruptState(t, cluster))
 })

@@ -9,12 +9,12 @@ import { runCommand } from '../helpers/cluster/run-command.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
 t.test('nodes without disks that stay wait for init, at the first start and after the loss of all', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const startAll = (): Promise<EmbeddedStore[]> =>
     Promise.all(
-      Object.keys(cluster).map(id => startStore({ id, cluster, dataDir: join(folder, id), waitForInit: true }))
+      Object.keys(cluster).map(id => startStore({ id, cluster, dataDir: join(directory, id), waitForInit: true }))
     )
   const init = (id: string, timeout = '30s') =>
     runCommand(['init', '--endpoints', cluster[id]!, '--timeout', timeout, '-o', 'json'])
@@ -27,19 +27,19 @@ t.test('nodes without disks that stay wait for init, at the first start and afte
   await t.rejects(stores[0]!.db.get('key', { timeout: '500ms' }), { message: /waiting for stretto init: run it once/ })
   await stores[2]!.stop()
   t.match(await init('n1', '2s'), { code: 5, err: /once its nodes have found each other: waiting for n3/ })
-  stores[2] = await startStore({ id: 'n3', cluster, dataDir: join(folder, 'n3'), waitForInit: true })
+  stores[2] = await startStore({ id: 'n3', cluster, dataDir: join(directory, 'n3'), waitForInit: true })
   t.match(await init('n2'), { code: 0, out: /"id":"n3"/ }, 'a call that was not the last one can be repeated')
   await stores[2].db.put('key', 'value')
   t.match(await init('n1'), { code: 4, err: /^stretto init: n1 belongs to cluster \w+: there is none to create\n$/ })
 
   await stores[1]!.stop()
-  rmSync(join(folder, 'n2'), { recursive: true })
-  stores[1] = await startStore({ id: 'n2', cluster, dataDir: join(folder, 'n2'), waitForInit: true })
+  rmSync(join(directory, 'n2'), { recursive: true })
+  stores[1] = await startStore({ id: 'n2', cluster, dataDir: join(directory, 'n2'), waitForInit: true })
   t.ok(await eventually(() => stores[1]!.status().ready), 'a node that has lost its disk needs no init')
   t.equal((await stores[1].db.get('key'))?.value, 'value')
 
   await Promise.all(stores.map(store => store.stop()))
-  for (const id of Object.keys(cluster)) rmSync(join(folder, id), { recursive: true })
+  for (const id of Object.keys(cluster)) rmSync(join(directory, id), { recursive: true })
   stores = await startAll()
   t.ok(await eventually(() => stores.every(waits)), 'no empty cluster takes the place of a lost one')
 })

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
 import type { Client } from '../../lib/client/client.ts'
-import { folderOf } from '../helpers/cluster/data-directories.ts'
+import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -28,7 +28,7 @@ t.test(
   'three nodes that have lost their disks restore every write that was reported as restorable',
   { skip: withoutS3 },
   async t => {
-    const server = await S3Server.start(folderOf(t))
+    const server = await S3Server.start(directoryOf(t))
     t.teardown(() => server.stop())
     const before = { ...process.env }
     Object.assign(process.env, server.variables)

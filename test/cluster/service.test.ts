@@ -21,8 +21,8 @@ t.test('systemd is notified when the node has opened its data', async t => {
 })
 
 t.test('SIGUSR2 continues the log in a new file, and the first line of each file names node and data', async t => {
-  const folder = t.testdir({})
-  const [file, dataDir] = [join(folder, 'n1.log'), join(folder, 'n1')]
+  const directory = t.testdir({})
+  const [file, dataDir] = [join(directory, 'n1.log'), join(directory, 'n1')]
   const node = new Running([
     'start',
     '--listen',

@@ -55,9 +55,9 @@ t.test('a follower that lacks compacted entries catches up with a snapshot', asy
 const many = Array.from({ length: 700 }, (_, at) => `key ${at}`)
 
 t.test('the limits of log, history and memory can be changed while a node runs', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-options-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
-  const config = join(folder, 'options.yaml')
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-options-'))
+  t.teardown(() => rmSync(directory, { recursive: true }))
+  const config = join(directory, 'options.yaml')
   writeFileSync(config, 'log-max: 1GiB\n')
   const cluster = await RealCluster.start(t, { size: 1, args: ['--config', config] })
   writeFileSync(config, 'log-max: 2MiB\nhistory: 1h\nmemory: 64MiB\n')
@@ -153,8 +153,8 @@ async function readAll(client: Client, keys: readonly string[]): Promise<unknown
 
 /** The files of this kind in the folders of a data directory whose names begin so. */
 function filesOf(directory: string, folder: string, kind: RegExp): string[] {
-  const folders = readdirSync(directory).filter(name => name.startsWith(folder))
-  return folders.flatMap(name => {
+  const directories = readdirSync(directory).filter(name => name.startsWith(folder))
+  return directories.flatMap(name => {
     const files = readdirSync(join(directory, name)).filter(file => kind.test(file))
     return files.map(file => join(directory, name, file))
   })

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { FileFolder } from '../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../lib/storage/files/file-table-directory.ts'
 import { loadManifest } from '../../lib/storage/lsm/manifest.ts'
 import { MergePlanner } from '../../lib/storage/lsm/merge-plan.ts'
 import { versionOf } from '../../lib/storage/lsm/version.ts'
@@ -18,23 +18,23 @@ function stateOf(dataDir: string): string {
 
 /** Whether a node merges tables of its state next, which reads them before any client does. */
 function isMergeDue(dataDir: string): boolean {
-  const folder = new FileFolder(stateOf(dataDir))
-  return new MergePlanner().next(versionOf(folder, loadManifest(folder))) !== null
+  const directory = new FileTableDirectory(stateOf(dataDir))
+  return new MergePlanner().next(versionOf(directory, loadManifest(directory))) !== null
 }
 
 /**
  * Flips a bit of this key in each table of the state.
  * The first flush, which always ends before the log is compacted, has 200 keys.
  */
-function damage(dataDir: string, key: string): void {
-  const folder = stateOf(dataDir)
+function corruption(dataDir: string, key: string): void {
+  const directory = stateOf(dataDir)
   let count = 0
-  for (const name of readdirSync(folder).filter(each => each.endsWith('.table'))) {
-    const bytes = readFileSync(join(folder, name))
+  for (const name of readdirSync(directory).filter(each => each.endsWith('.table'))) {
+    const bytes = readFileSync(join(directory, name))
     const at = bytes.indexOf(key)
     if (at < 0) continue
     bytes[at] = bytes[at]! ^ 1
-    writeFileSync(join(folder, name), bytes)
+    writeFileSync(join(directory, name), bytes)
     count++
   }
   if (count === 0) throw new Error(`${key} is in no table`)
@@ -50,14 +50,14 @@ t.test('each of three nodes has a damaged block, and none is replaced', async t 
   for (const id of cluster.ids) await statusOnce(cluster.address(id), ({ firstIndex }) => firstIndex > 1)
   await Promise.all(cluster.ids.map(id => cluster.node(id).stop()))
   // The first block of a table has a copy, so that a merge can write it anew before anybody notices.
-  const damaged = cluster.ids.map((_, at) => keyOf(80 * at + 20))
-  for (const [at, id] of cluster.ids.entries()) damage(cluster.dataDir(id), damaged[at]!)
+  const corrupt = cluster.ids.map((_, at) => keyOf(80 * at + 20))
+  for (const [at, id] of cluster.ids.entries()) corruption(cluster.dataDir(id), corrupt[at]!)
   await cluster.startAll({ args })
   // Each of these writes needs a row that one of the nodes cannot read.
-  const versions = await Promise.all(damaged.map(async key => (await client.put(key, 'new'), client.get(key))))
+  const versions = await Promise.all(corrupt.map(async key => (await client.put(key, 'new'), client.get(key))))
   t.same(
     versions.map(entry => [entry?.value, entry?.version]),
-    damaged.map(() => ['new', 2])
+    corrupt.map(() => ['new', 2])
   )
   for (const id of cluster.ids) {
     await cluster.node(id).line(({ msg }) => msg === 'the state has been repaired')
@@ -81,7 +81,7 @@ t.test('damage that a read finds is counted at once, so that its alert fires', a
     await until('the end of merges', () => !isMergeDue(cluster.dataDir(id)))
     await cluster.node(id).stop()
   }
-  damage(cluster.dataDir(id), keyOf(80))
+  corruption(cluster.dataDir(id), keyOf(80))
   await cluster.startAll()
   const found = async (): Promise<string | undefined> => {
     const text = await (await fetch(`http://${cluster.addresses.get(id)}/metrics`)).text()

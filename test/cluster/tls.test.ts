@@ -13,10 +13,10 @@ import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import { NodeProcess, RealCluster } from '../helpers/cluster/real-cluster.ts'
 import type { RunningNode } from '../helpers/cluster/running-node.ts'
 import { until } from '../helpers/time/awaited.ts'
-import { CertificateFolder, TestAuthority } from '../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 
 const authority = await TestAuthority.create()
-const folder = new CertificateFolder()
+const folder = new CertificateDirectory()
 t.teardown(() => folder.remove())
 
 async function tlsArgs(id: string): Promise<string[]> {

@@ -6,9 +6,15 @@ import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 t.test('the keys of a wrong deletion come back, with their leases and ttls', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
-  const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: join(folder, 'n1'), copyTo })
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
+  const store = await startStore({
+    id: 'n1',
+    listen: '127.0.0.1:0',
+    ballast: '0',
+    dataDir: join(directory, 'n1'),
+    copyTo
+  })
   t.teardown(() => store.stop())
   const { db } = store
   const backedUp = async (): Promise<void> => {

@@ -16,8 +16,8 @@ interface Manifest {
 }
 
 /** What the compiler has to say about the manifests. */
-async function errorsIn(manifests: readonly Manifest[], folder: string): Promise<string> {
-  const file = join(folder, 'manifests.ts')
+async function errorsIn(manifests: readonly Manifest[], directory: string): Promise<string> {
+  const file = join(directory, 'manifests.ts')
   const lines = manifests.map((manifest, at) => {
     const group = manifest.apiVersion.includes('/') ? manifest.apiVersion : `core/${manifest.apiVersion}`
     return `export const ${manifest.kind}${at}: import('kubernetes-types/${group}').${manifest.kind} = ${JSON.stringify(manifest)}`

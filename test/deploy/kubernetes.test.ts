@@ -47,14 +47,14 @@ const deployment = readManifest('deployment.yaml', 'Deployment')
 class Pods {
   readonly pods = new Map<string, Container>()
   readonly #network: ContainerNetwork
-  readonly #folder: string
+  readonly #directory: string
   readonly #args: readonly string[]
   readonly #addresses: Record<string, string> = {}
   #starts = 0
 
   private constructor(t: Test, { template }: PodsSpec) {
     this.#network = new ContainerNetwork(t, readImage(join(deploy, 'Dockerfile')))
-    this.#folder = t.testdir({})
+    this.#directory = t.testdir({})
     this.#args = template.spec.containers[0].args
     this.#publish()
   }
@@ -62,7 +62,7 @@ class Pods {
   static async create(t: Test, spec: PodsSpec): Promise<Pods> {
     const set = new Pods(t, spec)
     const program = await compileProgram('test/helpers/deploy/dns-server.ts')
-    const args = [process.execPath, program, join(set.#folder, 'addresses'), service, '7001']
+    const args = [process.execPath, program, join(set.#directory, 'addresses'), service, '7001']
     const dns = spawn('nsenter', [...(await set.#network.inside()), ...args], { stdio: ['ignore', 'pipe', 'inherit'] })
     t.teardown(() => dns.kill('SIGKILL'))
     await once(dns.stdout, 'data')
@@ -71,7 +71,7 @@ class Pods {
 
   /** Its name is in DNS from then on, as the headless service publishes pods that are not ready. */
   async start(pod: string, { volume: name = pod } = {}): Promise<void> {
-    const volume = join(this.#folder, name)
+    const volume = join(this.#directory, name)
     mkdirSync(volume, { recursive: true })
     chmodSync(volume, 0o777)
     const address = `127.0.3.${++this.#starts}`
@@ -111,7 +111,7 @@ class Pods {
   }
 
   #publish(): void {
-    const file = join(this.#folder, 'addresses')
+    const file = join(this.#directory, 'addresses')
     writeFileSync(`${file}.new`, JSON.stringify(this.#addresses))
     renameSync(`${file}.new`, file)
   }

@@ -54,8 +54,8 @@ t.test('a learner does not count for the failures that the cluster survives', { 
 })
 
 t.test('metrics follow the naming rules, and each panel of the dashboard has data', { skip }, async t => {
-  const folder = t.testdir({})
-  const node = new InProcessNode(['--listen', '127.0.0.1:0', '--data-dir', join(folder, 'n1'), '--ballast', '0'])
+  const directory = t.testdir({})
+  const node = new InProcessNode(['--listen', '127.0.0.1:0', '--data-dir', join(directory, 'n1'), '--ballast', '0'])
   t.teardown(() => node.stop())
   const address = String((await node.ready())['address'])
   await runCli(['put', 'a', 'b', '--endpoints', address])
@@ -65,8 +65,8 @@ t.test('metrics follow the naming rules, and each panel of the dashboard has dat
 
   const [port] = await freePorts(1)
   const target = { job_name: 'stretto', scrape_interval: '1s', static_configs: [{ targets: [address] }] }
-  writeFileSync(join(folder, 'prometheus.yml'), JSON.stringify({ scrape_configs: [target] }))
-  const files = [`--config.file=${join(folder, 'prometheus.yml')}`, `--storage.tsdb.path=${join(folder, 'data')}`]
+  writeFileSync(join(directory, 'prometheus.yml'), JSON.stringify({ scrape_configs: [target] }))
+  const files = [`--config.file=${join(directory, 'prometheus.yml')}`, `--storage.tsdb.path=${join(directory, 'data')}`]
   const prometheus = spawn('prometheus', [...files, `--web.listen-address=127.0.0.1:${port}`], { stdio: 'ignore' })
   t.teardown(() => prometheus.kill('SIGKILL'))
   const ask = async (expr: string): Promise<{ status: string; data?: { result: unknown[] } }> => {

@@ -23,11 +23,11 @@ t.test('systemd accepts the unit, and counts its exposure as low', { skip }, asy
 })
 
 t.test('a member that was removed, or whose data have vanished, is not started again', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const [, path] = /^ConditionPathExists=!(.+)$/m.exec(readFileSync(unit, 'utf8'))!
-  const marker = path!.replace('/var/lib/stretto/%i', folder)
+  const marker = path!.replace('/var/lib/stretto/%i', directory)
   t.equal(existsSync(marker), false)
-  markRemoved(folder)
+  markRemoved(directory)
   t.equal(existsSync(marker), true)
   t.match(readFileSync(unit, 'utf8'), `\nRestartPreventExitStatus=${exitCode.dataVanished}\n`)
 })

@@ -66,12 +66,12 @@ async function freeAddresses(count: number): Promise<string[]> {
 }
 
 t.test('a custom state machine is replicated, and survives a stopped leader and a restart of all nodes', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const addresses = await freeAddresses(3)
   const cluster = Object.fromEntries(addresses.map((address, at) => [`n${at + 1}`, address]))
   const startOne = (id: string): Promise<EmbeddedNode> =>
-    startNode({ id, dataDir: join(folder, id), cluster, machine: new Counter() })
+    startNode({ id, dataDir: join(directory, id), cluster, machine: new Counter() })
   let nodes = await Promise.all(Object.keys(cluster).map(startOne))
   const sums = await Promise.all([1, 2, 3, 4].map(by => nodes[0]!.propose(Buffer.from(String(by)))))
   t.same(
@@ -103,10 +103,10 @@ t.test('a custom state machine is replicated, and survives a stopped leader and 
 })
 
 t.test('a failed disk write restarts the node, and the machine continues from its saved state', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const [listen] = await freeAddresses(1)
-  const node = await startNode({ id: 'n1', listen: listen!, dataDir: folder, machine: new Counter() })
+  const node = await startNode({ id: 'n1', listen: listen!, dataDir: directory, machine: new Counter() })
   await node.propose(Buffer.from('5'))
   const { batch } = LevelDatabase.prototype
   let refusals = 1
@@ -123,10 +123,10 @@ t.test('a failed disk write restarts the node, and the machine continues from it
 })
 
 t.test('a question that meets the end of a run is answered by the next one', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const [listen] = await freeAddresses(1)
-  const node = await startNode({ id: 'n1', listen: listen!, dataDir: folder, machine: new Counter() })
+  const node = await startNode({ id: 'n1', listen: listen!, dataDir: directory, machine: new Counter() })
   await node.propose('5')
   const { read } = Node.prototype
   let refusals = 1
@@ -142,10 +142,10 @@ t.test('a question that meets the end of a run is answered by the next one', asy
 })
 
 t.test('a question keeps its timeout when the run ends meanwhile', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const [listen] = await freeAddresses(1)
-  const node = await startNode({ id: 'n1', listen: listen!, dataDir: folder, machine: new Counter() })
+  const node = await startNode({ id: 'n1', listen: listen!, dataDir: directory, machine: new Counter() })
   let reads = 0
   t.intercept(Node.prototype, 'read', {
     value(_: unknown, done: Parameters<Node['read']>[1]) {
@@ -161,17 +161,17 @@ t.test('a question keeps its timeout when the run ends meanwhile', async t => {
 })
 
 t.test('a running follower keeps its state until a snapshot of the leader replaces it', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-embed-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const addresses = await freeAddresses(3)
   const cluster = Object.fromEntries(addresses.map((address, at) => [`n${at + 1}`, address]))
   const startOne = (id: string, machine = new Counter()): Promise<EmbeddedNode> =>
-    startNode({ id, dataDir: join(folder, id), cluster, machine, logMax: '1MiB' })
+    startNode({ id, dataDir: join(directory, id), cluster, machine, logMax: '1MiB' })
   const nodes = await Promise.all(Object.keys(cluster).map(id => startOne(id)))
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   await nodes[0]!.propose(Buffer.from('5'))
   t.equal(text(await nodes[2]!.query(new Uint8Array(0))), '5')
-  t.ok(await eventually(() => existsSync(join(folder, 'n3', 'state-1', 'machine')), 30_000), 'the state is saved')
+  t.ok(await eventually(() => existsSync(join(directory, 'n3', 'state-1', 'machine')), 30_000), 'the state is saved')
   await nodes[2]!.stop()
   const { lastIndex } = nodes[0]!.status()
   for (let number = 0; number < 12; number++) await nodes[0]!.propose(Buffer.from('1'.padStart(262_144)))

@@ -13,11 +13,11 @@ import { replaceFunction } from '../helpers/replace-function.ts'
 import { awaited } from '../helpers/time/awaited.ts'
 
 t.test('three instances are the cluster, and each reads from its own node', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const startOne = (id: string): Promise<EmbeddedStore<{ readonly by: string }>> =>
-    startStore({ id, cluster, dataDir: join(folder, id), valueEncoding: 'json', leaseReads: true })
+    startStore({ id, cluster, dataDir: join(directory, id), valueEncoding: 'json', leaseReads: true })
   let stores = await Promise.all(Object.keys(cluster).map(startOne))
   await Promise.all(stores.map((store, at) => store.db.put(`greeting/${at}`, { by: store.status().id })))
   for (const { db } of stores) t.equal(await db.count({ prefix: 'greeting/' }), 3)
@@ -41,11 +41,11 @@ t.test('three instances are the cluster, and each reads from its own node', asyn
 })
 
 t.test('a member that was removed answers nothing any more, and its client goes on with the others', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(2)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const startOne = (id: string): Promise<EmbeddedStore> =>
-    startStore({ id, cluster, dataDir: join(folder, id), etcdApi: true })
+    startStore({ id, cluster, dataDir: join(directory, id), etcdApi: true })
   const [first, second] = await Promise.all([startOne('n1'), startOne('n2')])
   await first.db.cluster.transferLeader('n1')
   const { revision } = await first.db.put('key', 'old')
@@ -66,22 +66,22 @@ t.test('a member that was removed answers nothing any more, and its client goes 
 t.test(
   'a client uses the other nodes while its own one joins them, and says at once why the only one has ended',
   async t => {
-    const folder = t.testdir({})
+    const directory = t.testdir({})
     const ports = await freePorts(3)
     const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
-    writeFileSync(join(folder, 'secret'), 'only the first two nodes have this secret', { mode: 0o600 })
-    const peerSecretFile = join(folder, 'secret')
-    const first = await startStore({ id: 'n1', listen: cluster['n1']!, dataDir: join(folder, 'n1'), peerSecretFile })
+    writeFileSync(join(directory, 'secret'), 'only the first two nodes have this secret', { mode: 0o600 })
+    const peerSecretFile = join(directory, 'secret')
+    const first = await startStore({ id: 'n1', listen: cluster['n1']!, dataDir: join(directory, 'n1'), peerSecretFile })
     await first.db.put('key', 'value')
-    const stranger = await startStore({ id: 'n2', cluster, dataDir: join(folder, 'n2') })
+    const stranger = await startStore({ id: 'n2', cluster, dataDir: join(directory, 'n2') })
     t.match(await stranger.db.get('key'), { value: 'value' })
     t.equal(stranger.status().clusterId, '', 'it waits for an operator')
     await stranger.stop()
 
-    const alone = await startStore({ id: 'n3', listen: cluster['n3']!, dataDir: join(folder, 'n3') })
+    const alone = await startStore({ id: 'n3', listen: cluster['n3']!, dataDir: join(directory, 'n3') })
     await alone.db.put('key', 'value')
     const ended = new Promise(resolve => alone.on('ended', resolve))
-    renameSync(join(folder, 'n3'), join(folder, 'elsewhere'))
+    renameSync(join(directory, 'n3'), join(directory, 'elsewhere'))
     await awaited('the end of the node', ended)
     const reason = { code: 'BAD_REQUEST', message: /^this node has ended: .*vanished/ }
     await t.rejects(alone.db.get('key', { timeout: '1m' }), reason)
@@ -91,37 +91,37 @@ t.test(
 )
 
 t.test('a store ends if its node enters another cluster than the one that its client has used', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const [own, other] = (await freePorts(2)).map(port => `127.0.0.1:${port}`)
   const cluster = { n1: own!, n2: other! }
-  const peerSecretFile = join(folder, 'secret')
+  const peerSecretFile = join(directory, 'secret')
   writeFileSync(peerSecretFile, 'only the first cluster has this secret', { mode: 0o600 })
-  const first = await startStore({ id: 'n2', listen: other!, dataDir: join(folder, 'first'), peerSecretFile })
-  const store = await startStore({ id: 'n1', cluster, dataDir: join(folder, 'n1') })
+  const first = await startStore({ id: 'n2', listen: other!, dataDir: join(directory, 'first'), peerSecretFile })
+  const store = await startStore({ id: 'n1', cluster, dataDir: join(directory, 'n1') })
   const ended = new Promise<Error>(resolve => store.on('ended', resolve))
   await store.db.put('key', 'value')
   await first.stop()
-  const second = await startStore({ id: 'n2', cluster, dataDir: join(folder, 'n2') })
+  const second = await startStore({ id: 'n2', cluster, dataDir: join(directory, 'n2') })
   t.match(await awaited('the end of the store', ended), { code: 'STOPPED', message: /^the client has used cluster/ })
   t.equal(store.status().ready, false)
   await Promise.all([store.stop(), second.stop()])
 })
 
 t.test('a start that fails rejects with one line that says what to do', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const other = createServer()
   await new Promise<void>(resolve => other.listen(0, '127.0.0.1', resolve))
   t.teardown(() => other.close())
   const taken = `127.0.0.1:${(other.address() as { readonly port: number }).port}`
   const [port] = await freePorts(1)
-  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: join(folder, 'n1'), startTimeout: 0 }
+  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: join(directory, 'n1'), startTimeout: 0 }
   const running = await startStore({ ...options, tls: undefined })
   const cases: readonly (readonly [object, object])[] = [
     [{ datadir: 'x' }, { message: "unknown option 'datadir': did you mean 'dataDir'?" }],
     [{ dataDir: undefined }, { message: '`dataDir` is undefined: give it a value' }],
     [{ dataDir: '~/n1' }, { message: /^`dataDir` begins with '~'/ }],
     [
-      { listen: taken, dataDir: join(folder, 'n2') },
+      { listen: taken, dataDir: join(directory, 'n2') },
       { message: /^127.0.0.1:\d+ is already in use: .+ `listen` address$/, code: 'EADDRINUSE' }
     ],
     [{ listen: '127.0.0.1:0' }, { message: /this process is already running a node in .+, with other options/ }],
@@ -154,11 +154,11 @@ t.test('a start that fails rejects with one line that says what to do', async t 
 })
 
 t.test('a module that is evaluated twice gets one store, and a new process waits for the one before it', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const before = createServer()
   await new Promise<void>(resolve => before.listen(0, '127.0.0.1', resolve))
   const { port } = before.address() as { readonly port: number }
-  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: join(folder, 'n1') }
+  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: join(directory, 'n1') }
   const starting = [startStore(options), startStore({ ...options, log: console })]
   await t.rejects(startStore({ ...options, slow: '1s' }), {
     message: /already running a node in .+, with other options/
@@ -295,9 +295,9 @@ t.test('a call before the other members run says for which it waits', async t =>
   const ports = await freePorts(3)
   const [first, second, third] = ports.map(port => `127.0.0.1:${port}`) as [string, string, string]
   const cluster = { n1: first, n2: second, n3: third }
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const startOne = (id: string): Promise<EmbeddedStore> =>
-    startStore({ id, cluster, dataDir: join(folder, id), ballast: '0', timeout: '1s' })
+    startStore({ id, cluster, dataDir: join(directory, id), ballast: '0', timeout: '1s' })
   const reported = new Promise(resolve => t.intercept(process.stderr, 'write', { value: resolve }))
   const stores = [await startOne('n1')]
   const remote = connect([first, second], { timeout: '1s' })

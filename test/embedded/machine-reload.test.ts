@@ -108,23 +108,23 @@ t.test('an object that is wrapped and started again does not execute the log on 
 })
 
 t.test('a restored backup in the form of a newer machine is refused by the older one', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const [n1, n2] = (await freePorts(2)).map(port => `127.0.0.1:${port}`) as [string, string]
   const start = (id: string, version: number) =>
     startNode({
       id,
       cluster: { n1, n2 },
-      dataDir: join(folder, id),
+      dataDir: join(directory, id),
       ballast: '0',
       machine: jsonMachine(counter(1, version))
     })
   const nodes = await Promise.all([start('n1', 2), start('n2', 1)])
   await jsonClient<Counter>(nodes[0]).propose(null, { timeout: '1m' })
-  const file = join(folder, 'backup')
+  const file = join(directory, 'backup')
   const saved = await runCommand(['snapshot', 'save', file, '--endpoints', n1, '--timeout', '1m'])
   await Promise.all(nodes.map(node => node.stop()))
   t.match(saved, { code: 0 })
-  const dataDir = join(folder, 'restored')
+  const dataDir = join(directory, 'restored')
   await restoreBackup({ file, id: 'n1', directory: dataDir, cluster: new Map([['n1', n1]]) })
   const restored = (version: number) =>
     startNode({ listen: n1, dataDir, ballast: '0', machine: jsonMachine(counter(1, version)) })

@@ -7,11 +7,11 @@ import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
 const session = { consistency: 'session' } as const
 
 t.test('each instance reads what it has written, whichever node leads', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const stores = await Promise.all(
-    Object.keys(cluster).map(id => startStore({ id, cluster, dataDir: join(folder, id) }))
+    Object.keys(cluster).map(id => startStore({ id, cluster, dataDir: join(directory, id) }))
   )
   t.teardown(() => Promise.all(stores.map(store => store.stop())))
   const writeAndRead = async ({ db }: EmbeddedStore, at: number): Promise<void> => {

@@ -17,9 +17,9 @@ function recordStderr(t: Test): string[] {
 }
 
 async function twoInstances(t: Test, thread: boolean): Promise<(id: string) => Promise<EmbeddedStore>> {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const cluster = Object.fromEntries((await freePorts(2)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
-  return id => startStore({ id, cluster, dataDir: join(folder, id), ballast: '0', thread })
+  return id => startStore({ id, cluster, dataDir: join(directory, id), ballast: '0', thread })
 }
 
 for (const thread of [true, false]) {

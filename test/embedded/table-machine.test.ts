@@ -80,11 +80,11 @@ t.test('no acknowledged row is lost when the process is killed', async t => {
 })
 
 t.test('a follower without its state, and with a damaged one, gets that of the leader', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const start = (id: string): Promise<EmbeddedNode> =>
-    startNode({ id, dataDir: join(folder, id), cluster, ballast: '0', machine: new Notes(), logMax: '1MiB' })
+    startNode({ id, dataDir: join(directory, id), cluster, ballast: '0', machine: new Notes(), logMax: '1MiB' })
   const nodes = await Promise.all(Object.keys(cluster).map(start))
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   const value = 'x'.repeat(200_000)
@@ -93,20 +93,20 @@ t.test('a follower without its state, and with a damaged one, gets that of the l
   const expected = Buffer.from(await nodes[0]!.query(''))
 
   const statesOf = (id: string): readonly string[] =>
-    readdirSync(join(folder, id)).filter(name => name.startsWith('state-'))
+    readdirSync(join(directory, id)).filter(name => name.startsWith('state-'))
   const lose = {
     'its state is missing': (state: string) => rmSync(state, { recursive: true }),
     'its rows are corrupt': (state: string) => {
       for (const name of readdirSync(state)) if (name.endsWith('.table')) writeFileSync(join(state, name), 'damaged')
     }
   }
-  for (const [title, damage] of Object.entries(lose)) {
+  for (const [title, corruption] of Object.entries(lose)) {
     await nodes[2]!.stop()
-    for (const name of statesOf('n3')) damage(join(folder, 'n3', name))
+    for (const name of statesOf('n3')) corruption(join(directory, 'n3', name))
     nodes[2] = await start('n3')
     const { appliedIndex } = nodes[0]!.status()
     t.ok(await eventually(() => nodes[2]!.status().appliedIndex >= appliedIndex, 30_000), title)
     t.ok(Buffer.from(await nodes[2].query('', { consistency: 'stale' })).equals(expected), title)
-    t.ok(statesOf('n3').every(name => existsSync(join(folder, 'n3', name, 'MANIFEST'))))
+    t.ok(statesOf('n3').every(name => existsSync(join(directory, 'n3', name, 'MANIFEST'))))
   }
 })

@@ -25,9 +25,9 @@ const historyMax = 100
  * Runs about `requests` of them, in histories that begin with an empty store. Rejects with the shortest that differs.
  */
 export async function compareWithEtcd(seed: number, requests: number): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-differential-'))
-  const etcd = await startEtcd(join(folder, 'etcd'))
-  const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: join(folder, 'n1'), etcdApi: true })
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-differential-'))
+  const etcd = await startEtcd(join(directory, 'etcd'))
+  const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: join(directory, 'n1'), etcdApi: true })
   const sides = [new Side(etcd.url), new Side(`http://${store.address}`)] as const
   try {
     await newestMachine(store)
@@ -50,7 +50,7 @@ export async function compareWithEtcd(seed: number, requests: number): Promise<v
     for (const side of sides) side.close()
     await store.stop()
     await etcd.stop()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }
 

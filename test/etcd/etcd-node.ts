@@ -13,14 +13,14 @@ export interface EtcdNode {
 }
 
 export async function startEtcdNode(t: Pick<Test, 'teardown'>): Promise<EtcdNode> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
   const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', etcdApi: true } as const
-  const store = await startStore({ ...options, dataDir: join(folder, 'n1') })
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()
     await store.stop()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   await store.db.ready({ timeout: '30s' })
   return { store, client }
@@ -28,15 +28,15 @@ export async function startEtcdNode(t: Pick<Test, 'teardown'>): Promise<EtcdNode
 
 /** A member of two whose other one has stopped: it has its data, but no leader. */
 export async function startWithoutLeader(t: Pick<Test, 'teardown'>): Promise<EmbeddedStore> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
   const [own, other] = await freePorts(2)
   const cluster = { n1: `127.0.0.1:${own}`, n2: `127.0.0.1:${other}` }
   const start = (id: 'n1' | 'n2') =>
-    startStore({ ballast: '0', etcdApi: true, id, cluster, thread: false, dataDir: join(folder, id) })
+    startStore({ ballast: '0', etcdApi: true, id, cluster, thread: false, dataDir: join(directory, id) })
   const [store, stopped] = await Promise.all([start('n1'), start('n2')])
   t.teardown(async () => {
     await store.stop()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   await Promise.all([store, stopped].map(({ db }) => db.ready({ timeout: '30s' })))
   await stopped.stop()

@@ -33,18 +33,18 @@ import {
   watchRequest,
   watchResponse
 } from '../../lib/etcd/wire/messages.ts'
-import { CertificateFolder, TestAuthority } from '../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 import { startWithoutLeader } from './etcd-node.ts'
 
-const folder = new CertificateFolder()
+const directory = new CertificateDirectory()
 const authority = await TestAuthority.create()
-t.teardown(() => folder.remove())
+t.teardown(() => directory.remove())
 const options = { listen: '127.0.0.1:0', ballast: '0', etcdApi: true } as const
 const range = ['KV/Range', [rangeRequest, rangeResponse], { key: Buffer.from('a') }] as const
 
 t.test('with TLS, gRPC clients get HTTP/2 and all others HTTP/1.1', async t => {
-  const tls = folder.write('n1', await authority.node('n1'))
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('tls'), tls })
+  const tls = directory.write('n1', await authority.node('n1'))
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('tls'), tls })
   const client = new GrpcClient(`https://${store.address}`, { ca: authority.ca })
   t.teardown(async () => {
     client.close()
@@ -61,8 +61,8 @@ t.test('with TLS, gRPC clients get HTTP/2 and all others HTTP/1.1', async t => {
 })
 
 t.test('members have the scheme of the client that asks, also where nodes serve both', async t => {
-  const tls = folder.write('both', await authority.node('n1'))
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('both'), tls, insecure: true })
+  const tls = directory.write('both', await authority.node('n1'))
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('both'), tls, insecure: true })
   const clients = ['http', 'https'].map(scheme => {
     return [scheme, new GrpcClient(`${scheme}://${store.address}`, { ca: authority.ca })] as const
   })
@@ -83,7 +83,7 @@ t.test('members have the scheme of the client that asks, also where nodes serve 
 })
 
 t.test('a node that stops ends watches with an error that lets clients go elsewhere', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('stop') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('stop') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(() => client.close())
   await store.db.ready()
@@ -98,7 +98,7 @@ t.test('a node that stops ends watches with an error that lets clients go elsewh
 })
 
 t.test('a client that leaves gives its connection back', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('leave') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('leave') })
   t.teardown(() => store.stop())
   const socket = open(Number(store.address.split(':')[1]), '127.0.0.1')
   const emptySettings = Buffer.from('000000040000000000', 'hex')
@@ -110,7 +110,7 @@ t.test('a client that leaves gives its connection back', async t => {
 })
 
 t.test('with users, clients log in for a token, and the rights of the user count', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('users') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('users') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()
@@ -194,7 +194,7 @@ t.test('with users, clients log in for a token, and the rights of the user count
 })
 
 t.test('with users, each call needs the rights that etcd asks for', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('rights') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('rights') })
   t.teardown(() => store.stop())
   const { auth } = store.db
   await auth.addUser('root', 'secret')
@@ -241,7 +241,7 @@ t.test('a follower serves the requests about members of users who have logged in
   const [own, other] = await freePorts(2)
   const cluster = { n1: `127.0.0.1:${own}`, n2: `127.0.0.1:${other}` }
   const start = async (id: 'n1' | 'n2') => {
-    const tls = folder.write(`member-${id}`, await authority.node(id))
+    const tls = directory.write(`member-${id}`, await authority.node(id))
     return startStore({
       ballast: '0',
       etcdApi: true,
@@ -249,7 +249,7 @@ t.test('a follower serves the requests about members of users who have logged in
       cluster,
       thread: false,
       tls,
-      dataDir: folder.file(`members-${id}`)
+      dataDir: directory.file(`members-${id}`)
     })
   }
   const stores = await Promise.all([start('n1'), start('n2')])
@@ -288,7 +288,7 @@ t.test('a follower serves the requests about members of users who have logged in
 })
 
 t.test('a user who logs in again gets the same token, also at the same time and after many others', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('again') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('again') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()
@@ -315,7 +315,7 @@ t.test('a user who logs in again gets the same token, also at the same time and 
 })
 
 t.test('watches stay open however many clients log in', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('many') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('many') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()
@@ -341,7 +341,7 @@ t.test('watches stay open however many clients log in', async t => {
 })
 
 t.test('without the option, the port knows neither gRPC nor the paths of etcd', async t => {
-  const store = await startStore({ ...options, etcdApi: false, id: 'n1', dataDir: folder.file('off') })
+  const store = await startStore({ ...options, etcdApi: false, id: 'n1', dataDir: directory.file('off') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()
@@ -352,7 +352,7 @@ t.test('without the option, the port knows neither gRPC nor the paths of etcd', 
 })
 
 t.test('health checks follow the protocol of gRPC, also for a service that the node does not know', async t => {
-  const store = await startStore({ ...options, id: 'n1', dataDir: folder.file('health') })
+  const store = await startStore({ ...options, id: 'n1', dataDir: directory.file('health') })
   const client = new GrpcClient(`http://${store.address}`)
   t.teardown(async () => {
     client.close()

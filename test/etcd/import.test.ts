@@ -28,12 +28,12 @@ import { startEtcdNode, startWithoutLeader } from './etcd-node.ts'
 const program = '/usr/bin/etcd'
 
 t.test('the data of a running etcd is imported', { skip: existsSync(program) ? false : 'no etcd here' }, async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-import-etcd-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-import-etcd-'))
   const [port, peerPort] = await freePorts(2)
   const [url, peerUrl] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${peerPort}`]
   // biome-ignore format: an option and its value on one line
   const args = [
-    '--data-dir', join(folder, 'etcd'), '--listen-client-urls', url, '--advertise-client-urls', url,
+    '--data-dir', join(directory, 'etcd'), '--listen-client-urls', url, '--advertise-client-urls', url,
     '--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `default=${peerUrl}`
   ]
   let etcd = spawn(program, args, { stdio: 'ignore' })
@@ -43,7 +43,7 @@ t.test('the data of a running etcd is imported', { skip: existsSync(program) ? f
     await exited
   }
   const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', etcdApi: true } as const
-  const store = await startStore({ ...options, dataDir: join(folder, 'n1') })
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1') })
   let client: GrpcClient | null = null
   let command: ChildProcess | null = null
   t.teardown(async () => {
@@ -51,7 +51,7 @@ t.test('the data of a running etcd is imported', { skip: existsSync(program) ? f
     client?.close()
     await store.stop()
     await killEtcd()
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   await store.db.ready({ timeout: '30s' })
   await untilServing(url)

@@ -11,19 +11,19 @@ import { startStore } from '../../lib/embedded/embed.ts'
 const rounds = 20
 
 t.test('three members of one cluster', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-etcd-'))
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const stores = await Promise.all(
     Object.keys(cluster).map(id =>
-      startStore({ ballast: '0', etcdApi: true, id, cluster, thread: false, dataDir: join(folder, id) })
+      startStore({ ballast: '0', etcdApi: true, id, cluster, thread: false, dataDir: join(directory, id) })
     )
   )
   const clients = stores.map(({ address }) => new Etcd3({ hosts: address }))
   t.teardown(async () => {
     for (const client of clients) client.close()
     await Promise.all(stores.map(store => store.stop()))
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   })
   await Promise.all(stores.map(({ db }) => db.ready({ timeout: '30s' })))
 

@@ -7,7 +7,7 @@ import { Waiting } from '../../examples/bullmq/protocol/waiting.ts'
 import { startNode } from '../../lib/embedded/embed.ts'
 import type { TlsFiles } from '../../lib/network/tls/files.ts'
 import { tableModel } from '../../lib/sim/application/table-model.ts'
-import { CertificateFolder, TestAuthority } from '../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 
 const context = { index: 1, session: new Uint8Array(18), serial: 1, version: 2, publish: () => {} }
 
@@ -247,7 +247,7 @@ t.test('BullMQ adds, delays and completes jobs, and hears of them', async t => {
 
 t.test('BullMQ finds a node by its list of sentinels, over TLS', async t => {
   const authority = await TestAuthority.create()
-  const files = new CertificateFolder()
+  const files = new CertificateDirectory()
   t.teardown(() => files.remove())
   const sentinel = await serve(t, files.write('n1', await authority.node('n1')))
   const tls = { ca: authority.ca }

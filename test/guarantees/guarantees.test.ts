@@ -63,13 +63,13 @@ t.test('three processes', async t => {
   await t.test('A node that has lost data it had acknowledged does not become leader, and reports it', async t => {
     await cluster.killAll()
     cutLog(join(cluster.dataDir('n1'), 'log'))
-    const damaged = cluster.start('n1')
-    await damaged.line(({ event }) => event === 'waiting')
+    const corrupt = cluster.start('n1')
+    await corrupt.line(({ event }) => event === 'waiting')
     const { trusted, reasons } = await cluster.status('n1')
     t.match({ trusted, reasons: reasons.join() }, { trusted: false, reasons: /is missing acknowledged records/ })
-    await Promise.all([cluster.start('n2').ready(), cluster.start('n3').ready(), damaged.ready()])
+    await Promise.all([cluster.start('n2').ready(), cluster.start('n3').ready(), corrupt.ready()])
     t.strictSame(
-      damaged.lines.filter(({ role }) => role === 'leader'),
+      corrupt.lines.filter(({ role }) => role === 'leader'),
       []
     )
   })
@@ -95,11 +95,11 @@ async function survivesKills(t: Test, cluster: RealCluster): Promise<void> {
 }
 
 /** Overwrites the second half of LevelDB's newest log file, as a disk does that has lost sectors. */
-function cutLog(folder: string): void {
-  const file = readdirSync(folder)
+function cutLog(directory: string): void {
+  const file = readdirSync(directory)
     .filter(name => name.endsWith('.log'))
     .toSorted()
     .at(-1)!
-  const bytes = readFileSync(join(folder, file))
-  writeFileSync(join(folder, file), bytes.fill(0, bytes.length >> 1))
+  const bytes = readFileSync(join(directory, file))
+  writeFileSync(join(directory, file), bytes.fill(0, bytes.length >> 1))
 }

@@ -14,9 +14,9 @@ import { Tally } from '../helpers/machine/counting-machine.ts'
 const patient = { timeout: '60s' }
 
 t.test('one store', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const settings = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', etcdApi: true }
-  const store = await startStore({ ...settings, dataDir: join(folder, 'n1') })
+  const store = await startStore({ ...settings, dataDir: join(directory, 'n1') })
   t.teardown(() => store.stop())
   await store.db.put('greeting', 'hello', patient)
   const cli = (...args: string[]) => runCli([...args, '--endpoints', store.address])
@@ -53,7 +53,7 @@ t.test('one store', async t => {
   })
 
   await t.test('backups', async t => {
-    const [file, next] = [join(folder, 'backup'), join(folder, 'restored')]
+    const [file, next] = [join(directory, 'backup'), join(directory, 'restored')]
     t.match(await cli('snapshot', 'save', file), { code: 0 })
     const target = ['--id', 'n1', '--data-dir', next, '--cluster', 'n1=127.0.0.1:1']
     t.match(await runCli(['snapshot', 'restore', file, ...target]), { code: 0 })

@@ -16,7 +16,7 @@ import {
 
 export function campaign(state: State, name: string): Next {
   const node = state.nodes[name]!
-  if (node.role === 'leader' || node.damage !== null || !mayCampaign(state, name)) return undefined
+  if (node.role === 'leader' || node.corruption !== null || !mayCampaign(state, name)) return undefined
   const term = node.term + 1
   const votesGiven = new Set(state.votesGiven).add(ballot(term, name))
   return changeNode({ ...state, votesGiven }, name, { term, vote: name, role: 'candidate' })
@@ -35,8 +35,8 @@ export function requestVotes(state: State, name: string): Next {
  * The log of a candidate ends at `end`. It is as up to date as that of the voter, and as what the voter
  * had before a damage.
  */
-export const isUpToDate = (end: LogId, { log, damage }: Node): boolean =>
-  !isBefore(end, log.end) && (damage === null || !isBefore(end, damage.acknowledged))
+export const isUpToDate = (end: LogId, { log, corruption }: Node): boolean =>
+  !isBefore(end, log.end) && (corruption === null || !isBefore(end, corruption.acknowledged))
 
 /** A node votes once in a term, and only for a candidate whose log is up to date. */
 export function grantVote(state: State, name: string, term: number, to: string): Next {

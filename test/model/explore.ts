@@ -104,11 +104,11 @@ function randomBehaviour(
  */
 function after(state: State, step: Step): Next {
   const next = take(state, step)
-  if (next === undefined || step[0] !== 'restart' || !step[2].isDamaged) return next
+  if (next === undefined || step[0] !== 'restart' || !step[2].isCorrupt) return next
   const { nodes, terms } = next
   const isSurvived = [...Object.values(nodes), ...terms].every(
     ({ log: { membership } }) =>
-      membership.voters.length === 0 || hasQuorum(membership, name => nodes[name]?.damage === null)
+      membership.voters.length === 0 || hasQuorum(membership, name => nodes[name]?.corruption === null)
   )
   return isSurvived ? next : undefined
 }

@@ -82,10 +82,10 @@ export class RunFollower {
     const { nid, state, log, logTerm, intact } = this.#step
     this.#received.delete(nid)
     if (this.#state!.nodes[nid] === undefined) this.#state = joined(this.#state!, nid)
-    if (intact && this.#node.damage !== null) this.#takeDurably('trustLog', nid)
+    if (intact && this.#node.corruption !== null) this.#takeDurably('trustLog', nid)
     if (state.commit > this.#node.commit) this.#takeSnapshot(state.commit)
     const end = { term: logTerm, index: log }
-    this.#take('restart', nid, { ...state, end, isDamaged: !intact })
+    this.#take('restart', nid, { ...state, end, isCorrupt: !intact })
   }
 
   /** A node that installs a snapshot starts again with it. */
@@ -127,11 +127,11 @@ export class RunFollower {
       else this.#take('beginChange', nid, conf[0], learners)
     }
     if (commit > this.#node.commit) this.#take('learnCommit', nid, commit)
-    if (intact && this.#node.damage !== null) this.#takeDurably('trustLog', nid)
+    if (intact && this.#node.corruption !== null) this.#takeDurably('trustLog', nid)
   }
 
   #compare(): void {
-    const { term, vote, commit, role, log, damage } = this.#node
+    const { term, vote, commit, role, log, corruption } = this.#node
     const { voters, outgoing, learners } = log.membership
     const { state, conf, intact, ...step } = this.#step
     const isEqual =
@@ -141,12 +141,12 @@ export class RunFollower {
       role === roleOf(step.role) &&
       log.end.term === step.logTerm &&
       log.end.index === step.log &&
-      (damage === null) === intact &&
+      (corruption === null) === intact &&
       isSame(voters, conf[0]) &&
       isSame(outgoing, conf[1]) &&
       isSame(learners, step.learners)
     if (isEqual) return
-    const model = { term, vote, commit, role, end: log.end, voters, outgoing, learners, intact: damage === null }
+    const model = { term, vote, commit, role, end: log.end, voters, outgoing, learners, intact: corruption === null }
     this.#refuse(`the model comes to another state: ${JSON.stringify(model)}`)
   }
 

@@ -93,7 +93,7 @@ export class RandomSteps implements Readonly<Record<Kind, (state: State, name: s
     if (log === undefined) return null
     const shared = node.log.sharedWith(log)
     const last = this.#between(shared, log.end.index)
-    const isNew = term > node.term || last > shared || node.damage?.until === null
+    const isNew = term > node.term || last > shared || node.corruption?.until === null
     return isNew ? ['follow', name, term, shared, last] : null
   }
 
@@ -125,18 +125,22 @@ export class RandomSteps implements Readonly<Record<Kind, (state: State, name: s
   }
 
   /** With any term, vote and log that the node may have on its disk. */
-  restart(state: State, name: string, { log, term: termMax, promised, damage, commit: commitMax }: Node): Step | null {
+  restart(
+    state: State,
+    name: string,
+    { log, term: termMax, promised, corruption, commit: commitMax }: Node
+  ): Step | null {
     if (this.#random.chance(0.75)) return null
     const term = this.#between(promised.term, termMax)
     const votes = this.#names.filter(to => state.votesGiven.has(ballot(term, name, to)))
-    const isDamaged = damage !== null || this.#random.chance(0.5)
-    const { end } = log.upTo(this.#between(isDamaged ? 0 : promised.log.end.index, log.end.index))
+    const isCorrupt = corruption !== null || this.#random.chance(0.5)
+    const { end } = log.upTo(this.#between(isCorrupt ? 0 : promised.log.end.index, log.end.index))
     const commit = this.#pick([0, Math.min(commitMax, end.index)])
-    return ['restart', name, { term, vote: this.#pick([nobody, ...votes]), end, commit, isDamaged }]
+    return ['restart', name, { term, vote: this.#pick([nobody, ...votes]), end, commit, isCorrupt }]
   }
 
-  trustLog(_: State, name: string, { damage }: Node): Step | null {
-    return damage === null ? null : ['trustLog', name]
+  trustLog(_: State, name: string, { corruption }: Node): Step | null {
+    return corruption === null ? null : ['trustLog', name]
   }
 
   #pick<T>(list: readonly T[]): T {

@@ -30,13 +30,15 @@ export function follow(
   if (!node.log.holds({ term: log.termAt(previous), index: previous })) return undefined
   const vote = term > node.term ? nobody : node.vote
   const change = { term, vote, role: 'follower', ...withEntries(node, log.upTo(last)) } as const
-  if (node.damage === null) return changeNode(state, name, change)
-  const since = node.damage.since ?? commit
+  if (node.corruption === null) return changeNode(state, name, change)
+  const since = node.corruption.since ?? commit
   const isWhole = log.termAt(last) === term && last >= Math.max(since, commit)
-  const isSooner = isWhole && last < (node.damage.until?.index ?? Infinity)
-  const until = isSooner ? { term, index: last } : node.damage.until
-  const next = changeNode(state, name, { ...change, damage: { ...node.damage, since, until } })
-  return node.damage.since === null ? changeTerm(next, term, { acknowledged: { ...acknowledged, [name]: 0 } }) : next
+  const isSooner = isWhole && last < (node.corruption.until?.index ?? Infinity)
+  const until = isSooner ? { term, index: last } : node.corruption.until
+  const next = changeNode(state, name, { ...change, corruption: { ...node.corruption, since, until } })
+  return node.corruption.since === null
+    ? changeTerm(next, term, { acknowledged: { ...acknowledged, [name]: 0 } })
+    : next
 }
 
 function withEntries(node: Node, entries: Log): Pick<Node, 'log' | 'promised'> {
@@ -50,10 +52,10 @@ function withEntries(node: Node, entries: Log): Pick<Node, 'log' | 'promised'> {
  * one of them can lead.
  */
 export function acknowledge(state: State, name: string, index: number): Next {
-  const { role, term, log, damage } = state.nodes[name]!
+  const { role, term, log, corruption } = state.nodes[name]!
   const leadership = leadershipOf(state, term)
   const part = log.upTo(index)
-  const isRepaired = damage !== null && damage.until !== null && index >= damage.until.index
+  const isRepaired = corruption !== null && corruption.until !== null && index >= corruption.until.index
   if (isRepaired && state.planted !== 'acknowledges-with-an-untrusted-log') return undefined
   if (role !== 'follower' || index > log.end.index || !leadership.log.beginsWith(part)) return undefined
   const most = Math.max(index, leadership.acknowledged[name] ?? 0)

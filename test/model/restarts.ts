@@ -3,8 +3,8 @@ import type { LogId } from '../../lib/raft/types.ts'
 import { isBefore, type Log } from './log.ts'
 import {
   ballot,
+  type Corruption,
   changeNode,
-  type Damage,
   leadershipOf,
   type Next,
   type Node,
@@ -20,7 +20,7 @@ export interface Disk {
   readonly end: LogId
   readonly commit: number
   /** The log lacks entries that the node has acknowledged, or cannot prove that it has them. */
-  readonly isDamaged: boolean
+  readonly isCorrupt: boolean
 }
 
 /** After a restart a node has at least what it has promised. Only its log can lose entries, and the node notices it. */
@@ -30,11 +30,19 @@ export function restart(state: State, name: string, disk: Disk): Next {
   if (log === undefined || !isPossibleVote(state, name, disk) || disk.end.term > disk.term) return undefined
   if (disk.commit > Math.min(node.commit, disk.end.index) || !node.log.beginsWith(log.upTo(disk.commit)))
     return undefined
-  if (node.damage !== null && !disk.isDamaged) return undefined
-  if (!disk.isDamaged && !log.beginsWith(node.promised.log)) return undefined
+  if (node.corruption !== null && !disk.isCorrupt) return undefined
+  if (!disk.isCorrupt && !log.beginsWith(node.promised.log)) return undefined
   const { term, vote, commit } = disk
-  const damage = disk.isDamaged ? damageOf(node) : null
-  return changeNode(state, name, { term, vote, role: 'follower', log, commit, damage, promised: { term, vote, log } })
+  const corruption = disk.isCorrupt ? corruptionOf(node) : null
+  return changeNode(state, name, {
+    term,
+    vote,
+    role: 'follower',
+    log,
+    commit,
+    corruption,
+    promised: { term, vote, log }
+  })
 }
 
 /** Each log is a part of the log of some leader. */
@@ -49,17 +57,17 @@ function isPossibleVote({ nodes, votesGiven }: State, name: string, { term, vote
   return vote === nobody || votesGiven.has(ballot(term, name, vote))
 }
 
-function damageOf({ promised, damage }: Node): Damage {
+function corruptionOf({ promised, corruption }: Node): Corruption {
   const { end } = promised.log
-  const acknowledged = damage !== null && isBefore(end, damage.acknowledged) ? damage.acknowledged : end
+  const acknowledged = corruption !== null && isBefore(end, corruption.acknowledged) ? corruption.acknowledged : end
   return { acknowledged, since: null, until: null }
 }
 
 /** The log has all again that the node may have acknowledged, or equals that of the leader up to there. */
 export function trustLog(state: State, name: string): Next {
-  const { term, log, damage } = state.nodes[name]!
-  if (damage === null || damage.until === null) return undefined
-  const { until } = damage
+  const { term, log, corruption } = state.nodes[name]!
+  if (corruption === null || corruption.until === null) return undefined
+  const { until } = corruption
   if (!log.holds(until) && log.sharedWith(leadershipOf(state, term).log) < until.index) return undefined
-  return promise(changeNode(state, name, { damage: null }), name, log.upTo(until.index))
+  return promise(changeNode(state, name, { corruption: null }), name, log.upTo(until.index))
 }

@@ -71,7 +71,7 @@ function runPlanted(name: string): void {
   try {
     const args = ['--seed', values.seed, '--seeds', values.seeds ?? '10', '--faults', values.faults]
     const program = ['--import', 'tsx', 'test/model/run.ts', ...args]
-    const { status } = spawnSync(process.execPath, program, { cwd: overlay.folder, stdio: 'inherit' })
+    const { status } = spawnSync(process.execPath, program, { cwd: overlay.directory, stdio: 'inherit' })
     printLine(`${mutant.name} ${status === rejectedCode ? 'is' : 'is not'} noticed`)
     process.exitCode = status === rejectedCode ? 0 : 1
   } finally {

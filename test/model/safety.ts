@@ -48,9 +48,9 @@ const isLeaderComplete = (terms: readonly Leadership[]): boolean =>
 export function canElect(state: State): boolean {
   const { nodes } = state
   return Object.keys(nodes).some(name => {
-    const { log, damage } = nodes[name]!
+    const { log, corruption } = nodes[name]!
     if (!mayCampaign(state, name)) return false
-    if (damage !== null && trustLog(state, name) === undefined) return false
+    if (corruption !== null && trustLog(state, name) === undefined) return false
     return hasQuorum(log.membership, voter => voter === name || isUpToDate(log.end, nodes[voter]!))
   })
 }

@@ -18,7 +18,7 @@ export interface Promised {
 }
 
 /** The log has lost entries that others may rely on. The node votes with regard to them, and does not campaign. */
-export interface Damage {
+export interface Corruption {
   /** The end of the log that the node had acknowledged. */
   readonly acknowledged: LogId
   /**
@@ -41,7 +41,7 @@ export interface Node {
   readonly commit: number
   readonly promised: Promised
   /** Null: the node trusts its log. */
-  readonly damage: Damage | null
+  readonly corruption: Corruption | null
 }
 
 /** A node stands for election with a log that ends at `end`. */
@@ -97,7 +97,7 @@ export function startState(planted: PlantedError | null, voters: readonly string
 }
 
 function withNode(state: State, name: string, log: Log): State {
-  const node = { term: 0, vote: nobody, role: 'follower', log, commit: 0, damage: null } as const
+  const node = { term: 0, vote: nobody, role: 'follower', log, commit: 0, corruption: null } as const
   const promised = { term: 0, vote: nobody, log }
   return { ...state, nodes: { ...state.nodes, [name]: { ...node, promised } } }
 }

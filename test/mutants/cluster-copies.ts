@@ -52,7 +52,7 @@ export const clusterCopies: readonly Mutant[] = [
   }),
   acrossClusters('takes-a-backup-without-its-last-part-for-complete', {
     file: 'lib/backup/objects/object-names.ts',
-    find: 'const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))',
+    find: 'const isComplete = parts.every((name, at) => name === directory + partName(at, at === parts.length - 1))',
     replace: 'const isComplete = parts.length > 0'
   }),
   acrossClusters(

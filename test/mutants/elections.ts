@@ -151,8 +151,8 @@ export const elections: readonly Mutant[] = [
     ],
     by: {
       faults: [],
-      // One node receives nothing, one has a damaged log, and the leader is isolated. The first two nodes that
-      // reconnect must not elect the damaged one.
+      // One node receives nothing, one has a corrupt log, and the leader is isolated. The first two nodes that
+      // reconnect must not elect the corrupt one.
       schedule: inRounds(5_000, 4, [
         { at: 0, kind: 'one-way', node: 2, ms: 1_500, amount: 0.2 },
         { at: 700, kind: 'bit-rot', node: 1, ms: 300, amount: 20 },

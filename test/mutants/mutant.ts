@@ -29,8 +29,8 @@ export interface Mutant {
   readonly invariant: string
   /**
    * What the simulator may report instead: another code, or `IX1: text` for the assertion of production code with that
-   * text, or `StrettoError: text` for an error that only damage could cause. Any other error does not count, since the
-   * patch itself may be broken.
+   * text, or `StrettoError: text` for an error that only corruption could cause. Any other error does not count, since
+   * the patch itself may be broken.
    */
   readonly also: readonly string[]
   readonly patches: readonly Patch[]

@@ -10,20 +10,20 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const copied = ['lib', 'bin', 'test/mutants', 'test/model', 'test/sim', 'test/helpers', 'package.json', 'tsconfig.json']
 
 export class Overlay {
-  readonly folder: string
+  readonly directory: string
 
   /** Without patches, it is the control: the unchanged code runs in the same way. */
   constructor(patches: readonly Patch[]) {
-    this.folder = mkdtempSync(join(tmpdir(), 'stretto-mutant-'))
-    for (const name of copied) cpSync(join(root, name), join(this.folder, name), { recursive: true })
-    symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))
+    this.directory = mkdtempSync(join(tmpdir(), 'stretto-mutant-'))
+    for (const name of copied) cpSync(join(root, name), join(this.directory, name), { recursive: true })
+    symlinkSync(join(root, 'node_modules'), join(this.directory, 'node_modules'))
     for (const patch of patches) {
-      const path = join(this.folder, patch.file)
+      const path = join(this.directory, patch.file)
       writeFileSync(path, patched(readFileSync(path, 'utf8'), patch))
     }
   }
 
   remove(): void {
-    rmSync(this.folder, { recursive: true, force: true })
+    rmSync(this.directory, { recursive: true, force: true })
   }
 }

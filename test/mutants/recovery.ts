@@ -1,4 +1,4 @@
-// Bugs in what a node restores after a crash: metadata slots, the log, and the detection of damage.
+// Bugs in what a node restores after a crash: metadata slots, the log, and the detection of corruption.
 import { type Mutant, without } from './mutant.ts'
 
 export const recovery: readonly Mutant[] = [

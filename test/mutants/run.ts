@@ -51,10 +51,10 @@ interface Result {
 }
 
 /** Runs one process. Returns its report, the reason why there is none, or null after the time limit. */
-function run(folder: string, task: Task, until: number): Promise<Report | string | null> {
+function run(directory: string, task: Task, until: number): Promise<Report | string | null> {
   return new Promise(resolve => {
-    const script = join(folder, 'test/mutants/worker.ts')
-    const child = spawn(process.execPath, ['--import', 'tsx', script, JSON.stringify(task)], { cwd: folder })
+    const script = join(directory, 'test/mutants/worker.ts')
+    const child = spawn(process.execPath, ['--import', 'tsx', script, JSON.stringify(task)], { cwd: directory })
     let [out, err] = ['', '']
     let timedOut = false
     const killAt = Math.min(until, performance.now() + hangFactor * task.budgetMs)
@@ -77,7 +77,7 @@ function run(folder: string, task: Task, until: number): Promise<Report | string
 async function inOverlay(patches: readonly Patch[], task: Task): Promise<Report | string | null> {
   const overlay = new Overlay(patches)
   try {
-    return await run(overlay.folder, task, searchEnd)
+    return await run(overlay.directory, task, searchEnd)
   } finally {
     overlay.remove()
   }
@@ -113,7 +113,7 @@ async function control(results: readonly Result[]): Promise<readonly Finding[]> 
   const overlay = new Overlay([])
   await inParallel([...tasks.values()], async task => {
     if (performance.now() >= end) return
-    const report = await run(overlay.folder, { ...task, budgetMs, control: true }, end)
+    const report = await run(overlay.directory, { ...task, budgetMs, control: true }, end)
     if (report === null) return
     if (typeof report === 'string') findings.push({ code: 'none', text: report, seed: null })
     else findings.push(...report.findings)

@@ -11,7 +11,7 @@ export const storage: readonly Mutant[] = [
       {
         file: 'lib/storage/lsm/jobs.ts',
         find: `  // The names of new tables must be durable before a manifest that lists them.
-  folder.sync()`,
+  directory.sync()`,
         replace: ''
       }
     ]
@@ -22,10 +22,10 @@ export const storage: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/storage/lsm/jobs.ts',
-        find: `  folder.rename(newManifestName, manifestName)
+        find: `  directory.rename(newManifestName, manifestName)
   yield
-  folder.sync()`,
-        replace: '  folder.rename(newManifestName, manifestName)'
+  directory.sync()`,
+        replace: '  directory.rename(newManifestName, manifestName)'
       }
     ]
   },
@@ -35,7 +35,7 @@ export const storage: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/storage/lsm/version.ts',
-        find: 'if (names.includes(manifestName)) folder.sync()',
+        find: 'if (names.includes(manifestName)) directory.sync()',
         replace: 'if (names.includes(manifestName)) this.#unused = []'
       }
     ]

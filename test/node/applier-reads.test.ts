@@ -44,7 +44,7 @@ class Harness {
         for (const { index, term } of answers) this.#applied.push(`${index}@${term}`)
       },
       flushed: () => {},
-      damaged: () => {},
+      corrupt: () => {},
       awaitsSnapshot: false,
       failed: (error: Error) => void this.#failures.push(error)
     }

@@ -30,7 +30,7 @@ class Harness {
         limits: { ...quickLimits, ...limits },
         applied: answers => this.answered.push(...answers.map(({ index }) => index)),
         flushed: () => {},
-        damaged: error => this.failures.push(error),
+        corrupt: error => this.failures.push(error),
         awaitsSnapshot: false,
         failed: error => this.failures.push(error)
       },
@@ -151,13 +151,13 @@ t.test('missing blocks end the run once', async t => {
   missing.log.coldReads[0]!.done(null, null)
   t.match(missing.failures, [{ message: /does not hold index 1/ }])
 
-  const damaged = new Harness().logOf(1)
-  damaged.log.hotFrom = 100
-  damaged.advance(1)
-  const damage = new Error('the block is corrupt')
-  damaged.log.coldReads[0]!.done(damage, null)
-  damaged.advance(1)
-  t.same([damaged.failures, damaged.log.coldReads.length], [[damage], 1], 'nothing is tried after it')
+  const corrupt = new Harness().logOf(1)
+  corrupt.log.hotFrom = 100
+  corrupt.advance(1)
+  const corruption = new Error('the block is corrupt')
+  corrupt.log.coldReads[0]!.done(corruption, null)
+  corrupt.advance(1)
+  t.same([corrupt.failures, corrupt.log.coldReads.length], [[corruption], 1], 'nothing is tried after it')
 })
 
 t.test('an exception of the machine ends the run, also for blocks from disk', async t => {

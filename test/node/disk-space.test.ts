@@ -248,7 +248,7 @@ t.test('a leader without space transfers leadership to a voter that has reported
     raft,
     limits: quickLimits,
     stallDetector: new StallDetector(quickLimits),
-    stateDamage: () => null,
+    stateCorruption: () => null,
     diskSpace,
     priority: 100,
     supportsVersion: () => true,

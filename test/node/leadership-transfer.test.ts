@@ -76,7 +76,7 @@ class Harness {
       diskSpace: { isNearlyFull: false, hasSpace: () => true, hasReportedAmpleSpace: () => false },
       supportsVersion: (peer: MemberKey) => linked.has(peer),
       step: (input: Input) => void this.inputs.push(input),
-      stateDamage: () => null,
+      stateCorruption: () => null,
       warn: (line: string) => void this.lines.push(line)
     }
     this.succession = new LeadershipTransferPolicy(parts)

@@ -22,7 +22,7 @@ class Harness {
   readonly replicator: Replicator
   takes = true
   wakes = 0
-  readonly damage: string[] = []
+  readonly corruption: string[] = []
 
   constructor(limits: Partial<NodeLimits> = {}) {
     const { solo, log, counters } = this
@@ -37,7 +37,7 @@ class Harness {
     this.replicator = new Replicator(peer, {
       ...parts,
       scheduleTurn: () => this.wakes++,
-      logReadFailed: error => this.damage.push(error.message)
+      logReadFailed: error => this.corruption.push(error.message)
     })
     this.propose(1, 0)
   }
@@ -249,7 +249,7 @@ t.test('a read without a result is repeated in a later turn', async t => {
   t.equal(harness.log.coldReads.length, 2)
   harness.log.coldReads[1]!.done(null, harness.log.from(2))
   t.same(lasts(harness.feed()), [2, 3])
-  t.same(harness.damage, [])
+  t.same(harness.corruption, [])
 })
 
 t.test('a failed read is reported and repeated after a second', async t => {
@@ -258,7 +258,7 @@ t.test('a failed read is reported and repeated after a second', async t => {
   harness.log.hotFrom = 100
   harness.feed()
   harness.log.coldReads[0]!.done(new Error('damaged'), null)
-  t.same(harness.damage, ['damaged'])
+  t.same(harness.corruption, ['damaged'])
   harness.feed()
   harness.solo.now += 999
   harness.feed()

@@ -23,7 +23,7 @@ const logBytesMax = 20 * blockBytes
 const chunkBytes = 65_536
 const snapshotBytes = 4 * chunkBytes
 
-type Reports = Pick<SnapshotSenderParts, 'warn' | 'stateDamaged'>
+type Reports = Pick<SnapshotSenderParts, 'warn' | 'stateCorrupt'>
 
 const fail = (error: Error | string): never => t.fail(String(error)) as never
 
@@ -49,7 +49,7 @@ class Leader {
   isSilent = false
   needsSnapshot = true
 
-  constructor({ warn = fail, stateDamaged = fail }: Partial<Reports> = {}) {
+  constructor({ warn = fail, stateCorrupt = fail }: Partial<Reports> = {}) {
     const env = this.time.env('n1')
     const { raft, limits, transport } = this
     const log = new InMemoryLog({ image: new LogImage(initialLogStart(bootstrapResult)), env, delayMs: () => 1 })
@@ -76,7 +76,7 @@ class Leader {
       counters,
       lagging: new LaggingPeers({ raft, log, machine, transport, limits }),
       warn,
-      stateDamaged
+      stateCorrupt
     })
     const pin = (): Index => this.sender.pin
     const run = new NodeRun()
@@ -240,8 +240,8 @@ t.test('a former leader keeps no log for a follower that has received its snapsh
 })
 
 t.test('a state that cannot be read is reported as damaged only if data are lost', async t => {
-  const damages: StrettoError[] = []
-  const leader = new Leader({ warn: () => {}, stateDamaged: error => void damages.push(error) })
+  const corruptions: StrettoError[] = []
+  const leader = new Leader({ warn: () => {}, stateCorrupt: error => void corruptions.push(error) })
   const refusedWith = (code: string): StrettoError =>
     new StrettoError('UNAVAILABLE', `the state cannot be read: ${code}`, {
       cause: Object.assign(new Error(), { code })
@@ -252,7 +252,7 @@ t.test('a state that cannot be read is reported as damaged only if data are lost
     leader.run(11_000)
     leader.machine.snapshots.shift()!(error, null)
   }
-  t.same(damages, [corrupt, lostSector])
+  t.same(corruptions, [corrupt, lostSector])
 })
 
 t.test('a follower that accepts no snapshot does not make its leader read the state all the time', async t => {

@@ -222,12 +222,12 @@ t.test('a log that does not lead to the state is compacted in spite of damage', 
 
 t.test('new damage is counted once, whoever finds it, and a state that differs is none', t => {
   const { repair, repairs, counters, machine, pass } = repairOf()
-  const damaged = new StrettoError('CORRUPT', 'a damaged block')
-  t.ok(repair.report(damaged, true))
-  t.notOk(repair.report(damaged, true), 'the next read of the same part')
+  const corrupt = new StrettoError('CORRUPT', 'a damaged block')
+  t.ok(repair.report(corrupt, true))
+  t.notOk(repair.report(corrupt, true), 'the next read of the same part')
   t.equal(counters.damagesFound, 1)
   repairs[0]!(null)
-  machine.damage = damaged
+  machine.damage = corrupt
   pass(500)
   t.equal(counters.damagesFound, 2, 'found in the background')
   repairs[1]!(null)

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedNode, startNode, startStore } from '../../lib/embedded/embed.ts'
-import { folderOf } from '../helpers/cluster/data-directories.ts'
+import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { command, latin, Notes } from '../helpers/tables/notes.ts'
 import { eventually } from '../helpers/time/real-time.ts'
@@ -55,11 +55,11 @@ for (const [kind, machine] of Object.entries(kinds)) {
   const rowsOf = async (node: EmbeddedNode): Promise<string> => latinText(await node.query('', { timeout: '20s' }))
 
   t.test(`${kind}: a backup is saved, verified and restored`, async t => {
-    const folder = folderOf(t)
-    const node = await start(t, join(folder, 'n1'))
+    const directory = directoryOf(t)
+    const node = await start(t, join(directory, 'n1'))
     for (let number = 0; number < 50; number++) await node.propose(command('put', `key ${number}`, 'x'.repeat(100)))
     const rows = await rowsOf(node)
-    const file = join(folder, 'backup')
+    const file = join(directory, 'backup')
     t.match(await runCommand(['snapshot', 'save', file, '--endpoints', node.address]), { code: 0, err: '' })
     await node.propose(command('put', 'later', 'than the backup'))
     await node.stop()
@@ -69,7 +69,7 @@ for (const [kind, machine] of Object.entries(kinds)) {
     const text = await runCommand(['snapshot', 'verify', file, '-o', 'table'])
     t.match(text.out, /^the state of an application's own machine, 1 sessions/m)
 
-    const restored = join(folder, 'new')
+    const restored = join(directory, 'new')
     const restore = ['snapshot', 'restore', file, '--data-dir', restored, '-o', 'table']
     t.match(await runCommand(restore), { code: 0, out: /start it in the application: startNode\(\{ id: 'n1'/, err: '' })
     const foreign = { code: 'BAD_REQUEST', message: /an application's own( state)? machine/ }
@@ -86,8 +86,8 @@ for (const [kind, machine] of Object.entries(kinds)) {
   })
 
   t.test(`${kind}: a surviving directory becomes a new cluster with all commands`, async t => {
-    const folder = folderOf(t)
-    const [dataDir, created] = [join(folder, 'n1'), join(folder, 'new')]
+    const directory = directoryOf(t)
+    const [dataDir, created] = [join(directory, 'n1'), join(directory, 'new')]
     const node = await start(t, dataDir)
     for (let number = 0; number < 20; number++) await node.propose(command('put', `key ${number}`, 'before'))
     if (!(await eventually(() => node.status().durableIndex >= 20))) t.fail('the state is not flushed')

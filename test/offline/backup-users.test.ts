@@ -5,13 +5,13 @@ import { t } from 'tap'
 import { connect } from '../../lib/client/client.ts'
 import { inspectDirectory } from '../../lib/offline/inspect.ts'
 import { restoreBackup } from '../../lib/offline/restore.ts'
-import { folderOf, optionsFor, runNode } from '../helpers/cluster/data-directories.ts'
+import { directoryOf, optionsFor, runNode } from '../helpers/cluster/data-directories.ts'
 
 t.test('a restored cluster asks for the same logins, or for none on request', async t => {
-  const folder = folderOf(t)
-  const file = join(folder, 'backup')
+  const directory = directoryOf(t)
+  const file = join(directory, 'backup')
   const authorization = `Basic ${Buffer.from('root:secret').toString('base64')}`
-  const options = await optionsFor(join(folder, 'old'))
+  const options = await optionsFor(join(directory, 'old'))
   await runNode(options, async client => {
     await client.put('key', 'value')
     await client.auth.addUser('root', 'secret')
@@ -22,7 +22,7 @@ t.test('a restored cluster asks for the same logins, or for none on request', as
     writeFileSync(file, new Uint8Array(await response.arrayBuffer()))
   })
   const restore = async (name: string, withoutUsers: boolean) => {
-    const restored = await optionsFor(join(folder, name))
+    const restored = await optionsFor(join(directory, name))
     const { cluster } = options
     const { clusterId } = await restoreBackup({ file, id: 'n1', directory: restored.dataDir, cluster, withoutUsers })
     t.match(await inspectDirectory(restored.dataDir), { sound: true })

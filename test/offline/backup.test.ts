@@ -34,7 +34,7 @@ import { ReplicatedMachine } from '../../lib/state/replicated-machine.ts'
 import { readBackupHeader, writeBackupHeader } from '../../lib/storage/backup/backup-format.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import type { SnapshotSource } from '../../lib/storage/snapshot.ts'
-import { folderOf, optionsFor, pictureOf, runNode } from '../helpers/cluster/data-directories.ts'
+import { directoryOf, optionsFor, pictureOf, runNode } from '../helpers/cluster/data-directories.ts'
 import { MachineLog, noopProposal } from '../helpers/machine/machine-harness.ts'
 import { replaceFunction } from '../helpers/replace-function.ts'
 import { eventually } from '../helpers/time/real-time.ts'
@@ -112,16 +112,16 @@ t.test('a backup is verified by restoring it', async t => {
 
 t.test('a shortened, altered or foreign file is refused, and nothing is created', async t => {
   const { options } = await saved
-  const folder = folderOf(t)
+  const directory = directoryOf(t)
   const bytes = readFileSync(file)
-  const bad = join(folder, 'bad')
+  const bad = join(directory, 'bad')
   const refused = async (change: () => void, message: RegExp) => {
     writeFileSync(bad, bytes)
     change()
     await t.rejects(verifyBackup(bad), { message })
-    const order = { file: bad, id: 'n1', directory: join(folder, 'new', 'n1'), cluster: options.cluster }
+    const order = { file: bad, id: 'n1', directory: join(directory, 'new', 'n1'), cluster: options.cluster }
     await t.rejects(restoreBackup(order), { message })
-    t.strictSame(readdirSync(folder), ['bad'])
+    t.strictSame(readdirSync(directory), ['bad'])
   }
   await refused(() => truncateSync(bad, bytes.length - 1), /truncated/)
   await refused(() => truncateSync(bad, 3), /not a stretto backup/)
@@ -138,17 +138,17 @@ t.test('a shortened, altered or foreign file is refused, and nothing is created'
 
 t.test('a full disk is named, and no write counts as perhaps applied', async t => {
   const { options } = await saved
-  const folder = folderOf(t)
+  const directory = directoryOf(t)
   replaceFunction(t, 'writeSync', () => {
     throw Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' })
   })
   await t.rejects(verifyBackup(file), { fault: 'io', message: /no space is left .* TMPDIR/ })
-  const order = { file, id: 'n1', directory: join(folder, 'new'), cluster: options.cluster }
+  const order = { file, id: 'n1', directory: join(directory, 'new'), cluster: options.cluster }
   await t.rejects(restoreBackup(order), {
     fault: 'io',
-    message: `no space is left in ${folder}: free some, and try again`
+    message: `no space is left in ${directory}: free some, and try again`
   })
-  t.strictSame(readdirSync(folder), [])
+  t.strictSame(readdirSync(directory), [])
 })
 
 function flipped(bytes: Buffer, at: number): Buffer {
@@ -159,7 +159,7 @@ function flipped(bytes: Buffer, at: number): Buffer {
 
 t.test('a restored node is a new cluster with all keys and much higher revisions', async t => {
   const { keys, revision } = await saved
-  const parent = join(folderOf(t), 'deep', 'deeper')
+  const parent = join(directoryOf(t), 'deep', 'deeper')
   const directory = join(parent, 'n7')
   const options = await optionsFor(directory, 'n7')
   const restored = await restoreBackup({ file, id: 'n7', directory, cluster: options.cluster })
@@ -188,20 +188,20 @@ t.test('a restored node is a new cluster with all keys and much higher revisions
 
 t.test('three separately restored members form one cluster', async t => {
   const { keys } = await saved
-  const folder = folderOf(t)
+  const directory = directoryOf(t)
   const ports = await freePorts(3)
   const cluster = new Map(ports.map((port, number) => [`m${number + 1}`, `127.0.0.1:${port}`]))
   const list = [...cluster].map(([id, address]) => `${id}=${address}`).join(',')
   const restored = []
   for (const id of cluster.keys()) {
-    restored.push(await restoreBackup({ file, id, directory: join(folder, id), cluster }))
+    restored.push(await restoreBackup({ file, id, directory: join(directory, id), cluster }))
   }
   t.equal(new Set(restored.map(({ clusterId }) => clusterId)).size, 1)
   t.equal(new Set(restored.map(({ incarnation }) => incarnation)).size, 3)
   const log = pino({ level: 'silent' })
   const servers = await Promise.all(
     [...cluster].map(async ([id, listen]) => {
-      const flags = { id, listen, 'data-dir': join(folder, id), cluster: list }
+      const flags = { id, listen, 'data-dir': join(directory, id), cluster: list }
       return startServer(await locateNode({ flags, env: {}, directory: '/' }), log)
     })
   )
@@ -216,7 +216,7 @@ t.test('three separately restored members form one cluster', async t => {
 
 t.test('a directory that is not empty is refused and not changed', async t => {
   const { options } = await saved
-  const folder = folderOf(t)
+  const folder = directoryOf(t)
   const refused = async (directory: string, message: RegExp) => {
     await t.rejects(restoreBackup({ file, id: 'n1', directory, cluster: options.cluster }), { message })
   }
@@ -232,7 +232,7 @@ t.test('a directory that is not empty is refused and not changed', async t => {
 
 t.test('an empty directory is filled, not replaced: it may be a mounted volume', async t => {
   const { options } = await saved
-  const volume = join(folderOf(t), 'volume')
+  const volume = join(directoryOf(t), 'volume')
   mkdirSync(join(volume, 'lost+found'), { recursive: true })
   // A killed process has left it.
   mkdirSync(join(volume, `making-${spawnSync('true').pid}`, 'state-1'), { recursive: true })
@@ -265,7 +265,7 @@ t.test('only the flush has a time limit, not the reading of a large state after 
       })
     }
   }
-  const machine = new ReplicatedMachine(new SlowMachine(createStateFiles(folderOf(t)), testEnv))
+  const machine = new ReplicatedMachine(new SlowMachine(createStateFiles(directoryOf(t)), testEnv))
   await promised(done => machine.open(done))
   t.teardown(() => promised(done => machine.close(done)))
   await promised(done => machine.apply([new MachineLog().cut(1_000, noopProposal())], done))

@@ -32,7 +32,7 @@ import { FileSlots } from '../../lib/storage/log/metadata/file-slots.ts'
 import { type MetadataStore, openMetadata } from '../../lib/storage/log/metadata/metadata-store.ts'
 import { allRows, type RowPair } from '../../lib/storage/rows/row-format.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
-import { copyOf, filledDirectory, folderOf, pictureOf, toOldState } from '../helpers/cluster/data-directories.ts'
+import { copyOf, directoryOf, filledDirectory, pictureOf, toOldState } from '../helpers/cluster/data-directories.ts'
 import { rowsOf } from '../helpers/machine/state-rows.ts'
 
 const home = mkdtempSync(join(tmpdir(), 'stretto-inspect-'))
@@ -86,14 +86,14 @@ t.test('a state of an older version is described alike, and not changed', async 
 async function contentOf(directory: string): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), 'stretto-content-'))
   try {
-    const [logFolder, stateFolder] = [join(folder, 'log'), join(folder, 'state-1')]
-    await linkDatabase(join(directory, 'log'), logFolder)
-    const log = createLogDatabase(logFolder)
+    const [logDirectory, stateDirectory] = [join(folder, 'log'), join(folder, 'state-1')]
+    await linkDatabase(join(directory, 'log'), logDirectory)
+    const log = createLogDatabase(logDirectory)
     await log.open()
     const rows: RowPair[] = await log.iterator().all()
     await log.close()
-    cpSync(join(directory, 'state-1'), stateFolder, { recursive: true })
-    const state = createStateFiles(stateFolder)
+    cpSync(join(directory, 'state-1'), stateDirectory, { recursive: true })
+    const state = createStateFiles(stateDirectory)
     await toPromise(done => state.open(done))
     rows.push(...rowsOf(state, allRows))
     await toPromise(done => state.close(done))
@@ -110,17 +110,17 @@ function flip(path: string, bit: number): void {
 }
 
 /** Flips bits in the files of these folders, one after the other. Gives how often that was found, by kind of file. */
-async function spoilAll(t: Test, whole: string, folders: readonly string[]): Promise<Map<string, number>> {
+async function spoilAll(t: Test, whole: string, directories: readonly string[]): Promise<Map<string, number>> {
   const sound = await inspectDirectory(whole)
   const content = await contentOf(whole)
   const spoiled = copyOf(t, whole)
   const random = new Random(7)
   const found = new Map<string, number>()
   const harmless: string[] = []
-  for (const folder of folders) {
-    for (const name of readdirSync(join(whole, folder)).toSorted()) {
+  for (const directory of directories) {
+    for (const name of readdirSync(join(whole, directory)).toSorted()) {
       if (!/^(CURRENT|MANIFEST(-\d+)?|\d+\.(ldb|log|table)|memory)$/.test(name)) continue
-      const file = join(folder, name)
+      const file = join(directory, name)
       const kind = name.replaceAll(/\d+/g, '')
       const { length } = readFileSync(join(whole, file))
       for (let run = 0; run < (length === 0 ? 0 : 6); run++) {
@@ -192,12 +192,12 @@ async function createMetadataAnew(directory: string): Promise<void> {
   await toPromise(done => store.close(done))
 }
 
-function tableIn(folder: string): string {
-  return join(folder, readdirSync(folder).find(name => /\.(ldb|table)$/.test(name))!)
+function tableIn(directory: string): string {
+  return join(directory, readdirSync(directory).find(name => /\.(ldb|table)$/.test(name))!)
 }
 
-function manifestIn(folder: string): string {
-  return join(folder, readdirSync(folder).find(name => name.startsWith('MANIFEST'))!)
+function manifestIn(directory: string): string {
+  return join(directory, readdirSync(directory).find(name => name.startsWith('MANIFEST'))!)
 }
 
 /** Empties the write-ahead file of the log, as if it had never been synced. */
@@ -227,10 +227,10 @@ t.test('unused and unfinished files after a crash are not reported as damage', a
 t.test('a table that a crash has left is not overwritten, although LevelDB uses its number again', async t => {
   await oldFilled
   const crashed = copyOf(t, old)
-  for (const folder of ['log', 'state-1'].map(name => join(crashed, name))) {
-    const last = Math.max(...readdirSync(folder).map(name => Number(/\d+/.exec(name)?.[0] ?? 0)))
+  for (const directory of ['log', 'state-1'].map(name => join(crashed, name))) {
+    const last = Math.max(...readdirSync(directory).map(name => Number(/\d+/.exec(name)?.[0] ?? 0)))
     for (let number = last + 1; number < last + 5; number++)
-      writeFileSync(join(folder, `${String(number).padStart(6, '0')}.ldb`), 'unfinished')
+      writeFileSync(join(directory, `${String(number).padStart(6, '0')}.ldb`), 'unfinished')
   }
   const before = pictureOf(crashed)
   t.match(await inspectDirectory(crashed), { sound: true })
@@ -238,7 +238,7 @@ t.test('a table that a crash has left is not overwritten, although LevelDB uses 
 })
 
 t.test('other directories, and those of nodes without a cluster, are refused', async t => {
-  const folder = folderOf(t)
+  const folder = directoryOf(t)
   const refused = async (directory: string, text: RegExp) => {
     const error = await inspectDirectory(directory).then(
       () => null,

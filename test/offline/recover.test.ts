@@ -24,11 +24,11 @@ import { type MetadataStore, openMetadata } from '../../lib/storage/log/metadata
 import { RowBatch } from '../../lib/storage/lsm/batch.ts'
 import { entryKey, headKey, readHead, writeHead } from '../../lib/storage/rows/row-format.ts'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
-import { damageOldBlock, removeOldBlock } from '../helpers/cluster/damaged-log.ts'
+import { corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
 import {
   copyOf,
+  directoryOf,
   filledDirectory,
-  folderOf,
   optionsFor,
   pictureOf,
   runNode,
@@ -89,7 +89,7 @@ t.test('the new cluster has all acknowledged writes, and the survivors are not c
   const revision = await filled
   const before = pictureOf(home)
   const comparison = await compareSurvivors([n3, n1])
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   const options = await optionsFor(directory, 'm1')
   const founded = await recoverCluster({ comparison, directory, id: 'm1', address: options.advertise })
   t.strictSame(pictureOf(home), before)
@@ -101,21 +101,21 @@ t.test('the new cluster has all acknowledged writes, and the survivors are not c
     t.equal((await client.get('late/19'))?.value, '19')
     t.ok((await client.put('key/3', 'new')).revision > founded.revision)
   })
-  const again = join(folderOf(t), 'again')
+  const again = join(directoryOf(t), 'again')
   const other = await recoverCluster({ comparison, directory: again, id: 'm1', address: options.advertise })
   t.not(other.clusterId, founded.clusterId, 'each is a cluster of its own')
 })
 
 t.test('nodes with empty directories join the new cluster and get all data', async t => {
   await filled
-  const folder = folderOf(t)
-  const options = await optionsFor(join(folder, 'm1'), 'm1')
+  const directory = directoryOf(t)
+  const options = await optionsFor(join(directory, 'm1'), 'm1')
   const comparison = await compareSurvivors([n1])
   const order = { comparison, directory: options.dataDir, id: 'm1', address: options.advertise }
   const { clusterId, index } = await recoverCluster(order)
   await runNode(options, async () => {
     const [port] = await freePorts(1)
-    const flags = { id: 'm2', listen: `127.0.0.1:${port}`, 'data-dir': join(folder, 'm2'), join: options.advertise }
+    const flags = { id: 'm2', listen: `127.0.0.1:${port}`, 'data-dir': join(directory, 'm2'), join: options.advertise }
     const joins = await locateNode({ flags, env: {}, directory: '/' })
     const server = await startServer(joins, pino({ level: 'silent' }))
     const isLevel = (): boolean => server.readiness().ready && server.status().appliedIndex > index
@@ -127,7 +127,7 @@ t.test('nodes with empty directories join the new cluster and get all data', asy
     await other.close()
     await server.stop()
   })
-  const joined = await inspectDirectory(join(folder, 'm2'))
+  const joined = await inspectDirectory(join(directory, 'm2'))
   t.strictSame(joined.findings, [])
   t.match(joined, { id: 'm2', clusterId, base: { index } })
 })
@@ -162,7 +162,7 @@ t.test('a current log with a damaged end is better than an intact one that lags'
     comparison.risks.join('\n'),
     /is corrupt: it had acknowledged records up to \d+@\d+ and has them up to \d+@\d+/
   )
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   const options = await optionsFor(directory)
   await recoverCluster({ comparison, directory, id: 'n1', address: options.advertise })
   await runNode(options, async client => t.equal((await client.get('late/18'))?.value, '18'))
@@ -185,7 +185,7 @@ t.test('of a damaged directory only the intact part counts', async t => {
   rmSync(join(rotten, 'state-1'), { recursive: true })
   const rebuilt = await compareSurvivors([rotten])
   t.equal(rebuilt.best.unusable, null, 'the log begins at 1: the state is rebuilt from it')
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   const options = await optionsFor(directory)
   await recoverCluster({ comparison: rebuilt, directory, id: 'n1', address: options.advertise })
   await runNode(options, async client => t.equal((await client.get('late/7'))?.value, '7'))
@@ -193,7 +193,7 @@ t.test('of a damaged directory only the intact part counts', async t => {
 
 /** The directory of an only member whose last write is in the log, but not in the state. */
 async function withUnflushedWrite(t: Test): Promise<string> {
-  const directory = join(folderOf(t), 'n1')
+  const directory = join(directoryOf(t), 'n1')
   const options = await filledDirectory(directory, 1)
   const server = await startServer(options, pino({ level: 'silent' }))
   const client = connect([options.advertise], { timeout: '20s' })
@@ -208,16 +208,16 @@ async function withUnflushedWrite(t: Test): Promise<string> {
 t.test('records after the last flush are kept if the log is corrupt before it', async t => {
   const whole = await withUnflushedWrite(t)
   const { log } = await inspectDirectory(whole)
-  for (const spoil of [damageOldBlock, removeOldBlock]) {
-    const damaged = copyOf(t, whole)
-    await spoil(damaged)
-    const comparison = await compareSurvivors([damaged])
+  for (const spoil of [corruptionOldBlock, removeOldBlock]) {
+    const corrupt = copyOf(t, whole)
+    await spoil(corrupt)
+    const comparison = await compareSurvivors([corrupt])
     t.match(comparison.best, { unusable: null, last: { index: log!.lastIndex, term: log!.lastTerm } })
     t.notMatch(comparison.risks.join('\n'), /those in between are lost/)
     // The start reads no old block that the state contains, but notices a gap.
-    t.equal(comparison.best.trusted, spoil === damageOldBlock)
+    t.equal(comparison.best.trusted, spoil === corruptionOldBlock)
     t.equal(/start them again/.test(comparison.risks.join('\n')), comparison.best.trusted)
-    const target = await optionsFor(join(folderOf(t), 'new'))
+    const target = await optionsFor(join(directoryOf(t), 'new'))
     await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
     await runNode(target, async client => {
       t.equal((await client.get('last'))?.value, 'written')
@@ -227,18 +227,18 @@ t.test('records after the last flush are kept if the log is corrupt before it', 
 })
 
 t.test('a damaged state is salvaged if the log that begins at 1 is corrupt, too', async t => {
-  const damaged = await withUnflushedWrite(t)
-  await removeOldBlock(damaged)
-  const state = join(damaged, 'state-1')
+  const corrupt = await withUnflushedWrite(t)
+  await removeOldBlock(corrupt)
+  const state = join(corrupt, 'state-1')
   for (const name of readdirSync(state).filter(name => name.endsWith('.table'))) {
     const bytes = readFileSync(join(state, name))
     const at = bytes.indexOf('key/150')
     if (at >= 0) bytes[at]! ^= 1
     writeFileSync(join(state, name), bytes)
   }
-  const comparison = await compareSurvivors([damaged])
+  const comparison = await compareSurvivors([corrupt])
   t.match(comparison.best, { unusable: null, lost: [/a corrupt block with entries from/] })
-  const target = await optionsFor(join(folderOf(t), 'new'))
+  const target = await optionsFor(join(directoryOf(t), 'new'))
   await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
   await runNode(target, async client => {
     t.equal((await client.get('last'))?.value, 'written')
@@ -248,7 +248,7 @@ t.test('a damaged state is salvaged if the log that begins at 1 is corrupt, too'
 })
 
 t.test('a damaged row from the state of an older version costs its own entry', async t => {
-  const directory = join(folderOf(t), 'n1')
+  const directory = join(directoryOf(t), 'n1')
   const options = { ...(await optionsFor(directory)), logBytesMax: 1_048_576 }
   const value = 'x'.repeat(10_000)
   await runNode(options, async (client, server) => {
@@ -267,7 +267,7 @@ t.test('a damaged row from the state of an older version costs its own entry', a
 
   const comparison = await compareSurvivors([directory])
   t.same(comparison.best.lost, ["the entry of 'key/0/7' is corrupt, and is lost"])
-  const next = await optionsFor(join(folderOf(t), 'm1'), 'm1')
+  const next = await optionsFor(join(directoryOf(t), 'm1'), 'm1')
   await recoverCluster({ comparison, directory: next.dataDir, id: 'm1', address: next.advertise })
   await runNode(next, async client => {
     t.equal(await client.count({ prefix: 'key/' }), 299)
@@ -275,37 +275,37 @@ t.test('a damaged row from the state of an older version costs its own entry', a
 })
 
 t.test('a log that LevelDB cannot open is rescued', async t => {
-  const damaged = await withUnflushedWrite(t)
-  const { log } = await inspectDirectory(damaged)
-  rmSync(join(damaged, 'log', 'CURRENT'))
-  t.match(await compareSurvivors([damaged]), { voters: 1, best: { unusable: null, last: { index: log!.lastIndex } } })
+  const corrupt = await withUnflushedWrite(t)
+  const { log } = await inspectDirectory(corrupt)
+  rmSync(join(corrupt, 'log', 'CURRENT'))
+  t.match(await compareSurvivors([corrupt]), { voters: 1, best: { unusable: null, last: { index: log!.lastIndex } } })
 })
 
 t.test('the data of an only member whose metadata is lost are kept', async t => {
-  const damaged = await withUnflushedWrite(t)
-  writeFileSync(join(damaged, 'memory'), 'damaged')
-  const comparison = await compareSurvivors([damaged])
+  const corrupt = await withUnflushedWrite(t)
+  writeFileSync(join(corrupt, 'memory'), 'damaged')
+  const comparison = await compareSurvivors([corrupt])
   t.match(comparison, { voters: 1, missing: [], best: { id: '', trusted: false, unusable: null } })
   t.match(comparison.risks, [/the metadata of .* is lost/, /never acknowledged/])
-  const target = await optionsFor(join(folderOf(t), 'new'))
+  const target = await optionsFor(join(directoryOf(t), 'new'))
   await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
   await runNode(target, async client => t.equal((await client.get('last'))?.value, 'written'))
 })
 
 t.test('a directory without metadata counts, but cannot start again', async t => {
   await filled
-  const damaged = copyOf(t, n1)
-  rmSync(join(damaged, 'memory'))
-  const comparison = await compareSurvivors([damaged, n2])
+  const corrupt = copyOf(t, n1)
+  rmSync(join(corrupt, 'memory'))
+  const comparison = await compareSurvivors([corrupt, n2])
   t.equal(comparison.best.directory, n2, 'of equal logs, the intact one')
   t.strictSame(comparison.missing, ['n1', 'n3'], 'it may be that of either')
   t.notMatch(comparison.risks.join('\n'), /a majority/)
-  t.strictSame((await compareSurvivors([damaged, n2, n3])).missing, [])
+  t.strictSame((await compareSurvivors([corrupt, n2, n3])).missing, [])
 })
 
 t.test('the new cluster belongs to the owner of its directory', { skip: process.getuid?.() !== 0 }, async t => {
   await filled
-  const directory = folderOf(t)
+  const directory = directoryOf(t)
   chownSync(directory, 12_345, 12_345)
   await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
   const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -315,7 +315,7 @@ t.test('the new cluster belongs to the owner of its directory', { skip: process.
 
 t.test('a new directory belongs to the owner of the folder above', { skip: process.getuid?.() !== 0 }, async t => {
   await filled
-  const above = folderOf(t)
+  const above = directoryOf(t)
   chownSync(above, 12_345, 12_345)
   const directory = join(above, 'nodes', 'n1')
   await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
@@ -369,7 +369,7 @@ async function appendComparison(directory: string): Promise<void> {
 }
 
 t.test('of two equal logs, the one whose state differed from that of a majority is not chosen', async t => {
-  const differing = join(folderOf(t), 'n1')
+  const differing = join(directoryOf(t), 'n1')
   await filledDirectory(differing, 1)
   const twin = await twinOf(t, differing, 'n2', '00000000000000aa')
   await markAsDiverged(differing)
@@ -391,10 +391,10 @@ t.test('a state that differs from that of a majority is a risk, also if only the
 })
 
 t.test('the new cluster serves a state that differed from that of the old majority', async t => {
-  const differing = join(folderOf(t), 'old')
+  const differing = join(directoryOf(t), 'old')
   await filledDirectory(differing, 1)
   await markAsDiverged(differing)
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   const options = await optionsFor(directory)
   const comparison = await compareSurvivors([differing])
   t.match(comparison.risks.join('\n'), /differs from that of a majority/)
@@ -407,7 +407,7 @@ t.test('the new cluster serves a state that differed from that of the old majori
 
 t.test('directories of different clusters, and useless ones, are refused', async t => {
   await filled
-  const other = join(folderOf(t), 'other')
+  const other = join(directoryOf(t), 'other')
   await filledDirectory(other, 1)
   await t.rejects(compareSurvivors([n1, other]), { message: /belongs to a different cluster/ })
   await t.rejects(compareSurvivors([n1, copyOf(t, n1)]), { message: /belong to the same member/ })
@@ -422,7 +422,7 @@ t.test('directories of different clusters, and useless ones, are refused', async
   const stale = await compareSurvivors([changed])
   rmSync(changed, { recursive: true })
   cpSync(n3, changed, { recursive: true })
-  const directory = join(folderOf(t), 'new')
+  const directory = join(directoryOf(t), 'new')
   await t.rejects(recoverCluster({ comparison: stale, directory, id: 'n1', address: 'h:1' }), {
     message: /has changed/
   })

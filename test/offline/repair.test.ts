@@ -27,11 +27,11 @@ import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { type BaseRecord, readBase, writeBase } from '../../lib/storage/log/base-record.ts'
 import { baseKey, readBlockKey } from '../../lib/storage/log/block-index.ts'
 import { headKey } from '../../lib/storage/rows/row-format.ts'
-import { changeLog, damageOldBlock, removeOldBlock } from '../helpers/cluster/damaged-log.ts'
+import { changeLog, corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
 import {
   copyOf,
+  directoryOf,
   filledDirectory,
-  folderOf,
   optionsFor,
   pictureOf,
   runNode,
@@ -54,13 +54,13 @@ function hurt(path: string, within?: number): void {
   writeFileSync(path, bytes)
 }
 
-function filesOf(folder: string, pattern: RegExp): string[] {
-  const names = readdirSync(folder).filter(name => pattern.test(name))
-  return names.toSorted((a, b) => readFileSync(join(folder, b)).length - readFileSync(join(folder, a)).length)
+function filesOf(directory: string, pattern: RegExp): string[] {
+  const names = readdirSync(directory).filter(name => pattern.test(name))
+  return names.toSorted((a, b) => readFileSync(join(directory, b)).length - readFileSync(join(directory, a)).length)
 }
 
-function largest(folder: string, pattern: RegExp): string {
-  return join(folder, filesOf(folder, pattern)[0]!)
+function largest(directory: string, pattern: RegExp): string {
+  return join(directory, filesOf(directory, pattern)[0]!)
 }
 
 /** A dry run first, which may change nothing; then the repair. */
@@ -148,10 +148,10 @@ t.test('a damaged block that the state contains stays, and the node compacts the
   const options = await filled
   const before = await inspectDirectory(whole)
   const directory = copyOf(t, whole)
-  await damageOldBlock(directory)
-  const damaged = await inspectDirectory(directory)
-  t.match(damaged, { sound: false, needsRepair: false, trusted: true, log: before.log! })
-  t.match(damaged.findings, [/the state contains the corrupt records: the running node compacts the log past them/])
+  await corruptionOldBlock(directory)
+  const corrupt = await inspectDirectory(directory)
+  t.match(corrupt, { sound: false, needsRepair: false, trusted: true, log: before.log! })
+  t.match(corrupt.findings, [/the state contains the corrupt records: the running node compacts the log past them/])
   const picture = pictureOf(directory)
   t.match(await repaired(t, directory), {
     mended: [],
@@ -247,7 +247,7 @@ t.test('an unreadable table of the log is skipped', async t => {
 })
 
 t.test('a page of zeros in the log, at which LevelDB would end the process, costs no more than the log', async t => {
-  const whole = join(folderOf(t), 'n1')
+  const whole = join(directoryOf(t), 'n1')
   const options = await optionsFor(whole)
   const keys = Array.from({ length: 300 }, (_, at) => `key/${at}`)
   await runNode(options, async client => {

@@ -14,7 +14,7 @@ import { locateNode } from '../../lib/server/locate-node.ts'
 import { startServer } from '../../lib/server/server.ts'
 import { createStateDatabase } from '../../lib/storage/leveldb/create-database.ts'
 import { authKey, isRowKey, rowKind } from '../../lib/storage/rows/row-format.ts'
-import { copyOf, folderOf, optionsFor, pictureOf, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
+import { copyOf, directoryOf, optionsFor, pictureOf, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
 import { replaceFunction } from '../helpers/replace-function.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
@@ -33,7 +33,7 @@ const home = mkdtempSync(join(tmpdir(), 'stretto-salvage-'))
 t.teardown(() => rmSync(home, { recursive: true, force: true }))
 
 /** Flips a bit of the key in the newest table that has it. */
-function damage(directory: string, key: string): void {
+function corruption(directory: string, key: string): void {
   const folder = join(directory, 'state-1')
   for (const name of readdirSync(folder).toSorted().toReversed()) {
     const bytes = readFileSync(join(folder, name))
@@ -63,17 +63,17 @@ const filled = (async () => {
 
 t.test('a single node with lost blocks becomes a new cluster with everything else', async t => {
   const { dataDir } = await filled
-  const damaged = copyOf(t, dataDir)
-  for (const key of [oldKey, newKey]) damage(damaged, key)
-  const before = pictureOf(damaged)
-  const comparison = await compareSurvivors([damaged])
+  const corrupt = copyOf(t, dataDir)
+  for (const key of [oldKey, newKey]) corruption(corrupt, key)
+  const before = pictureOf(corrupt)
+  const comparison = await compareSurvivors([corrupt])
   t.match(comparison.best, { unusable: null, lost: [/'key\/0499'/, /among them .*'key\/1500'/] })
   t.match(comparison.risks.join('\n'), /a corrupt block with entries from 'key\/0\d+' to before 'key\/0\d+' is lost/)
   t.notMatch(comparison.risks.join('\n'), /start them again/)
-  t.match((await repairDirectory(damaged)).unmendable, [/stretto recover keeps what can be read/])
-  const target = await optionsFor(join(folderOf(t), 'new'))
+  t.match((await repairDirectory(corrupt)).unmendable, [/stretto recover keeps what can be read/])
+  const target = await optionsFor(join(directoryOf(t), 'new'))
   await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
-  t.strictSame(pictureOf(damaged), before, 'the damaged directory is not changed')
+  t.strictSame(pictureOf(corrupt), before, 'the damaged directory is not changed')
   await runNode(target, async client => {
     const found = new Map<string, string>()
     for await (const { key, value } of client.range({ prefix: 'key/' })) found.set(key, value)
@@ -93,18 +93,18 @@ t.test('a single node with lost blocks becomes a new cluster with everything els
 
 t.test('a full folder for temporary files does not count as damage', async t => {
   const { dataDir } = await filled
-  const damaged = copyOf(t, dataDir)
-  damage(damaged, oldKey)
-  const before = pictureOf(damaged)
+  const corrupt = copyOf(t, dataDir)
+  corruption(corrupt, oldKey)
+  const before = pictureOf(corrupt)
   replaceFunction(t, 'writeSync', () => {
     throw Object.assign(new Error('ENOSPC: no space left on device, write'), { code: 'ENOSPC' })
   })
-  await t.rejects(compareSurvivors([damaged]), { fault: 'io', message: /no space is left .* TMPDIR/ })
-  t.strictSame(pictureOf(damaged), before)
+  await t.rejects(compareSurvivors([corrupt]), { fault: 'io', message: /no space is left .* TMPDIR/ })
+  t.strictSame(pictureOf(corrupt), before)
 })
 
 /** A copy of the state in the form of an older version, with single damaged rows: of these kinds, and one entry. */
-async function damagedOldState(t: Test, kinds: readonly number[]): Promise<string> {
+async function corruptOldState(t: Test, kinds: readonly number[]): Promise<string> {
   const { dataDir } = await filled
   const directory = copyOf(t, dataDir)
   await toOldState(directory, 1)
@@ -123,14 +123,14 @@ async function damagedOldState(t: Test, kinds: readonly number[]): Promise<strin
 
 async function recovered(t: Test, directory: string): Promise<ServerOptions> {
   const comparison = await compareSurvivors([directory])
-  const target = await optionsFor(join(folderOf(t), 'new'))
+  const target = await optionsFor(join(directoryOf(t), 'new'))
   await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
   return target
 }
 
 t.test('damaged rows of leases and quotas in the state of an older version are lost alone', async t => {
   const kinds = [rowKind.lease, rowKind.leaseKey, rowKind.leaseSum, rowKind.requestedCompaction, rowKind.quotas]
-  const directory = await damagedOldState(t, kinds)
+  const directory = await corruptOldState(t, kinds)
   const { best } = await compareSurvivors([directory])
   t.match(best, {
     unusable: null,
@@ -149,7 +149,7 @@ t.test('damaged rows of leases and quotas in the state of an older version are l
 })
 
 t.test('after the loss of all users, a recovered cluster does not let everybody in', async t => {
-  const directory = await damagedOldState(t, [rowKind.auth])
+  const directory = await corruptOldState(t, [rowKind.auth])
   const { best } = await compareSurvivors([directory])
   t.match(best, {
     unusable: null,
@@ -169,14 +169,14 @@ t.test('a member with lost blocks keeps its state, because the running node repa
     const flags = {
       id: 'n2',
       listen: `127.0.0.1:${port}`,
-      'data-dir': join(folderOf(t), 'n2'),
+      'data-dir': join(directoryOf(t), 'n2'),
       join: options.advertise
     }
     const server = await startServer(await locateNode({ flags, env: {}, directory: '/' }), pino({ level: 'silent' }))
     t.ok(await eventually(() => server.readiness().ready, 30_000))
     await server.stop()
   })
-  damage(directory, oldKey)
+  corruption(directory, oldKey)
   const before = pictureOf(directory)
   const repair = await repairDirectory(directory)
   t.match(repair, { mended: [], unmendable: [], notes: [/the running node repairs it with the help of other members/] })

@@ -31,11 +31,11 @@ t.test('a template spells its own options, and never changes a value', async t =
 })
 
 t.test('paths, ids and values with two hyphens are quoted as they were given', async t => {
-  const folder = t.testdir({ 'shop--blue': '' })
-  const dataDir = join(folder, 'data')
+  const directory = t.testdir({ 'shop--blue': '' })
+  const dataDir = join(directory, 'data')
   const cases = [
-    [{ dataDir: join(folder, 'shop--blue/data') }, 'ENOTDIR', `cannot write to ${folder}/shop--blue/data (`],
-    [{ dataDir, peerSecretFile: join(folder, 'a--id') }, 'BAD_REQUEST', `${folder}/a--id`],
+    [{ dataDir: join(directory, 'shop--blue/data') }, 'ENOTDIR', `cannot write to ${directory}/shop--blue/data (`],
+    [{ dataDir, peerSecretFile: join(directory, 'a--id') }, 'BAD_REQUEST', `${directory}/a--id`],
     [
       { dataDir, id: 'web--green', listen: undefined, cluster: { n1: '127.0.0.1:1' } },
       'BAD_REQUEST',
@@ -61,13 +61,13 @@ t.test('a refused data directory keeps its class, and its message names the opti
 })
 
 t.test('no other process is blamed for what this process holds', async t => {
-  const folder = t.testdir({ data: {} })
-  const running = await startStore({ listen: '127.0.0.1:0', dataDir: join(folder, 'data'), ballast: '0' })
+  const directory = t.testdir({ data: {} })
+  const running = await startStore({ listen: '127.0.0.1:0', dataDir: join(directory, 'data'), ballast: '0' })
   t.teardown(() => running.stop())
-  const taken = await failureOf({ listen: running.address, dataDir: join(folder, 'other') })
+  const taken = await failureOf({ listen: running.address, dataDir: join(directory, 'other') })
   t.match(taken, { code: 'EADDRINUSE', message: /^127.0.0.1:\d+ is already in use: / })
-  symlinkSync(join(folder, 'data'), join(folder, 'link'))
-  t.match(await failureOf({ dataDir: join(folder, 'link') }), { code: 'ALREADY_STARTED', message: /^this process/ })
+  symlinkSync(join(directory, 'data'), join(directory, 'link'))
+  t.match(await failureOf({ dataDir: join(directory, 'link') }), { code: 'ALREADY_STARTED', message: /^this process/ })
 })
 
 t.test('an error of the system is explained by the call that has failed', async t => {

@@ -18,13 +18,13 @@ interface Program {
   readonly output: string | null
 }
 
-const folder = fileURLToPath(new URL('../../docs/guides', import.meta.url))
+const directory = fileURLToPath(new URL('../../docs/guides', import.meta.url))
 const cluster = "'127.0.0.1:7001', '127.0.0.1:7002', '127.0.0.1:7003'"
 
 /** The programs of all guides, such as `adapters.md cache.mjs`. */
 const programs = new Map<string, Program>(
-  readdirSync(folder).flatMap(page =>
-    readFileSync(join(folder, page), 'utf8')
+  readdirSync(directory).flatMap(page =>
+    readFileSync(join(directory, page), 'utf8')
       .split(/^## /m)
       .flatMap(section => {
         const install = /^```sh install\nnpm install ([^#\n]+)/m.exec(section)
@@ -88,7 +88,7 @@ for (const [name, { packages, output }] of programs) {
 }
 
 t.test('the test of tests.md passes', async t => {
-  const [, name, text] = /```js (\S+)\n([\s\S]*?)```/.exec(readFileSync(join(folder, 'tests.md'), 'utf8'))!
+  const [, name, text] = /```js (\S+)\n([\s\S]*?)```/.exec(readFileSync(join(directory, 'tests.md'), 'utf8'))!
   t.match(await project.run('--test', project.write(name!, text!)), /pass 1\n.*fail 0\n/s)
 })
 

@@ -181,9 +181,9 @@ t.test('damaged, missing, surplus and foreign blocks are refused', async t => {
   t.ok(refused(framed(header(3), bytes)))
   t.ok(refused(framed(header(2), bytes.subarray(0, -1))))
   for (let at = 0; at < bytes.length; at++) {
-    const damaged = Buffer.from(bytes)
-    damaged[at]! ^= 1
-    if (!refused(framed(header(2), damaged))) t.fail(`a flipped bit at ${at} went unnoticed`)
+    const corrupt = Buffer.from(bytes)
+    corrupt[at]! ^= 1
+    if (!refused(framed(header(2), corrupt))) t.fail(`a flipped bit at ${at} went unnoticed`)
   }
   const group = Buffer.concat([Uint8Array.of(peerFrameKind.envelope, 0, 0, 1), framed(header(2), bytes).subarray(4)])
   t.ok(refused(group), 'another group')

@@ -9,9 +9,9 @@ const changes = Uint8Array.from([1, 2, 3])
 
 t.test('each watch gets all changes, or those at its places', async t => {
   const receivers = [
-    { number: 5, places: null },
-    { number: 70_000, places: [0, 2] },
-    { number: 4_294_967_295, places: [] }
+    { number: 5, positions: null },
+    { number: 70_000, positions: [0, 2] },
+    { number: 4_294_967_295, positions: [] }
   ]
   for (const some of [receivers, receivers.slice(0, 1), receivers.slice(1, 2), []]) {
     const frame = writeEvents(9, changes, some)

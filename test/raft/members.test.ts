@@ -9,9 +9,9 @@ const events = 200
 t.setTimeout(600_000 + runs * 100)
 
 for (const [name, options] of [
-  ['with damaged logs', { damage: true }],
+  ['with damaged logs', { corruption: true }],
   ['with leases', { leases: true, speeds: [0.9, 1, 1.1] }],
-  ['with both', { damage: true, leases: true }]
+  ['with both', { corruption: true, leases: true }]
 ] as const) {
   t.test(`members that change and restart, ${name}`, async t => {
     const seen = { leaders: 0, commits: 0, leases: 0, reads: 0 }

@@ -408,9 +408,9 @@ t.test('thesis 3.10: a follower campaigns on `timeout-now` from the current lead
   const sent = node.receive(2, 1, { kind: 'timeout-now' })
   t.match(sent[0], { term: 2, message: { kind: 'vote', pre: false, force: true } })
   t.same(node.receive(2, 1, { kind: 'timeout-now' }), [], 'not from an earlier term')
-  const damaged = new SingleCore({ logIntact: false })
-  damaged.append(2, 1, logOrigin, [])
-  t.same(damaged.receive(2, 1, { kind: 'timeout-now' }), [])
+  const corrupt = new SingleCore({ logIntact: false })
+  corrupt.append(2, 1, logOrigin, [])
+  t.same(corrupt.receive(2, 1, { kind: 'timeout-now' }), [])
 })
 
 t.test('thesis 6.2: a leader without replies of a quorum for an election timeout steps down', async t => {

@@ -4,11 +4,11 @@ import { join } from 'node:path'
 import { withReferences } from './blocks.ts'
 import { ExportedTypes, root } from './types.ts'
 
-const folder = join(root, 'docs/reference')
+const directory = join(root, 'docs/reference')
 const types = new ExportedTypes()
 try {
-  for (const name of readdirSync(folder)) {
-    const path = join(folder, name)
+  for (const name of readdirSync(directory)) {
+    const path = join(directory, name)
     const before = readFileSync(path, 'utf8')
     const page = await withReferences(before, types)
     if (page === before) continue

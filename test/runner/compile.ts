@@ -24,14 +24,14 @@ export async function compile(
 ): Promise<string> {
   // Within the clone, so that packages are found from there.
   mkdirSync(join(root, '.tap'), { recursive: true })
-  const folder = mkdtempSync(join(root, '.tap/compiled-'))
+  const directory = mkdtempSync(join(root, '.tap/compiled-'))
   // A report of coverage reads the files later.
   if (process.env['NODE_V8_COVERAGE'] === undefined)
-    process.on('exit', () => rmSync(folder, { recursive: true, force: true }))
+    process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
   await build({
     absWorkingDir: root,
     entryPoints: [...files],
-    outdir: folder,
+    outdir: directory,
     outbase: root,
     bundle: true,
     splitting: true,
@@ -46,7 +46,7 @@ export async function compile(
     logLevel: 'warning',
     plugins: [...plugins, sources(edit)]
   })
-  return folder
+  return directory
 }
 
 /** Compiles one program, and returns its path. */

@@ -27,7 +27,7 @@ const queue = [...files.filter(file => !isQuick(file)), ...files.filter(isQuick)
 const until = Number(args.map(arg => /^--until=(\d+)$/.exec(arg)?.[1]).find(Boolean) ?? Number.NaN) * 1_000
 const fillers = Number.isNaN(until) ? [] : queue.filter(takesTurns)
 for (const file of fillers) queue.splice(queue.indexOf(file), 1)
-const begunFolders = new Set<string>()
+const begunDirectories = new Set<string>()
 await Promise.all(
   Array.from({ length: availableParallelism() }, async () => {
     for (let first; (first = nextFile()) !== undefined; ) await runSome(first)
@@ -45,12 +45,12 @@ process.exitCode = report.ok ? 0 : 1
 function nextFile(last?: string): string | undefined {
   const isNext = [
     (file: string): boolean => last !== undefined && dirname(file) === dirname(last),
-    (file: string): boolean => !begunFolders.has(dirname(file)),
+    (file: string): boolean => !begunDirectories.has(dirname(file)),
     (): boolean => true
   ].find(test => queue.some(test))
   if (isNext === undefined) return Date.now() < until ? fillers.shift() : undefined
   const [file] = queue.splice(queue.findIndex(isNext), 1)
-  begunFolders.add(dirname(file!))
+  begunDirectories.add(dirname(file!))
   return file
 }
 

@@ -4,15 +4,15 @@ import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { runScript } from '../helpers/raft/script.ts'
 
-const folder = fileURLToPath(new URL('.', import.meta.url))
+const directory = fileURLToPath(new URL('.', import.meta.url))
 
-for (const name of readdirSync(folder)
+for (const name of readdirSync(directory)
   .filter(name => name.endsWith('.txt'))
   .toSorted()) {
   t.test(name.slice(0, -4).replaceAll('_', ' '), async t => {
-    const script = readFileSync(folder + name, 'utf8')
+    const script = readFileSync(directory + name, 'utf8')
     const result = runScript(script)
-    if (process.env['UPDATE'] === '1') writeFileSync(folder + name, result)
+    if (process.env['UPDATE'] === '1') writeFileSync(directory + name, result)
     else t.equal(result, script)
   })
 }

@@ -12,7 +12,7 @@ import { connect } from '../../lib/client/client.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 import { type Server, startServer } from '../../lib/server/server.ts'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
-import { filledDirectory, folderOf, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
+import { directoryOf, filledDirectory, runNode, toOldState } from '../helpers/cluster/data-directories.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
 /** Preferred size of a transfer on some file systems, such as those of FUSE. It is not the unit of the free blocks. */
@@ -36,7 +36,7 @@ function fillDisk(t: Test): () => void {
 }
 
 t.test('a single node ends with one line that says how much space it needs', async t => {
-  const directory = join(folderOf(t), 'n1')
+  const directory = join(directoryOf(t), 'n1')
   const options = await filledDirectory(directory, 1)
   await toOldState(directory)
   const state = join(directory, 'state-1')
@@ -54,7 +54,7 @@ t.test('a single node ends with one line that says how much space it needs', asy
 })
 
 t.test('a member of a cluster gives the old form up once it can get another state', async t => {
-  const home = folderOf(t)
+  const home = directoryOf(t)
   const ports = await freePorts(3)
   const addresses = ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`] as const)
   const cluster = addresses.map(([id, address]) => `${id}=${address}`).join(',')
@@ -90,7 +90,7 @@ t.test('a member of a cluster gives the old form up once it can get another stat
 t.test(
   'members that are all upgraded without enough space keep their old states, and convert them once there is some',
   async t => {
-    const home = folderOf(t)
+    const home = directoryOf(t)
     const ports = await freePorts(3)
     const addresses = ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`] as const)
     const cluster = addresses.map(([id, address]) => `${id}=${address}`).join(',')

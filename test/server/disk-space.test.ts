@@ -212,26 +212,26 @@ t.test('a full disk is recognized in any cause of an error', async t => {
 })
 
 t.test('a folder that does not exist yet has the file system of its parent', async t => {
-  const folder = t.testdir({})
-  const { sizeBytes: size, freeBytes } = await readFileSystemSpace(join(folder, 'not', 'there'))
+  const directory = t.testdir({})
+  const { sizeBytes: size, freeBytes } = await readFileSystemSpace(join(directory, 'not', 'there'))
   t.ok(freeBytes > 0 && freeBytes <= size)
-  t.equal((await readFileSystemSpace(folder)).sizeBytes, size)
-  writeFileSync(join(folder, 'file'), '')
-  await t.rejects(readFileSystemSpace(join(folder, 'file', 'below')), { code: 'ENOTDIR' })
+  t.equal((await readFileSystemSpace(directory)).sizeBytes, size)
+  writeFileSync(join(directory, 'file'), '')
+  await t.rejects(readFileSystemSpace(join(directory, 'file', 'below')), { code: 'ENOTDIR' })
 })
 
 t.test('blocks are counted in the fundamental block size of the file system', async t => {
-  const folder = t.testdir({})
-  t.equal(await blockUnit(folder, { bsize: 1_048_576, frsize: 4_096 }), 4_096, 'as newer versions of Node report it')
-  t.equal(await blockUnit(folder, { bsize: 4_096 }), 4_096)
+  const directory = t.testdir({})
+  t.equal(await blockUnit(directory, { bsize: 1_048_576, frsize: 4_096 }), 4_096, 'as newer versions of Node report it')
+  t.equal(await blockUnit(directory, { bsize: 4_096 }), 4_096)
   if (process.platform !== 'linux') return
-  const unit = Number(execFileSync('stat', ['-f', '-c', '%S', folder], { encoding: 'utf8' }))
-  t.equal(await blockUnit(folder, { bsize: 1_048_576 }), unit)
+  const unit = Number(execFileSync('stat', ['-f', '-c', '%S', directory], { encoding: 'utf8' }))
+  t.equal(await blockUnit(directory, { bsize: 1_048_576 }), unit)
 })
 
-function folderOf(t: Test): { readonly folder: string; readonly path: string } {
-  const folder = join(t.testdir({}), 'n1')
-  return { folder, path: join(folder, 'ballast') }
+function directoryOf(t: Test): { readonly directory: string; readonly path: string } {
+  const directory = join(t.testdir({}), 'n1')
+  return { directory, path: join(directory, 'ballast') }
 }
 
 /** Time that goes as fast as the disk. */
@@ -249,16 +249,16 @@ async function filled(time: VirtualTime, filling: Promise<void>): Promise<void> 
 t.test('the ballast is written in pieces with random content, resumes after a restart, and can be deleted', async t => {
   t.equal(ballastBytesFor(1e15), 64 * mebibyte)
   t.equal(ballastBytesFor(100 * mebibyte), 2 * mebibyte)
-  const { folder, path } = folderOf(t)
+  const { directory, path } = directoryOf(t)
   const time = new VirtualTime()
-  const early = new Ballast(time.env('n1'), folder, 2_500_000)
+  const early = new Ballast(time.env('n1'), directory, 2_500_000)
   await filled(time, early.fill())
-  t.notOk(existsSync(folder), 'it is not for the ballast to make the data directory')
+  t.notOk(existsSync(directory), 'it is not for the ballast to make the data directory')
   t.notOk(early.whole)
 
-  mkdirSync(folder)
+  mkdirSync(directory)
   writeFileSync(path, Buffer.alloc(1_000_000, 7))
-  const ballast = new Ballast(time.env('n1'), folder, 2_500_000)
+  const ballast = new Ballast(time.env('n1'), directory, 2_500_000)
   await filled(time, ballast.fill())
   t.ok(ballast.whole)
   t.equal(statSync(path).size, 2_500_000)
@@ -267,10 +267,10 @@ t.test('the ballast is written in pieces with random content, resumes after a re
   t.ok(content.subarray(0, 1_000_000).every(byte => byte === 7))
   t.ok(new Set(content.subarray(1_000_000, 1_010_000)).size > 200, 'nothing that a file system could leave out')
 
-  const smaller = new Ballast(time.env('n1'), folder, 500_000)
+  const smaller = new Ballast(time.env('n1'), directory, 500_000)
   await filled(time, smaller.fill())
   t.equal(statSync(path).size, 500_000)
-  const none = new Ballast(time.env('n1'), folder, 0)
+  const none = new Ballast(time.env('n1'), directory, 0)
   await filled(time, none.fill())
   t.notOk(existsSync(path), 'a size of 0 deletes the file of an earlier start')
   t.ok(none.whole)
@@ -282,10 +282,10 @@ t.test('the ballast is written in pieces with random content, resumes after a re
 })
 
 t.test('a ballast that is being written can be deleted at once', async t => {
-  const { folder, path } = folderOf(t)
-  mkdirSync(folder)
+  const { directory, path } = directoryOf(t)
+  mkdirSync(directory)
   const time = new VirtualTime()
-  const ballast = new Ballast(time.env('n1'), folder, 64 * mebibyte)
+  const ballast = new Ballast(time.env('n1'), directory, 64 * mebibyte)
   const early = ballast.fill()
   await ballast.stopFilling()
   await early

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { startNode, startStore } from '../../lib/embedded/embed.ts'
-import { folderOf } from '../helpers/cluster/data-directories.ts'
+import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
@@ -16,14 +16,14 @@ const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0' }
 
 for (const [name, machine] of Object.entries({ memory, table })) {
   t.test(`commands of an application's machine are never taken for an empty store: ${name}`, async t => {
-    const folder = folderOf(t)
-    const dataDir = join(folder, 'n1')
+    const directory = directoryOf(t)
+    const dataDir = join(directory, 'n1')
     await startNode({ ...options, dataDir, machine }).then(node => node.stop())
     const node = await startNode({ ...options, dataDir, machine })
     await node.propose('a command')
     await node.stop()
 
-    const created = join(folder, 'new')
+    const created = join(directory, 'new')
     t.match(await runCommand(['recover', dataDir, '--yes', '--data-dir', created]), { code: 0, err: '' })
     const inspected = await runCommand(['inspect', dataDir, '-o', 'json'])
     t.equal(inspected.code, 0)
@@ -43,7 +43,7 @@ for (const [name, machine] of Object.entries({ memory, table })) {
 }
 
 t.test('a store may take over a directory without any command', async t => {
-  const dataDir = join(folderOf(t), 'n1')
+  const dataDir = join(directoryOf(t), 'n1')
   await startNode({ ...options, dataDir, machine: table }).then(node => node.stop())
   const store = await startStore({ ...options, dataDir })
   await store.stop()
@@ -51,7 +51,7 @@ t.test('a store may take over a directory without any command', async t => {
 })
 
 t.test('the log of a store is refused by a machine of an application', async t => {
-  const dataDir = join(folderOf(t), 'n1')
+  const dataDir = join(directoryOf(t), 'n1')
   const store = await startStore({ ...options, dataDir })
   await store.db.put('a', '1')
   await store.stop()
@@ -63,8 +63,8 @@ t.test('the log of a store is refused by a machine of an application', async t =
 })
 
 t.test('a node of one kind does not join a cluster of the other', async t => {
-  const folder = folderOf(t)
-  const node = await startNode({ ...options, dataDir: join(folder, 'n1'), machine: table })
+  const directory = directoryOf(t)
+  const node = await startNode({ ...options, dataDir: join(directory, 'n1'), machine: table })
   t.teardown(() => node.stop())
   await node.propose('a command')
   const [port] = await freePorts(1)
@@ -72,7 +72,7 @@ t.test('a node of one kind does not join a cluster of the other', async t => {
     ...options,
     id: 'n2',
     listen: `127.0.0.1:${port}`,
-    dataDir: join(folder, 'n2'),
+    dataDir: join(directory, 'n2'),
     join: [node.address],
     learner: true
   })

@@ -127,7 +127,7 @@ const noMetrics = {
   requests: () => [],
   peers: () => [],
   quotas: () => [],
-  usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, copyLagMs: 0 })
+  usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
 }
 /** That of a cluster without users. */
 const openAccess = new HttpAccess(

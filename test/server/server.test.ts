@@ -10,7 +10,7 @@ import { connect } from '../../lib/client/client.ts'
 import type { ServerOptions } from '../../lib/options/options.ts'
 import { NodePort } from '../../lib/server/node-port.ts'
 import { NodeServer, type Server, startServer } from '../../lib/server/server.ts'
-import { FileFolder } from '../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../lib/storage/files/file-table-directory.ts'
 import { LevelDatabase } from '../../lib/storage/leveldb/level-database.ts'
 import { OpenError } from '../../lib/storage/log/errors.ts'
 import { countReachable } from '../helpers/collect-garbage.ts'
@@ -27,10 +27,10 @@ interface Line {
   readonly role?: string
 }
 
-function folderOf(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-life-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+function directoryOf(t: Test): string {
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-life-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }
 
 /** The data directory of a node, its log lines and its runs. */
@@ -83,7 +83,7 @@ class Home {
   }
 
   /** A node alone in its cluster. */
-  static async alone(t: Test, dataDir = folderOf(t), id = 'n1'): Promise<Home> {
+  static async alone(t: Test, dataDir = directoryOf(t), id = 'n1'): Promise<Home> {
     const [port] = await freePorts(1)
     return new Home(t, dataDir, id, new Map([[id, `127.0.0.1:${port}`]]), null)
   }
@@ -122,11 +122,11 @@ function refuseLogWrites(t: Test, reason = 'input/output error'): { left: number
 
 /** Lets the next write of a state be refused. */
 function refuseStateWrite(t: Test): void {
-  const { create } = FileFolder.prototype
+  const { create } = FileTableDirectory.prototype
   const restore = (): void => {
-    FileFolder.prototype.create = create
+    FileTableDirectory.prototype.create = create
   }
-  FileFolder.prototype.create = () => {
+  FileTableDirectory.prototype.create = () => {
     restore()
     throw Object.assign(new Error('input/output error'), { code: 'EIO' })
   }
@@ -342,7 +342,7 @@ async function cluster(t: Test, size: number): Promise<Home[]> {
   const ports = await freePorts(size)
   const nodes = new Map(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const secret = new Uint8Array(32).fill(7)
-  return [...nodes.keys()].map(id => new Home(t, folderOf(t), id, nodes, secret))
+  return [...nodes.keys()].map(id => new Home(t, directoryOf(t), id, nodes, secret))
 }
 
 t.test('a node that waits for other nodes names them, and can be stopped and started again', async t => {

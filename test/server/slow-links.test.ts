@@ -6,7 +6,7 @@ import { startStore } from '../../lib/embedded/embed.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 
 t.test('a value that takes longer than the election timeout to replicate is written in the same term', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   // 5 Mbit/s
   const proxies = ports.map(port => new TcpProxy(() => port, 625_000))
@@ -20,7 +20,7 @@ t.test('a value that takes longer than the election timeout to replicate is writ
         cluster,
         thread: false,
         listen: `127.0.0.1:${port}`,
-        dataDir: join(folder, id),
+        dataDir: join(directory, id),
         valueEncoding: 'bytes'
       })
     })

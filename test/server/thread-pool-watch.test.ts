@@ -11,12 +11,12 @@ import { until } from '../helpers/time/awaited.ts'
 const options = { skip: process.platform === 'win32' && 'it needs a named pipe' }
 
 t.test('a full pool is named, also by a node in a worker thread', options, async t => {
-  const folder = t.testdir({})
-  const pipe = join(folder, 'pipe')
+  const directory = t.testdir({})
+  const pipe = join(directory, 'pipe')
   execFileSync('mkfifo', [pipe])
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_: object, text: string) => warnings.push(text) }
-  const place = { id: 'n1', listen: '127.0.0.1:0', dataDir: join(folder, 'n1'), ballast: '0' }
+  const place = { id: 'n1', listen: '127.0.0.1:0', dataDir: join(directory, 'n1'), ballast: '0' }
   await using store = await startStore({ ...place, log, thread: true, timeout: '3m' })
   await store.db.put('key', 'before')
 

@@ -183,7 +183,7 @@ t.test('damage that a node reports on a healthy disk ends the simulation', async
   const [node] = lost.nodes
   node!.crash('killed')
   loseEnd(node!, blocksOf(node!).at(-1)!.first - 1)
-  node!.damaged = false
+  node!.corrupt = false
   node!.start()
   await t.rejects(lost.runAsync(1_000), { invariant: 'ID1', message: /reports a damaged log/ })
 

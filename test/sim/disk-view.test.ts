@@ -250,18 +250,18 @@ for (const kind of ['log-hole', 'log-undo', 'log-tail', 'log-bit'] as const) {
     let found = 0
     for (let seed = 0; seed < 30; seed++) {
       const harness = settledLog(seed)
-      const damage = harness.disk.injectBitRot(kind, harness.below)
-      if (damage === null) {
+      const corruption = harness.disk.injectBitRot(kind, harness.below)
+      if (corruption === null) {
         t.fail(`nothing to damage, seed ${seed}`)
         continue
       }
       const { acknowledged } = harness.disk.view
       const { opened } = harness.openLog()
       if (opened.restored.logIntact || opened.warnings.length === 0) t.fail(`not noticed, seed ${seed}`)
-      if (damage.from > acknowledged.index) t.fail(`it begins above the mark, seed ${seed}`)
+      if (corruption.from > acknowledged.index) t.fail(`it begins above the mark, seed ${seed}`)
       // Blocks that had been overwritten may reappear.
       const exact = kind === 'log-hole' || kind === 'log-bit'
-      if (exact && opened.tail.index !== damage.from - 1) t.fail(`another end, seed ${seed}`)
+      if (exact && opened.tail.index !== corruption.from - 1) t.fail(`another end, seed ${seed}`)
       found++
     }
     t.equal(found, 30)

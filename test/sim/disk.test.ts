@@ -2,11 +2,11 @@
 import fc from 'fast-check'
 import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
-import { FolderImage } from '../../lib/sim/disk/directory-image.ts'
+import { DirectoryImage } from '../../lib/sim/disk/directory-image.ts'
 import { SimDisk } from '../../lib/sim/disk/disk.ts'
 import { SimulatedDrive } from '../../lib/sim/disk/disk-settings.ts'
-import { SimFolder } from '../../lib/sim/disk/sim-folder.ts'
 import type { SimLevel } from '../../lib/sim/disk/sim-level.ts'
+import { SimTableDirectory } from '../../lib/sim/disk/sim-table-directory.ts'
 import { toStateError } from '../../lib/storage/leveldb/state-error.ts'
 import { initialLogStart } from '../../lib/storage/log/create-log.ts'
 import { toOpenError, writeError } from '../../lib/storage/log/errors.ts'
@@ -477,13 +477,13 @@ t.test('directories and states survive a crash, until the disk is wiped', async 
 t.test('reads of a state fail for a while, and those of a lost sector for good', async t => {
   const harness = new SimDiskHarness(8)
   const { disk } = harness
-  const folder = new FolderImage()
-  disk.states.set('state-1', folder)
-  const file = folder.create('1.table')
+  const directory = new DirectoryImage()
+  disk.states.set('state-1', directory)
+  const file = directory.create('1.table')
   file.append(new Uint8Array(10_000).fill(7))
   const drive = new SimulatedDrive(disk.settings, disk.faultCounts, harness.random, () => 0)
-  const parts = { image: folder, drive, alive: () => true, issued: () => {}, took: () => {} }
-  const reader = new SimFolder(parts).open('1.table')
+  const parts = { image: directory, drive, alive: () => true, issued: () => {}, took: () => {} }
+  const reader = new SimTableDirectory(parts).open('1.table')
   const readableAt = (): number[] =>
     [0, 4096, 8192].filter(at => {
       try {

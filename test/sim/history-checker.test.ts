@@ -7,7 +7,7 @@ import { OracleStore } from '../../lib/sim/oracle/store.ts'
 const [first, second, present] = [2, 3, 4]
 const broken = { name: 'Violation', message: /^IK1: / }
 
-function harness(compacted = 0, damaged = false): { readonly store: OracleStore; readonly checker: HistoryChecker } {
+function harness(compacted = 0, corrupt = false): { readonly store: OracleStore; readonly checker: HistoryChecker } {
   const store = new OracleStore()
   store.add([
     { key: 'a', value: '1' },
@@ -20,7 +20,7 @@ function harness(compacted = 0, damaged = false): { readonly store: OracleStore;
     checker: new HistoryChecker(
       store,
       () => compacted,
-      () => damaged
+      () => corrupt
     )
   }
 }

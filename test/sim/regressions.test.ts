@@ -4,11 +4,11 @@ import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { formatCase, readCase, runCase } from '../../lib/sim/shrink/case.ts'
 
-const folder = fileURLToPath(new URL('regressions/', import.meta.url))
+const directory = fileURLToPath(new URL('regressions/', import.meta.url))
 
-for (const file of readdirSync(folder).toSorted()) {
+for (const file of readdirSync(directory).toSorted()) {
   t.test(file, async t => {
-    const text = readFileSync(folder + file, 'utf8')
+    const text = readFileSync(directory + file, 'utf8')
     const kept = readCase(text)
     t.equal(formatCase(kept), text, 'it is written as stretto sim writes it')
     t.ok(kept.note !== undefined && kept.invariant !== undefined, 'the case names its bug and its invariant')

@@ -11,7 +11,7 @@ t.test('a node with a damaged state and a compacted log gets a snapshot from the
     const { base } = follower.log!
     t.ok(base.index > 0)
     follower.crash('killed')
-    damageHead(follower)
+    corruptionHead(follower)
     follower.start()
     t.ok(await cluster.runAsync(10_000, () => follower.snapshots === 1))
     t.match(harness.warnings.get(follower.id)?.at(-1), /^the state is corrupt, and kept until it can be replaced/)
@@ -43,7 +43,7 @@ t.test('a node with a damaged state and a complete log rebuilds the state from i
   const harness = await underLoad(4)
   const { cluster, follower } = harness
   follower.crash('killed')
-  damageHead(follower)
+  corruptionHead(follower)
   follower.start()
   t.ok(await cluster.runAsync(10_000, () => follower.node !== null))
   await comesToRest(t, harness)
@@ -75,7 +75,7 @@ t.test('a leader with a damaged state transfers leadership to an intact node', a
   const leader = cluster.leader!
   const { term } = leader.node!.raft.status
   leader.crash('killed')
-  damageHead(leader)
+  corruptionHead(leader)
   leader.start()
   t.ok(await cluster.runAsync(10_000, () => leader.snapshots === 1))
   t.ok(cluster.leader !== leader && cluster.leader!.node!.raft.status.term > term)
@@ -91,10 +91,10 @@ function isHead(key: Buffer): boolean {
   return key[2] === 0
 }
 
-function damageHead({ disk }: SimNode): void {
-  let damaged = 0
+function corruptionHead({ disk }: SimNode): void {
+  let corrupt = 0
   for (const state of disk.states.values()) {
-    damaged += alterRows(state, (key, value) => (isHead(key) ? withFlippedBit(value) : null))
+    corrupt += alterRows(state, (key, value) => (isHead(key) ? withFlippedBit(value) : null))
   }
-  t.equal(damaged, 1, 'one head was corrupt')
+  t.equal(corrupt, 1, 'one head was corrupt')
 }

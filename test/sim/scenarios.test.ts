@@ -5,8 +5,8 @@ import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { planted } from '../mutants/all.ts'
 
-const folder = fileURLToPath(new URL('scenarios/', import.meta.url))
-const names = readdirSync(folder).map(name => name.slice(0, -'.ts'.length))
+const directory = fileURLToPath(new URL('scenarios/', import.meta.url))
+const names = readdirSync(directory).map(name => name.slice(0, -'.ts'.length))
 
 for (const name of names) {
   t.test(name.replaceAll('-', ' '), async t => {

@@ -32,7 +32,7 @@ async function isWhole({ cluster }: LoadedCluster, node: SimNode): Promise<boole
 }
 
 /** Changes the value on disk, and the one that an open database returns. */
-function damage(database: SimDatabase, text: string): void {
+function corruption(database: SimDatabase, text: string): void {
   const { key, value } = database.durable.get(text)!
   const altered = new Uint8Array(value)
   altered[altered.length >> 1]! ^= 4
@@ -41,14 +41,14 @@ function damage(database: SimDatabase, text: string): void {
 }
 
 /** Damages the first block of each table. */
-function damageState({ disk }: SimNode): void {
+function corruptionState({ disk }: SimNode): void {
   for (const [name, file] of disk.states.get('state-1')!.files) {
     if (name.endsWith('.table')) file.flipBit(below => Math.min(40, below - 1), true)
   }
 }
 
 /** Damages the block with the entry of this key. */
-function damageRowOf({ disk }: SimNode, key: string): void {
+function corruptionRowOf({ disk }: SimNode, key: string): void {
   for (const file of disk.states.get('state-1')!.files.values()) {
     const at = file.bytes.indexOf(key)
     if (at >= 0) file.flipBit(below => (below > 8 ? at : 0), true)
@@ -56,18 +56,18 @@ function damageRowOf({ disk }: SimNode, key: string): void {
 }
 
 /** Damages a log block whose entries the state contains, and returns its last index. */
-function damageLog(node: SimNode): number {
+function corruptionLog(node: SimNode): number {
   const { log } = node.disk
   const blocks = [...log.durable.entries()].flatMap(([text, { key }]) => {
     const card = readBlockKey(key)
     return card === null || card.hasMembership ? [] : [{ text, last: card.first + card.count - 1 }]
   })
   const chosen = blocks[blocks.length >> 1]!
-  damage(log, chosen.text)
+  corruption(log, chosen.text)
   return chosen.last
 }
 
-function damagesOf({ node }: SimNode): number {
+function corruptionsOf({ node }: SimNode): number {
   return node?.counters.damagesFound ?? 0
 }
 
@@ -76,13 +76,13 @@ t.test('a log block that was corrupt while the node was down is detected and com
     const harness = await underLoad(seed, scrubbed)
     const { cluster, follower } = harness
     follower.crash('killed')
-    const last = damageLog(follower)
+    const last = corruptionLog(follower)
     follower.start()
     t.ok(await cluster.runAsync(20_000, () => follower.log !== null && follower.log.base.index >= last))
     t.match(harness.warnings.get(follower.id), [
       /^the log is corrupt: the block of the records \d+ to \d+ is corrupt on disk$/
     ])
-    t.equal(damagesOf(follower), 1)
+    t.equal(corruptionsOf(follower), 1)
     await comesToRest(t, harness)
     t.ok(await isWhole(harness, follower))
     t.equal(follower.snapshots, 0)
@@ -113,9 +113,9 @@ t.test('a log block that is corrupt while the node runs is detected by a later s
       if (leader !== node) leader.node!.transferLeadership(node.key)
       t.ok(await cluster.runAsync(10_000, () => cluster.leader === node), 'it is the leader')
     }
-    const last = damageLog(node)
+    const last = corruptionLog(node)
     t.ok(await cluster.runAsync(20_000, () => node.log !== null && node.log.base.index >= last))
-    t.equal(damagesOf(node), 1)
+    t.equal(corruptionsOf(node), 1)
     if (leads)
       t.ok(
         await cluster.runAsync(5000, () => cluster.leader !== null && cluster.leader !== node),
@@ -140,7 +140,7 @@ t.test('a damaged log block that a follower needs is compacted away long before 
   t.ok(await cluster.runAsync(10_000, () => cluster.leader !== null))
   await cluster.runAsync(3000)
   const leader = cluster.leader!
-  damageLog(leader)
+  corruptionLog(leader)
   // The follower is now needed for each commit.
   const other = others.find(node => node !== leader)!
   other.crash('killed')
@@ -155,7 +155,7 @@ t.test('a cluster of one survives a damaged log block that its state contains', 
   const harness = await underLoad(6, scrubbed, 1)
   const { cluster, follower: only } = harness
   only.crash('killed')
-  const last = damageLog(only)
+  const last = corruptionLog(only)
   only.start()
   t.ok(await cluster.runAsync(20_000, () => only.log !== null && only.log.base.index >= last))
   await comesToRest(t, harness)
@@ -171,7 +171,7 @@ t.test('a state with a damaged row that nothing reads is replaced by a snapshot 
     t.ok(await cluster.runAsync(20_000, () => follower.log!.base.index > 0))
     harness.workload.stop()
     await cluster.runAsync(1000)
-    damageState(follower)
+    corruptionState(follower)
     t.ok(await cluster.runAsync(30_000, () => follower.snapshots === 1))
     t.match(harness.warnings.get(follower.id)!.join(), /the state is corrupt: the (copy of the )?block at byte 0/)
     await comesToRest(t, harness)
@@ -184,7 +184,7 @@ t.test('a damaged state is replaced while clients write more than the log keeps'
   await fill(cluster, 200, 1000)
   await cluster.runAsync(2000)
   t.ok(follower.log!.base.index > 0)
-  damageState(follower)
+  corruptionState(follower)
   for (let round = 0; round < 30 && follower.snapshots === 0; round++) {
     await fill(cluster, 5, 900)
     await cluster.runAsync(500)
@@ -201,7 +201,7 @@ t.test('damage that a merge detects is repaired with the help of the other membe
   await fill(cluster, 100, 1000)
   await cluster.runAsync(1000)
   t.ok(follower.log!.base.index > 0)
-  damageRowOf(follower, 'filled 55')
+  corruptionRowOf(follower, 'filled 55')
   const repaired = 'the state has been repaired'
   // None of these keys is in the damaged block.
   for (let round = 0; round < 30 && harness.warnings.get(follower.id)?.at(-1) !== repaired; round++) {
@@ -225,7 +225,7 @@ t.test('a leader with a damaged state transfers leadership before it gets a snap
   await cluster.runAsync(1000)
   const leader = cluster.leader!
   const { term } = leader.node!.raft.status
-  damageState(leader)
+  corruptionState(leader)
   t.ok(await cluster.runAsync(30_000, () => leader.snapshots === 1))
   t.ok(cluster.leader !== leader && cluster.leader!.node!.raft.status.term === term + 1, 'by one election')
   await comesToRest(t, harness)
@@ -238,8 +238,8 @@ t.test('a cluster of one keeps a damaged state, since there is no other copy', a
   t.ok(await cluster.runAsync(20_000, () => only.log!.base.index > 0))
   harness.workload.stop()
   await cluster.runAsync(1000)
-  damageState(only)
+  corruptionState(only)
   const { node } = only
-  t.ok(await cluster.runAsync(20_000, () => damagesOf(only) >= 2), 'it reports the damage each time')
+  t.ok(await cluster.runAsync(20_000, () => corruptionsOf(only) >= 2), 'it reports the damage each time')
   t.equal(only.node, node, 'and keeps running')
 })

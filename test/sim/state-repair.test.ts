@@ -9,7 +9,7 @@ import { comesToRest, fill, type LoadedCluster, underLoad } from '../helpers/sim
 const compactedLog = { logBytesMax: 4096, scrubAfterMs: 3000, scrubEveryMs: 3000 }
 
 /** Flips a bit in each block that holds this text. */
-function damage({ disk }: SimNode, text: string): void {
+function corruption({ disk }: SimNode, text: string): void {
   let count = 0
   for (const [name, file] of [...disk.states.values()].at(-1)!.files) {
     const at = name.endsWith('.table') ? file.bytes.indexOf(text) : -1
@@ -38,7 +38,7 @@ const isRepaired = ({ warnings }: LoadedCluster, { id }: SimNode): boolean =>
 t.test('each of three members has damage at another place: all of it is repaired, and nothing is replaced', async t => {
   const harness = await withFilledState(1)
   const { cluster } = harness
-  for (const [at, node] of cluster.nodes.entries()) damage(node, `filled ${20 + 30 * at}`)
+  for (const [at, node] of cluster.nodes.entries()) corruption(node, `filled ${20 + 30 * at}`)
   t.ok(await cluster.runAsync(30_000, () => cluster.nodes.every(node => isRepaired(harness, node))))
   t.same(
     cluster.nodes.map(({ snapshots }) => snapshots),
@@ -53,7 +53,7 @@ t.test('a write to a key in a damaged block waits for the repair, and succeeds',
   const leader = cluster.leader!
   for (const node of cluster.nodes) {
     node.crash('killed')
-    damage(node, `filled ${node === leader ? 40 : 70}`)
+    corruption(node, `filled ${node === leader ? 40 : 70}`)
     node.start()
   }
   t.ok(await cluster.runAsync(10_000, () => cluster.leader !== null))
@@ -83,9 +83,9 @@ t.test('a repair waits for the next flush if the revision of the last one has be
   t.ok(await cluster.runAsync(1000, () => isCompacted))
   // The follower learns of the compaction after the client.
   await cluster.runAsync(100)
-  damage(follower, 'filled 70')
+  corruption(follower, 'filled 70')
   const flushes = follower.node!.counters.flushes
-  follower.node!.reportStateDamage(new StrettoError('CORRUPT', 'a damaged block'))
+  follower.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a damaged block'))
   t.ok(await cluster.runAsync(10_000, () => isRepaired(harness, follower)))
   t.ok(follower.node!.counters.flushes > flushes)
   t.equal(follower.snapshots, 0)

@@ -110,12 +110,12 @@ t.test('the data in the page equal the recording, with times in microseconds', a
 })
 
 t.test('the modules of the page can be joined: all of their names are exported and unique', async t => {
-  const folder = fileURLToPath(new URL('../../lib/sim/trace/view/', import.meta.url))
-  const names = readdirSync(folder).filter(name => name !== 'dom-types.ts')
-  const listed = readFileSync(`${folder}../page.ts`, 'utf8')
+  const directory = fileURLToPath(new URL('../../lib/sim/trace/view/', import.meta.url))
+  const names = readdirSync(directory).filter(name => name !== 'dom-types.ts')
+  const listed = readFileSync(`${directory}../page.ts`, 'utf8')
   const seen = new Set<string>()
   for (const name of names) {
-    const text = readFileSync(folder + name, 'utf8')
+    const text = readFileSync(directory + name, 'utf8')
     t.ok(listed.includes(`'./view/${name}'`), `${name} is in the page`)
     t.notOk(/^(async |function|class|const|let)/m.test(text), `${name}: all of it is exported`)
     for (const [, what, from] of text.matchAll(/^import (?!type )([^']*) from '([^']+)'/gm)) {

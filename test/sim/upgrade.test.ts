@@ -67,7 +67,7 @@ class Harness {
 
 /** The readiness that the node reports over HTTP. */
 function readiness({ runtime: life }: SimNode): Readiness {
-  return buildReadiness({ runtime: life, reasons: [], placeReason: null })
+  return buildReadiness({ runtime: life, reasons: [], placementReason: null })
 }
 
 /** The indexes of the version entries in the log of a node. */

@@ -83,9 +83,9 @@ t.test('the bytes of format 1', async t => {
 })
 
 t.test('a state file transfers a large state, and detects damage', async t => {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-vault-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  const path = join(folder, 'machine')
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-vault-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  const path = join(directory, 'machine')
   const open = (box: Box, vault: StateFile): StateMachine => fromMemoryMachine(box, vault, env)
   const state = new Uint8Array(1_000_000).map((_, at) => (at * at) >> 3)
   const machine = open(new Box(state), new AtomicStateFile(path))
@@ -99,7 +99,7 @@ t.test('a state file transfers a large state, and detects damage', async t => {
   const bytes = await promised<Uint8Array>(done => source!.read(0, source!.size, done))
   t.equal(crcOfNode(bytes), source!.hash)
 
-  const target = join(folder, 'target')
+  const target = join(directory, 'target')
   const sink = open(new Box(new Uint8Array(0)), new AtomicStateFile(target)).restore()
   for (let at = 0; at < bytes.length; at += 65_536) {
     await promised<void>(done => sink.write(bytes.subarray(at, at + 65_536), done))

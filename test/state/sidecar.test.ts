@@ -155,9 +155,9 @@ t.test('other bytes are refused', async t => {
     ['an answer too long to be kept', bytes => writeU16(bytes, bytes.length - 256 - 16 + 6, 257)],
     ['a serial beyond the window', bytes => writeU16(bytes, bytes.length - 256 - 16, cancelWindow + 1)]
   ]
-  for (const [name, damage] of cases) {
+  for (const [name, corruption] of cases) {
     const bytes = new Uint8Array(good)
-    damage(bytes)
+    corruption(bytes)
     t.notSame(bytes, good, `${name}: the damage is done`)
     t.equal(decodeSidecar(bytes), null, name)
   }

@@ -13,7 +13,7 @@ The environment variable TLA_JAR names tla2tools.jar, the model checker; it need
 
 /** Exit code if a run is no behaviour of the model. */
 const rejectedCode = 3
-const folder = fileURLToPath(new URL('./', import.meta.url))
+const directory = fileURLToPath(new URL('./', import.meta.url))
 
 /** The constants of the model for these steps. */
 function constantsOf(steps: readonly CoreStep[]): string {
@@ -42,8 +42,8 @@ function check(file: string, jar: string): void {
     const lines = readFileSync(file, 'utf8').trim().split('\n')
     const steps = lines.map(line => JSON.parse(line) as CoreStep).filter(({ name }) => name !== 'Ready')
     writeFileSync(join(work, 'trace.ndjson'), steps.map(step => `${JSON.stringify(step)}\n`).join(''))
-    for (const name of ['Raft.tla', 'RaftTrace.tla']) copyFileSync(join(folder, name), join(work, name))
-    const config = readFileSync(join(folder, 'RaftTrace.cfg'), 'utf8')
+    for (const name of ['Raft.tla', 'RaftTrace.tla']) copyFileSync(join(directory, name), join(work, name))
+    const config = readFileSync(join(directory, 'RaftTrace.cfg'), 'utf8')
     writeFileSync(join(work, 'RaftTrace.cfg'), `${config}\n${constantsOf(steps)}\n`)
     const memory = ['-XX:+UseSerialGC', '-Xss16m', '-Xmx2g']
     const options = ['-workers', '1', '-nowarning', '-noGenerateSpecTE', '-metadir', join(work, 'states')]

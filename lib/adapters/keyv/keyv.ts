@@ -20,7 +20,7 @@ export interface KeyvStoreOptions {
 type ErrorListener = (error: unknown) => void
 
 /** A name under which an entry may be stored, and the namespace to which it belongs. */
-interface Place {
+interface Location {
   readonly entries: KeyvEntries
   readonly name: string
 }
@@ -74,7 +74,7 @@ export class KeyvStore {
   /** Returns the stored strings of several keys. */
   async getMany(keys: readonly string[]): Promise<(string | undefined)[]> {
     const read = async (key: string): Promise<string | undefined> => {
-      const entry = newestOf(await Promise.all(this.#placesOf(key).map(({ entries, name }) => entries.get(name))))
+      const entry = newestOf(await Promise.all(this.#locationsOf(key).map(({ entries, name }) => entries.get(name))))
       return entry === null ? undefined : withoutTag(entry.value)
     }
     try {
@@ -90,14 +90,14 @@ export class KeyvStore {
    * Stores a string for `ttl` milliseconds. The key may be deleted later than that, but Keyv checks the time itself.
    */
   async set(key: string, value: string, ttl?: number): Promise<void> {
-    const [place, ...former] = this.#placesOf(key)
+    const [location, ...former] = this.#locationsOf(key)
     const deletions = former.flatMap(({ entries, name }) => entries.deletions(name))
-    await this.#answer(() => place.entries.put(place.name, value, ttlOption(ttl), deletions))
+    await this.#answer(() => location.entries.put(location.name, value, ttlOption(ttl), deletions))
   }
 
   /** Returns whether the key existed. */
   async delete(key: string): Promise<boolean> {
-    const deletions = this.#placesOf(key).flatMap(({ entries, name }) => entries.deletions(name))
+    const deletions = this.#locationsOf(key).flatMap(({ entries, name }) => entries.deletions(name))
     const txn = this.#store.txn().then(...deletions)
     const { responses } = await this.#answer(() => txn.commit())
     return responses.some(({ succeeded }) => succeeded)
@@ -136,15 +136,15 @@ export class KeyvStore {
   /**
    * Where the entry of a key belongs, and for Keyv 6 also where Keyv 5 has stored it: its entries survive the upgrade.
    */
-  #placesOf(given: string | number): [Place, ...Place[]] {
+  #locationsOf(given: string | number): [Location, ...Location[]] {
     const name = String(given)
     checkKeyLength(name.length)
-    const place = (namespace: string, at: string) => ({ entries: new KeyvEntries(this.#store, namespace), name: at })
-    if (this.#isKeyv5) return [place(this.#namespaceOf(name), name)]
+    const location = (namespace: string, at: string) => ({ entries: new KeyvEntries(this.#store, namespace), name: at })
+    if (this.#isKeyv5) return [location(this.#namespaceOf(name), name)]
     const [, namespace = '', key = name] = /^(.*?)::(.*)$/s.exec(name) ?? []
     const former = namespace || namespaceDefault
     // With a third colon, the former name is that of a namespace that ends with a colon.
-    return [place(namespace, name), place(key.startsWith(':') ? `${former}:` : former, `${former}:${key}`)]
+    return [location(namespace, name), location(key.startsWith(':') ? `${former}:` : former, `${former}:${key}`)]
   }
 
   /** If several instances of Keyv 5 share this object, only the name tells which of them is calling. */

@@ -93,7 +93,7 @@ async function readState<T>({ node }: NodeRuntime, read: (done: Done<T>) => void
   try {
     return await toPromise(read)
   } catch (error) {
-    if (isDataLoss(error)) node.reportStateDamage(error)
+    if (isDataLoss(error)) node.reportStateCorruption(error)
     throw error
   }
 }

@@ -12,7 +12,7 @@
 
 import type { Index } from '../../raft/types.ts'
 import type { Generation } from '../objects/lineage.ts'
-import { type CopyPace, intervals } from '../pace.ts'
+import { type BackupPace, intervals } from '../pace.ts'
 import { baseOf } from '../restore/restore-plan.ts'
 
 /** The monotonic clock may stand still while the computer is suspended, and the wall clock may be set back. */
@@ -57,7 +57,7 @@ export type LeaseEvent =
 
 export interface LeaseTerms {
   readonly url: string
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   /** Below three voters, a record is committed only when it is in the backup. */
   readonly waitForCopy: boolean
 }
@@ -100,7 +100,7 @@ export function advanceLease(lease: BackupLease, event: LeaseEvent): BackupLease
 }
 
 /** Whether less than the length of a lease has passed, by both clocks. */
-export function isRecent({ headMs }: CopyPace, since: Instant | null, at: Instant): boolean {
+export function isRecent({ headMs }: BackupPace, since: Instant | null, at: Instant): boolean {
   return since !== null && Math.max(at.now - since.now, at.wall - since.wall) < intervals.lease * headMs
 }
 

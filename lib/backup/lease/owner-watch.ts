@@ -5,10 +5,10 @@
 // silences the owner as well.
 import type { Env } from '../../base/env.ts'
 import { listStates } from '../objects/catalog.ts'
-import { type Generation, type Head, isGenerationClosed, readCopyHead, readRestoreMark } from '../objects/lineage.ts'
+import { type Generation, type Head, isGenerationClosed, readBackupHead, readRestoreMark } from '../objects/lineage.ts'
 import { firstLayoutOf, generationPrefix } from '../objects/object-names.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
-import { type CopyPace, intervals } from '../pace.ts'
+import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 /**
@@ -43,7 +43,7 @@ export function otherSecretReason(url: string, { cluster }: Generation): string 
 export class OwnerWatch {
   readonly #store: ObjectStore
   readonly #env: Pick<Env, 'now'>
-  readonly #pace: CopyPace
+  readonly #pace: BackupPace
   readonly #terms: WatchTerms
   #owner = ''
   #last: Sighting | null = null
@@ -54,7 +54,7 @@ export class OwnerWatch {
   #seenAt = 0
   #hasSeenLife = false
 
-  constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: CopyPace, terms: WatchTerms = {}) {
+  constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: BackupPace, terms: WatchTerms = {}) {
     this.#terms = terms
     this.#store = store
     this.#env = env
@@ -117,7 +117,7 @@ export class OwnerWatch {
 
   async #read(generation: Generation): Promise<Sighting> {
     const { isEphemeral = false } = this.#terms
-    const head = await readCopyHead(this.#store, generation)
+    const head = await readBackupHead(this.#store, generation)
     const uploads = generation.hasFirstLayout ? await this.#lastUploads(generation) : ''
     const isClosed = isEphemeral ? await isGenerationClosed(this.#store, generation, head) : head?.isClosed === true
     // A late head must not void the claim that follows a close.

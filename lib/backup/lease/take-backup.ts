@@ -5,7 +5,7 @@
 // void generation is taken over like any other silent one, and its successor begins with all that the owner has
 // uploaded.
 import { revisionOffset } from '../../offline/adopt-state.ts'
-import { claimGeneration, type Generation, readLineageEnd, writeCopyHead } from '../objects/lineage.ts'
+import { claimGeneration, type Generation, readLineageEnd, writeBackupHead } from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planTakeover } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -53,7 +53,7 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const head = { isClosed: founders === '', revision, promised: 0, restorable: null, secrets }
   for (let nonce = 1; ; nonce++) {
     try {
-      await writeCopyHead(store, claimed, { nonce, ...head }, true)
+      await writeBackupHead(store, claimed, { nonce, ...head }, true)
       return claimed
     } catch (error) {
       if (nonce === headAttempts) throw error

@@ -3,26 +3,26 @@ import { readU32 } from '../../base/bytes.ts'
 import { readBlock } from '../../protocol/block.ts'
 import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { damagedObjectError, type Generation } from './lineage.ts'
+import { corruptObjectError, type Generation } from './lineage.ts'
 import {
-  type CopiedLog,
-  type CopiedPosition,
-  type CopiedState,
-  type CopyLayout,
-  copyLayoutOf,
+  type BackupLayout,
   firstLayoutOf,
+  type LogObject,
+  type ObjectPosition,
   readLogNames,
-  readStateNames
+  readStateNames,
+  type StateObject,
+  secondLayoutOf
 } from './object-names.ts'
 
-export function layoutsOf(generation: Generation): CopyLayout[] {
-  return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), copyLayoutOf(generation)]
+export function layoutsOf(generation: Generation): BackupLayout[] {
+  return [...(generation.hasFirstLayout ? [firstLayoutOf(generation.cluster)] : []), secondLayoutOf(generation)]
 }
 
 /** Lists page by page, so that the caller can stop early, and so that no single step of the event loop is long. */
 export async function* listPages(
   store: ObjectStore,
-  { pageNames }: CopyLayout,
+  { pageNames }: BackupLayout,
   prefix: string,
   after = ''
 ): AsyncGenerator<readonly string[]> {
@@ -35,7 +35,7 @@ export async function* listPages(
 }
 
 /** The complete full backups at `from` or later, in the order of the log. */
-export async function listStates(store: ObjectStore, generation: Generation, from: Index = 0): Promise<CopiedState[]> {
+export async function listStates(store: ObjectStore, generation: Generation, from: Index = 0): Promise<StateObject[]> {
   const names: string[][] = []
   for (const { statePrefix, statesFrom } of layoutsOf(generation))
     names.push(await store.list(statePrefix, { after: statesFrom(from) }))
@@ -44,13 +44,13 @@ export async function listStates(store: ObjectStore, generation: Generation, fro
     .toSorted(byPosition)
 }
 
-export function byPosition(a: CopiedPosition, b: CopiedPosition): number {
+export function byPosition(a: ObjectPosition, b: ObjectPosition): number {
   return a.index - b.index || a.time - b.time
 }
 
 /** The objects with records after `index`, in the order of their first records. */
-export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<CopiedLog[]> {
-  const logs: CopiedLog[] = []
+export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<LogObject[]> {
+  const logs: LogObject[] = []
   for (const layout of layoutsOf(generation)) {
     for await (const names of listPages(store, layout, layout.logPrefix, layout.logsAfter(index)))
       logs.push(...readLogNames(names).filter(log => log.index > index))
@@ -59,8 +59,8 @@ export async function listLogs(store: ObjectStore, generation: Generation, index
 }
 
 /** Returns the logs that continue `start` without a gap. They may overlap, since several nodes may upload a record. */
-export function followLog(logs: readonly CopiedLog[], start: CopiedPosition): CopiedLog[] {
-  const following: CopiedLog[] = []
+export function followLog(logs: readonly LogObject[], start: ObjectPosition): LogObject[] {
+  const following: LogObject[] = []
   let end = start
   for (const log of logs) {
     if (log.first > end.index + 1) break
@@ -87,7 +87,7 @@ export async function readObject(store: ObjectStore, name: string): Promise<Uint
  * The blocks of one object, checked against their checksums, each other and the name.
  * @throws StrettoError CORRUPT
  */
-export async function readLogObject(store: ObjectStore, log: CopiedLog): Promise<Block[]> {
+export async function readLogObject(store: ObjectStore, log: LogObject): Promise<Block[]> {
   const bytes = await readObject(store, log.name)
   const blocks: Block[] = []
   let end = { index: log.first - 1, chain: log.previousChain }
@@ -95,11 +95,11 @@ export async function readLogObject(store: ObjectStore, log: CopiedLog): Promise
     const length = at + 4 <= bytes.length ? readU32(bytes, at) : 0
     const block = readBlock(bytes.subarray(at, at + length))
     if (block?.first !== end.index + 1 || chainsDiffer(block.previousChain, end.chain))
-      throw damagedObjectError(store, log.name)
+      throw corruptObjectError(store, log.name)
     blocks.push(block)
     end = { index: lastIndexOf(block), chain: block.chain }
     at += length
   }
-  if (end.index !== log.index || chainsDiffer(end.chain, log.chain)) throw damagedObjectError(store, log.name)
+  if (end.index !== log.index || chainsDiffer(end.chain, log.chain)) throw corruptObjectError(store, log.name)
   return blocks
 }

@@ -12,7 +12,6 @@ import { UsageError } from '../../base/usage-error.ts'
 import type { Index, NodeId } from '../../raft/types.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import {
-  type CopiedPosition,
   firstLayoutOf,
   type GenerationId,
   generationPrefix,
@@ -20,7 +19,8 @@ import {
   isClusterId,
   lastHeadName,
   newestName,
-  ownerFolder,
+  type ObjectPosition,
+  ownerDirectory,
   ownerName,
   readGenerationNumber,
   readStateNames,
@@ -63,7 +63,7 @@ export interface Generation extends GenerationId, GenerationRecord {
 export type Lineage = readonly Generation[]
 
 /** A restore reaches `index`, and has every write that was acknowledged before `time`. */
-export interface Restorable extends CopiedPosition {
+export interface Restorable extends ObjectPosition {
   /** The index of the full backup with which that restore begins. */
   readonly stateIndex: Index
 }
@@ -97,10 +97,10 @@ const format = 2
 
 /** A corrupt record counts as a lost one, so that it hides no other generation. */
 export async function readLineage(store: ObjectStore): Promise<Lineage> {
-  const folders = await store.folders('')
+  const directories = await store.directories('')
   const generations: Generation[] = []
   let corrupt: string | null = null
-  for (const name of folders.includes(ownerFolder) ? await store.list(`${ownerFolder}/`) : []) {
+  for (const name of directories.includes(ownerDirectory) ? await store.list(`${ownerDirectory}/`) : []) {
     const number = numberOfRecord(name)
     if (number === null) continue
     const generation = await unlessCorrupt(readGeneration(store, number))
@@ -108,8 +108,8 @@ export async function readLineage(store: ObjectStore): Promise<Lineage> {
     if (generation === undefined) corrupt = name
     else generations.push(generation)
   }
-  for (const cluster of folders.filter(isClusterId)) await addObjectsOf(store, cluster, generations)
-  if (generations.length === 0 && corrupt !== null) throw damagedObjectError(store, corrupt)
+  for (const cluster of directories.filter(isClusterId)) await addObjectsOf(store, cluster, generations)
+  if (generations.length === 0 && corrupt !== null) throw corruptObjectError(store, corrupt)
   const hasRecord = ({ record }: Generation): number => Number(record !== 'missing')
   return generations.toSorted((a, b) => a.number - b.number || hasRecord(a) - hasRecord(b) || a.time - b.time)
 }
@@ -120,7 +120,7 @@ export async function readLineage(store: ObjectStore): Promise<Lineage> {
  */
 export async function readLineageEnd(store: ObjectStore): Promise<Lineage> {
   const hint = Number(Buffer.from((await store.get(newestName)) ?? []).toString())
-  const names = await store.list(`${ownerFolder}/`, isCount(hint) && hint > 0 ? { after: ownerName(hint - 1) } : {})
+  const names = await store.list(`${ownerDirectory}/`, isCount(hint) && hint > 0 ? { after: ownerName(hint - 1) } : {})
   const number = names.map(numberOfRecord).findLast(each => each !== null)
   const newest = number === undefined ? null : await readCompleteGeneration(store, number)
   return newest === null ? readLineage(store) : [newest]
@@ -129,7 +129,9 @@ export async function readLineageEnd(store: ObjectStore): Promise<Lineage> {
 /** Up to `limit` of the oldest generations, as long as they have complete records and began before `time`. */
 export async function readLineageStart(store: ObjectStore, time: number, limit: number): Promise<Lineage> {
   const generations: Generation[] = []
-  for (const number of (await store.list(`${ownerFolder}/`, { limit })).flatMap(name => numberOfRecord(name) ?? [])) {
+  for (const number of (await store.list(`${ownerDirectory}/`, { limit })).flatMap(
+    name => numberOfRecord(name) ?? []
+  )) {
     const generation = await readCompleteGeneration(store, number)
     if (generation === null || generation.time > time) break
     generations.push(generation)
@@ -144,7 +146,7 @@ export function writeNewest(store: ObjectStore, { number }: GenerationId): Promi
 
 /** Whether a later generation has been claimed. Unlike a read of the next record, it is right after any pause. */
 export async function hasLaterRecord(store: ObjectStore, { number }: GenerationId): Promise<boolean> {
-  const names = await store.list(`${ownerFolder}/`, { after: ownerName(number), limit: 1 })
+  const names = await store.list(`${ownerDirectory}/`, { after: ownerName(number), limit: 1 })
   return names.some(name => numberOfRecord(name) !== null)
 }
 
@@ -153,9 +155,9 @@ export async function findGenerationOf(store: ObjectStore, end: Lineage, cluster
   const isOwn = (generation: Generation | null): boolean => generation?.cluster === cluster
   const known = end.findLast(isOwn)
   if (known !== undefined) return known
-  const folders = await store.folders(`${cluster}/`)
-  if (folders.length === 0) return null
-  const number = folders.map(readGenerationNumber).findLast(each => each !== null)
+  const directories = await store.directories(`${cluster}/`)
+  if (directories.length === 0) return null
+  const number = directories.map(readGenerationNumber).findLast(each => each !== null)
   const last = number === undefined ? null : await readCompleteGeneration(store, number)
   return isOwn(last) ? last : ((await readLineage(store)).findLast(isOwn) ?? null)
 }
@@ -189,7 +191,7 @@ async function readCompleteGeneration(store: ObjectStore, number: number): Promi
 }
 
 function numberOfRecord(name: string): number | null {
-  return readGenerationNumber(name.slice(ownerFolder.length + 1))
+  return readGenerationNumber(name.slice(ownerDirectory.length + 1))
 }
 
 /** Resolves with undefined if the object that is read is corrupt. */
@@ -204,21 +206,21 @@ export function unlessCorrupt<T>(reading: Promise<T>): Promise<T | undefined> {
  * Adds the generations whose records are lost, for example to a lifecycle rule, and marks objects in the first layout.
  */
 async function addObjectsOf(store: ObjectStore, cluster: string, generations: Generation[]): Promise<void> {
-  const folders = await store.folders(`${cluster}/`)
+  const directories = await store.directories(`${cluster}/`)
   const found = { cluster, parent: null, revision: 0, time: 0, record: 'missing', hasFirstLayout: false } as const
-  for (const number of folders.flatMap(name => readGenerationNumber(name) ?? [])) {
+  for (const number of directories.flatMap(name => readGenerationNumber(name) ?? [])) {
     const isKnown = generations.some(each => each.cluster === cluster && each.number === number)
     if (!isKnown && (await wasWritten(store, { cluster, number }))) generations.push({ ...found, number })
   }
   const own = generations.filter(each => each.cluster === cluster).toSorted((a, b) => a.number - b.number)[0]
   if (own?.hasFirstLayout === true) return
   const { statePrefix, logPrefix } = firstLayoutOf(cluster)
-  const [state] = folders.includes('state') ? readStateNames(await store.list(statePrefix)) : []
+  const [state] = directories.includes('state') ? readStateNames(await store.list(statePrefix)) : []
   if (own !== undefined) {
     if (state !== undefined) generations[generations.indexOf(own)] = { ...own, hasFirstLayout: true }
   } else if (
     state !== undefined ||
-    (folders.includes('log') && (await store.list(logPrefix, { limit: 1 })).length > 0)
+    (directories.includes('log') && (await store.list(logPrefix, { limit: 1 })).length > 0)
   ) {
     generations.push({ ...found, number: 0, time: state?.time ?? 0, hasFirstLayout: true })
   }
@@ -228,7 +230,7 @@ async function addObjectsOf(store: ObjectStore, cluster: string, generations: Ge
 async function wasWritten(store: ObjectStore, generation: GenerationId): Promise<boolean> {
   const names = await store.list(generationPrefix(generation), { limit: 2 })
   if (names.some(name => name !== headName(generation))) return true
-  const head = await unlessCorrupt(readCopyHead(store, generation))
+  const head = await unlessCorrupt(readBackupHead(store, generation))
   return head === undefined || (head?.promised ?? 0) > 0
 }
 
@@ -286,7 +288,7 @@ export async function claimGeneration(
 }
 
 /** Reads the head of a generation; null if it has none. */
-export async function readCopyHead(store: ObjectStore, generation: GenerationId): Promise<Head | null> {
+export async function readBackupHead(store: ObjectStore, generation: GenerationId): Promise<Head | null> {
   const name = headName(generation)
   const bytes = await store.get(name)
   return bytes === null ? null : decode(store, name, bytes, isHead)
@@ -296,7 +298,7 @@ export async function readCopyHead(store: ObjectStore, generation: GenerationId)
  * A head that closes the generation is stored twice, because a delayed write of an earlier head may replace it.
  * `isOnce`: a lease rests on this head, so no repetition of it may arrive late and hide a newer one.
  */
-export async function writeCopyHead(
+export async function writeBackupHead(
   store: ObjectStore,
   generation: GenerationId,
   head: Head,
@@ -334,7 +336,7 @@ export function generationOf(lineage: Lineage, { cluster, generation }: Branch):
   return lineage.find(each => each.cluster === cluster && (generation === 0 || each.number === generation)) ?? null
 }
 
-export function damagedObjectError({ url }: ObjectStore, name: string): StrettoError {
+export function corruptObjectError({ url }: ObjectStore, name: string): StrettoError {
   return new StrettoError('CORRUPT', `the backup in ${url} is corrupt: ${name}`)
 }
 
@@ -353,7 +355,7 @@ function decode<T>(
   const fields = fieldsOf(bytes)
   if (isCount(fields['format']) && fields['format'] > format)
     throw new UsageError(`the backup in ${store.url} was written by a newer version of stretto: use that version`)
-  if (fields['format'] !== format || !isValid(fields)) throw damagedObjectError(store, name)
+  if (fields['format'] !== format || !isValid(fields)) throw corruptObjectError(store, name)
   return fields
 }
 

@@ -15,7 +15,7 @@
 //    CLUSTER/origin    CLUSTER/state/INDEX-TIME-REVISION-NODE/PART    CLUSTER/log/FIRST-LAST-TIME
 import type { Index } from '../../raft/types.ts'
 
-export const ownerFolder = 'owner'
+export const ownerDirectory = 'owner'
 /** The number of a recent generation, so that a listing of the records can begin there. No data depend on it. */
 export const newestName = 'newest'
 export const restoreMarkName = 'restoring'
@@ -27,7 +27,7 @@ export interface GenerationId {
 }
 
 /** The end of a record in the log. */
-export interface CopiedPosition {
+export interface ObjectPosition {
   readonly index: Index
   /** The chain value of the log at this record; null if it is unknown. */
   readonly chain: number | null
@@ -36,7 +36,7 @@ export interface CopiedPosition {
 }
 
 /** A full backup, at its last record. */
-export interface CopiedState extends CopiedPosition {
+export interface StateObject extends ObjectPosition {
   /** The revision of its state is not higher; 0 for a state machine of an application. */
   readonly revision: number
   /** 0 in the first layout. */
@@ -47,7 +47,7 @@ export interface CopiedState extends CopiedPosition {
 }
 
 /** An object of the log, at its last record. */
-export interface CopiedLog extends CopiedPosition {
+export interface LogObject extends ObjectPosition {
   readonly name: string
   readonly first: Index
   /** Each of its records may have been written up to this many milliseconds before its calculated time. */
@@ -59,7 +59,7 @@ export interface CopiedLog extends CopiedPosition {
 }
 
 const digits = 16
-const recordsPerFolder = 10_000
+const recordsPerDirectory = 10_000
 /** No object of the log in the first layout has more records. */
 const firstLayoutRecordsMax = 131_072
 
@@ -77,7 +77,7 @@ export function isClusterId(name: unknown): name is string {
 }
 
 export function ownerName(number: number): string {
-  return `${ownerFolder}/${padded(number)}`
+  return `${ownerDirectory}/${padded(number)}`
 }
 
 export function generationPrefix({ cluster, number }: GenerationId): string {
@@ -93,9 +93,9 @@ export function lastHeadName(generation: GenerationId): string {
 }
 
 /** `random` keeps the parts of two uploads of the same state apart. */
-export function stateFolder(
+export function stateDirectory(
   generation: GenerationId,
-  { index, time, revision, chain, bytes }: Omit<CopiedState, 'parts' | 'isComplete'>,
+  { index, time, revision, chain, bytes }: Omit<StateObject, 'parts' | 'isComplete'>,
   random: number
 ): string {
   const facts = [padded(index), padded(time), padded(revision), chain ?? 'x', bytes, random]
@@ -106,19 +106,19 @@ export function partName(number: number, isLast: boolean): string {
   return `${String(number).padStart(6, '0')}${isLast ? '-end' : ''}`
 }
 
-export function logName(generation: GenerationId, log: Omit<CopiedLog, 'name'>): string {
+export function logName(generation: GenerationId, log: Omit<LogObject, 'name'>): string {
   const { first, index, time, slackMs, previousChain, chain, bytes } = log
   const facts = [padded(first), padded(index), padded(time), Math.ceil(slackMs), previousChain, chain, bytes]
-  return `${logFolder(generation, index)}log/${facts.join('-')}`
+  return `${logDirectory(generation, index)}log/${facts.join('-')}`
 }
 
-function logFolder(generation: GenerationId, index: Index): string {
-  const number = padded(Math.floor(index / recordsPerFolder))
+function logDirectory(generation: GenerationId, index: Index): string {
+  const number = padded(Math.floor(index / recordsPerDirectory))
   return `${generationPrefix(generation)}${number.slice(0, -4)}/${number.slice(-4)}/`
 }
 
 /** Where one layout keeps the objects of a generation. */
-export interface CopyLayout {
+export interface BackupLayout {
   readonly statePrefix: string
   readonly logPrefix: string
   /** How many names to list at a time. */
@@ -129,7 +129,7 @@ export interface CopyLayout {
   readonly logsAfter: (index: Index) => string
 }
 
-export function copyLayoutOf(generation: GenerationId): CopyLayout {
+export function secondLayoutOf(generation: GenerationId): BackupLayout {
   const prefix = generationPrefix(generation)
   return {
     statePrefix: `${prefix}state/`,
@@ -137,11 +137,11 @@ export function copyLayoutOf(generation: GenerationId): CopyLayout {
     logPrefix: `${prefix}0`,
     pageNames: 1_000,
     statesFrom: index => `${prefix}state/${padded(index)}`,
-    logsAfter: index => logFolder(generation, index + 1)
+    logsAfter: index => logDirectory(generation, index + 1)
   }
 }
 
-export function firstLayoutOf(cluster: string): CopyLayout & { readonly originName: string } {
+export function firstLayoutOf(cluster: string): BackupLayout & { readonly originName: string } {
   return {
     originName: `${cluster}/origin`,
     statePrefix: `${cluster}/state/`,
@@ -159,21 +159,21 @@ const statePatterns = [
 ] as const
 
 /** The full backups among sorted names, complete or not. Other names are ignored. */
-export function readStateNames(names: readonly string[]): CopiedState[] {
-  const folders = new Map<string, string[]>()
+export function readStateNames(names: readonly string[]): StateObject[] {
+  const directories = new Map<string, string[]>()
   for (const name of names) {
-    const folder = /^(.*\/)\d{6}(?:-end)?$/.exec(name)?.[1]
-    if (folder === undefined) continue
-    const parts = folders.get(folder)
-    if (parts === undefined) folders.set(folder, [name])
+    const directory = /^(.*\/)\d{6}(?:-end)?$/.exec(name)?.[1]
+    if (directory === undefined) continue
+    const parts = directories.get(directory)
+    if (parts === undefined) directories.set(directory, [name])
     else parts.push(name)
   }
-  return [...folders].flatMap(([folder, parts]) => {
-    const found = statePatterns[0].exec(folder) ?? statePatterns[1].exec(folder)
+  return [...directories].flatMap(([directory, parts]) => {
+    const found = statePatterns[0].exec(directory) ?? statePatterns[1].exec(directory)
     if (found === null) return []
     const [index, time, revision] = found.slice(1, 4).map(Number) as [number, number, number]
     const [chain = 'x', bytes = 0] = found.slice(4)
-    const isComplete = parts.every((name, at) => name === folder + partName(at, at === parts.length - 1))
+    const isComplete = parts.every((name, at) => name === directory + partName(at, at === parts.length - 1))
     return [
       { index, time, revision, chain: chain === 'x' ? null : Number(chain), bytes: Number(bytes), parts, isComplete }
     ]
@@ -183,7 +183,7 @@ export function readStateNames(names: readonly string[]): CopiedState[] {
 const logPattern = /\/log\/(\d{16})-(\d{16})-(\d{16})(?:-(\d{1,15})-(\d{1,10})-(\d{1,10})-(\d{1,15}))?$/
 
 /** The objects of the log among the names. Other names are ignored. */
-export function readLogNames(names: readonly string[]): CopiedLog[] {
+export function readLogNames(names: readonly string[]): LogObject[] {
   return names.flatMap(name => {
     const found = logPattern.exec(name)
     if (found === null) return []

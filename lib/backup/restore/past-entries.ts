@@ -2,7 +2,7 @@
 import { toPromise } from '../../base/process/to-promise.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { restoreState, stateIn } from '../../offline/state-directory.ts'
-import { withTemporaryFolder } from '../../offline/temporary-directory.ts'
+import { withTemporaryDirectory } from '../../offline/temporary-directory.ts'
 import type { KeyRange, LeaseId } from '../../protocol/kv/fields.ts'
 import { packLeaseQuery } from '../../protocol/kv/lease-queries.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
@@ -12,7 +12,7 @@ import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { ScanPage } from '../../state/state-machine.ts'
 import { readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { openCopiedState } from './read-objects.ts'
+import { openStateObject } from './read-objects.ts'
 import { countObjects, type RestoredMoment, type RestoreProgress, replayPlan } from './restore-cluster.ts'
 import { planRestore, type RestoreLimit } from './restore-plan.ts'
 
@@ -35,7 +35,7 @@ const pageBytes = 1_048_576
  * Restores the moment into a temporary directory, which exists while `use` runs.
  * @throws UsageError if the backup does not have that moment; StrettoError CORRUPT
  */
-export async function withCopiedEntries<T>(
+export async function withPastEntries<T>(
   store: ObjectStore,
   limit: RestoreLimit,
   progress: RestoreProgress,
@@ -43,12 +43,12 @@ export async function withCopiedEntries<T>(
 ): Promise<T> {
   const plan = await planRestore(store, await readLineage(store), limit)
   const objectRead = countObjects(plan, progress)
-  const { kind, snapshot } = await openCopiedState(store, plan, objectRead)
+  const { kind, snapshot } = await openStateObject(store, plan, objectRead)
   if (kind !== 'key-value')
     throw new UsageError(`${store.url} is the backup of an application's own state machine, which has no keys`)
-  return withTemporaryFolder(async folder => {
-    await restoreState(stateIn(folder), snapshot)
-    const { machine, moment } = await replayPlan(store, plan, stateIn(folder), objectRead)
+  return withTemporaryDirectory(async directory => {
+    await restoreState(stateIn(directory), snapshot)
+    const { machine, moment } = await replayPlan(store, plan, stateIn(directory), objectRead)
     try {
       return await use(range => entriesOf(machine, range, moment.time), moment)
     } finally {

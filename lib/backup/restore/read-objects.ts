@@ -6,8 +6,8 @@ import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Block, lastIndexOf } from '../../raft/types.ts'
 import { type BackupHeader, backupHeaderLength, readBackupHeader } from '../../storage/backup/backup-format.ts'
 import { chainsDiffer, readLogObject, readObject } from '../objects/catalog.ts'
-import { damagedObjectError } from '../objects/lineage.ts'
-import type { CopiedState } from '../objects/object-names.ts'
+import { corruptObjectError } from '../objects/lineage.ts'
+import type { StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { type RestorePlan, stagesOf } from './restore-plan.ts'
 
@@ -21,7 +21,7 @@ const pieceBytes = 1_048_576
 /** Called after each object that has been read. */
 export type ObjectRead = () => void
 
-export interface OpenCopiedState {
+export interface OpenStateObject {
   readonly header: BackupHeader
   readonly kind: MachineKind
   /** Can be read once. It fails before its end if the checksum of the whole does not match. */
@@ -29,24 +29,24 @@ export interface OpenCopiedState {
 }
 
 /** @throws StrettoError CORRUPT */
-export async function openCopiedState(
+export async function openStateObject(
   store: ObjectStore,
   { generation, state, earlier }: Pick<RestorePlan, 'generation' | 'state' | 'earlier'>,
   objectRead: ObjectRead = () => {}
-): Promise<OpenCopiedState> {
-  if (earlier !== undefined) return openCopiedState(store, earlier, objectRead)
-  const damaged = (): Error => damagedObjectError(store, state.parts[0]!.replace(/[^/]+$/, ''))
+): Promise<OpenStateObject> {
+  if (earlier !== undefined) return openStateObject(store, earlier, objectRead)
+  const corrupt = (): Error => corruptObjectError(store, state.parts[0]!.replace(/[^/]+$/, ''))
   const file = checkBackup(partsOf(store, state, objectRead))
   const nextPart = async (): Promise<Uint8Array | null> => {
     const part = await file.next().catch((error: Error & { readonly code?: string }) => {
-      throw error.code === 'CORRUPT' ? damaged() : error
+      throw error.code === 'CORRUPT' ? corrupt() : error
     })
     return part.done === true ? null : part.value
   }
   let first = (await nextPart()) ?? new Uint8Array()
   const headerBytes = backupHeaderLength(first)
   const header = readBackupHeader(first.subarray(0, headerBytes))
-  if (header.clusterId !== generation.cluster || header.last.index !== state.index) throw damaged()
+  if (header.clusterId !== generation.cluster || header.last.index !== state.index) throw corrupt()
   if (first.length === headerBytes) first = concatBytes([first, (await nextPart()) ?? new Uint8Array()])
   async function* snapshot(): AsyncGenerator<Uint8Array> {
     let left = header.size
@@ -57,14 +57,14 @@ export async function openCopiedState(
         yield piece
       }
     }
-    if (left > 0) throw damaged()
+    if (left > 0) throw corrupt()
   }
   return { header, kind: machineKindOf(first.subarray(headerBytes)), snapshot: snapshot() }
 }
 
 async function* partsOf(
   store: ObjectStore,
-  { parts, bytes }: CopiedState,
+  { parts, bytes }: StateObject,
   objectRead: ObjectRead
 ): AsyncGenerator<Uint8Array> {
   for await (const [, part] of readAhead(
@@ -78,7 +78,7 @@ async function* partsOf(
 }
 
 /** The blocks of one object that a restore applies. */
-export interface CopiedBlocks {
+export interface UploadedBlocks {
   readonly blocks: readonly Block[]
   /** Added to the cluster time of a block, it gives the time of the wall clock. */
   readonly timeOffset: number
@@ -88,11 +88,11 @@ export interface CopiedBlocks {
  * The blocks after the full backup, in order and without a gap. They may be those of several generations.
  * @throws StrettoError CORRUPT
  */
-export async function* copiedBlocks(
+export async function* uploadedBlocks(
   store: ObjectStore,
   plan: RestorePlan,
   objectRead: ObjectRead = () => {}
-): AsyncGenerator<CopiedBlocks> {
+): AsyncGenerator<UploadedBlocks> {
   for (const stage of stagesOf(plan)) yield* blocksOfGeneration(store, stage, objectRead)
 }
 
@@ -104,7 +104,7 @@ export async function* blocksOfGeneration(
   store: ObjectStore,
   { earlier, state, logs, index }: RestorePlan,
   objectRead: ObjectRead = () => {}
-): AsyncGenerator<CopiedBlocks> {
+): AsyncGenerator<UploadedBlocks> {
   let end = earlier === undefined ? { index: state.index, chain: state.chain } : { index: earlier.index, chain: null }
   for await (const [log, all] of readAhead(
     logs,
@@ -116,7 +116,7 @@ export async function* blocksOfGeneration(
     const [first, last] = [blocks[0], blocks.at(-1)]
     if (first === undefined || last === undefined) continue
     if (first.first > end.index + 1 || chainsDiffer(first.previousChain, end.chain))
-      throw damagedObjectError(store, `${log.name} does not continue record ${end.index}`)
+      throw corruptObjectError(store, `${log.name} does not continue record ${end.index}`)
     end = { index: lastIndexOf(last), chain: last.chain }
     yield { blocks, timeOffset: log.time - clusterTimeOf(all.at(-1)!) }
   }

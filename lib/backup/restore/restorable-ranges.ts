@@ -6,14 +6,14 @@ import {
   generationOf,
   type Head,
   type Lineage,
-  readCopyHead,
+  readBackupHead,
   unlessCorrupt
 } from '../objects/lineage.ts'
-import type { CopiedLog, CopiedState } from '../objects/object-names.ts'
+import type { LogObject, StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 /** What can be restored without a gap. Field names are a contract: `stretto snapshot list -o json`. */
-export interface CopiedRange {
+export interface RestorableRange {
   readonly clusterId: string
   readonly generation: number
   /** Milliseconds since 1970. */
@@ -28,15 +28,15 @@ export interface CopiedRange {
 export interface GenerationContent {
   readonly generation: Generation
   readonly head: Head | null
-  readonly states: readonly CopiedState[]
+  readonly states: readonly StateObject[]
   /** The log after the first of `states`. */
-  readonly logs: readonly CopiedLog[]
-  readonly ranges: readonly CopiedRange[]
+  readonly logs: readonly LogObject[]
+  readonly ranges: readonly RestorableRange[]
 }
 
 /** Oldest first. */
-export async function listCopies(store: ObjectStore, lineage: Lineage): Promise<CopiedRange[]> {
-  const ranges: CopiedRange[] = []
+export async function listRestorableRanges(store: ObjectStore, lineage: Lineage): Promise<RestorableRange[]> {
+  const ranges: RestorableRange[] = []
   for (const generation of lineage) ranges.push(...(await listGeneration(store, lineage, generation)).ranges)
   return ranges
 }
@@ -47,7 +47,7 @@ export async function listGeneration(
   generation: Generation
 ): Promise<GenerationContent> {
   // The head is read first: while the cluster runs, a later one would promise more than the listing shows.
-  const head = (await unlessCorrupt(readCopyHead(store, generation))) ?? null
+  const head = (await unlessCorrupt(readBackupHead(store, generation))) ?? null
   const states = await listStates(store, generation)
   const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
   const next = lineage[lineage.indexOf(generation) + 1]
@@ -69,7 +69,7 @@ export function interruptedRanges({
   head,
   logs,
   ranges
-}: Pick<GenerationContent, 'head' | 'logs' | 'ranges'>): CopiedRange[] {
+}: Pick<GenerationContent, 'head' | 'logs' | 'ranges'>): RestorableRange[] {
   return ranges.filter(({ lastIndex }, at) => {
     const next = ranges[at + 1]?.firstIndex ?? Number.POSITIVE_INFINITY
     if (logs.some(({ first, index }) => first > lastIndex + 1 && index <= next)) return true
@@ -80,10 +80,10 @@ export function interruptedRanges({
 /** A full backup that the log before it reaches continues the range. */
 function rangesOf(
   { cluster, number }: Generation,
-  states: readonly CopiedState[],
-  logs: readonly CopiedLog[]
-): CopiedRange[] {
-  const ranges: CopiedRange[] = []
+  states: readonly StateObject[],
+  logs: readonly LogObject[]
+): RestorableRange[] {
+  const ranges: RestorableRange[] = []
   for (const state of states) {
     const { index, time } = state
     const range = ranges.at(-1)

@@ -36,7 +36,7 @@ import type { Level } from '../../storage/log/leveldb.ts'
 import type { SnapshotSource } from '../../storage/snapshot.ts'
 import { type Generation, readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { blocksOfGeneration, copiedBlocks, type ObjectRead, openCopiedState } from './read-objects.ts'
+import { blocksOfGeneration, type ObjectRead, openStateObject, uploadedBlocks } from './read-objects.ts'
 import { highestRevision, planRestore, type RestoreLimit, type RestorePlan, stagesOf } from './restore-plan.ts'
 
 /** The moment that a restore has reached. Field names are a contract: `stretto snapshot restore -o json`. */
@@ -66,7 +66,7 @@ async function restoreContent(
   progress: RestoreProgress
 ): Promise<RestoredContent> {
   const objectRead = countObjects(plan, progress)
-  const { header, kind, snapshot } = await openCopiedState(store, plan, objectRead)
+  const { header, kind, snapshot } = await openStateObject(store, plan, objectRead)
   if (kind !== 'key-value') {
     if (plan.revision !== undefined)
       throw new UsageError("the backup is of an application's own state machine: give a time instead of a revision")
@@ -189,7 +189,7 @@ async function lastMomentOf(store: ObjectStore, plan: RestorePlan): Promise<Rest
   const start = earlier === undefined ? state : { index: earlier.index, time: state.time, chain: null }
   let { index, time, chain } = logs.at(-3) ?? start
   const lastObjects = { generation, index: plan.index, state: { ...state, index, chain }, logs: logs.slice(-2) }
-  for await (const { blocks, timeOffset } of copiedBlocks(store, lastObjects)) {
+  for await (const { blocks, timeOffset } of uploadedBlocks(store, lastObjects)) {
     index = lastIndexOf(blocks.at(-1)!)
     time = timeOffset + clusterTimeOf(blocks.at(-1)!)
   }
@@ -214,14 +214,14 @@ async function earlierLog(
       machineVersion
     }
     const forEachBatch = async (take: TakeBlocks): Promise<void> => {
-      for await (const each of copiedBlocks(store, plan, objectRead)) await take(each.blocks)
+      for await (const each of uploadedBlocks(store, plan, objectRead)) await take(each.blocks)
     }
     return { start, membership, forEachBatch }
   }
   return null
 }
 
-export interface CopyRestoreOptions {
+export interface ClusterRestoreOptions {
   readonly store: ObjectStore
   readonly limit: RestoreLimit
   readonly id: NodeId
@@ -237,8 +237,8 @@ export interface CopyRestoreOptions {
  * cluster if they reach the same record.
  * @throws UsageError if the backup does not have that moment; StrettoError CORRUPT
  */
-export async function restoreCopy(
-  options: CopyRestoreOptions
+export async function restoreCluster(
+  options: ClusterRestoreOptions
 ): Promise<NewCluster & { readonly restored: RestoredMoment }> {
   const { store, limit, id, directory, cluster, withoutUsers = false, progress = () => {} } = options
   await requireEmptyDirectory(directory)

@@ -16,13 +16,13 @@ import {
   type Generation,
   type Head,
   type Lineage,
-  readCopyHead,
+  readBackupHead,
   readLineage,
   unlessCorrupt
 } from '../objects/lineage.ts'
-import type { CopiedLog, CopiedPosition, CopiedState } from '../objects/object-names.ts'
+import type { LogObject, ObjectPosition, StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { formatMoment, type GenerationContent, listCopies, listGeneration } from './restorable-ranges.ts'
+import { formatMoment, type GenerationContent, listGeneration, listRestorableRanges } from './restorable-ranges.ts'
 
 /** The moment to restore; with neither field, the newest one. */
 export interface RestoreLimit {
@@ -38,8 +38,8 @@ export interface RestorePlan {
   /** If the generation has no full backup: the plan of what it began with, which `logs` continue. */
   readonly earlier?: RestorePlan
   /** With `earlier`, that of the earliest plan. */
-  readonly state: CopiedState
-  readonly logs: readonly CopiedLog[]
+  readonly state: StateObject
+  readonly logs: readonly LogObject[]
   /** No block that ends after this record is applied. */
   readonly index: Index
   /** The restore ends earlier, with the change that has this revision. */
@@ -67,7 +67,7 @@ export function stagesOf(plan: RestorePlan): RestorePlan[] {
 }
 
 /** Where the log of a generation begins that needs no full backup of its own; null for any other. */
-export function baseOf({ isEphemeral, parent }: Generation): CopiedPosition | null {
+export function baseOf({ isEphemeral, parent }: Generation): ObjectPosition | null {
   return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
 }
 
@@ -97,12 +97,12 @@ interface LastOwner {
   readonly generation: Generation
   readonly head: Head | null
   /** The newest full backup. */
-  readonly state: CopiedState | undefined
+  readonly state: StateObject | undefined
 }
 
 /** Skips the claims that have never become a cluster with data: the generation before them may have gone on. */
 async function readLastOwner(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<LastOwner> {
-  const head = await readCopyHead(store, generation)
+  const head = await readBackupHead(store, generation)
   const state = (await listStates(store, generation)).at(-1)
   const isVoid =
     generation.record === 'first-layout'
@@ -177,7 +177,7 @@ export async function planBranch(
 }
 
 async function incomplete(store: ObjectStore, fault: string): Promise<StrettoError> {
-  const last = (await listCopies(store, await readLineage(store))).at(-1)
+  const last = (await listRestorableRanges(store, await readLineage(store))).at(-1)
   const advice =
     last === undefined
       ? 'nothing can be restored from it; to begin without its data, empty it or choose another location'
@@ -196,7 +196,9 @@ async function planTime(store: ObjectStore, lineage: Lineage, time: number): Pro
       return cutAtTime(store, content, state, time)
     }
   }
-  const ends = (await listCopies(store, lineage)).flatMap(({ from, to }) => [from, to]).toSorted((a, b) => a - b)
+  const ends = (await listRestorableRanges(store, lineage))
+    .flatMap(({ from, to }) => [from, to])
+    .toSorted((a, b) => a - b)
   throw noSuchMoment(store, time, [ends.findLast(end => end < time), ends.find(end => end > time)])
 }
 
@@ -204,7 +206,7 @@ async function planTime(store: ObjectStore, lineage: Lineage, time: number): Pro
 async function cutAtTime(
   store: ObjectStore,
   content: GenerationContent,
-  state: CopiedState,
+  state: StateObject,
   time: number
 ): Promise<RestorePlan> {
   const { generation } = content
@@ -263,7 +265,7 @@ export async function highestRevision(store: ObjectStore, lineage: Lineage): Pro
     lineage.findLastIndex(({ record }) => record === 'complete')
   )
   for (const generation of lineage.slice(from)) {
-    const head = await unlessCorrupt(readCopyHead(store, generation))
+    const head = await unlessCorrupt(readBackupHead(store, generation))
     const known = head?.revision ?? (await listStates(store, generation)).at(-1)?.revision
     highest = Math.max(generation.revision, known ?? highest + revisionOffset, highest)
   }

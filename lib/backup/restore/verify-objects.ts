@@ -4,18 +4,18 @@ import { StrettoError } from '../../base/errors.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { checkState } from '../../offline/check-state.ts'
 import { emptyStateOn, restoreState, stateDiskIn } from '../../offline/state-directory.ts'
-import { withTemporaryFolder } from '../../offline/temporary-directory.ts'
+import { withTemporaryDirectory } from '../../offline/temporary-directory.ts'
 import type { CommandOwner } from '../../protocol/record.ts'
 import { followLog } from '../objects/catalog.ts'
 import { type Lineage, readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { copiedBlocks, openCopiedState } from './read-objects.ts'
-import { type CopiedRange, interruptedRanges, listGeneration } from './restorable-ranges.ts'
+import { openStateObject, uploadedBlocks } from './read-objects.ts'
+import { interruptedRanges, listGeneration, type RestorableRange } from './restorable-ranges.ts'
 import { countObjects, type RestoredMoment, type RestoreProgress, replayPlan } from './restore-cluster.ts'
 import { planRestore, type RestorePlan } from './restore-plan.ts'
 
 /** Field names are a contract: `stretto snapshot verify URL -o json`. */
-export interface VerifiedCopy {
+export interface VerifiedObjects {
   readonly url: string
   readonly machine: CommandOwner
   /** The newest moment, which was restored. */
@@ -23,16 +23,16 @@ export interface VerifiedCopy {
   /** Number of keys at that moment; 0 for a state machine of an application. */
   readonly keys: number
   /** All of their objects were read. */
-  readonly ranges: readonly CopiedRange[]
+  readonly ranges: readonly RestorableRange[]
   /** The ranges that end early, because an object of the log after them is missing. */
-  readonly interrupted: readonly CopiedRange[]
+  readonly interrupted: readonly RestorableRange[]
 }
 
 /** @throws StrettoError CORRUPT; UsageError if there is no backup */
-export async function verifyCopy(store: ObjectStore, progress: RestoreProgress): Promise<VerifiedCopy> {
+export async function verifyObjects(store: ObjectStore, progress: RestoreProgress): Promise<VerifiedObjects> {
   const lineage = await readLineage(store)
   const plan = await planRestore(store, lineage, {})
-  const trial = await withTemporaryFolder(scratch => restoreForTrial(store, plan, scratch, progress))
+  const trial = await withTemporaryDirectory(scratch => restoreForTrial(store, plan, scratch, progress))
   return { url: store.url, ...trial, ...(await readAllRanges(store, lineage)) }
 }
 
@@ -41,11 +41,11 @@ async function restoreForTrial(
   plan: RestorePlan,
   scratch: string,
   progress: RestoreProgress
-): Promise<Pick<VerifiedCopy, 'machine' | 'restored' | 'keys'>> {
+): Promise<Pick<VerifiedObjects, 'machine' | 'restored' | 'keys'>> {
   const differs = (how: string): Error =>
     new StrettoError('CORRUPT', `${store.url} was restored as a test, and the state ${how}`)
   const objectRead = countObjects(plan, progress)
-  const { kind, snapshot } = await openCopiedState(store, plan, objectRead)
+  const { kind, snapshot } = await openStateObject(store, plan, objectRead)
   const location = await emptyStateOn(stateDiskIn(scratch), 'trial')
   await restoreState(location, snapshot)
   if (kind !== 'key-value') {
@@ -70,17 +70,17 @@ async function restoreForTrial(
 async function readAllRanges(
   store: ObjectStore,
   lineage: Lineage
-): Promise<Pick<VerifiedCopy, 'ranges' | 'interrupted'>> {
-  const all: CopiedRange[] = []
-  const interrupted: CopiedRange[] = []
+): Promise<Pick<VerifiedObjects, 'ranges' | 'interrupted'>> {
+  const all: RestorableRange[] = []
+  const interrupted: RestorableRange[] = []
   for (const generation of lineage) {
     const content = await listGeneration(store, lineage, generation)
     const { states, logs, ranges } = content
     interrupted.push(...interruptedRanges(content))
-    for (const state of states) await readToEnd((await openCopiedState(store, { generation, state })).snapshot)
+    for (const state of states) await readToEnd((await openStateObject(store, { generation, state })).snapshot)
     for (const { firstIndex, lastIndex } of ranges) {
       const state = states.find(({ index }) => index === firstIndex)!
-      await readToEnd(copiedBlocks(store, { generation, state, logs: followLog(logs, state), index: lastIndex }))
+      await readToEnd(uploadedBlocks(store, { generation, state, logs: followLog(logs, state), index: lastIndex }))
     }
     all.push(...ranges)
   }

@@ -30,7 +30,7 @@ import {
   readLineage
 } from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
-import { type CopyPace, pauseAfterFaults } from '../pace.ts'
+import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest } from '../restore/restore-plan.ts'
@@ -38,14 +38,14 @@ import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
 import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restore-turn.ts'
 
-export interface CopyStartParts {
+export interface ColdStartParts {
   readonly env: Env
   /** Its requests end when `halt` aborts. */
   readonly store: ObjectStore
   readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromCopy: boolean }
   /** For a node that begins alone: the watch by which its search has found the backup vacant. It does not wait here. */
   readonly searchWatch?: OwnerWatch | undefined
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
   readonly warn: (line: string) => void
@@ -62,12 +62,12 @@ export interface CopyStartParts {
 const progressLineMs = 10_000
 
 /** Gives a new cluster its first log and state, as its continuous backup requires. */
-export class CopyStart {
-  readonly #parts: CopyStartParts
+export class ColdStart {
+  readonly #parts: ColdStartParts
   /** The cluster of this node, from when it has given up waiting for the data until it has restored them. */
   #beginsAgain: BootstrappedCluster | null = null
 
-  constructor(parts: CopyStartParts) {
+  constructor(parts: ColdStartParts) {
     this.#parts = parts
   }
 
@@ -145,7 +145,7 @@ function clusterToRestore(lineage: Lineage, { node, metadataStore }: NodeRuntime
 
 /** Repeats `attempt` with growing pauses, except after an error that only the operator or the supervisor can handle. */
 async function retried<T>(
-  parts: CopyStartParts,
+  parts: ColdStartParts,
   attempt: () => Promise<T>,
   consequence = 'the new cluster waits for its backup'
 ): Promise<T> {
@@ -165,14 +165,14 @@ async function retried<T>(
   }
 }
 
-function report({ warn, waits }: CopyStartParts, text: string): void {
+function report({ warn, waits }: ColdStartParts, text: string): void {
   warn(text)
   waits(text)
 }
 
 /** A claim that this node finds after an interruption may be void, so it is taken over like that of another node. */
 async function claimAlone(
-  { store, options, wallTime, warn }: CopyStartParts,
+  { store, options, wallTime, warn }: ColdStartParts,
   watch: OwnerWatch,
   { clusterId: cluster, membership }: BootstrappedCluster
 ): Promise<Generation> {
@@ -189,7 +189,7 @@ async function claimAlone(
 
 /** Claims a generation for the cluster, unless one of its members has done so. */
 async function findOwnGeneration(
-  parts: CopyStartParts,
+  parts: ColdStartParts,
   watch: OwnerWatch,
   { clusterId: cluster, membership }: BootstrappedCluster
 ): Promise<Generation> {
@@ -228,7 +228,7 @@ async function foreignBackupError(store: ObjectStore, lineage: Lineage, owner: G
 }
 
 /** Resolves with false if a newer generation appears first. */
-async function awaitOwnerStopped(parts: CopyStartParts, watch: OwnerWatch, owner: Generation): Promise<boolean> {
+async function awaitOwnerStopped(parts: ColdStartParts, watch: OwnerWatch, owner: Generation): Promise<boolean> {
   const { store, env, pace, halt } = parts
   for (;;) {
     const state = await watch.observe(owner)
@@ -252,7 +252,7 @@ interface NewMember {
   readonly reached: (percent: number) => void
 }
 
-async function restore(parts: CopyStartParts, parent: Branch, member: NewMember): Promise<ChainedLogId> {
+async function restore(parts: ColdStartParts, parent: Branch, member: NewMember): Promise<ChainedLogId> {
   const { store, env, warn, waits } = parts
   const plan = await planBranch(store, [], parent)
   const text = `the new cluster is restored from the backup of cluster ${plan.generation.cluster} in ${store.url}`
@@ -276,13 +276,13 @@ async function restore(parts: CopyStartParts, parent: Branch, member: NewMember)
 }
 
 /** A store that is down for a while must not make a long restore start again. */
-function withRetriedReads(parts: CopyStartParts): ObjectStore {
+function withRetriedReads(parts: ColdStartParts): ObjectStore {
   const { store } = parts
   return {
     url: store.url,
     get: name => retried(parts, () => store.get(name)),
     list: (prefix, range) => store.list(prefix, range),
-    folders: prefix => store.folders(prefix),
+    directories: prefix => store.directories(prefix),
     put: (name, bytes, isOnce) => store.put(name, bytes, isOnce),
     create: (name, bytes) => store.create(name, bytes),
     remove: name => store.remove(name)

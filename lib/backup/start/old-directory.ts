@@ -8,8 +8,8 @@ import { UsageError } from '../../base/usage-error.ts'
 import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { endMark, hasMark } from '../lease/directory-marks.ts'
-import { findGenerationOf, isGenerationClosed, readCopyHead, readLineageEnd } from '../objects/lineage.ts'
-import { copiedBlocks, openCopiedState } from '../restore/read-objects.ts'
+import { findGenerationOf, isGenerationClosed, readBackupHead, readLineageEnd } from '../objects/lineage.ts'
+import { openStateObject, uploadedBlocks } from '../restore/read-objects.ts'
 import { planTakeover, type RestorePlan } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
@@ -39,13 +39,13 @@ export async function isReplacedByBackup(
     )
     return false
   }
-  const isClosed = own !== null && (await isGenerationClosed(store, own, await readCopyHead(store, own)))
+  const isClosed = own !== null && (await isGenerationClosed(store, own, await readBackupHead(store, own)))
   // The generation of a node that has ended long ago may have been removed.
   const reached = hasEnded || isClosed ? await readToEnd(store, await planTakeover(store, end, own ?? owner!)) : null
   // A voter that has run again since the close has begun a later term.
   if (!hasEnded && (reached === null || term > reached)) {
     // After a void claim, the node uploads its last writes before it ends.
-    const isVoid = owner!.number === own!.number + 1 && (await readCopyHead(store, owner!))?.nonce === 0
+    const isVoid = owner!.number === own!.number + 1 && (await readBackupHead(store, owner!))?.nonce === 0
     if (owner!.number === own!.number || (isVoid && owner!.isEphemeral === true)) return false
     const risk = `whose last writes may be missing from ${store.url}`
     const advice = 'move the directory away, and start again'
@@ -60,9 +60,9 @@ export async function isReplacedByBackup(
 /** Returns the term of the last record. @throws StrettoError CORRUPT if an object does not match its checksum */
 async function readToEnd(store: ObjectStore, plan: RestorePlan | null): Promise<Term> {
   if (plan === null) return 0
-  const { header, snapshot } = await openCopiedState(store, plan)
+  const { header, snapshot } = await openStateObject(store, plan)
   for await (const _ of snapshot);
   let { term } = header.last
-  for await (const { blocks } of copiedBlocks(store, plan)) term = blocks.at(-1)!.term
+  for await (const { blocks } of uploadedBlocks(store, plan)) term = blocks.at(-1)!.term
   return term
 }

@@ -11,14 +11,14 @@ import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { type RestoreMark, readRestoreMark, writeRestoreMark } from '../objects/lineage.ts'
-import { type CopyPace, intervals } from '../pace.ts'
+import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 export interface RestoreTurnParts {
   readonly env: Env
   /** Repeats its reads until they succeed. */
   readonly store: ObjectStore
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   readonly waits: (reason: string) => void
   readonly halt: AbortSignal
 }

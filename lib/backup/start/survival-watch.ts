@@ -13,18 +13,18 @@ import { clusterEndedError, clusterReplacedError } from '../lease/backup-vacancy
 import { endMark, setMark } from '../lease/directory-marks.ts'
 import { OwnerWatch } from '../lease/owner-watch.ts'
 import { takeBackup } from '../lease/take-backup.ts'
-import { type Generation, isGenerationClosed, readCopyHead, readGeneration } from '../objects/lineage.ts'
+import { type Generation, isGenerationClosed, readBackupHead, readGeneration } from '../objects/lineage.ts'
 import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
-import type { CopyPace } from '../pace.ts'
+import type { BackupPace } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import type { CopyUploader } from '../upload/uploader.ts'
+import type { BackupUploader } from '../upload/uploader.ts'
 
 export interface SurvivalWatchParts {
   readonly env: Env
   readonly store: ObjectStore
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   readonly options: PeerSecrets
-  readonly uploader: Pick<CopyUploader, 'tenure' | 'save'>
+  readonly uploader: Pick<BackupUploader, 'tenure' | 'save'>
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
   readonly warn: (line: string) => void
@@ -66,7 +66,7 @@ export class SurvivalWatch {
   async #giveWay(runtime: NodeRuntime, own: Generation, successor: string): Promise<Error | null> {
     const { store } = this.#parts
     const isGivenUp = (await readGeneration(store, own.number + 1))?.founders === ''
-    const isClosed = isGivenUp || (await isGenerationClosed(store, own, await readCopyHead(store, own)))
+    const isClosed = isGivenUp || (await isGenerationClosed(store, own, await readBackupHead(store, own)))
     await this.#save(runtime)
     if (!this.#stopIfSaved(runtime)) return null
     return end(runtime, isClosed ? clusterEndedError(own.cluster) : clusterReplacedError(own.cluster, successor))

@@ -3,7 +3,7 @@ import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/
 import { dirname, join, resolve } from 'node:path'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
-import { makeFolder, syncFolder } from '../../storage/log/directory.ts'
+import { makeDirectory, syncDirectory } from '../../storage/log/directory.ts'
 import type { ListRange, ObjectStore } from './object-store.ts'
 
 /** Ends the names of files that are not complete. */
@@ -13,15 +13,15 @@ const entriesPerRead = 1_024
 let written = 0
 
 /** An `ObjectStore` whose objects are files below one directory. */
-export class FolderStore implements ObjectStore {
+export class DirectoryStore implements ObjectStore {
   readonly url: string
-  readonly #folder: string
+  readonly #directory: string
   /** The device and inode of the directory, since it was seen with content. */
   #identity: string | null = null
 
-  constructor(url: string, folder: string) {
+  constructor(url: string, directory: string) {
     this.url = url
-    this.#folder = resolve(folder)
+    this.#directory = resolve(directory)
   }
 
   async put(name: string, bytes: Uint8Array): Promise<void> {
@@ -41,8 +41,8 @@ export class FolderStore implements ObjectStore {
   }
 
   async get(name: string): Promise<Uint8Array | null> {
-    const bytes = await nullIfAbsent(readFile(join(this.#folder, name)))
-    if (bytes === null) await this.#requireFolder()
+    const bytes = await nullIfAbsent(readFile(join(this.#directory, name)))
+    if (bytes === null) await this.#requireDirectory()
     return bytes
   }
 
@@ -51,31 +51,31 @@ export class FolderStore implements ObjectStore {
     // A directory is skipped unless it can hold a wanted name.
     const isWanted = (name: string): boolean =>
       name.startsWith(prefix) && (name > after || (name.endsWith('/') && after.startsWith(name)))
-    const visit = async (folder: string): Promise<void> => {
-      for (const name of await this.#entries(folder, isWanted)) {
+    const visit = async (directory: string): Promise<void> => {
+      for (const name of await this.#entries(directory, isWanted)) {
         if (names.length >= limit) return
         if (name.endsWith('/')) await visit(name)
         else names.push(name)
       }
     }
     await visit(prefix.slice(0, prefix.lastIndexOf('/') + 1))
-    await this.#requireFolder()
+    await this.#requireDirectory()
     return names
   }
 
-  async folders(prefix: string): Promise<string[]> {
+  async directories(prefix: string): Promise<string[]> {
     const names = await this.#entries(prefix, name => name.endsWith('/'))
-    await this.#requireFolder()
+    await this.#requireDirectory()
     return names.map(name => name.slice(prefix.length, -1))
   }
 
   async remove(name: string): Promise<void> {
-    const file = join(this.#folder, name)
+    const file = join(this.#directory, name)
     await rm(file, { force: true })
     // A directory disappears with its last object, as it does in a bucket.
-    for (let folder = dirname(file); folder !== this.#folder; folder = dirname(folder)) {
+    for (let directory = dirname(file); directory !== this.#directory; directory = dirname(directory)) {
       try {
-        await rmdir(folder)
+        await rmdir(directory)
       } catch {
         return
       }
@@ -83,21 +83,21 @@ export class FolderStore implements ObjectStore {
   }
 
   /** Lists the wanted names in one directory, in order. The names of subdirectories end with `/`. */
-  async #entries(folder: string, isWanted: (name: string) => boolean): Promise<string[]> {
-    const directory = await nullIfAbsent(opendir(join(this.#folder, folder), { bufferSize: entriesPerRead }))
+  async #entries(prefix: string, isWanted: (name: string) => boolean): Promise<string[]> {
+    const directory = await nullIfAbsent(opendir(join(this.#directory, prefix), { bufferSize: entriesPerRead }))
     const names: string[] = []
     for await (const entry of directory ?? []) {
-      const name = `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`
+      const name = `${prefix}${entry.name}${entry.isDirectory() ? '/' : ''}`
       if (!name.endsWith(partial) && isWanted(name)) names.push(name)
     }
     return names.toSorted()
   }
 
   async #write(name: string, bytes: Uint8Array, publish: (part: string, file: string) => Promise<void>): Promise<void> {
-    await this.#requireFolder()
-    const file = join(this.#folder, name)
-    const folder = dirname(file)
-    await toPromise(done => makeFolder(folder, done))
+    await this.#requireDirectory()
+    const file = join(this.#directory, name)
+    const directory = dirname(file)
+    await toPromise(done => makeDirectory(directory, done))
     const part = `${file}-${process.pid}-${++written}${partial}`
     try {
       const handle = await open(part, 'wx', 0o600)
@@ -112,17 +112,19 @@ export class FolderStore implements ObjectStore {
       await rm(part, { force: true })
       throw error
     }
-    await toPromise(done => syncFolder(folder, done))
+    await toPromise(done => syncDirectory(directory, done))
   }
 
   /** A disk that is not mounted must not be taken for an empty one. */
-  async #requireFolder(): Promise<void> {
-    const stats = await nullIfAbsent(stat(this.#folder))
-    if (stats?.isDirectory() !== true) throw new UsageError(`there is no directory ${this.#folder}: create or mount it`)
+  async #requireDirectory(): Promise<void> {
+    const stats = await nullIfAbsent(stat(this.#directory))
+    if (stats?.isDirectory() !== true)
+      throw new UsageError(`there is no directory ${this.#directory}: create or mount it`)
     const identity = `${stats.dev} ${stats.ino}`
     if (identity === this.#identity) return
     if ((await this.#entries('', () => true)).length > 0) this.#identity = identity
-    else if (this.#identity !== null) throw new Error(`an empty directory has replaced ${this.#folder}: mount it again`)
+    else if (this.#identity !== null)
+      throw new Error(`an empty directory has replaced ${this.#directory}: mount it again`)
   }
 }
 

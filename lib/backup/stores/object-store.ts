@@ -34,7 +34,7 @@ export interface ObjectStore {
   /**
    * The names of the directories directly below `prefix`, which is empty or ends with `/`. A directory may be empty.
    */
-  folders(prefix: string): Promise<string[]>
+  directories(prefix: string): Promise<string[]>
   /** Does nothing if there is no such object. */
   remove(name: string): Promise<void>
 }

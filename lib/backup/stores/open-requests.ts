@@ -35,7 +35,7 @@ export class OpenRequests {
       create: (name, bytes) => watched(store.create(name, bytes)),
       get: name => watched(store.get(name)),
       list: (prefix, range) => watched(store.list(prefix, range)),
-      folders: prefix => watched(store.folders(prefix)),
+      directories: prefix => watched(store.directories(prefix)),
       remove: name => watched(store.remove(name))
     }
   }

@@ -2,7 +2,7 @@
 import { setMaxListeners } from 'node:events'
 import { realEnv } from '../../base/process/real-env.ts'
 import { readBackupUrl, type Variables } from '../../options/backup-url.ts'
-import { FolderStore } from './directory-store.ts'
+import { DirectoryStore } from './directory-store.ts'
 import type { ObjectStore } from './object-store.ts'
 import { connectS3, platformCredentials } from './s3-endpoint.ts'
 import { S3Store } from './s3-store.ts'
@@ -17,7 +17,7 @@ export function openObjectStore(
   signal: AbortSignal = new AbortController().signal
 ): ObjectStore {
   const location = readBackupUrl(url, variables)
-  if ('directory' in location) return new FolderStore(url, location.directory)
+  if ('directory' in location) return new DirectoryStore(url, location.directory)
   const { prefix, keys, ...address } = location
   const credentials = keys === null ? platformCredentials(url) : () => Promise.resolve(keys)
   const send = connectS3({ ...address, credentials }, () => new Date().toISOString())

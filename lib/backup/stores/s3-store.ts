@@ -100,7 +100,7 @@ export class S3Store implements ObjectStore {
     return this.#list(prefix, after === '' ? {} : { 'start-after': this.#parts.prefix + after }, limit)
   }
 
-  async folders(prefix: string): Promise<string[]> {
+  async directories(prefix: string): Promise<string[]> {
     const names = await this.#list(prefix, { delimiter: '/' }, Number.POSITIVE_INFINITY)
     return [...new Set(names.flatMap(name => /^[^/]+(?=\/)/.exec(name.slice(prefix.length)) ?? []))].toSorted()
   }

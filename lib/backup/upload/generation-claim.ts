@@ -22,7 +22,7 @@ import { highestRevision, planNewest } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { contradicts, type GenerationWriterParts, type Survey, surveyGeneration } from './generation-writer.ts'
 
-export interface CopyClaimParts extends Pick<GenerationWriterParts, 'store' | 'machine' | 'wallTime'> {
+export interface GenerationClaimParts extends Pick<GenerationWriterParts, 'store' | 'machine' | 'wallTime'> {
   readonly options: GenerationWriterParts['options'] & { readonly ephemeral?: boolean }
   readonly runtime: NodeRuntime
   readonly watch: OwnerWatch
@@ -38,14 +38,14 @@ export interface CopyClaimParts extends Pick<GenerationWriterParts, 'store' | 'm
   readonly heads: { readonly hasSeenBackup: boolean }
 }
 
-export type CopyClaim =
+export type GenerationClaim =
   | { readonly kind: 'granted'; readonly generation: Generation; readonly survey: Survey }
   /** `waiting`: for the proof that the owner has stopped. `refused`: only the operator can change it. */
   | { readonly kind: 'waiting' | 'refused'; readonly reason: string }
 
 const moveAdvice = 'choose another location for this one'
 
-export async function claimCopy(parts: CopyClaimParts): Promise<CopyClaim> {
+export async function claimBackup(parts: GenerationClaimParts): Promise<GenerationClaim> {
   const { store, runtime } = parts
   const cluster = runtime.metadataStore.metadata.clusterId!
   // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
@@ -91,18 +91,18 @@ export async function refusalOfLocation(
   return `${url} no longer has the backup of this cluster: mount its disk or check the endpoint, or ${moveAdvice}`
 }
 
-async function isOtherHistory({ runtime, commitLimit }: CopyClaimParts, survey: Survey): Promise<boolean> {
+async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {
   // Everything in the store was committed before the survey, so a log of the same history has all of it.
   const highest = Math.max(survey.promised, ...survey.positions.map(({ index }) => index))
   return highest > (await commitLimit()) || contradicts(runtime, survey)
 }
 
 async function takeOver(
-  parts: CopyClaimParts,
+  parts: GenerationClaimParts,
   lineage: Lineage,
   why: string,
   origin: ClusterOrigin | null
-): Promise<CopyClaim> {
+): Promise<GenerationClaim> {
   const { watch, warn } = parts
   const state = await watch.observe(lineage.at(-1)!, origin !== null)
   // An owner that has run beside this cluster has writes that this one is missing, even if it stops later.
@@ -125,7 +125,7 @@ async function takeOver(
  * null if it is unknown.
  */
 async function findBranch(
-  { store, warn }: CopyClaimParts,
+  { store, warn }: GenerationClaimParts,
   lineage: Lineage,
   origin: ClusterOrigin
 ): Promise<Branch | null> {
@@ -145,7 +145,11 @@ async function findBranch(
   }
 }
 
-async function beginGeneration(parts: CopyClaimParts, lineage: Lineage, parent: Branch | null): Promise<CopyClaim> {
+async function beginGeneration(
+  parts: GenerationClaimParts,
+  lineage: Lineage,
+  parent: Branch | null
+): Promise<GenerationClaim> {
   const number = (lineage.at(-1)?.number ?? 0) + 1
   const generation = await claim(parts, lineage, number, { parent, time: parts.wallTime() })
   // Another node of this cluster may have been first, and may have written already.
@@ -155,7 +159,7 @@ async function beginGeneration(parts: CopyClaimParts, lineage: Lineage, parent: 
   return { kind: 'waiting', reason: `another cluster has claimed ${parts.store.url} at the same time` }
 }
 
-async function repairRecord(parts: CopyClaimParts, lineage: Lineage, survey: Survey): Promise<CopyClaim> {
+async function repairRecord(parts: GenerationClaimParts, lineage: Lineage, survey: Survey): Promise<GenerationClaim> {
   const { store, warn } = parts
   const { cluster, number, hasFirstLayout } = lineage.at(-1)!
   warn(
@@ -167,7 +171,7 @@ async function repairRecord(parts: CopyClaimParts, lineage: Lineage, survey: Sur
 }
 
 async function claim(
-  { store, runtime, machine, options }: CopyClaimParts,
+  { store, runtime, machine, options }: GenerationClaimParts,
   lineage: Lineage,
   number: number,
   terms: Pick<Generation, 'parent' | 'time'>

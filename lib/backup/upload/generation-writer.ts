@@ -14,10 +14,10 @@ import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../ra
 import { readLogId } from '../../storage/log/log.ts'
 import { freezeBackup, type OpenBackup } from '../full/create-backup.ts'
 import { chainsDiffer, followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
-import { type Generation, type Restorable, readCopyHead, writeCopyHead } from '../objects/lineage.ts'
-import { type CopiedLog, type CopiedPosition, logName, partName, stateFolder } from '../objects/object-names.ts'
+import { type Generation, type Restorable, readBackupHead, writeBackupHead } from '../objects/lineage.ts'
+import { type LogObject, logName, type ObjectPosition, partName, stateDirectory } from '../objects/object-names.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
-import type { CopyPace } from '../pace.ts'
+import type { BackupPace } from '../pace.ts'
 import { baseOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { RecordTimes } from './record-times.ts'
@@ -25,7 +25,7 @@ import type { RecordTimes } from './record-times.ts'
 export interface GenerationWriterParts {
   readonly env: Env
   readonly store: ObjectStore
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   readonly options: PeerSecrets
   readonly machine: () => Pick<ServerMachine, 'revision'> | null
   /** Milliseconds since 1970. */
@@ -45,7 +45,7 @@ export interface Survey {
   readonly logBytes: number
   readonly objects: number
   /** Positions that the log of the owner has had. */
-  readonly positions: readonly CopiedPosition[]
+  readonly positions: readonly ObjectPosition[]
 }
 
 const logObjectBytes = 4_194_304
@@ -54,7 +54,7 @@ const logObjectsMax = 43_200
 
 /** @param quickly - Trusts the head, and lists only the log after it. */
 export async function surveyGeneration(store: ObjectStore, generation: Generation, quickly: boolean): Promise<Survey> {
-  const head = await readCopyHead(store, generation)
+  const head = await readBackupHead(store, generation)
   const reported = head?.restorable ?? null
   const trusted = quickly ? reported : null
   const states = trusted === null ? await listStates(store, generation, reported?.stateIndex) : []
@@ -84,7 +84,7 @@ export async function surveyGeneration(store: ObjectStore, generation: Generatio
 }
 
 /** Every write that was acknowledged before this time is in the object, or before it. */
-function earliestTimeOf(log: Pick<CopiedLog, 'time' | 'slackMs'> | undefined): number {
+function earliestTimeOf(log: Pick<LogObject, 'time' | 'slackMs'> | undefined): number {
   return log === undefined ? 0 : Math.max(0, Math.floor(log.time - log.slackMs))
 }
 
@@ -112,7 +112,7 @@ export class GenerationWriter {
   readonly #parts: GenerationWriterParts
   readonly #log: AppliedLogReader
   /** The next upload continues here; null until a full backup has begun. It is ahead of `restorable` during a gap. */
-  #sent: CopiedPosition | null = null
+  #sent: ObjectPosition | null = null
   #promised: Index = 0
   #state: Survey['state'] = null
   #logBytes = 0
@@ -198,14 +198,14 @@ export class GenerationWriter {
       const end = { index, chain: await chainAt(this.runtime, index), time: 0 }
       const state = { ...end, time: wallTime(), revision: machine()?.revision() ?? 0, bytes: backup.size }
       if (this.needsState) this.#sent = end
-      await this.#sendParts(backup, stateFolder(this.generation, state, env.random(0x1_0000_0000)))
+      await this.#sendParts(backup, stateDirectory(this.generation, state, env.random(0x1_0000_0000)))
     } finally {
       this.#isSendingState = false
       backup.close()
     }
   }
 
-  async #sendParts(backup: OpenBackup, folder: string): Promise<void> {
+  async #sendParts(backup: OpenBackup, directory: string): Promise<void> {
     const { store, pace } = this.#parts
     const names: string[] = []
     let pieces: Uint8Array[] = []
@@ -217,7 +217,7 @@ export class GenerationWriter {
         length += piece.length
         left -= piece.length
         if (length < pace.partBytes && left > 0) continue
-        names.push(folder + partName(names.length, left === 0))
+        names.push(directory + partName(names.length, left === 0))
         await store.put(names.at(-1)!, concatBytes(pieces))
         pieces = []
         length = 0
@@ -244,7 +244,7 @@ export class GenerationWriter {
       restorable,
       secrets
     }
-    await writeCopyHead(store, generation, head, kind === 'renewal')
+    await writeBackupHead(store, generation, head, kind === 'renewal')
     return restorable
   }
 }
@@ -254,12 +254,12 @@ export function newNonce(env: Pick<Env, 'random'>): number {
   return 1 + env.random(0xffff_ffff)
 }
 
-interface LogObject extends Omit<CopiedLog, 'name' | 'bytes'> {
+interface PendingLog extends Omit<LogObject, 'name' | 'bytes'> {
   readonly bytes: Uint8Array
 }
 
 /** The next object: the first of the blocks whose times are calculated alike. Null if there is none. */
-function cutObject(blocks: readonly Block[], times: RecordTimes, previous: CopiedPosition): LogObject | null {
+function cutObject(blocks: readonly Block[], times: RecordTimes, previous: ObjectPosition): PendingLog | null {
   const [first] = blocks
   const clock = first === undefined ? null : times.timeOf(first)
   if (first === undefined || clock === null) return null

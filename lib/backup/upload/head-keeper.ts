@@ -24,11 +24,11 @@ import {
   type Head,
   hasLaterRecord,
   type Restorable,
-  readCopyHead,
+  readBackupHead,
   readGeneration,
   readLineage,
   readLineageEnd,
-  writeCopyHead,
+  writeBackupHead,
   writeNewest
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
@@ -200,7 +200,7 @@ export class HeadKeeper {
     const { store } = this.#parts
     const { clusterId } = runtime.metadataStore.metadata
     const owner = this.#followed ?? (await readLineage(store)).at(-1)
-    const head = owner?.cluster === clusterId ? await readCopyHead(store, owner) : null
+    const head = owner?.cluster === clusterId ? await readBackupHead(store, owner) : null
     const isNewest = owner !== undefined && (await readGeneration(store, owner.number + 1)) === null
     this.#followed = isNewest && (head !== null || owner.cluster !== clusterId) ? owner : null
     if (head !== null) await this.sawBackup(runtime)
@@ -216,7 +216,7 @@ export class HeadKeeper {
     const leads = runtime.node.raft.status.role === 'leader'
     const writer = leads ? this.#parts.writer() : null
     // A new leader has no writer before its first commit, for which it may need the lease.
-    const head = writer === null ? await readCopyHead(store, generation) : null
+    const head = writer === null ? await readBackupHead(store, generation) : null
     if (head?.restorable != null) this.note({ kind: 'kept', index: head.restorable.index })
     if (this.#hasEnded && leads) throw new Error('the node has stopped')
     const at = this.instant
@@ -237,7 +237,7 @@ export class HeadKeeper {
     const { store, env, options } = this.#parts
     const { revision = generation.revision, promised = 0, restorable = null } = head ?? {}
     const secrets = fingerprintsOf(options, generation.cluster)
-    await writeCopyHead(
+    await writeBackupHead(
       store,
       generation,
       { nonce: newNonce(env), isClosed: false, revision, promised, restorable, secrets },

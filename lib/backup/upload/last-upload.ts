@@ -6,7 +6,7 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'
 import { endMark, setMark } from '../lease/directory-marks.ts'
-import { type CopyClaim, claimCopy } from './generation-claim.ts'
+import { claimBackup, type GenerationClaim } from './generation-claim.ts'
 import { contradicts, GenerationWriter, surveyGeneration } from './generation-writer.ts'
 import { replicatedIndex, type UploadParts } from './leader-uploads.ts'
 
@@ -119,13 +119,13 @@ export class LastUpload {
     return this.writer
   }
 
-  async #claim(isInHurry: boolean): Promise<CopyClaim> {
+  async #claim(isInHurry: boolean): Promise<GenerationClaim> {
     const { store, heads } = this.#parts
     const runtime = this.#runtime
     const tenure = heads.lease === null ? null : await heads.findTenure(runtime)
     const limit = (): Index => (isSoleVoter(runtime) ? runtime.log.tail.index : Number.POSITIVE_INFINITY)
     if (tenure === null || !('generation' in tenure))
-      return claimCopy({ ...this.#parts, runtime, commitLimit: () => Promise.resolve(limit()), isInHurry })
+      return claimBackup({ ...this.#parts, runtime, commitLimit: () => Promise.resolve(limit()), isInHurry })
     // A cluster that was replaced completes its own generation too, since the claim of its successor may be void.
     const { generation } = tenure
     const survey = await surveyGeneration(store, generation, isInHurry)

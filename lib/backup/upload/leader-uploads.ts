@@ -7,17 +7,17 @@ import { fewestVoters, quorumValue } from '../../raft/membership.ts'
 import type { Index, Term } from '../../raft/types.ts'
 import { awaitReadIndex } from '../full/create-backup.ts'
 import { type LeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
-import { type CopyClaimParts, claimCopy } from './generation-claim.ts'
+import { claimBackup, type GenerationClaimParts } from './generation-claim.ts'
 import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
 import type { HeadKeeper } from './head-keeper.ts'
 import type { RecordTimes } from './record-times.ts'
-import { removeOldCopies } from './retention.ts'
+import { removeOldObjects } from './retention.ts'
 import { advanceUploads, firstSchedule, type UploadAction, type UploadEvent } from './upload-schedule.ts'
 
 export type Activity = 'log' | 'head' | 'full backup' | 'removal of old objects'
 
 /** What the uploads of one process share. */
-export interface UploadParts extends GenerationWriterParts, Pick<CopyClaimParts, 'watch' | 'warn'> {
+export interface UploadParts extends GenerationWriterParts, Pick<GenerationClaimParts, 'watch' | 'warn'> {
   readonly options: GenerationWriterParts['options'] & { readonly keepMs: number }
   readonly terms: LeaseTerms
   readonly heads: HeadKeeper
@@ -177,7 +177,7 @@ export class LeaderUploads {
     // With `waitForCopy`, an earlier leader may have uploaded records that this one has not committed yet.
     const commitLimit = (): Promise<Index> =>
       this.#commitsAfterUpload ? Promise.resolve(Number.POSITIVE_INFINITY) : appliedAfterReadIndex(runtime)
-    const claim = await claimCopy({ ...this.#parts, runtime, commitLimit, isInHurry: false })
+    const claim = await claimBackup({ ...this.#parts, runtime, commitLimit, isInHurry: false })
     if (claim.kind === 'granted') await heads.sawBackup(runtime)
     if (this.#isPaused) return { kind: 'failed' }
     this.isRefused = claim.kind === 'refused'
@@ -221,7 +221,7 @@ export class LeaderUploads {
     const { store, pace, options, wallTime, heads, startedAt } = this.#parts
     // An ephemeral process may be one of thousands that each live for a minute.
     const isBrief = heads.lease !== null && wallTime() - startedAt < pace.retentionMs
-    return removeOldCopies(store, { owner: generation, now: wallTime(), keepMs: options.keepMs, isBrief })
+    return removeOldObjects(store, { owner: generation, now: wallTime(), keepMs: options.keepMs, isBrief })
   }
 }
 

@@ -6,13 +6,13 @@
 import { byPosition, layoutsOf, listPages } from '../objects/catalog.ts'
 import { type Generation, type Lineage, readLineage, readLineageEnd, readLineageStart } from '../objects/lineage.ts'
 import {
-  type CopiedState,
   firstLayoutOf,
   headName,
   lastHeadName,
   ownerName,
   readLogNames,
-  readStateNames
+  readStateNames,
+  type StateObject
 } from '../objects/object-names.ts'
 import { planNewest, stagesOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -33,7 +33,7 @@ export interface RetentionTerms {
   readonly isBrief?: boolean
 }
 
-export async function removeOldCopies(
+export async function removeOldObjects(
   store: ObjectStore,
   { owner, now, keepMs, isBrief = false }: RetentionTerms
 ): Promise<void> {
@@ -42,7 +42,7 @@ export async function removeOldCopies(
   if (newest?.cluster !== owner.cluster || newest.number !== owner.number) return
   const own = await oldestStates(store, newest, now - keepMs)
   const latest = own.findLast(({ isComplete }) => isComplete)
-  const isAbandoned = ({ isComplete, index, time }: CopiedState): boolean =>
+  const isAbandoned = ({ isComplete, index, time }: StateObject): boolean =>
     !isComplete && (index < (latest?.index ?? 0) || time < now - uploadMsMax)
   await removeAll(
     store,
@@ -73,8 +73,8 @@ async function readBothEnds(store: ObjectStore, limit: number): Promise<Lineage>
 }
 
 /** The full backups up to the first complete one after `time`, and perhaps more. */
-async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<CopiedState[]> {
-  const states: CopiedState[] = []
+async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<StateObject[]> {
+  const states: StateObject[] = []
   for (const layout of layoutsOf(generation)) {
     const names: string[] = []
     for await (const page of listPages(store, layout, layout.statePrefix)) {
@@ -89,8 +89,8 @@ async function oldestStates(store: ObjectStore, generation: Generation, time: nu
 async function removeBefore(
   store: ObjectStore,
   generation: Generation,
-  states: readonly CopiedState[],
-  anchor: CopiedState
+  states: readonly StateObject[],
+  anchor: StateObject
 ): Promise<void> {
   // The full backups go first: one that is left without its log would show as a range of its own.
   await removeAll(

@@ -7,10 +7,10 @@
 // Invariants:
 // - One turn, one full backup and one removal are in progress at most.
 // - Only a check gives the right to upload. A check follows each fault and each full backup, which counts only then.
-import { type CopyPace, pauseAfterFaults } from '../pace.ts'
+import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 
 export interface UploadTerms {
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   /** No other copy of the writes may outlive this process, so a fault delays the next turn only briefly. */
   readonly isEphemeral: boolean
 }
@@ -137,7 +137,7 @@ function endTurn(schedule: UploadSchedule, intervalMs: number, now: number): Upl
   ]
 }
 
-function upload(pace: CopyPace, schedule: UploadSchedule, isStateDue: boolean, now: number): UploadTransition {
+function upload(pace: BackupPace, schedule: UploadSchedule, isStateDue: boolean, now: number): UploadTransition {
   const removes = !schedule.isRemoving && now >= schedule.retentionAt
   // A full backup that has just completed is not due again: the next check finds it.
   const sendsState = !schedule.isSendingState && isStateDue && now >= schedule.stateAt && schedule.checkAt !== 0

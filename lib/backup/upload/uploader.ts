@@ -22,7 +22,7 @@ import { isSoleVoter, LastUpload, type LastUploadParts } from './last-upload.ts'
 import { type Activity, LeaderUploads } from './leader-uploads.ts'
 import { RecordTimes } from './record-times.ts'
 
-export interface CopyUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
+export interface BackupUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
   readonly options: HeadKeeperParts['options'] & { readonly keepMs: number; readonly waitForCopy?: boolean }
   readonly warn: (line: string) => void
   /** Aborts the requests of `store`. The uploader does that when it has stopped. */
@@ -30,8 +30,8 @@ export interface CopyUploaderParts extends GenerationWriterParts, Pick<HeadKeepe
 }
 
 /** The continuous backup as one node sees and maintains it. */
-export class CopyUploader implements BackupGate {
-  readonly #parts: CopyUploaderParts
+export class BackupUploader implements BackupGate {
+  readonly #parts: BackupUploaderParts
   readonly #shared: LastUploadParts
   readonly #heads: HeadKeeper
   /** The last fault of each activity, until that succeeds again. */
@@ -42,7 +42,7 @@ export class CopyUploader implements BackupGate {
   #cancelLook: Cancel | null = null
   #isStopping = false
 
-  constructor(parts: CopyUploaderParts) {
+  constructor(parts: BackupUploaderParts) {
     const { store, env, pace, options, requests } = parts
     this.#parts = parts
     this.#heads = new HeadKeeper({

@@ -65,13 +65,13 @@ export function installedLevel(): unknown {
 }
 
 function findLevel(): unknown {
-  for (const place of [process.argv[1] ?? '', `${process.cwd()}/`]) {
+  for (const origin of [process.argv[1] ?? '', `${process.cwd()}/`]) {
     for (const find of [
       createRequire,
       (from: string) => createRequire(createRequire(from).resolve('stretto/package.json'))
     ]) {
       try {
-        return find(place)('level')
+        return find(origin)('level')
       } catch {
         // The next place may have it.
       }

@@ -25,8 +25,8 @@ export interface Holder extends Pick<ClientPlace, 'host' | 'pid'> {
 }
 
 /** Follows the lease in the names of keys. */
-export function describeClient(client: string, place: ClientPlace): string {
-  return ` ${JSON.stringify({ client, ...place })}`
+export function describeClient(client: string, origin: ClientPlace): string {
+  return ` ${JSON.stringify({ client, ...origin })}`
 }
 
 /** `key`: with or without the prefix of the lock. */

@@ -88,7 +88,7 @@ const servedRangesMax = 64
  * The slots for open ranges at a node. If there are more ranges than slots, idle ones are parked: the request ends, and
  * a later `next` continues after the last entry, at the same revision.
  */
-export class RangePlaces {
+export class RangeSlots {
   readonly #taken = new Set<RangeRequest>()
   /** A range waits for a place. */
   #isFull = false
@@ -116,7 +116,7 @@ class RangeRequest extends StreamRequest {
   /** The revision of all entries; null until the first page arrives. */
   revision: number | null = null
   timings: Timings | null = null
-  readonly #places: RangePlaces
+  readonly #slots: RangeSlots
   readonly #settings: RangeSettings
   readonly #consumer: RangeStream
   #calledAt = 0
@@ -130,9 +130,9 @@ class RangeRequest extends StreamRequest {
   /** The part of the range that follows the last received entry; null before the first one. */
   #rest: KeyRange | null = null
 
-  constructor(context: ClientContext, places: RangePlaces, settings: RangeSettings, consumer: RangeStream) {
+  constructor(context: ClientContext, slots: RangeSlots, settings: RangeSettings, consumer: RangeStream) {
     super(context, new ReadRoute(context.connections, settings.consistency), aheadBytesMax)
-    this.#places = places
+    this.#slots = slots
     this.#settings = settings
     this.#consumer = consumer
   }
@@ -147,7 +147,7 @@ class RangeRequest extends StreamRequest {
   }
 
   override isDue(): boolean {
-    return (this.isRead || this.unreadBytes < aheadBytesMax) && this.#places.take(this)
+    return (this.isRead || this.unreadBytes < aheadBytesMax) && this.#slots.take(this)
   }
 
   override open(): void {
@@ -163,7 +163,7 @@ class RangeRequest extends StreamRequest {
     const { wheel, env } = this.context
     if (!isAwaited) {
       wheel.remove(this)
-      this.#places.released(this.context)
+      this.#slots.released(this.context)
       return
     }
     if (this.connection === null) this.wait()
@@ -266,7 +266,7 @@ class RangeRequest extends StreamRequest {
 
   override end(): void {
     super.end()
-    this.#places.released(this.context)
+    this.#slots.released(this.context)
   }
 
   protected override fail(reason: () => StrettoError): void {
@@ -281,9 +281,9 @@ export class RangeStream extends PagedIterator<Entry<unknown>> implements AsyncI
   readonly #keysOnly: boolean
   #isStarted = false
 
-  constructor(context: ClientContext, places: RangePlaces, namespace: Namespace, settings: RangeSettings) {
+  constructor(context: ClientContext, slots: RangeSlots, namespace: Namespace, settings: RangeSettings) {
     super(settings.signal)
-    this.#request = new RangeRequest(context, places, settings, this)
+    this.#request = new RangeRequest(context, slots, settings, this)
     this.#namespace = namespace
     this.#keysOnly = settings.keysOnly
   }

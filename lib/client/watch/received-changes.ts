@@ -32,10 +32,10 @@ export class ReceivedChanges {
   }
 
   /** Returns only the changes at these positions. */
-  only(places: readonly number[]): ReceivedChanges {
+  only(positions: readonly number[]): ReceivedChanges {
     return new ReceivedChanges(
       this.revision,
-      places.map(place => this.#changes[place]!)
+      positions.map(position => this.#changes[position]!)
     )
   }
 

@@ -33,7 +33,7 @@ export class ClientWatches implements SubscriptionOwner {
 
   /** The number of the first watch that no node has registered yet. Later writes wait, or it might miss them. */
   get firstPending(): number {
-    for (const place of this.#beginning.values()) return place
+    for (const position of this.#beginning.values()) return position
     return Infinity
   }
 
@@ -78,8 +78,8 @@ export class ClientWatches implements SubscriptionOwner {
     const { revision, changes, receivers } = readEvents(frame, readChanges)
     recordSeenRevision(this.context, revision)
     const received = new ReceivedChanges(revision, changes)
-    for (const { number, places } of receivers) {
-      this.#find(number)?.changed(places === null ? received : received.only(places), from)
+    for (const { number, positions } of receivers) {
+      this.#find(number)?.changed(positions === null ? received : received.only(positions), from)
     }
     if (receivers.length > 1) this.#joinEqual(receivers.map(({ number }) => number))
     return true

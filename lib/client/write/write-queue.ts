@@ -282,8 +282,8 @@ export class WriteQueue implements WriteOwner {
   /** The writes of an expired session come before all others, in the order of their serials. */
   #putFormerFirst(): void {
     const { waiting } = this.queued
-    const placeOf = ({ terms }: QueuedWrites): number => terms.formerSerial ?? Number.MAX_SAFE_INTEGER
-    const ordered = [...waiting].toSorted((a, b) => placeOf(a) - placeOf(b))
+    const positionOf = ({ terms }: QueuedWrites): number => terms.formerSerial ?? Number.MAX_SAFE_INTEGER
+    const ordered = [...waiting].toSorted((a, b) => positionOf(a) - positionOf(b))
     waiting.clear()
     for (const each of ordered) waiting.add(each)
   }

@@ -19,7 +19,7 @@ import { AssertionError } from '../../base/assert.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
-import { vanishedError } from '../../node/run/files-in-place.ts'
+import { vanishedError } from '../../node/run/present-files.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import {
   beginSearch,

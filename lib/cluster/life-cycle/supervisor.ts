@@ -126,7 +126,7 @@ export class Supervisor {
     this.#standing = {
       staysLearner: options.learner,
       isClusterVerified: options.join.length === 0,
-      placeReason: 'the node does not know its id and address yet',
+      placementReason: 'the node does not know its id and address yet',
       stoodByAt: null,
       otherClusters: []
     }
@@ -158,7 +158,7 @@ export class Supervisor {
     const { phase } = this
     return phase.name === 'joining' || phase.name === 'standby'
       ? phaseReasons(this.#options, { ...phase, obstacle: null })
-      : buildReadiness({ runtime: this.runtime, reasons: this.reasons, placeReason: this.placeReason }).reasons
+      : buildReadiness({ runtime: this.runtime, reasons: this.reasons, placementReason: this.placementReason }).reasons
   }
 
   /**
@@ -171,8 +171,8 @@ export class Supervisor {
   }
 
   /** Why the next machine must not be replaced yet; null once this node has been placed. */
-  get placeReason(): string | null {
-    return this.#standing.placeReason
+  get placementReason(): string | null {
+    return this.#standing.placementReason
   }
 
   /** Clusters other than that of this node which answer at the addresses of its options or DNS. */

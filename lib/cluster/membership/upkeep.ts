@@ -30,7 +30,7 @@ export interface Standing {
   /** The cluster that --join names is known to be that of the data directory. */
   isClusterVerified: boolean
   /** Why the next machine must not be replaced yet; null once this node has been placed. */
-  placeReason: string | null
+  placementReason: string | null
   /** The last answer of a leader to this node while it stood by, or until it was placed after that; null for none. */
   stoodByAt: number | null
   otherClusters: readonly OtherCluster[]
@@ -57,7 +57,7 @@ export interface MembershipUpkeepParts {
 
 const checkEveryMs = 1_000
 /** The leader keeps the question for up to a second, so this pause matters only while there is no leader. */
-const placeRetryMs = 100
+const placementRetryMs = 100
 const otherClustersEveryMs = 10_000
 const askedAddressesMax = 6
 /** A node without leader contact for this long asks the others whether it is still a member. */
@@ -105,16 +105,16 @@ export class MembershipUpkeep {
   async #findPlace(): Promise<void> {
     const { env, runtime, standing } = this.#parts
     const { signal } = this.#halt
-    while (standing.placeReason !== null) {
-      const ask = toPromise<string | null>(done => runtime.node.voters.askForPlace(done))
+    while (standing.placementReason !== null) {
+      const ask = toPromise<string | null>(done => runtime.node.voters.askForPlacement(done))
       const answered = (reason: string | null): string | null => {
         if (standing.stoodByAt !== null) standing.stoodByAt = env.now()
         return reason
       }
       const reason = await ask.then(answered, (error: Error) => error.message)
       signal.throwIfAborted()
-      standing.placeReason = reason
-      if (reason !== null) await sleep(env, placeRetryMs, signal)
+      standing.placementReason = reason
+      if (reason !== null) await sleep(env, placementRetryMs, signal)
     }
   }
 

@@ -19,7 +19,7 @@ const progressKeys = 5_000
 export function KeysView({ session, path }: ViewProps) {
   const [kind, rest] = splitPath(path)
   if (kind === 'at') return <EntryView key={rest} session={session} name={fromPath(rest)} />
-  return <Folder key={rest} session={session} prefix={displayKey(fromPath(rest))} />
+  return <TableDirectory key={rest} session={session} prefix={displayKey(fromPath(rest))} />
 }
 
 interface FolderProps {
@@ -27,7 +27,7 @@ interface FolderProps {
   readonly prefix: string
 }
 
-function Folder({ session, prefix }: FolderProps) {
+function TableDirectory({ session, prefix }: FolderProps) {
   const [page, setPage] = useState<TreePage | null>(null)
   const [fault, setFault] = useState<string | null>(null)
   const [search, setSearch] = useState('')

@@ -2,7 +2,7 @@
 import type { Client, Entry, Holder, LockKind } from '../../client/client.ts'
 import { holderOf } from '../../client/lock/holder.ts'
 
-interface Place extends Holder {
+interface Contender extends Holder {
   readonly value: Uint8Array
   readonly remaining: number | null
 }
@@ -10,15 +10,15 @@ interface Place extends Holder {
 export interface ShownQueue {
   readonly kind: LockKind
   readonly name: string
-  readonly holders: readonly Place[]
-  readonly waiting: readonly Place[]
+  readonly holders: readonly Contender[]
+  readonly waiting: readonly Contender[]
 }
 
 const entriesMax = 1_000
 /** The remaining time is shown for this many holders. */
 const remainingMax = 100
 
-interface LockPlace {
+interface LockKey {
   readonly kind: LockKind
   readonly name: string
   /** What follows the name: where in the queue this key stands. */
@@ -26,7 +26,7 @@ interface LockPlace {
 }
 
 /** The lock, semaphore or election whose queue has this key; null for any other key. */
-export function lockOfKey(key: string): LockPlace | null {
+export function lockOfKey(key: string): LockKey | null {
   // The client keeps these keys apart from others by a character 0 after the namespace.
   const [, kind, name = '', rest = ''] = key.split('\0')
   return kind === 'lock' || kind === 'semaphore' || kind === 'election' ? { kind, name, rest } : null
@@ -54,16 +54,16 @@ export async function loadQueues(db: Client<Uint8Array>, namespace: string): Pro
       const holds = ({ group }: { group: string }, at: number): boolean =>
         kind === 'semaphore' ? group === 'h/' : at === 0
       const holders = inOrder.filter(holds).map(({ entry }) => entry)
-      const waiting = inOrder.filter((each, at) => !holds(each, at)).map(({ entry }) => placeOf(entry, null))
+      const waiting = inOrder.filter((each, at) => !holds(each, at)).map(({ entry }) => contenderOf(entry, null))
       const withTime = holders.map(async entry => {
         const lease = shown++ < remainingMax ? await db.leases.ttl(entry.leaseId).catch(() => null) : null
-        return placeOf(entry, lease?.remaining ?? null)
+        return contenderOf(entry, lease?.remaining ?? null)
       })
       return { kind, name, holders: await Promise.all(withTime), waiting }
     })
   )
 }
 
-function placeOf(entry: Entry<Uint8Array>, remaining: number | null): Place {
+function contenderOf(entry: Entry<Uint8Array>, remaining: number | null): Contender {
   return { ...holderOf(entry), value: entry.value, remaining }
 }

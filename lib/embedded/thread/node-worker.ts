@@ -27,7 +27,7 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
   const env = realEnv()
   const post = (message: ToApplication): void => port.postMessage(message)
   const log = createPortLog(data.logLevels, data.unreadLines, post)
-  const server = new NodeServer(options, log, folder => createKvMachine(folder, options, log))
+  const server = new NodeServer(options, log, directory => createKvMachine(directory, options, log))
   const report = (step: StepResult['step'], error: SentError | null): void => {
     const { address, otherAddresses } = server
     post({ kind: 'result', step, error, address, otherAddresses, status: server.status() })

@@ -62,10 +62,10 @@ export function nodeWorkerCode(): string {
  */
 function findNodeWorker(): string {
   if (typeof ownNodeWorker === 'string' && existsSync(ownNodeWorker)) return ownNodeWorker
-  for (const place of [process.argv[1] ?? '', `${process.cwd()}/`]) {
+  for (const origin of [process.argv[1] ?? '', `${process.cwd()}/`]) {
     try {
-      const folder = dirname(createRequire(place).resolve('stretto/package.json'))
-      const file = join(folder, 'dist/lib/server/embedded/thread/node-worker.js')
+      const directory = dirname(createRequire(origin).resolve('stretto/package.json'))
+      const file = join(directory, 'dist/lib/server/embedded/thread/node-worker.js')
       if (existsSync(file)) return file
     } catch {
       // The next place may have it.

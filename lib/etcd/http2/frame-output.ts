@@ -81,9 +81,10 @@ export class FrameOutput {
     if (this.#pong !== null && performance.now() - this.#pongAt >= pongMs) this.#writeWaitingPong()
     const bytes = Buffer.allocUnsafe(this.#bytes)
     let at = 0
-    for (let place = 0; place < this.#payloads.length; place++) {
-      const [kind, payload] = [this.#kinds[place]!, this.#payloads[place]!]
-      if (kind !== none) at = writeFrameHead(bytes, at, kind >> 8, kind & 0xff, this.#streamIds[place]!, payload.length)
+    for (let position = 0; position < this.#payloads.length; position++) {
+      const [kind, payload] = [this.#kinds[position]!, this.#payloads[position]!]
+      if (kind !== none)
+        at = writeFrameHead(bytes, at, kind >> 8, kind & 0xff, this.#streamIds[position]!, payload.length)
       bytes.set(payload, at)
       at += payload.length
     }

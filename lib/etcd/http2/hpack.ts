@@ -103,9 +103,9 @@ export class HpackDecoder {
   }
 
   #indexed(index: number): HeaderField {
-    const place = this.#added.length - (index - staticTable.length)
-    const field = index <= staticTable.length ? staticTable[index - 1] : this.#added[place]
-    if (field === undefined || place < this.#forgotten) throw malformed()
+    const position = this.#added.length - (index - staticTable.length)
+    const field = index <= staticTable.length ? staticTable[index - 1] : this.#added[position]
+    if (field === undefined || position < this.#forgotten) throw malformed()
     return field
   }
 

@@ -42,7 +42,7 @@ const namePattern = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$/
  * @throws StrettoError BAD_REQUEST, system errors
  */
 export async function makeCertificates(
-  folder: string,
+  directory: string,
   { nodes, clients, days, renew }: CertificateOrders
 ): Promise<StoredCertificate[]> {
   const names = [authorityName, ...[...nodes.keys()].map(fileNameOf), ...clients]
@@ -52,30 +52,30 @@ export async function makeCertificates(
       `'${invalid}' cannot name a certificate: use a name that no other has, of letters, digits and ._@-`
     )
   }
-  if (!renew) await requireHosts(folder, nodes)
-  await mkdir(folder, { recursive: true, mode: 0o700 })
-  const storedAuthority = await readStored(folder, authorityName)
+  if (!renew) await requireHosts(directory, nodes)
+  await mkdir(directory, { recursive: true, mode: 0o700 })
+  const storedAuthority = await readStored(directory, authorityName)
   if (renew && storedAuthority === null) {
     throw badRequest(
-      `${folder} contains no CA to renew certificates with: name the directory that contains ca.crt and ca.key`
+      `${directory} contains no CA to renew certificates with: name the directory that contains ca.crt and ca.key`
     )
   }
   const authority = storedAuthority ?? (await createAuthority(validity(authorityDays)))
   const authorityEnd = new Date(new X509Certificate(authority.cert).validTo)
   if (authorityEnd.getTime() <= Date.now()) {
-    throw badRequest(`the CA in ${folder} has expired: create a new one in a new directory`)
+    throw badRequest(`the CA in ${directory} has expired: create a new one in a new directory`)
   }
-  const certificates = [await store(folder, authorityName, 'ca', authority, storedAuthority === null)]
+  const certificates = [await store(directory, authorityName, 'ca', authority, storedAuthority === null)]
   const issue = async (name: string, hosts: readonly string[] | null): Promise<void> => {
     const node = hosts === null ? null : name
     const file = fileNameOf(name)
-    const stored = renew ? null : await readStored(folder, file)
+    const stored = renew ? null : await readStored(directory, file)
     const { notBefore, notAfter } = validity(days)
     // A certificate is useless once its CA has expired, and monitoring checks only the node's own expiry date.
     const ends = notAfter < authorityEnd ? notAfter : authorityEnd
     const subject = { commonName: file, node, hosts: hosts ?? [], notBefore, notAfter: ends }
     const issued = stored ?? (await issueCertificate(authority, subject))
-    certificates.push(await store(folder, file, hosts === null ? 'client' : 'node', issued, stored === null))
+    certificates.push(await store(directory, file, hosts === null ? 'client' : 'node', issued, stored === null))
   }
   for (const [id, hosts] of nodes) await issue(id, hosts)
   for (const name of clients) await issue(name, null)
@@ -83,16 +83,16 @@ export async function makeCertificates(
 }
 
 /** Lists the certificates in the directory that its CA has issued; null if it has no CA. */
-export async function issuedIn(folder: string): Promise<Pick<CertificateOrders, 'nodes' | 'clients'> | null> {
-  const authority = await readIfExists(tlsFilesIn(folder, authorityName).cert)
+export async function issuedIn(directory: string): Promise<Pick<CertificateOrders, 'nodes' | 'clients'> | null> {
+  const authority = await readIfExists(tlsFilesIn(directory, authorityName).cert)
   if (authority === null) return null
   const issuer = new X509Certificate(authority)
   const nodes = new Map<string, readonly string[]>()
   const clients: string[] = []
-  for (const file of (await readdir(folder)).toSorted()) {
+  for (const file of (await readdir(directory)).toSorted()) {
     const name = file.replace(/\.crt$/, '')
     if (name === file || name === authorityName) continue
-    const certificate = parse(pemOf(await readFile(join(folder, file))))
+    const certificate = parse(pemOf(await readFile(join(directory, file))))
     if (certificate === null || !certificate.checkIssued(issuer) || !certificate.verify(issuer.publicKey)) continue
     const { node, commonName } = identityOf(certificate)
     // Under another name the file is a copy.
@@ -120,9 +120,9 @@ function hostsOf({ subjectAltName = '' }: X509Certificate): string[] {
 }
 
 /** @throws StrettoError BAD_REQUEST if a certificate that would be kept is missing a name or an address of its node */
-async function requireHosts(folder: string, nodes: CertificateOrders['nodes']): Promise<void> {
+async function requireHosts(directory: string, nodes: CertificateOrders['nodes']): Promise<void> {
   for (const [id, hosts] of nodes) {
-    const stored = await readStored(folder, fileNameOf(id))
+    const stored = await readStored(directory, fileNameOf(id))
     if (stored === null) continue
     const certificate = new X509Certificate(stored.cert)
     const missing = hosts.filter(
@@ -130,7 +130,7 @@ async function requireHosts(folder: string, nodes: CertificateOrders['nodes']): 
         (isIP(host) === 0 ? certificate.checkHost(host.replace('*', 'any')) : certificate.checkIP(host)) === undefined
     )
     if (missing.length === 0) continue
-    const { cert } = tlsFilesIn(folder, fileNameOf(id))
+    const { cert } = tlsFilesIn(directory, fileNameOf(id))
     throw badRequest(`${cert} is not valid for ${missing.join(', ')}: add --renew to issue all certificates again`)
   }
 }
@@ -141,13 +141,13 @@ function validity(days: number): { readonly notBefore: Date; readonly notAfter: 
 }
 
 /** Null if neither file exists. */
-async function readStored(folder: string, name: string): Promise<IssuedCertificate | null> {
-  const [cert, key] = await Promise.all(['crt', 'key'].map(type => readIfExists(join(folder, `${name}.${type}`))))
+async function readStored(directory: string, name: string): Promise<IssuedCertificate | null> {
+  const [cert, key] = await Promise.all(['crt', 'key'].map(type => readIfExists(join(directory, `${name}.${type}`))))
   if (cert == null && key == null) return null
   if (cert != null && key != null) return { cert, key }
   const missing = `${name}.${cert == null ? 'crt' : 'key'}`
   throw badRequest(
-    `${folder} is missing ${missing}, which belongs to the other file of this name: put it there, or use another directory`
+    `${directory} is missing ${missing}, which belongs to the other file of this name: put it there, or use another directory`
   )
 }
 
@@ -161,13 +161,13 @@ async function readIfExists(file: string): Promise<string | null> {
 }
 
 async function store(
-  folder: string,
+  directory: string,
   name: string,
   kind: StoredCertificate['kind'],
   { cert, key }: IssuedCertificate,
   isNew: boolean
 ): Promise<StoredCertificate> {
-  const files = tlsFilesIn(folder, name)
+  const files = tlsFilesIn(directory, name)
   if (isNew) {
     await replaceFile(files.key, key, 0o600)
     await replaceFile(files.cert, cert, 0o644)

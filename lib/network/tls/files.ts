@@ -14,6 +14,6 @@ export interface TlsFiles {
 export const ownHosts = ['localhost', '127.0.0.1', '::1']
 
 /** The files of a node or client in the directory. */
-export function tlsFilesIn(folder: string, name: string): TlsFiles {
-  return { cert: join(folder, `${name}.crt`), key: join(folder, `${name}.key`), ca: join(folder, 'ca.crt') }
+export function tlsFilesIn(directory: string, name: string): TlsFiles {
+  return { cert: join(directory, `${name}.crt`), key: join(directory, `${name}.key`), ca: join(directory, 'ca.crt') }
 }

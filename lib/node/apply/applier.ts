@@ -24,7 +24,7 @@ export interface ApplierParts extends Pick<NodeContext, 'log' | 'machine' | 'lim
   /** The state up to `upTo` is durable. */
   readonly flushed: (upTo: LogId) => void
   /** The state is corrupt and must be replaced. */
-  readonly damaged: (error: StrettoError) => void
+  readonly corrupt: (error: StrettoError) => void
   /** The state is behind the start of the log, so nothing can be applied to it. */
   readonly awaitsSnapshot: boolean
 }
@@ -182,7 +182,7 @@ export class Applier {
   #machineFailed(error: Error): void {
     if (this.#stopped || !(error instanceof StrettoError) || error.code !== 'CORRUPT') return this.#fail(error)
     this.#stopped = true
-    this.#parts.damaged(error)
+    this.#parts.corrupt(error)
   }
 }
 

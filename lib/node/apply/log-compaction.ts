@@ -59,7 +59,7 @@ export class LogCompaction {
    * not possible yet, since the state must be flushed first. If the block is not applied yet, this run ends: the next
    * run truncates the log there, and a leader sends the entries again.
    */
-  removeDamagedBlock(error: Error, last: Index, done: (removed: boolean) => void): void {
+  removeCorruptBlock(error: Error, last: Index, done: (removed: boolean) => void): void {
     const { log, machine } = this.#parts
     if (last > machine.applied.index) return this.#parts.failed(error)
     const end = log.endBefore(0, 0, Math.min(this.#compactableIndex, last))

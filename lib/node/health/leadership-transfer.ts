@@ -20,7 +20,7 @@ export interface LeadershipTransferPolicyParts extends Pick<NodeContext, 'raft' 
   >
   readonly stallDetector: StallDetector
   /** Why this node should not lead with its state; null if the state is intact. */
-  readonly stateDamage: () => string | null
+  readonly stateCorruption: () => string | null
   readonly diskSpace: Pick<DiskSpace, 'isNearlyFull' | 'hasSpace' | 'hasReportedAmpleSpace'>
   readonly priority: number
   /** The peer is connected, and its program supports the active machine version. */
@@ -72,8 +72,8 @@ export class LeadershipTransferPolicy {
 
   /** Called a few times a second. */
   transferIfDue(now: number): void {
-    const { raft, stallDetector, stateDamage, step, warn } = this.#parts
-    const reason = stallDetector.check(now) ?? stateDamage()
+    const { raft, stallDetector, stateCorruption, step, warn } = this.#parts
+    const reason = stallDetector.check(now) ?? stateCorruption()
     if (reason !== this.#stallReason) {
       if ((reason === null) !== (this.#stallReason === null)) step({ kind: 'health', healthy: reason === null })
       if (reason !== null) warn(`${reason}: transferring leadership to another node`)

@@ -2,7 +2,7 @@
 // rate.
 
 import { readU64 } from '../../base/bytes.ts'
-import { isDamage, isDataLoss } from '../../base/data-loss.ts'
+import { isCorruption, isDataLoss } from '../../base/data-loss.ts'
 import type { Cancel, Done } from '../../base/env.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import { chunksInFlightMax } from '../../network/transport.ts'
@@ -17,7 +17,7 @@ import { addRecentLog, type SnapshotWithLog } from './snapshot-with-log.ts'
 export interface SnapshotSenderParts
   extends Pick<NodeContext, 'env' | 'raft' | 'log' | 'machine' | 'transport' | 'limits' | 'counters' | 'warn'> {
   readonly lagging: LaggingPeers
-  readonly stateDamaged: (error: StrettoError) => void
+  readonly stateCorrupt: (error: StrettoError) => void
   /** See `NodeParts`. */
   readonly backedUpTo?: () => Index
 }
@@ -239,7 +239,7 @@ export class SnapshotSender {
 
   #failed(text: string, error: Error): void {
     this.#parts.warn(text)
-    if (isDataLoss(error)) this.#parts.stateDamaged(error)
+    if (isDataLoss(error)) this.#parts.stateCorrupt(error)
   }
 
   /** Finds the end of the snapshot in the log, and adds the recent log. The scrubber deals with an unreadable block. */
@@ -359,7 +359,7 @@ export class SnapshotSender {
           this.#delivered = { peer, index: last.index, until: now + logRetentionMs }
         }
       } else {
-        if (isDamage(error)) this.#parts.lagging.useLog(peer)
+        if (isCorruption(error)) this.#parts.lagging.useLog(peer)
         this.#rewinding = true
         this.#nextAt = now + retryMs
       }

@@ -60,7 +60,7 @@ type Phase = 'repairs' | 'waits' | 'replaces' | 'halted'
 /** Chooses and carries out the remedy for a corrupt or diverged state. */
 export class StateRepair {
   readonly #parts: StateRepairParts
-  #damage: StrettoError | null = null
+  #corruption: StrettoError | null = null
   #usable = true
   /** The phase of the repair. It matters only while there is corruption. */
   #phase: Phase = 'repairs'
@@ -87,14 +87,14 @@ export class StateRepair {
       return this.unusableReason === null ? 'the state is missing or corrupt' : 'the state cannot be used'
     // Until the repair has ended, no client gets an answer.
     if (machine.inner.isBlocked) return 'a part of the state that an entry needs is corrupt'
-    return this.#damage === null || this.#phase !== 'replaces' ? null : 'a part of the state is corrupt'
+    return this.#corruption === null || this.#phase !== 'replaces' ? null : 'a part of the state is corrupt'
   }
 
   /** Why an intact state cannot be used, for the operator; null if it can, or if it is corrupt. */
   get unusableReason(): string | null {
     if (this.#phase === 'halted') return haltedText
-    const isIntact = this.#damage instanceof UnknownStateVersion || this.#parts.machine.hash.diverged !== null
-    return isIntact ? (this.#damage?.message ?? null) : null
+    const isIntact = this.#corruption instanceof UnknownStateVersion || this.#parts.machine.hash.diverged !== null
+    return isIntact ? (this.#corruption?.message ?? null) : null
   }
 
   /**
@@ -103,8 +103,8 @@ export class StateRepair {
    */
   get pin(): Index {
     const { raft, log, machine } = this.#parts
-    const isDamaged = this.#damage !== null || Boolean(machine.inner.damage)
-    const isOnlySource = isDamaged && log.base.index === 0 && isOnlyVoter(raft.status.membership, raft.status.self)
+    const isCorrupt = this.#corruption !== null || Boolean(machine.inner.damage)
+    const isOnlySource = isCorrupt && log.base.index === 0 && isOnlyVoter(raft.status.membership, raft.status.self)
     return this.#rebuild !== null || isOnlySource ? 0 : Number.POSITIVE_INFINITY
   }
 
@@ -113,10 +113,10 @@ export class StateRepair {
    *   Calls repeat what is known, since each read of the corrupt part fails.
    */
   report(error: StrettoError, usable: boolean): boolean {
-    if (this.#stopped !== null || (this.#damage !== null && (usable || !this.#usable))) return false
+    if (this.#stopped !== null || (this.#corruption !== null && (usable || !this.#usable))) return false
     // A state that differs from the others is counted as a divergence.
     if (isDataLoss(error) && this.#parts.machine.hash.diverged === null) this.#parts.counters.damagesFound++
-    this.#damage = error
+    this.#corruption = error
     this.#usable = usable
     if (this.#isRepairable) this.#repairInPlace(error)
     else if (this.#parts.machine.hash.diverged !== null && this.#parts.counters.hasUnconfirmedReplacement) this.#halt()
@@ -134,16 +134,16 @@ export class StateRepair {
     return this.#usable && !this.#parts.raft.status.awaitsSnapshot
   }
 
-  #repairInPlace(damage: StrettoError): void {
+  #repairInPlace(corruption: StrettoError): void {
     const { run, machine, warn, step, raft, canRepair } = this.#parts
     const isFirst = this.#phase !== 'waits'
     this.#phase = 'repairs'
     const source = canRepair() ? 'with the help of other members' : 'from its copies'
-    if (isFirst) warn(`the state is corrupt, and is repaired ${source}: ${damage.message}`)
+    if (isFirst) warn(`the state is corrupt, and is repaired ${source}: ${corruption.message}`)
     const ended = run.whileRunning((error: Error | null) => {
       if (!this.#usable) return
-      if (error !== null) return this.#repairFailed(damage, error, isFirst)
-      this.#damage = null
+      if (error !== null) return this.#repairFailed(corruption, error, isFirst)
+      this.#corruption = null
       if (raft.status.requestsSnapshot) step({ kind: 'state-damaged', usable: true, requestsSnapshot: false })
       warn('the state has been repaired')
     })
@@ -152,7 +152,7 @@ export class StateRepair {
     else inner.repair(ended)
   }
 
-  #repairFailed(damage: StrettoError, error: Error, isFirst: boolean): void {
+  #repairFailed(corruption: StrettoError, error: Error, isFirst: boolean): void {
     const { env, counters, raft, machine, canRepair } = this.#parts
     const hasHelpers = canRepair()
     const mayHelpLater = error instanceof StrettoError && error.code === 'UNAVAILABLE' && hasHelpers
@@ -164,7 +164,7 @@ export class StateRepair {
       this.#repairAt += error.retryAfterMs ?? flushWaitMs
     } else {
       if (hasHelpers) this.#repairAt += retryMs
-      this.#replace(damage)
+      this.#replace(corruption)
     }
   }
 
@@ -173,8 +173,8 @@ export class StateRepair {
     const { step, warn, env, log, raft, isOnlyCopy } = this.#parts
     const usable = this.#usable
     this.#phase = 'replaces'
-    const isDamaged = error.code !== 'NO_SPACE' && this.unusableReason === null
-    const fault = isDamaged ? 'the state is corrupt' : 'the state cannot be used'
+    const isCorrupt = error.code !== 'NO_SPACE' && this.unusableReason === null
+    const fault = isCorrupt ? 'the state is corrupt' : 'the state cannot be used'
     const outlook =
       isOnlyCopy() && this.unusableReason === null
         ? 'and no other copy exists: corrupt keys are refused, and `stretto recover` keeps all others'
@@ -190,10 +190,10 @@ export class StateRepair {
    * It runs a few times a second.
    */
   advance(now: number): void {
-    const { damage } = this.#parts.machine.inner
-    if (damage && this.#damage === null) this.report(damage, true)
-    const isPaused = this.#damage !== null && this.#phase !== 'repairs' && this.#rebuild === null
-    if (isPaused && this.#isRepairable && this.#isRepairDue(now)) this.#repairInPlace(this.#damage!)
+    const corruption = this.#parts.machine.inner.damage
+    if (corruption && this.#corruption === null) this.report(corruption, true)
+    const isPaused = this.#corruption !== null && this.#phase !== 'repairs' && this.#rebuild === null
+    if (isPaused && this.#isRepairable && this.#isRepairDue(now)) this.#repairInPlace(this.#corruption!)
     this.#startRebuild(now)
   }
 
@@ -210,7 +210,7 @@ export class StateRepair {
   #startRebuild(now: number): void {
     const { raft, log, createSnapshotTarget, newStateNumber } = this.#parts
     const { logIntact, commit } = raft.status
-    if (this.#damage === null || this.#phase !== 'replaces' || this.#rebuild !== null || now < this.#retryAt) return
+    if (this.#corruption === null || this.#phase !== 'replaces' || this.#rebuild !== null || now < this.#retryAt) return
     if (log.base.index > 0 || !logIntact || commit === 0) return
     this.#rebuild = 'starting'
     const number = newStateNumber()

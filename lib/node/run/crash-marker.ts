@@ -22,19 +22,19 @@ const openingLog = 'log'
 /** The marker file of one run. */
 export class CrashMarker {
   readonly #env: Pick<Env, 'after'>
-  readonly #folder: string
+  readonly #directory: string
   readonly #markerPath: string
   #cancelTimer: Cancel | null = null
   /** The previous run crashed while it opened the log. */
   #isLogSuspect = false
-  #isLogDamaged = false
+  #isLogCorrupt = false
   #written = Promise.resolve()
 
   /** @param directory - The data directory. */
-  constructor(env: Pick<Env, 'after'>, folder: string) {
+  constructor(env: Pick<Env, 'after'>, directory: string) {
     this.#env = env
-    this.#folder = folder
-    this.#markerPath = join(folder, 'starting')
+    this.#directory = directory
+    this.#markerPath = join(directory, 'starting')
   }
 
   /** Starts a run; the directory is locked for it. True if the previous run crashed before its marker was removed. */
@@ -46,15 +46,15 @@ export class CrashMarker {
   }
 
   /** Corruption in the tables of the log that may have crashed the previous run, in a sentence; null for none. */
-  async damageOfLog(): Promise<string | null> {
+  async corruptionOfLog(): Promise<string | null> {
     if (!this.#isLogSuspect) return null
     // Files that cannot be read are reported when LevelDB reads them.
-    const { faults } = await checkLevelFiles(join(this.#folder, 'log')).catch(() => ({ faults: [] }))
+    const { faults } = await checkLevelFiles(join(this.#directory, 'log')).catch(() => ({ faults: [] }))
     const fault = faults.find(
       ({ file, kind, disorderedBlocks = [] }) =>
         isLevelTableName(file) && (kind === 'structure' || disorderedBlocks.length > 0)
     )
-    this.#isLogDamaged = fault !== undefined
+    this.#isLogCorrupt = fault !== undefined
     return fault === undefined ? null : `log/${fault.text}`
   }
 
@@ -87,17 +87,17 @@ export class CrashMarker {
   async end(): Promise<void> {
     this.#cancelTimer?.()
     this.#cancelTimer = null
-    if (this.#isLogDamaged) return
+    if (this.#isLogCorrupt) return
     await this.#written
     await rm(this.#markerPath, { force: true }).catch(() => {})
   }
 
   /** Corruption in the tables of the state with this name, in a sentence; null for none. */
-  async damageOf(state: string): Promise<string | null> {
-    const folder = join(this.#folder, state)
-    if (!(await isConversionDue(folder))) return null
+  async corruptionOf(state: string): Promise<string | null> {
+    const directory = join(this.#directory, state)
+    if (!(await isConversionDue(directory))) return null
     // Files that cannot be read are reported when the state is opened.
-    const { faults } = await checkLevelFiles(folder).catch(() => ({ faults: [] }))
+    const { faults } = await checkLevelFiles(directory).catch(() => ({ faults: [] }))
     const fault = faults.find(({ file }) => isLevelTableName(file))
     return fault === undefined ? null : `${state}/${fault.text}`
   }

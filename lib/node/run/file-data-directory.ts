@@ -5,13 +5,13 @@ import type { Done } from '../../base/env.ts'
 import { awaitReadableLog } from '../../storage/leveldb/await-readable-log.ts'
 import { createLogDatabase } from '../../storage/leveldb/create-database.ts'
 import type { Directory } from '../../storage/log/directory.ts'
-import { FileDirectory, makeFolder } from '../../storage/log/directory.ts'
+import { FileDirectory, makeDirectory } from '../../storage/log/directory.ts'
 import type { LogLimits } from '../../storage/log/level-log.ts'
 import { type Level, toCallback } from '../../storage/log/leveldb.ts'
 import { FileSlots } from '../../storage/log/metadata/file-slots.ts'
 import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
 import type { DataDirectory } from './data-directory.ts'
-import { lostMetadataError } from './files-in-place.ts'
+import { lostMetadataError } from './present-files.ts'
 import { removedMemberError } from './removed-member.ts'
 
 /** The `DataDirectory` of a real process. */
@@ -27,7 +27,7 @@ export class FileDataDirectory implements DataDirectory {
   }
 
   prepare(done: Done): void {
-    makeFolder(this.#path, error => {
+    makeDirectory(this.#path, error => {
       const fault = error ?? removedMemberError(this.#path) ?? lostMetadataError(this.#path)
       if (fault !== null) done(fault)
       else toCallback(awaitReadableLog(join(this.#path, 'log')), done)

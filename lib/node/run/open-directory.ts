@@ -16,7 +16,7 @@ import type { StateMachine } from '../../state/state-machine.ts'
 import { stateDirectoryName } from '../../storage/log/base-record.ts'
 import { createLog } from '../../storage/log/create-log.ts'
 import type { Directory } from '../../storage/log/directory.ts'
-import { corruptError, damagedFilesError, OpenError, toOpenError } from '../../storage/log/errors.ts'
+import { corruptError, corruptFilesError, OpenError, toOpenError } from '../../storage/log/errors.ts'
 import { readFirstCommands } from '../../storage/log/first-commands.ts'
 import { isOnlyVoterId } from '../../storage/log/integrity.ts'
 import { LevelLog } from '../../storage/log/level-log.ts'
@@ -35,7 +35,7 @@ interface OpenedState {
   readonly replicatedMachine: ReplicatedMachine
   readonly stateNumber: number
   /** Why the active state cannot be opened; an empty one is open in its place, until it is replaced. */
-  readonly damage: StrettoError | null
+  readonly corruption: StrettoError | null
 }
 
 /** The opened data directory of a node, locked for this process. */
@@ -88,8 +88,8 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
       await parts.enterCluster({ incarnation, boot, create, join })
     }
     const wasEndedEarly = (await crashMarker?.begin()) ?? false
-    const logDamage = (await crashMarker?.damageOfLog()) ?? null
-    if (logDamage !== null) throw damagedFilesError('the log', logDamage)
+    const logCorruption = (await crashMarker?.corruptionOfLog()) ?? null
+    if (logCorruption !== null) throw corruptFilesError('the log', logCorruption)
     const stateOf = async (base: LogStart): Promise<AppliedState> => {
       state = await openState(parts, level, base, wasEndedEarly)
       const { applied, membership: stored } = state.replicatedMachine
@@ -132,25 +132,25 @@ async function openState(
   base: LogStart,
   isSuspect: boolean
 ): Promise<OpenedState> {
-  let damage = isSuspect ? await damageOf(parts, level, base) : null
-  if (damage === null) {
+  let corruption = isSuspect ? await corruptionOf(parts, level, base) : null
+  if (corruption === null) {
     try {
       return await openMachine(parts, level, base, null)
     } catch (error) {
       if (!isUnusable(error)) throw error
       if (!(await canReplaceState(parts.options, level, base, error))) throw stateError(error)
-      damage = error
+      corruption = error
     }
   }
   await toPromise(done => createEmptyState(parts, base.state + 1, done))
-  return openMachine(parts, level, { ...base, state: base.state + 1 }, damage)
+  return openMachine(parts, level, { ...base, state: base.state + 1 }, corruption)
 }
 
 async function openMachine(
   { createMachine }: NodeRuntimeParts,
   level: Level,
   { index, state: stateNumber }: LogStart,
-  damage: StrettoError | null
+  corruption: StrettoError | null
 ): Promise<OpenedState> {
   const machine = createMachine(stateDirectoryName(stateNumber), 'serve')
   const replicatedMachine = new ReplicatedMachine(machine)
@@ -162,7 +162,7 @@ async function openMachine(
       if (foreign !== null) throw foreign
     }
     await toPromise<unknown>(done => replicatedMachine.open(done))
-    return { machine, replicatedMachine, stateNumber, damage }
+    return { machine, replicatedMachine, stateNumber, corruption }
   } catch (error) {
     await Promise.allSettled([toPromise(done => replicatedMachine.close(done))])
     throw error
@@ -191,18 +191,18 @@ function stateError(fault: StrettoError): OpenError {
  * Corruption of the active state that may have crashed the previous run; null for none, or if the state
  * must be used as it is.
  */
-async function damageOf(
+async function corruptionOf(
   { crashMarker, options, warn }: NodeRuntimeParts,
   level: Level,
   base: LogStart
 ): Promise<StrettoError | null> {
-  const damage = await crashMarker?.damageOf(stateDirectoryName(base.state)).catch((error: Error) => {
+  const corruption = await crashMarker?.corruptionOf(stateDirectoryName(base.state)).catch((error: Error) => {
     throw toOpenError('the state', error)
   })
-  if (damage === undefined || damage === null) return null
-  const fault = corruptError(damage)
+  if (corruption === undefined || corruption === null) return null
+  const fault = corruptError(corruption)
   if (await canReplaceState(options, level, base, fault)) return fault
-  warn(`the state is corrupt, and used as it is because no other member can send it: ${damage}`)
+  warn(`the state is corrupt, and used as it is because no other member can send it: ${corruption}`)
   return null
 }
 

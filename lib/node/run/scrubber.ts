@@ -8,7 +8,7 @@ import type { Cancel, Env } from '../../base/env.ts'
 import type { Index } from '../../raft/types.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { Log } from '../../storage/log/log.ts'
-import { type DamagedBlock, type LogRange, type ScrubbedLog, scrub } from '../../storage/log/scrub.ts'
+import { type CorruptBlock, type LogRange, type ScrubbedLog, scrub } from '../../storage/log/scrub.ts'
 import type { Node } from '../node.ts'
 import type { CrashMarker } from './crash-marker.ts'
 
@@ -37,7 +37,7 @@ export class Scrubber {
   /** Nothing is read until the next round. */
   #isResting = false
   /** The node has met a corrupt block during the check: the next round follows soon. */
-  #hasMetDamage = false
+  #hasMetCorruption = false
   #stopped = false
 
   constructor(parts: ScrubberParts) {
@@ -75,7 +75,7 @@ export class Scrubber {
   checkLogFrom(from: Index): void {
     // The check that runs may have passed this block already, or removes it right now.
     if (!this.#isResting) {
-      this.#hasMetDamage = true
+      this.#hasMetCorruption = true
       return
     }
     this.#isResting = false
@@ -96,7 +96,7 @@ export class Scrubber {
 
   #rest(ms: number): void {
     this.#isResting = true
-    this.#hasMetDamage = false
+    this.#hasMetCorruption = false
     this.#wait(ms, () => {
       this.#isResting = false
       this.#round()
@@ -108,7 +108,7 @@ export class Scrubber {
     this.#scrubState(() => {
       const { scrubAfterMs, scrubEveryMs } = node.limits
       this.#scrubLog({ from: 1, upTo: log.tail.index }, () =>
-        this.#rest(this.#hasMetDamage ? scrubAfterMs : scrubEveryMs)
+        this.#rest(this.#hasMetCorruption ? scrubAfterMs : scrubEveryMs)
       )
     })
   }
@@ -116,23 +116,23 @@ export class Scrubber {
   #scrubLog(range: LogRange, done: () => void, log: ScrubbedLog = this.#parts.log): void {
     const { env, node } = this.#parts
     if (this.#stopped) return
-    const report = (damage: DamagedBlock | null): void => {
-      if (damage === null) return done()
+    const report = (corruption: CorruptBlock | null): void => {
+      if (corruption === null) return done()
       node.counters.damagesFound++
-      this.#parts.warn(`the log is corrupt: ${damage.error.message}`)
+      this.#parts.warn(`the log is corrupt: ${corruption.error.message}`)
       // A node with the whole log can send entries to lagging followers; this one would have to send its state.
       if (node.raft.status.role === 'leader') node.transferLeadership(null)
-      this.#mendLog(damage, triesMax, mended => (mended ? this.#scrubLog(range, done, log) : done()))
+      this.#mendLog(corruption, triesMax, mended => (mended ? this.#scrubLog(range, done, log) : done()))
     }
     this.#stopLog = scrub(log, range, env, report, bytes => {
       node.counters.scrubbedBytes += bytes
     })
   }
 
-  #mendLog(damage: DamagedBlock, tries: number, done: (mended: boolean) => void): void {
-    this.#parts.node.logCompaction.removeDamagedBlock(damage.error, damage.last, removed => {
+  #mendLog(corruption: CorruptBlock, tries: number, done: (mended: boolean) => void): void {
+    this.#parts.node.logCompaction.removeCorruptBlock(corruption.error, corruption.last, removed => {
       if (removed || tries === 0) done(removed)
-      else this.#wait(repairRetryMs, () => this.#mendLog(damage, tries - 1, done))
+      else this.#wait(repairRetryMs, () => this.#mendLog(corruption, tries - 1, done))
     })
   }
 
@@ -144,7 +144,7 @@ export class Scrubber {
       if (isDataLoss(error)) {
         this.#parts.warn(error.message)
         // Corruption that remains is counted at each check, so that its alert comes again.
-        if (!node.reportStateDamage(error)) node.counters.damagesFound++
+        if (!node.reportStateCorruption(error)) node.counters.damagesFound++
       }
       if (source !== null) node.counters.scrubbedBytes += source.size
       source?.close()

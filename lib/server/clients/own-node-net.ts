@@ -97,7 +97,7 @@ export function clientPartsOf(
     isLocal,
     dial: (address, handler) => (isLocal(address) ? dialOwn(handler) : others.dial(addressOf(address), handler))
   }
-  return [{ env, net, place: thisProcess(), ownConnection: () => links.ownConnection() }, [`ws://${ownAddress}`]]
+  return [{ env, net, origin: thisProcess(), ownConnection: () => links.ownConnection() }, [`ws://${ownAddress}`]]
 }
 
 /** A link that never opens. */

@@ -32,7 +32,7 @@ export interface NodeUsage {
   readonly watches: number
   /** Milliseconds since 1970; 0 for never. */
   readonly lastBackupAt: number
-  readonly copyLagMs: number
+  readonly backupLagMs: number
 }
 
 /** Dashboards may still ask for them. Before requests were refused on a disk that is nearly full, they were slowed. */
@@ -152,7 +152,7 @@ const usages: readonly GaugeOf<NodeUsage>[] = [
   [
     'copy_lag_seconds',
     'Age of the oldest record that is not in the continuous backup yet; 0 on nodes other than the leader.',
-    ({ copyLagMs }) => copyLagMs / 1_000
+    ({ backupLagMs }) => backupLagMs / 1_000
   ]
 ]
 

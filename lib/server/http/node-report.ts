@@ -2,7 +2,7 @@
 
 import type { LastBackup } from '../../backup/full/last-backup.ts'
 import type { OpenRequests } from '../../backup/stores/open-requests.ts'
-import type { CopyUploader } from '../../backup/upload/uploader.ts'
+import type { BackupUploader } from '../../backup/upload/uploader.ts'
 import type { Env } from '../../base/env.ts'
 import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from '../../cluster/build-status.ts'
 import type { Supervisor } from '../../cluster/life-cycle/supervisor.ts'
@@ -25,7 +25,7 @@ export interface NodeReportParts {
   readonly options: ServerOptions
   readonly supervisor: Pick<
     Supervisor,
-    'id' | 'runtime' | 'phase' | 'reasons' | 'placeReason' | 'servesAsClient' | 'founders' | 'otherClusters'
+    'id' | 'runtime' | 'phase' | 'reasons' | 'placementReason' | 'servesAsClient' | 'founders' | 'otherClusters'
   >
   readonly machine: () => ServerMachine | null
   readonly diskMonitor: Pick<DiskMonitor, 'reason' | 'level' | 'space'>
@@ -35,7 +35,7 @@ export interface NodeReportParts {
   readonly clientService: Pick<ClientService, 'count'>
   readonly lastBackup: Pick<LastBackup, 'at'>
   /** Null without a copy outside the cluster. */
-  readonly copy: Pick<CopyUploader, 'lagMs' | 'status'> | null
+  readonly uploader: Pick<BackupUploader, 'lagMs' | 'status'> | null
   readonly backupRequests: Pick<OpenRequests, 'reason'>
 }
 
@@ -75,7 +75,7 @@ export class NodeReport {
 
   statusParts(): StatusParts {
     const { env, options, supervisor, machine, diskMonitor, stateMaintenance, tls } = this.#parts
-    const { id, runtime, phase, placeReason, founders, otherClusters } = supervisor
+    const { id, runtime, phase, placementReason, founders, otherClusters } = supervisor
     return {
       id,
       options,
@@ -83,7 +83,7 @@ export class NodeReport {
       phase: phase.name,
       founders,
       otherClusters,
-      placeReason,
+      placementReason,
       servesAsClient: supervisor.servesAsClient,
       reasons: this.#reasons(),
       space: diskMonitor,
@@ -92,7 +92,7 @@ export class NodeReport {
       stateBytes: stateMaintenance.stateBytes,
       uptimeMs: Math.round(env.now() - this.#startedAt),
       certificateExpiresAt: tls.expiresAt,
-      backup: this.#parts.copy?.status ?? null,
+      backup: this.#parts.uploader?.status ?? null,
       version: packageVersion
     }
   }
@@ -108,11 +108,11 @@ export class NodeReport {
   }
 
   #usage(): NodeUsage {
-    const { supervisor, machine, clientService, lastBackup, copy } = this.#parts
+    const { supervisor, machine, clientService, lastBackup, uploader } = this.#parts
     const sessions = supervisor.runtime?.replicatedMachine.sessions.count ?? 0
     const { leases = 0, watches = 0 } = machine()?.counts?.() ?? {}
-    const copyLagMs = copy?.lagMs ?? 0
-    return { clients: clientService.count, sessions, leases, watches, lastBackupAt: lastBackup.at ?? 0, copyLagMs }
+    const backupLagMs = uploader?.lagMs ?? 0
+    return { clients: clientService.count, sessions, leases, watches, lastBackupAt: lastBackup.at ?? 0, backupLagMs }
   }
 }
 

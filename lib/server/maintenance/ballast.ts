@@ -29,7 +29,7 @@ export class Ballast {
   /** The target size of the file. */
   readonly bytes: number
   readonly #env: Pick<Env, 'after'>
-  readonly #folder: string
+  readonly #directory: string
   readonly #path: string
   #whole = false
   /** The running `fill`. */
@@ -39,10 +39,10 @@ export class Ballast {
   /** Ends the current pause. */
   #goOn: () => void = () => {}
 
-  constructor(env: Pick<Env, 'after'>, folder: string, bytes: number) {
+  constructor(env: Pick<Env, 'after'>, directory: string, bytes: number) {
     this.#env = env
-    this.#folder = folder
-    this.#path = join(folder, 'ballast')
+    this.#directory = directory
+    this.#path = join(directory, 'ballast')
     this.bytes = bytes
   }
 
@@ -85,7 +85,7 @@ export class Ballast {
       return
     }
     // Fails before the data directory exists, which the ballast must not create.
-    await stat(this.#folder)
+    await stat(this.#directory)
     const file = await open(this.#path, 'a', 0o600)
     try {
       await this.#fillFile(file)

@@ -190,7 +190,7 @@ export class ClusterChecker {
     if (durable.hardState.term !== status.term)
       throw new Violation('IP3', `${id}: starts in term ${status.term}, with ${durable.hardState.term} on disk`)
     if (!status.logIntact) {
-      if (node.damaged) return
+      if (node.corrupt) return
       throw new Violation('ID1', `${id} reports a damaged log, and nothing has damaged its disk`)
     }
     const last = { term: status.last.term, index: status.last.index }
@@ -239,7 +239,7 @@ export class ClusterChecker {
     if (status.role === 'candidate' && status.last.term >= status.term)
       throw new Violation('IS10', `${node.id} campaigns in term ${status.term}, and its log has an entry of it`)
     this.#checkIndexes(record, leaderTerm)
-    if (node.damaged && status.logIntact) node.damaged = false
+    if (node.corrupt && status.logIntact) node.corrupt = false
     checkFailedWrites(record, this.#now())
   }
 
@@ -300,10 +300,10 @@ export class ClusterChecker {
 
   /** Checks that the state on disk contains no entry that is missing from the log on disk. */
   #checkFlush(record: NodeRecord, upTo: LogId): void {
-    const { id, damaged, durable } = record.node
+    const { id, corrupt, durable } = record.node
     const last = durable.last?.index ?? 0
     record.flushed = upTo.index
-    if (!damaged && upTo.index > last)
+    if (!corrupt && upTo.index > last)
       throw new Violation('IA2', `${id} has ${upTo.index} in its state on disk, and a log that ends at ${last}`)
   }
 

@@ -19,16 +19,16 @@ export interface HistoryQuery {
 export class HistoryChecker {
   readonly #oracle: OracleStore
   readonly #compacted: () => number
-  readonly #damaged: () => boolean
+  readonly #corrupt: () => boolean
 
   /**
    * @param compacted - The highest compaction revision of any node.
    * @param corrupt - A disk has changed data.
    */
-  constructor(store: OracleStore, compacted: () => number, damaged: () => boolean) {
+  constructor(store: OracleStore, compacted: () => number, corrupt: () => boolean) {
     this.#oracle = store
     this.#compacted = compacted
-    this.#damaged = damaged
+    this.#corrupt = corrupt
   }
 
   /** Checks that the returned entries existed at that revision. @throws Violation */
@@ -60,7 +60,7 @@ export class HistoryChecker {
     const compacted = this.#compacted()
     if (code === 'FUTURE_REVISION')
       check(revision > known, 'IK1', () => text(query, `fails as a future revision, and ${known} is known`))
-    check(code !== 'CORRUPT' || this.#damaged(), 'IK1', () =>
+    check(code !== 'CORRUPT' || this.#corrupt(), 'IK1', () =>
       text(query, `fails because of damage, and there is none: ${message}`)
     )
     if (code !== 'COMPACTED') return

@@ -89,7 +89,7 @@ export class NodeRecord {
 
   /** Its disk had this entry, and the node had acknowledged it, before the disk was corrupt or lost. */
   hasHeld(id: LogId): boolean {
-    return (this.node.damaged || this.node.diskLost) && compareLogIds(this.lastAcknowledged, id) >= 0
+    return (this.node.corrupt || this.node.diskLost) && compareLogIds(this.lastAcknowledged, id) >= 0
   }
 
   /**

@@ -73,7 +73,7 @@ function readContents(node: SimNode): Promise<Contents | null> {
         source?.page(pageBytes, (error, page) => {
           if (error !== null) {
             // Report the corruption, as a client's read would.
-            if (isDataLoss(error)) node.node?.reportStateDamage(error)
+            if (isDataLoss(error)) node.node?.reportStateCorruption(error)
             return source.close()
           }
           const content = readPageContent(page.bytes)

@@ -4,7 +4,7 @@ import type { Index } from '../../raft/types.ts'
 import { baseKey, readBlockKey } from '../../storage/log/block-index.ts'
 import { readMetadata } from '../../storage/log/metadata/format.ts'
 import { latinTextOf } from '../latin-text.ts'
-import type { FolderImage } from './directory-image.ts'
+import type { DirectoryImage } from './directory-image.ts'
 import type { PowerCutView } from './durable-view.ts'
 import type { SimDatabase, Write } from './sim-database.ts'
 import type { SlotImage } from './sim-slots.ts'
@@ -27,11 +27,11 @@ export interface BitRot {
 
 export interface BitRotParts {
   readonly log: SimDatabase
-  readonly states: ReadonlyMap<string, FolderImage>
+  readonly states: ReadonlyMap<string, DirectoryImage>
   readonly slots: SlotImage
   readonly view: PowerCutView
   /** The log was corrupt since the last run, and only the newest slot reveals it. */
-  readonly logDamaged: boolean
+  readonly logCorrupt: boolean
 }
 
 type Chance = (below: number) => number
@@ -149,7 +149,7 @@ function flipInState({ states }: BitRotParts, random: Chance): BitRot | null {
   return { kind: 'state-bit', from: 0, to: 0 }
 }
 
-function spoilSlot({ slots, logDamaged }: BitRotParts, random: Chance): BitRot | null {
+function spoilSlot({ slots, logCorrupt }: BitRotParts, random: Chance): BitRot | null {
   const [first, second] = slots.durable
   if (first === null || second === null) return null
   const a = readMetadata(first)
@@ -159,7 +159,7 @@ function spoilSlot({ slots, logDamaged }: BitRotParts, random: Chance): BitRot |
     a.metadata.hardState.term === b.metadata.hardState.term && a.metadata.hardState.vote === b.metadata.hardState.vote
   const settled = a.metadata.clusterId === b.metadata.clusterId && a.metadata.bootNumber === b.metadata.bootNumber
   const older = a.sequence < b.sequence ? 0 : 1
-  const slot = same && settled && !logDamaged ? (random(2) as 0 | 1) : older
+  const slot = same && settled && !logCorrupt ? (random(2) as 0 | 1) : older
   // Changes a bit of the CRC, because most bytes of a slot are unused.
   const bytes = new Uint8Array(slots.durable[slot]!)
   bytes[random(4)]! ^= 1 << random(8)

@@ -129,7 +129,7 @@ interface NameChange {
 }
 
 /** One simulated directory: its current files and its durable ones. */
-export class FolderImage {
+export class DirectoryImage {
   /** The files by name, as processes see them. */
   files = new Map<string, FileImage>()
   /** The process that uses the directory. */
@@ -169,8 +169,8 @@ export class FolderImage {
   }
 
   /** The directory with what is durable in it. */
-  copy(): FolderImage {
-    const copy = new FolderImage()
+  copy(): DirectoryImage {
+    const copy = new DirectoryImage()
     for (const [name, file] of this.#durable) copy.files.set(name, file.copy())
     copy.sync()
     return copy

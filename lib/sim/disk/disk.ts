@@ -7,7 +7,7 @@ import type { LogLimits } from '../../storage/log/level-log.ts'
 import { type StateLimits, stateLimits } from '../../storage/rows/limits.ts'
 import type { RowStore } from '../../storage/rows/row-store.ts'
 import { applyBitRot, type BitRot, type BitRotKind } from './bit-rot.ts'
-import { type FileImage, FolderImage } from './directory-image.ts'
+import { DirectoryImage, type FileImage } from './directory-image.ts'
 import { type DiskFaultCounts, type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from './disk-settings.ts'
 import { PowerCutView } from './durable-view.ts'
 import { SimDatabase } from './sim-database.ts'
@@ -66,12 +66,12 @@ export class SimDisk {
   }
   /** The content, which may be corrupt while the node is stopped. */
   log = new SimDatabase()
-  states = new Map<string, FolderImage>()
+  states = new Map<string, DirectoryImage>()
   stateFiles = new Map<string, StateFileImage>()
   slots = new SlotImage()
   /** Names in the data directory. */
   names = new Set<string>()
-  #logDamaged = false
+  #logCorrupt = false
   /** Rejected writes that a node may repeat later. */
   #repeatable = 0
   /** Number of crashes. Everything mounted before the last one is invalid. */
@@ -96,7 +96,7 @@ export class SimDisk {
 
   /** The disk for one process. Its pending operations end with `ofProcess`, or with the next crash. */
   mount(ofProcess: Env): MountedDisk {
-    this.#logDamaged = false
+    this.#logCorrupt = false
     const crashes = this.#crashes
     const alive = (): boolean => this.#crashes === crashes
     const after: Env['after'] = (ms, wake) => ofProcess.after(ms, () => (alive() ? wake() : undefined))
@@ -122,7 +122,7 @@ export class SimDisk {
         removalRejected: () => void this.#repeatable++
       }),
       state: name => {
-        const image = this.#contentOf(this.states, name, () => new FolderImage())
+        const image = this.#contentOf(this.states, name, () => new DirectoryImage())
         return createSimState({ image, drive: states, limits: this.#limits.state, env, alive, issued, mergeRejected })
       },
       stateFile: name => {
@@ -161,11 +161,11 @@ export class SimDisk {
   /** Corrupts the content of a stopped node; null if there is nothing of this kind. */
   injectBitRot(kind: BitRotKind, random: (below: number) => number): BitRot | null {
     const own = { log: this.log, states: this.states, slots: this.slots, view: this.view }
-    const damage = applyBitRot({ ...own, logDamaged: this.#logDamaged }, kind, random)
-    if (damage === null) return null
+    const corruption = applyBitRot({ ...own, logCorrupt: this.#logCorrupt }, kind, random)
+    if (corruption === null) return null
     this.faultCounts['bit-rot']++
-    if (damage.to > 0) this.#logDamaged = true
-    return damage
+    if (corruption.to > 0) this.#logCorrupt = true
+    return corruption
   }
 
   /** An operation has failed, or data have changed. */

@@ -1,13 +1,13 @@
 // The state of a simulated node: the production storage engine on a simulated directory, in virtual time.
 import type { Env } from '../../base/env.ts'
-import type { Folder } from '../../storage/lsm/folder.ts'
 import type { JobRunner } from '../../storage/lsm/jobs.ts'
 import { StepRunner } from '../../storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../storage/lsm/table-directory.ts'
 import type { StateLimits } from '../../storage/rows/limits.ts'
 import { RowStore } from '../../storage/rows/row-store.ts'
-import { SimFolder, type SimFolderParts } from './sim-folder.ts'
+import { SimTableDirectory, type SimTableDirectoryParts } from './sim-table-directory.ts'
 
-interface SimStateParts extends Omit<SimFolderParts, 'took'> {
+interface SimStateParts extends Omit<SimTableDirectoryParts, 'took'> {
   readonly limits: StateLimits
   /** The Env of the process that uses the state. */
   readonly env: Env
@@ -22,7 +22,7 @@ export function createSimState(parts: SimStateParts): RowStore {
   let owedMs = 0
   /** The manifest is saved for a write or for a merge. */
   let savesMerge = false
-  const steps = (folder: Folder): JobRunner => {
+  const steps = (directory: TableDirectory): JobRunner => {
     const pause = (next: () => void): void => {
       const ms = owedMs
       owedMs = 0
@@ -32,7 +32,7 @@ export function createSimState(parts: SimStateParts): RowStore {
         if (isMerge) mergeRejected(drive.rejectedWrites - before)
       })
     }
-    const runner = new StepRunner(folder, pause, limits)
+    const runner = new StepRunner(directory, pause, limits)
     return {
       run: (job, done) => {
         if (job.kind !== 'save') savesMerge = job.kind !== 'write'
@@ -46,8 +46,8 @@ export function createSimState(parts: SimStateParts): RowStore {
       after: (ms, wake) => env.after(ms, wake),
       defer: turn => drive.later(env, drive.readMs, turn)
     },
-    folder: () =>
-      new SimFolder({
+    directory: () =>
+      new SimTableDirectory({
         ...parts,
         took: ms => {
           owedMs += ms

@@ -23,7 +23,7 @@ export class Nemesis {
   readonly #clients: readonly string[]
   readonly #listener: FaultListener | null
   readonly #activeFaults = new Set<() => void>()
-  #damagedAt = Number.NEGATIVE_INFINITY
+  #corruptAt = Number.NEGATIVE_INFINITY
   #over = false
 
   constructor(cluster: SimCluster, clients: readonly string[], listener: FaultListener | null) {
@@ -138,11 +138,11 @@ export class Nemesis {
     if (kind === 'partition') {
       // A digit of the amount decides the side of each node and client.
       const digits = Math.floor(amount * 1_000) + at
-      const sideOf = (place: number): boolean => ((digits >> (place % 10)) & 1) === 1
+      const sideOf = (position: number): boolean => ((digits >> (position % 10)) & 1) === 1
       const hosts = [...ids, ...this.#clients]
       apart(
-        hosts.filter((_, place) => sideOf(place)),
-        hosts.filter((_, place) => !sideOf(place))
+        hosts.filter((_, position) => sideOf(position)),
+        hosts.filter((_, position) => !sideOf(position))
       )
     } else if (kind === 'one-way') {
       if (amount < 0.5) cut(others, [node.id])
@@ -293,12 +293,12 @@ export class Nemesis {
    */
   #injectBitRot(node: SimNode, ms: number, amount: number): readonly SimNode[] | null {
     const { world } = this.#cluster
-    const mended = this.#cluster.nodes.every(each => !each.damaged) || world.now - this.#damagedAt > mendMsMax
+    const mended = this.#cluster.nodes.every(each => !each.corrupt) || world.now - this.#corruptAt > mendMsMax
     if (!mended || node.diskLost || !this.#cluster.canSpare([node]) || node.node?.raft.status.logIntact !== true)
       return null
     node.crash('killed')
-    node.damaged = node.injectBitRot(amount)
-    if (node.damaged) this.#damagedAt = world.now
+    node.corrupt = node.injectBitRot(amount)
+    if (node.corrupt) this.#corruptAt = world.now
     this.#startLater(node, ms)
     return [node]
   }

@@ -28,7 +28,7 @@ export function openClientEndpoint(
   env: Env,
   network: MemoryNetwork,
   address: string,
-  reportDamage: (line: string) => void,
+  reportCorruption: (line: string) => void,
   admission: Pick<ClientServiceParts, 'isProvenJoin' | 'needsProofOfMoves'> = {}
 ): ClientService {
   const service = new ClientService({
@@ -41,8 +41,8 @@ export function openClientEndpoint(
     isStandingBy: () => owner.supervisor?.phase.name === 'standby',
     welcome: () => welcomeOf(owner.id, owner.runtime),
     reportCorruption: fault => {
-      reportDamage(fault.message)
-      owner.node?.reportStateDamage(fault)
+      reportCorruption(fault.message)
+      owner.node?.reportStateCorruption(fault)
     },
     revision: () => owner.machine?.revision() ?? 0,
     users: () => owner.machine?.users() ?? null

@@ -56,23 +56,24 @@ export function* targetsOf(found: Case, at: number): Iterable<Case> {
   for (let node = 0; node < nodes; node++) yield withEvent(found, at, { ...event, node })
 }
 
-/** The fault `place` with a shorter duration, earlier together with all later faults, and at a round time. */
-export function* plainerTimes(found: Case, place: number): Iterable<Case> {
-  const event = found.schedule[place]!
-  const gap = event.at - (found.schedule[place - 1]?.at ?? 0)
+/** The fault `position` with a shorter duration, earlier together with all later faults, and at a round time. */
+export function* plainerTimes(found: Case, position: number): Iterable<Case> {
+  const event = found.schedule[position]!
+  const gap = event.at - (found.schedule[position - 1]?.at ?? 0)
   for (const ms of unique([0, roundDown(event.ms / 2), roundDown(event.ms)])) {
-    if (ms < event.ms) yield withEvent(found, place, { ...event, ms })
+    if (ms < event.ms) yield withEvent(found, position, { ...event, ms })
   }
-  for (const shorter of unique([0, roundDown(gap / 2)])) if (shorter < gap) yield earlier(found, place, gap - shorter)
+  for (const shorter of unique([0, roundDown(gap / 2)]))
+    if (shorter < gap) yield earlier(found, position, gap - shorter)
   for (const step of [100, 10]) {
     const at = Math.floor(event.at / step) * step
-    if (at < event.at) yield withEvent(found, place, { ...event, at })
+    if (at < event.at) yield withEvent(found, position, { ...event, at })
   }
 }
 
-/** Moves all faults from `place` on, and the end of the fault phase, forward by `byMs`. */
-function earlier(found: Case, place: number, byMs: number): Case {
-  const schedule = found.schedule.map((event, at) => (at < place ? event : { ...event, at: event.at - byMs }))
+/** Moves all faults from `position` on, and the end of the fault phase, forward by `byMs`. */
+function earlier(found: Case, position: number, byMs: number): Case {
+  const schedule = found.schedule.map((event, at) => (at < position ? event : { ...event, at: event.at - byMs }))
   return { ...found, durationMs: Math.max(100, found.durationMs - byMs), schedule }
 }
 
@@ -96,9 +97,9 @@ export function* plainerAmounts(found: Case, at: number): Iterable<Case> {
   }
 }
 
-/** The case with the fault at `place` replaced. Faults stay sorted by time. */
-function withEvent(found: Case, place: number, event: FaultEvent): Case {
-  return { ...found, schedule: found.schedule.with(place, event).toSorted((a, b) => a.at - b.at) }
+/** The case with the fault at `position` replaced. Faults stay sorted by time. */
+function withEvent(found: Case, position: number, event: FaultEvent): Case {
+  return { ...found, schedule: found.schedule.with(position, event).toSorted((a, b) => a.at - b.at) }
 }
 
 function roundDown(value: number): number {

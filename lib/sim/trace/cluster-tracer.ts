@@ -1,10 +1,10 @@
 // Reports the events of a run to a trace: messages, state changes, faults and client calls.
 import type { Envelope } from '../../raft/message.ts'
+import type { ClusterObserver } from '../checks/observer.ts'
 import type { SimCluster } from '../cluster.ts'
 import type { FaultListener } from '../faults/nemesis.ts'
 import type { FaultEvent } from '../faults/schedule.ts'
 import type { SimNode } from '../node/sim-node.ts'
-import type { ClusterObserver } from '../oracle/observer.ts'
 import type { CallListener } from '../workload/workload.ts'
 import type { TracedFault, TracedMessage } from './events.ts'
 import type { Trace } from './trace.ts'

@@ -44,8 +44,8 @@ export class HistoryReaders {
     this.#calls = calls
     this.#observations = observations
     this.#oracle = store
-    const damaged = (): boolean => cluster.nodes.some(({ disk }) => disk.faultCounts['bit-rot'] > 0)
-    this.#checker = new HistoryChecker(store, () => cluster.checks.compactedRevision, damaged)
+    const corrupt = (): boolean => cluster.nodes.some(({ disk }) => disk.faultCounts['bit-rot'] > 0)
+    this.#checker = new HistoryChecker(store, () => cluster.checks.compactedRevision, corrupt)
   }
 
   /** A read with session consistency: never older than what this process has seen, its own writes included. */

@@ -26,7 +26,7 @@ export class MachineTable {
   /** The read-only view that `query` receives. */
   readonly view: TableView
   /** Why a read has failed, if data may be lost. */
-  damage: StrettoError | null = null
+  corruption: StrettoError | null = null
   readonly #store: RowStore
   readonly #emptyRanges: EmptyRanges
   #active: ChangedRows
@@ -202,7 +202,7 @@ export class MachineTable {
   }
 
   #failed(error: unknown): StateFault {
-    if (isDataLoss(error)) this.damage ??= error
+    if (isDataLoss(error)) this.corruption ??= error
     this.#fault ??= error instanceof StateFault ? error : new StateFault(asStrettoError(error))
     return this.#fault
   }

@@ -87,16 +87,16 @@ class TableMachineAdapter implements TableStateMachine {
 
   /** Corruption that merges or reads have met. */
   get damage(): StrettoError | null {
-    return this.#store.damage ?? this.#rows.damage
+    return this.#store.corruption ?? this.#rows.corruption
   }
 
   repair(done: Done): void {
-    const { damage } = this.#rows
-    this.#rows.damage = null
+    const { corruption } = this.#rows
+    this.#rows.corruption = null
     repairRows(this.#store, this.#env, error => {
       // If a read found corruption but the check finds none, only replacing the state can help.
-      const isInVain = error === null && damage?.code === 'CORRUPT'
-      done(isInVain ? damage : error)
+      const isInVain = error === null && corruption?.code === 'CORRUPT'
+      done(isInVain ? corruption : error)
     })
   }
 
@@ -190,9 +190,9 @@ function* addRows(changed: ChangedRows, batch: RowBatch): Generator<undefined, v
 function repairRows(store: RowStore, env: Pick<Env, 'after'>, done: Done): void {
   const repairFrom = (row: Buffer | null): void => {
     if (row === null) return done(null)
-    checkTwice(store, env, row, (error, { ranges: [damaged], copied, next }) => {
+    checkTwice(store, env, row, (error, { ranges: [corrupt], copied, next }) => {
       if (error !== null) done(error)
-      else if (damaged !== undefined) done(new StrettoError('CORRUPT', damaged.message, { fate: 'unknown' }))
+      else if (corrupt !== undefined) done(new StrettoError('CORRUPT', corrupt.message, { fate: 'unknown' }))
       else if (copied) store.repair(row, [], error => (error === null ? repairFrom(next) : done(error)))
       else repairFrom(next)
     })

@@ -265,11 +265,11 @@ export class KvMachine implements StateMachine {
   }
 
   get damage(): StrettoError | null {
-    return this.#parts.store.damage ?? this.#repair.damage
+    return this.#parts.store.corruption ?? this.#repair.corruption
   }
 
   get isBlocked(): boolean {
-    return this.#repair.damage !== null
+    return this.#repair.corruption !== null
   }
 
   get failure(): Error | null {

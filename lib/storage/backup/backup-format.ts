@@ -107,18 +107,18 @@ export function backupHeaderLength(bytes: Uint8Array): number {
     throw new StrettoError('BAD_REQUEST', 'the backup was written by a newer version of stretto: use that version')
   }
   const length = readU32(bytes, headerOffset.length)
-  if (length <= headerOffset.membership || length > headerBytesMax) throw damaged()
+  if (length <= headerOffset.membership || length > headerBytesMax) throw corrupt()
   return length
 }
 
 /** @throws StrettoError CORRUPT */
 export function readBackupHeader(bytes: Uint8Array): BackupHeader {
-  if (crc32(bytes.subarray(headerOffset.made)) !== readU32(bytes, headerOffset.crc)) throw damaged()
+  if (crc32(bytes.subarray(headerOffset.made)) !== readU32(bytes, headerOffset.crc)) throw corrupt()
   let membership: Membership
   try {
     membership = readMembership(bytes.subarray(headerOffset.membership))
   } catch {
-    throw damaged()
+    throw corrupt()
   }
   return {
     clusterId: toHex(bytes.subarray(headerOffset.cluster, headerOffset.membership)),
@@ -131,6 +131,6 @@ export function readBackupHeader(bytes: Uint8Array): BackupHeader {
   }
 }
 
-function damaged(): StrettoError {
+function corrupt(): StrettoError {
   return new StrettoError('CORRUPT', 'the header of the backup is corrupt')
 }

@@ -5,7 +5,7 @@ import { crc32 } from 'node:zlib'
 import { readU32, writeU32 } from '../../base/bytes.ts'
 import type { Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
-import { syncFolder } from '../log/directory.ts'
+import { syncDirectory } from '../log/directory.ts'
 
 /** CRC-32 of the rest, before the value. */
 const headBytes = 4
@@ -50,7 +50,7 @@ export class AtomicStateFile {
         if (bytes.length < headBytes || crc !== readU32(bytes, 0))
           return done(new StrettoError('CORRUPT', 'the saved machine is corrupt', { fate: 'unknown' }), null)
         // A killed process may leave a file whose name is not durable. The log may be compacted up to it from now on.
-        syncFolder(dirname(this.#path), error => done(error, bytes.subarray(headBytes)))
+        syncDirectory(dirname(this.#path), error => done(error, bytes.subarray(headBytes)))
       })
     })
   }
@@ -64,7 +64,7 @@ export class AtomicStateFile {
       }
       writeSynced(next, pieces, error => {
         if (error !== null) return ended(error)
-        rename(next, this.#path, error => (error === null ? syncFolder(dirname(this.#path), ended) : ended(error)))
+        rename(next, this.#path, error => (error === null ? syncDirectory(dirname(this.#path), ended) : ended(error)))
       })
     })
   }

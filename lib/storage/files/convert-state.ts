@@ -11,14 +11,14 @@ import { readFileSystemSpace } from '../../base/process/file-system-space.ts'
 import { createStateDatabase } from '../leveldb/create-database.ts'
 import { toStateError } from '../leveldb/state-error.ts'
 import { BulkLoad } from '../lsm/bulk-load.ts'
-import type { Folder } from '../lsm/folder.ts'
 import { runToEnd } from '../lsm/jobs.ts'
 import { isTreeFile, manifestName, type TreeManifest, writeManifest } from '../lsm/manifest.ts'
 import { RangeCursor } from '../lsm/range-cursor.ts'
 import { u32At } from '../lsm/row.ts'
+import type { TableDirectory } from '../lsm/table-directory.ts'
 import { versionOf } from '../lsm/version.ts'
 import {
-  damagedRow,
+  corruptionMarker,
   headKey,
   isFlushRow,
   isSoundRow,
@@ -28,7 +28,7 @@ import {
   writeFlushRow
 } from '../rows/row-format.ts'
 import { storedOnce } from '../rows/row-store.ts'
-import { FileFolder } from './file-folder.ts'
+import { FileTableDirectory } from './file-table-directory.ts'
 import { FlushChain } from './flush-chain.ts'
 
 export interface ConversionParts {
@@ -73,28 +73,28 @@ export async function canConvert(path: string, freeBytes = freeBytesAt): Promise
  */
 export async function convertState(path: string, { report, freeBytes = freeBytesAt }: ConversionParts): Promise<void> {
   if (!(await isConversionDue(path))) return
-  const folder = new FileFolder(path)
-  const names = folder.names()
+  const directory = new FileTableDirectory(path)
+  const names = directory.names()
   if (!names.includes(currentName)) throw new StrettoError('CORRUPT', `a file of the state is missing: ${currentName}`)
   // What is left of an earlier conversion: the manifest goes first, since it names the others.
-  if (names.includes(manifestName)) folder.remove(manifestName)
-  folder.sync()
-  for (const name of names) if (isTreeFile(name)) folder.remove(name)
+  if (names.includes(manifestName)) directory.remove(manifestName)
+  directory.sync()
+  for (const name of names) if (isTreeFile(name)) directory.remove(name)
   const neededBytes = await conversionBytes(path, names)
   const free = await freeBytes(path)
   if (free < neededBytes) throw notEnoughSpace(neededBytes, free)
   try {
-    const { manifest, content } = await copyRows(path, folder, report)
-    if ((await contentOf(folder, manifest)) !== content) {
+    const { manifest, content } = await copyRows(path, directory, report)
+    if ((await contentOf(directory, manifest)) !== content) {
       throw new StrettoError('CORRUPT', 'the converted state differs from the state of the older version')
     }
-    const converted = folder.create(convertedName)
+    const converted = directory.create(convertedName)
     converted.append(await readFile(join(path, currentName)))
     converted.sync()
     converted.close()
-    runToEnd(folder, { kind: 'save', manifest: writeManifest(manifest) })
+    runToEnd(directory, { kind: 'save', manifest: writeManifest(manifest) })
   } catch (error) {
-    for (const name of folder.names()) if (isTreeFile(name)) folder.remove(name)
+    for (const name of directory.names()) if (isTreeFile(name)) directory.remove(name)
     throw isDiskFull(error) ? notEnoughSpace(neededBytes, await freeBytes(path)) : toStateError(error as Error)
   }
 }
@@ -117,7 +117,7 @@ export async function removeOldState(path: string): Promise<void> {
   if (!names.includes(manifestName)) return
   // Without it, the others do not count.
   await rm(join(path, currentName), { force: true })
-  new FileFolder(path).sync()
+  new FileTableDirectory(path).sync()
   for (const name of names)
     if (oldFile.test(name) || name === convertedName) await rm(join(path, name), { force: true })
 }
@@ -156,9 +156,9 @@ interface CopiedRows {
   readonly content: string
 }
 
-async function copyRows(path: string, folder: Folder, report: (line: string) => void): Promise<CopiedRows> {
+async function copyRows(path: string, directory: TableDirectory, report: (line: string) => void): Promise<CopiedRows> {
   const level = createStateDatabase(path)
-  const load = new BulkLoad(folder, storedOnce)
+  const load = new BulkLoad(directory, storedOnce)
   const content = new ContentSum()
   const rows = new OldRows()
   let reportAt = performance.now() + reportMs
@@ -183,8 +183,8 @@ async function copyRows(path: string, folder: Folder, report: (line: string) => 
   }
 }
 
-async function contentOf(folder: Folder, manifest: TreeManifest): Promise<string> {
-  const version = versionOf(folder, manifest)
+async function contentOf(directory: TableDirectory, manifest: TreeManifest): Promise<string> {
+  const version = versionOf(directory, manifest)
   try {
     const cursor = new RangeCursor(version, { from: null, to: null }, false)
     const content = new ContentSum()
@@ -210,7 +210,7 @@ class OldRows {
       return writeFlushRow(key, readFlushRow(key, row).last)
     }
     if (this.#head === null && Buffer.compare(key, headKey) === 0) this.#head = readHead(row)
-    return isSoundRow(key, row) ? row : damagedRow
+    return isSoundRow(key, row) ? row : corruptionMarker
   }
 
   /** @throws StrettoError CORRUPT if a flush is missing */

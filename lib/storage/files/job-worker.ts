@@ -2,7 +2,7 @@
 import { workerData } from 'node:worker_threads'
 import type { OwnThreadData } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, runJob } from '../lsm/jobs.ts'
-import { FileFolder } from './file-folder.ts'
+import { FileTableDirectory } from './file-table-directory.ts'
 
 /** The answer to a job. An error loses its class and its code between threads, so both are named. */
 export interface JobAnswer {
@@ -12,13 +12,13 @@ export interface JobAnswer {
 }
 
 const { port, data: path } = workerData as OwnThreadData<string>
-const folder = new FileFolder(path)
+const directory = new FileTableDirectory(path)
 port.on('message', (job: Job) => port.postMessage(answer(job), []))
 port.postMessage('loaded', [])
 
 function answer(job: Job): JobAnswer {
   try {
-    const steps = runJob(folder, job)
+    const steps = runJob(directory, job)
     for (;;) {
       const step = steps.next()
       if (step.done === true) return { result: step.value }

@@ -2,12 +2,12 @@
 import type { Done } from '../../base/env.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { errorText } from '../../base/usage-error.ts'
-import type { Folder } from '../lsm/folder.ts'
 import type { JobRunner } from '../lsm/jobs.ts'
 import { StepRunner } from '../lsm/step-runner.ts'
+import type { TableDirectory } from '../lsm/table-directory.ts'
 import { RowStore } from '../rows/row-store.ts'
 import { convertState } from './convert-state.ts'
-import { FileFolder } from './file-folder.ts'
+import { FileTableDirectory } from './file-table-directory.ts'
 import { JobThread } from './job-thread.ts'
 import { jobWorkerCode } from './job-worker-code.ts'
 
@@ -27,8 +27,8 @@ interface StateFilesOptions {
 export function createStateFiles(path: string, options: StateFilesOptions = {}): RowStore {
   const { report = () => {}, warn, cacheBytesMax } = options
   const env = realEnv()
-  const runner = (folder: Folder): JobRunner => {
-    const inThisThread = new StepRunner(folder, next => env.defer(next))
+  const runner = (directory: TableDirectory): JobRunner => {
+    const inThisThread = new StepRunner(directory, next => env.defer(next))
     const fallback = (reason: Error): JobRunner => {
       warn?.(`the state is written without a thread of its own, which delays requests: ${errorText(reason)}`)
       return inThisThread
@@ -39,7 +39,7 @@ export function createStateFiles(path: string, options: StateFilesOptions = {}):
     env,
     cacheBytesMax,
     prepare: done => settle(convertState(path, { report }), done),
-    folder: () => new FileFolder(path),
+    directory: () => new FileTableDirectory(path),
     runner
   })
 }

@@ -10,15 +10,15 @@ const retryMs = 1_000
 const attemptsMax = 10
 
 /** @param read - Reads a file to its end. */
-export async function awaitReadableLog(folder: string, read = readToEnd, pauseMs = retryMs): Promise<void> {
-  for (let attempt = 1; !(await isReadable(folder, read)) && attempt < attemptsMax; attempt++) await pass(pauseMs)
+export async function awaitReadableLog(directory: string, read = readToEnd, pauseMs = retryMs): Promise<void> {
+  for (let attempt = 1; !(await isReadable(directory, read)) && attempt < attemptsMax; attempt++) await pass(pauseMs)
 }
 
-async function isReadable(folder: string, read: typeof readToEnd): Promise<boolean> {
+async function isReadable(directory: string, read: typeof readToEnd): Promise<boolean> {
   // Opening the database reports every other error.
-  const names = await readdir(folder).catch(() => [])
+  const names = await readdir(directory).catch(() => [])
   try {
-    for (const name of names) if (name.endsWith('.log')) await read(join(folder, name))
+    for (const name of names) if (name.endsWith('.log')) await read(join(directory, name))
     return true
   } catch (error) {
     return (error as NodeJS.ErrnoException).code !== 'EIO'

@@ -4,7 +4,7 @@
 // index or key of a table can crash the process. This check covers every byte that has a checksum.
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
-import { readDamagedFile } from './read-corrupt-file.ts'
+import { readCorruptFile } from './read-corrupt-file.ts'
 
 /**
  * A corrupt file. `structure` means its index or manifest, so LevelDB must not open it; `content` means data blocks.
@@ -49,11 +49,11 @@ export function isLevelTableName(name: string): boolean {
 export const noLevelFiles: LevelFiles = { faults: [], unused: [], unreadable: [], bytes: 0, isLevel: false }
 
 /** Reads each file in use once; changes nothing. */
-export async function checkLevelFiles(folder: string): Promise<LevelFiles> {
-  const names = (await readdir(folder)).filter(name => levelFileName.test(name)).toSorted()
+export async function checkLevelFiles(directory: string): Promise<LevelFiles> {
+  const names = (await readdir(directory)).filter(name => levelFileName.test(name)).toSorted()
   if (names.length === 0) return noLevelFiles
   const faults: FileError[] = []
-  const manifest = await currentManifest(folder, names, faults)
+  const manifest = await currentManifest(directory, names, faults)
   const unused = manifest === null ? [] : names.filter(name => !isUsed(name, manifest))
   const missing = manifest === null ? [] : [...manifest.tables.keys()].filter(number => !holdsTable(names, number))
   for (const number of missing) faults.push({ file: '', kind: 'structure', text: `the table ${number} is missing` })
@@ -62,7 +62,7 @@ export async function checkLevelFiles(folder: string): Promise<LevelFiles> {
   for (const name of names) {
     const isLog = name.endsWith('.log')
     if (unused.includes(name) || (!isLog && !isLevelTableName(name))) continue
-    const { bytes: content, hasLostSectors } = await readDamagedFile(join(folder, name))
+    const { bytes: content, hasLostSectors } = await readCorruptFile(join(directory, name))
     if (hasLostSectors) unreadable.push(name)
     bytes += content.length
     const length = manifest?.tables.get(numberOf(name)) ?? content.length
@@ -87,7 +87,7 @@ function holdsTable(names: readonly string[], number: number): boolean {
 
 /** The manifest that CURRENT names; null, after adding a fault, if it is missing or corrupt. */
 async function currentManifest(
-  folder: string,
+  directory: string,
   names: readonly string[],
   faults: FileError[]
 ): Promise<LevelManifest | null> {
@@ -96,10 +96,10 @@ async function currentManifest(
     return null
   }
   if (!names.includes('CURRENT')) return fault('CURRENT', 'CURRENT is missing')
-  const current = await readDamagedFile(join(folder, 'CURRENT'))
+  const current = await readCorruptFile(join(directory, 'CURRENT'))
   const name = /^(MANIFEST-\d+)\n$/.exec(current.bytes.toString('latin1'))?.[1]
   if (name === undefined || !names.includes(name)) return fault('CURRENT', 'CURRENT names a file that does not exist')
-  const manifest = readManifest((await readDamagedFile(join(folder, name))).bytes)
+  const manifest = readManifest((await readCorruptFile(join(directory, name))).bytes)
   if (manifest === null) return fault(name, `${name} contains an unknown record`)
   // A truncated manifest may omit tables and their data.
   if (manifest.end !== null) return fault(name, textOf(name, manifest.end))
@@ -256,7 +256,7 @@ const type = { full: 1, first: 2, last: 4 } as const
 
 /** Where and why reading stopped before the end of the file. `torn`: in an unfinished record, as a crash leaves it. */
 interface LogFileEnd {
-  readonly kind: 'torn' | 'damaged' | 'hole'
+  readonly kind: 'torn' | 'corrupt' | 'hole'
   readonly at: number
 }
 
@@ -277,7 +277,7 @@ function walkLogFile(bytes: Buffer, take: (kind: number, part: Buffer) => void):
     }
     const isInBlock = end - at <= left
     if (!isInBlock || maskedCrc32c(bytes.subarray(at + typeAt, end)) !== bytes.readUInt32LE(at)) {
-      return { kind: 'damaged', at }
+      return { kind: 'corrupt', at }
     }
     take(bytes[at + typeAt]!, bytes.subarray(at + headerBytes, end))
     at = end

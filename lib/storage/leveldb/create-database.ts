@@ -2,16 +2,16 @@
 import { LevelDatabase } from './level-database.ts'
 
 /** The write buffer is large because a block of the log is large. */
-export function createLogDatabase(folder: string): LevelDatabase<Uint8Array, Uint8Array> {
-  return createDatabase(folder, 8_388_608)
+export function createLogDatabase(directory: string): LevelDatabase<Uint8Array, Uint8Array> {
+  return createDatabase(directory, 8_388_608)
 }
 
 /** Opens the database of a log that no node uses while `use` runs. */
 export async function withLogDatabase<T>(
-  folder: string,
+  directory: string,
   use: (level: LevelDatabase<Uint8Array, Uint8Array>) => Promise<T>
 ): Promise<T> {
-  const level = createLogDatabase(folder)
+  const level = createLogDatabase(directory)
   await level.open()
   try {
     return await use(level)
@@ -21,13 +21,13 @@ export async function withLogDatabase<T>(
 }
 
 /** The key-value state of an older release, which is only read. */
-export function createStateDatabase(folder: string): LevelDatabase<Uint8Array, Uint8Array> {
-  return createDatabase(folder)
+export function createStateDatabase(directory: string): LevelDatabase<Uint8Array, Uint8Array> {
+  return createDatabase(directory)
 }
 
 /** Uncompressed, so that a corrupt value is still returned and its own CRC detects the corruption. */
-function createDatabase(folder: string, writeBufferSize?: number): LevelDatabase<Uint8Array, Uint8Array> {
-  return new LevelDatabase<Uint8Array, Uint8Array>(folder, {
+function createDatabase(directory: string, writeBufferSize?: number): LevelDatabase<Uint8Array, Uint8Array> {
+  return new LevelDatabase<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     compression: false,

@@ -7,12 +7,12 @@ const sectorBytes = 4_096
 /** Stands for lost bytes: no checksum, length or type accepts it. */
 export const lostByte = 0xff
 
-export interface DamagedFile {
+export interface CorruptFile {
   readonly bytes: Buffer
   readonly hasLostSectors: boolean
 }
 
-export async function readDamagedFile(path: string): Promise<DamagedFile> {
+export async function readCorruptFile(path: string): Promise<CorruptFile> {
   const file = await open(path, 'r')
   try {
     const { size } = await file.stat()

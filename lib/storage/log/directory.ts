@@ -18,7 +18,7 @@ export interface Directory {
 export class FileDirectory implements Directory {
   readonly #path: string
 
-  /** The directory must exist: see `makeFolder`. */
+  /** The directory must exist: see `makeDirectory`. */
   constructor(path: string) {
     this.#path = path
   }
@@ -30,48 +30,48 @@ export class FileDirectory implements Directory {
   create(name: string, done: Done): void {
     mkdir(join(this.#path, name), { mode: ownerOnly }, error => {
       if (error !== null && error.code !== 'EEXIST') return done(error)
-      syncFolder(this.#path, done)
+      syncDirectory(this.#path, done)
     })
   }
 
   remove(name: string, done: Done): void {
     rm(join(this.#path, name), { recursive: true, force: true }, error => {
       if (error) return done(error)
-      syncFolder(this.#path, done)
+      syncDirectory(this.#path, done)
     })
   }
 }
 
 /** Creates the directory `path` and its missing parents, durably; no error when it exists. */
-export function makeFolder(path: string, done: Done): void {
+export function makeDirectory(path: string, done: Done): void {
   mkdir(path, { recursive: true, mode: ownerOnly }, (error, first) => {
     if (error) return done(error)
-    if (first === undefined || !canSyncFolders()) return done(null)
+    if (first === undefined || !canSyncDirectories()) return done(null)
     syncUpwards(path, join(first, '..'), done)
   })
 }
 
 function syncUpwards(path: string, last: string, done: Done): void {
-  syncFolder(path, error => {
+  syncDirectory(path, error => {
     if (error || path === last) return done(error)
     syncUpwards(join(path, '..'), last, done)
   })
 }
 
 /** Windows refuses to sync a directory. */
-export function canSyncFolders(): boolean {
+export function canSyncDirectories(): boolean {
   return process.platform !== 'win32'
 }
 
 /** Returns a warning on a system that cannot sync directories; otherwise null. */
 export function platformFinding(): string | null {
-  if (canSyncFolders()) return null
+  if (canSyncDirectories()) return null
   return 'on Windows, use this node for development only: a power failure can lose its data'
 }
 
 /** Makes the names in a directory durable, where the system can do that. */
-export function syncFolder(path: string, done: Done): void {
-  if (!canSyncFolders()) return stat(path, error => done(error))
+export function syncDirectory(path: string, done: Done): void {
+  if (!canSyncDirectories()) return stat(path, error => done(error))
   open(path, 'r', (error, fd) => {
     if (error) return done(error)
     fsync(fd, error => close(fd, closed => done(error ?? closed ?? null)))

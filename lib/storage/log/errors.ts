@@ -56,7 +56,7 @@ export function toOpenError(what: string, error: Error): OpenError {
     return new OpenError('locked', `${what} is in use by another ${holder}`, error)
   }
   if (code === 'LEVEL_CORRUPTION') {
-    return damagedFilesError(what, reasonOf(error), error)
+    return corruptFilesError(what, reasonOf(error), error)
   }
   // LevelDB's message for a CURRENT file that is corrupt or names a missing file.
   if (code === 'LEVEL_IO_ERROR' && /no such file or directory/i.test(reasonOf(error))) {
@@ -66,7 +66,7 @@ export function toOpenError(what: string, error: Error): OpenError {
 }
 
 /** A node cannot use these files before they are repaired. */
-export function damagedFilesError(what: string, reason: string, cause?: unknown): OpenError {
+export function corruptFilesError(what: string, reason: string, cause?: unknown): OpenError {
   return new OpenError('corrupt', `${what} is corrupt: ${reason}: ${advice}`, cause)
 }
 

@@ -16,7 +16,7 @@ export class RecentBlocks {
 
   /** The blocks from the one with `index` on, up to `bytesMax` but at least one; null when that one is not here. */
   from(index: Index, bytesMax: number): readonly Block[] | null {
-    let at = this.#placeOf(index)
+    let at = this.#positionOf(index)
     let block = this.#blocks[at]
     if (block === undefined || index < block.first || index > lastIndexOf(block)) return null
     const blocks: Block[] = []
@@ -50,7 +50,7 @@ export class RecentBlocks {
   }
 
   /** The place of the last block that begins at or before `index`, or of the first block. */
-  #placeOf(index: Index): number {
+  #positionOf(index: Index): number {
     let low = this.#head
     let high = this.#blocks.length - 1
     // Most reads begin at the newest block.

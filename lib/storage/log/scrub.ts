@@ -19,7 +19,7 @@ export interface LogRange {
 }
 
 /** A block that is unreadable or does not match its key. */
-export interface DamagedBlock {
+export interface CorruptBlock {
   readonly error: Error
   /** The log must be compacted up to here to be rid of it. */
   readonly last: Index
@@ -38,7 +38,7 @@ export function scrub(
   log: ScrubbedLog,
   range: LogRange,
   env: Env,
-  report: (damage: DamagedBlock | null) => void,
+  report: (corruption: CorruptBlock | null) => void,
   read: (bytes: number) => void = () => {},
   pace: ScrubPace = paceDefault
 ): Cancel {

@@ -55,9 +55,9 @@ export class BlockCache {
    */
   keepsLookup(table: number, block: number): boolean {
     const hash = (Math.imul(table, 0x9e3779b1) + block) >>> 0
-    const place = ((hash ^ (hash >>> 12)) >>> 0) % lookupsKnown
-    const isKnown = this.#lookups[place] === hash
-    this.#lookups[place] = hash
+    const position = ((hash ^ (hash >>> 12)) >>> 0) % lookupsKnown
+    const isKnown = this.#lookups[position] === hash
+    this.#lookups[position] = hash
     return isKnown
   }
 

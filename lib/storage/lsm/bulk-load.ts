@@ -1,17 +1,17 @@
 // Writes the tables of a new tree from rows that arrive in order: each row is written once, and
 // nothing has to be merged.
 import { StrettoError } from '../../base/errors.ts'
-import type { Folder } from './folder.ts'
 import { treeLimits } from './limits.ts'
 import { emptyManifest, type PartitionRecord, type TreeManifest } from './manifest.ts'
 import { compareToKey, rowHeaderBytes, toBuffer, writeRow } from './row.ts'
+import type { TableDirectory } from './table-directory.ts'
 import { type KeySpan, TableWriter, type WrittenTable } from './table-writer.ts'
 
 const rowBytesMin = 65_536
 
 /** The directory must hold no tables. They belong to a tree once the manifest that `end` returns is saved. */
 export class BulkLoad {
-  readonly #folder: Folder
+  readonly #directory: TableDirectory
   readonly #storedOnce: KeySpan | null
   readonly #tables: WrittenTable[] = []
   #writer: TableWriter | null = null
@@ -19,8 +19,8 @@ export class BulkLoad {
   #row = Buffer.allocUnsafeSlow(rowBytesMin)
   #rows = 0
 
-  constructor(folder: Folder, storedOnce: KeySpan | null) {
-    this.#folder = folder
+  constructor(directory: TableDirectory, storedOnce: KeySpan | null) {
+    this.#directory = directory
     this.#storedOnce = storedOnce
   }
 
@@ -33,7 +33,7 @@ export class BulkLoad {
     if (length > this.#row.length) this.#row = Buffer.allocUnsafeSlow(2 * length)
     writeRow(this.#row, 0, key, value)
     if (this.#writer !== null && this.#writer.bytes >= treeLimits.baseTableBytes) this.#endTable()
-    this.#writer ??= new TableWriter(this.#folder, this.#tables.length + 1, this.#storedOnce)
+    this.#writer ??= new TableWriter(this.#directory, this.#tables.length + 1, this.#storedOnce)
     this.#writer.add(this.#row, 0, length)
   }
 

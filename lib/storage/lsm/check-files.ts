@@ -1,8 +1,8 @@
 // Verifies every byte of the files of a tree, and names those that are corrupt. Changes nothing.
 import { StrettoError } from '../../base/errors.ts'
-import type { Folder } from './folder.ts'
 import { checkManifestCopies, loadManifest, type TreeManifest } from './manifest.ts'
 import { SortedTable } from './table.ts'
+import type { TableDirectory } from './table-directory.ts'
 
 export interface TreeFiles {
   /** Null if it cannot be read. */
@@ -17,18 +17,18 @@ export interface TreeFiles {
 
 const readBytesMax = 1_048_576
 
-export function checkTreeFiles(folder: Folder): TreeFiles {
+export function checkTreeFiles(directory: TableDirectory): TreeFiles {
   const faults: StrettoError[] = []
   const harmless: StrettoError[] = []
-  const manifest = attempt(faults, () => loadManifest(folder))
-  if (manifest !== null) attempt(harmless, () => checkManifestCopies(folder))
+  const manifest = attempt(faults, () => loadManifest(directory))
+  if (manifest !== null) attempt(harmless, () => checkManifestCopies(directory))
   const { runs, partitions } = manifest ?? { runs: [], partitions: [] }
   const bases = partitions.filter(({ base }) => base !== 0)
   const numbers = [...runs.map(({ table }) => table), ...bases.map(({ base }) => base)]
   let bytes = 0
   for (const run of runs) bytes += run.bytes
   for (const { baseBytes } of bases) bytes += baseBytes
-  for (const number of numbers) checkTable(new SortedTable(folder, number), faults, harmless)
+  for (const number of numbers) checkTable(new SortedTable(directory, number), faults, harmless)
   return { manifest, bytes, faults, harmless }
 }
 
@@ -43,7 +43,7 @@ function checkTable(table: SortedTable, faults: StrettoError[], harmless: Strett
     }
   }
   if (blocks > 0) attempt(harmless, () => table.checkTail())
-  if (table.damage !== null) harmless.push(table.damage)
+  if (table.corruption !== null) harmless.push(table.corruption)
   table.release()
 }
 

@@ -1,41 +1,41 @@
 // Reads the blocks of tables, and names the keys whose rows corrupt ones hide.
 import { isDataLoss, isLostSector } from '../../base/data-loss.ts'
 import { type RowBlock, rowStart } from './block.ts'
-import type { Folder } from './folder.ts'
 import { treeLimits } from './limits.ts'
 import { hasSoundValue, keyLengthAt, rowHeaderBytes, toBuffer } from './row.ts'
-import { type DamagedRange, joinRanges, type MergeSection } from './section.ts'
+import { type CorruptRange, joinRanges, type MergeSection } from './section.ts'
 import { SortedTable } from './table.ts'
-import { damagedTable } from './table-format.ts'
+import type { TableDirectory } from './table-directory.ts'
+import { corruptTable } from './table-format.ts'
 
-export interface DamagedRows {
+export interface CorruptRows {
   /** In the order of their keys; they do not overlap. */
-  readonly ranges: readonly DamagedRange[]
+  readonly ranges: readonly CorruptRange[]
   /** A block is corrupt, but its second copy is intact. The next merge rewrites the rows. */
   readonly copied: boolean
 }
 
-export const noDamage: DamagedRows = { ranges: [], copied: false }
+export const noCorruption: CorruptRows = { ranges: [], copied: false }
 
 /**
  * Reads the sections and finds their corrupt ranges. With `checksums`, it also verifies the checksum of each value.
  * @throws StrettoError UNAVAILABLE if tables cannot be read right now
  */
-export function* findDamage(
-  folder: Folder,
+export function* findCorruption(
+  directory: TableDirectory,
   sections: readonly MergeSection[],
   checksums: boolean,
   { checkBytesMax } = treeLimits
-): Generator<undefined, DamagedRows> {
-  const ranges: DamagedRange[] = []
+): Generator<undefined, CorruptRows> {
+  const ranges: CorruptRange[] = []
   let copied = false
   for (const section of sections) {
-    const found: DamagedRange[] = []
+    const found: CorruptRange[] = []
     for (const number of section.tables) {
-      const table = new SortedTable(folder, number)
+      const table = new SortedTable(directory, number)
       try {
         yield* readTable(table, section, { checksums, checkBytesMax }, found)
-        copied ||= table.damage !== null
+        copied ||= table.corruption !== null
       } finally {
         table.release()
       }
@@ -49,7 +49,7 @@ function* readTable(
   table: SortedTable,
   section: MergeSection,
   { checksums, checkBytesMax }: { readonly checksums: boolean; readonly checkBytesMax: number },
-  found: DamagedRange[]
+  found: CorruptRange[]
 ): Generator<undefined, void> {
   const from = toBuffer(section.from ?? new Uint8Array(0))
   const to = toBuffer(section.to)
@@ -76,9 +76,9 @@ function* readTable(
     for (; block < span.end; block++) {
       try {
         const rows = table.block(span, block)
-        for (const key of checksums ? damagedRows(rows) : []) {
+        for (const key of checksums ? corruptRows(rows) : []) {
           const isInSection = Buffer.compare(key, from) >= 0 && (to === null || Buffer.compare(key, to) < 0)
-          if (isInSection) add(damagedTable(table.number, 'a row'), key, keyAfter(key))
+          if (isInSection) add(corruptTable(table.number, 'a row'), key, keyAfter(key))
         }
       } catch (error) {
         const first = table.firstKey(block)
@@ -90,7 +90,7 @@ function* readTable(
 }
 
 /** The keys of the rows whose checksum does not fit: they were corrupt before the block was written. */
-function* damagedRows(block: RowBlock): Generator<Buffer, void> {
+function* corruptRows(block: RowBlock): Generator<Buffer, void> {
   const { bytes, rows } = block
   for (let at = 0; at < rows; at++) {
     const row = rowStart(block, at)

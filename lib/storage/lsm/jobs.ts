@@ -4,8 +4,7 @@
 // which is where the simulated disk lets time pass and injects crashes.
 
 import { OrderedRows, type PackedRows } from './batch.ts'
-import { type DamagedRows, findDamage, noDamage } from './find-corruption.ts'
-import type { Folder } from './folder.ts'
+import { type CorruptRows, findCorruption, noCorruption } from './find-corruption.ts'
 import { type TreeLimits, treeLimits } from './limits.ts'
 import { manifestName, newManifestName } from './manifest.ts'
 import { mergeRows } from './merged-rows.ts'
@@ -13,6 +12,7 @@ import { compareToKey, deletionLength, type RowSource, rowEnd, toBuffer, valueLe
 import type { MergeSection } from './section.ts'
 import { ReusedMemory, SortedTable } from './table.ts'
 import { TableCursor } from './table-cursor.ts'
+import type { TableDirectory } from './table-directory.ts'
 import { tableName } from './table-format.ts'
 import { type KeySpan, TableWriter, type WrittenTable } from './table-writer.ts'
 
@@ -70,7 +70,7 @@ export interface JobResult {
   /** For a write: one for each partition. */
   readonly shares: readonly PartitionShare[]
   /** The corruption that a check has found. */
-  readonly damage: DamagedRows
+  readonly corruption: CorruptRows
 }
 
 /** Runs one job at a time. */
@@ -81,21 +81,21 @@ export interface JobRunner {
   close(done: () => void): void
 }
 
-export const noResult: JobResult = { tables: [], shares: [], damage: noDamage }
+export const noResult: JobResult = { tables: [], shares: [], corruption: noCorruption }
 
-export function* runJob(folder: Folder, job: Job, limits = treeLimits): Generator<undefined, JobResult> {
+export function* runJob(directory: TableDirectory, job: Job, limits = treeLimits): Generator<undefined, JobResult> {
   switch (job.kind) {
     case 'write':
-      return yield* writeRows(folder, job, limits)
+      return yield* writeRows(directory, job, limits)
     case 'merge':
-      return yield* mergeTables(folder, job, limits)
+      return yield* mergeTables(directory, job, limits)
     case 'check':
-      return { ...noResult, damage: yield* findDamage(folder, job.sections, job.checksums, limits) }
+      return { ...noResult, corruption: yield* findCorruption(directory, job.sections, job.checksums, limits) }
     case 'save':
-      return yield* saveManifest(folder, job)
+      return yield* saveManifest(directory, job)
     case 'remove':
       for (const number of job.tables) {
-        folder.remove(tableName(number))
+        directory.remove(tableName(number))
         yield
       }
       return noResult
@@ -103,8 +103,8 @@ export function* runJob(folder: Folder, job: Job, limits = treeLimits): Generato
 }
 
 /** Runs the job without a pause. */
-export function runToEnd(folder: Folder, job: Job): JobResult {
-  const steps = runJob(folder, job)
+export function runToEnd(directory: TableDirectory, job: Job): JobResult {
+  const steps = runJob(directory, job)
   for (;;) {
     const step = steps.next()
     if (step.done === true) return step.value
@@ -112,12 +112,12 @@ export function runToEnd(folder: Folder, job: Job): JobResult {
 }
 
 function* writeRows(
-  folder: Folder,
+  directory: TableDirectory,
   { table, rows, boundaries, storedOnce }: WriteJob,
   limits: TreeLimits
 ): Generator<undefined, JobResult> {
   const shares = Array.from({ length: boundaries.length + 1 }, (): PartitionShare => ({ bytes: 0, deletions: 0 }))
-  const writer = new TableWriter(folder, table, storedOnce, limits)
+  const writer = new TableWriter(directory, table, storedOnce, limits)
   try {
     const ordered = new OrderedRows(rows)
     let partition = 0
@@ -137,12 +137,12 @@ function* writeRows(
     }
     return { ...noResult, tables: [writer.end()], shares }
   } catch (error) {
-    abandon(folder, writer, [table])
+    abandon(directory, writer, [table])
     throw error
   }
 }
 
-function* mergeTables(folder: Folder, job: MergeJob, limits: TreeLimits): Generator<undefined, JobResult> {
+function* mergeTables(directory: TableDirectory, job: MergeJob, limits: TreeLimits): Generator<undefined, JobResult> {
   const opened = new Map<number, { readonly table: SortedTable; readonly memory: ReusedMemory }>()
   const tables: WrittenTable[] = []
   let writer: TableWriter | null = null
@@ -151,7 +151,7 @@ function* mergeTables(folder: Folder, job: MergeJob, limits: TreeLimits): Genera
     for (const section of job.sections) {
       const range = { from: toBuffer(section.from), to: toBuffer(section.to) }
       const sources: RowSource[] = section.tables.map(number => {
-        const source = opened.get(number) ?? { table: new SortedTable(folder, number), memory: new ReusedMemory() }
+        const source = opened.get(number) ?? { table: new SortedTable(directory, number), memory: new ReusedMemory() }
         opened.set(number, source)
         return new TableCursor(source.table, range, false, { memory: source.memory, limits })
       })
@@ -165,7 +165,7 @@ function* mergeTables(folder: Folder, job: MergeJob, limits: TreeLimits): Genera
           yield
         }
         if (writer === null) {
-          writer = new TableWriter(folder, job.table + tables.length, job.storedOnce, limits)
+          writer = new TableWriter(directory, job.table + tables.length, job.storedOnce, limits)
           steppedAt = 0
         }
         writer.add(rows.bytes, rows.row, rowEnd(rows.bytes, rows.row))
@@ -178,7 +178,7 @@ function* mergeTables(folder: Folder, job: MergeJob, limits: TreeLimits): Genera
     return { ...noResult, tables }
   } catch (error) {
     const numbers = tables.map(({ number }) => number)
-    abandon(folder, writer, writer === null ? numbers : [...numbers, job.table + tables.length])
+    abandon(directory, writer, writer === null ? numbers : [...numbers, job.table + tables.length])
     throw error
   } finally {
     for (const { table } of opened.values()) table.release()
@@ -186,8 +186,8 @@ function* mergeTables(folder: Folder, job: MergeJob, limits: TreeLimits): Genera
 }
 
 /** The old manifest stays valid until the new one replaces it in one step. */
-function* saveManifest(folder: Folder, { manifest }: SaveJob): Generator<undefined, JobResult> {
-  const file = folder.create(newManifestName)
+function* saveManifest(directory: TableDirectory, { manifest }: SaveJob): Generator<undefined, JobResult> {
+  const file = directory.create(newManifestName)
   try {
     file.append(manifest)
     file.sync()
@@ -196,17 +196,17 @@ function* saveManifest(folder: Folder, { manifest }: SaveJob): Generator<undefin
   }
   yield
   // The names of new tables must be durable before a manifest that lists them.
-  folder.sync()
+  directory.sync()
   yield
-  folder.rename(newManifestName, manifestName)
+  directory.rename(newManifestName, manifestName)
   yield
-  folder.sync()
+  directory.sync()
   return noResult
 }
 
 /** Deletes the output of a failed job immediately, because the disk may be full. */
-function abandon(folder: Folder, writer: TableWriter | null, numbers: readonly number[]): void {
-  const attempts = [() => writer?.abandon(), ...numbers.map(number => () => folder.remove(tableName(number)))]
+function abandon(directory: TableDirectory, writer: TableWriter | null, numbers: readonly number[]): void {
+  const attempts = [() => writer?.abandon(), ...numbers.map(number => () => directory.remove(tableName(number)))]
   for (const attempt of attempts) {
     try {
       attempt()

@@ -2,7 +2,7 @@
 // and holds its content twice, in different sectors of the disk.
 import { crc32 } from 'node:zlib'
 import { StrettoError } from '../../base/errors.ts'
-import type { FileReader, Folder } from './folder.ts'
+import type { FileReader, TableDirectory } from './table-directory.ts'
 import { isTableName } from './table-format.ts'
 import { readFrom, sectorBytes } from './table-tail.ts'
 
@@ -64,9 +64,9 @@ export function writeManifest(manifest: TreeManifest): Uint8Array {
  * The manifest in the directory, that of an empty tree if there is none.
  * @throws StrettoError CORRUPT; BAD_REQUEST if a newer release has written it; UNAVAILABLE if the disk refuses to read
  */
-export function loadManifest(folder: Folder): TreeManifest {
-  const names = folder.names()
-  if (names.includes(manifestName)) return readManifest(folder)
+export function loadManifest(directory: TableDirectory): TreeManifest {
+  const names = directory.names()
+  if (names.includes(manifestName)) return readManifest(directory)
   if (names.some(isTableName)) {
     throw new StrettoError('CORRUPT', `a file of the state is missing: ${manifestName}`)
   }
@@ -74,12 +74,12 @@ export function loadManifest(folder: Folder): TreeManifest {
 }
 
 /** @throws StrettoError CORRUPT if one of the two copies is corrupt */
-export function checkManifestCopies(folder: Folder): void {
-  for (const copy of readCopies(folder)) if (copy instanceof StrettoError) throw copy
+export function checkManifestCopies(directory: TableDirectory): void {
+  for (const copy of readCopies(directory)) if (copy instanceof StrettoError) throw copy
 }
 
-function readManifest(folder: Folder): TreeManifest {
-  const [first, second] = readCopies(folder)
+function readManifest(directory: TableDirectory): TreeManifest {
+  const [first, second] = readCopies(directory)
   const text = first instanceof StrettoError ? second : first
   if (text instanceof StrettoError) throw text
   const { format, next, runs, partitions } = JSON.parse(text.toString()) as TreeManifest & { readonly format: number }
@@ -90,8 +90,8 @@ function readManifest(folder: Folder): TreeManifest {
 }
 
 /** The text of each copy, or why it cannot be read. */
-function readCopies(folder: Folder): readonly [Buffer | StrettoError, Buffer | StrettoError] {
-  const file = folder.open(manifestName)
+function readCopies(directory: TableDirectory): readonly [Buffer | StrettoError, Buffer | StrettoError] {
+  const file = directory.open(manifestName)
   const length = Math.floor(file.size / 2)
   try {
     return [readCopy(file, 0, length), readCopy(file, length, length)]

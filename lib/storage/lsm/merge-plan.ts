@@ -57,7 +57,7 @@ export class MergePlanner {
   compaction(version: TreeVersion): MergePlan | null {
     const { partitions } = version
     const first = this.#compactFrom === null ? partitions.length : version.partitionOf(this.#compactFrom)
-    const from = partitions.findIndex(({ runs, damage }, at) => at >= first && runs > 0 && damage === null)
+    const from = partitions.findIndex(({ runs, corruption }, at) => at >= first && runs > 0 && corruption === null)
     if (from < 0) {
       this.endCompaction()
       return null
@@ -105,8 +105,8 @@ export class MergePlanner {
  * Bytes of the newer rows of a partition. A deletion counts twice as much as the row that it deletes: a merge is due
  * once half of the base table is gone, and then frees at least as much as it writes.
  */
-function newerWeight({ newerBytes, newerDeletions, baseBytes, baseRows, damage }: TreePartition): number {
-  if (damage !== null) return 0
+function newerWeight({ newerBytes, newerDeletions, baseBytes, baseRows, corruption }: TreePartition): number {
+  if (corruption !== null) return 0
   return newerBytes + (baseRows === 0 ? 0 : (2 * newerDeletions * baseBytes) / baseRows)
 }
 
@@ -120,7 +120,7 @@ function heaviestPartition(
   let most = -1
   for (const [number, partition] of partitions.entries()) {
     const weight = newerWeight(partition) / (partition.baseBytes + newerBytesMin)
-    if (partition.runs < runsMin || partition.damage !== null || weight <= most) continue
+    if (partition.runs < runsMin || partition.corruption !== null || weight <= most) continue
     heaviest = number
     most = weight
   }
@@ -129,7 +129,7 @@ function heaviestPartition(
 
 function mostRuns(partitions: readonly TreePartition[]): number {
   let most = 1
-  for (const { runs, damage } of partitions) if (damage === null && runs > most) most = runs
+  for (const { runs, corruption } of partitions) if (corruption === null && runs > most) most = runs
   return most
 }
 
@@ -142,7 +142,7 @@ function growGroup(partitions: readonly TreePartition[], from: number, limits: T
     bytes += inputBytes([partition])
     const small = partition.baseBytes < baseTableBytes / 4
     if (
-      partition.damage !== null ||
+      partition.corruption !== null ||
       bytes > mergeBytesMax ||
       (!small && newerWeight(partition) < partition.baseBytes / 4)
     )
@@ -160,8 +160,8 @@ function inputBytes(partitions: readonly TreePartition[]): number {
 /** The runs above the newest corrupt one: to merge that one, all its rows have to be read. */
 function mergeableRuns({ runs, partitions }: TreeVersion): readonly Run[] {
   let count = runs.length
-  for (const { damage } of partitions) {
-    const at = damage === null ? -1 : runs.findIndex(({ table }) => table.number === damage.table)
+  for (const { corruption } of partitions) {
+    const at = corruption === null ? -1 : runs.findIndex(({ table }) => table.number === corruption.table)
     if (at >= 0) count = Math.min(count, at)
   }
   return runs.slice(0, count)

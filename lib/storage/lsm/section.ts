@@ -12,7 +12,7 @@ export interface MergeSection {
 }
 
 /** Keys whose rows cannot all be read. */
-export interface DamagedRange {
+export interface CorruptRange {
   readonly from: Uint8Array
   /** Exclusive; null: up to the last key. */
   readonly to: Uint8Array | null
@@ -24,7 +24,7 @@ export interface DamagedRange {
 }
 
 /** A corrupt range with all its rows as they were at some moment since its table was written. */
-export interface Replacement extends DamagedRange {
+export interface Replacement extends CorruptRange {
   readonly rows: PackedRows
 }
 
@@ -48,8 +48,8 @@ export function sectionsWith(section: MergeSection, replacements: readonly Repla
 }
 
 /** Joins ranges that overlap. `tables`: newest first. */
-export function joinRanges(ranges: readonly DamagedRange[], tables: readonly number[]): readonly DamagedRange[] {
-  const joined: DamagedRange[] = []
+export function joinRanges(ranges: readonly CorruptRange[], tables: readonly number[]): readonly CorruptRange[] {
+  const joined: CorruptRange[] = []
   for (const range of ranges.toSorted((a, b) => Buffer.compare(a.from, b.from))) {
     const before = joined.at(-1)
     if (before === undefined || (before.to !== null && Buffer.compare(before.to, range.from) <= 0)) {
@@ -64,7 +64,7 @@ export function joinRanges(ranges: readonly DamagedRange[], tables: readonly num
 }
 
 /** True if a key is in the range and in the part from `from` up to but not including `to`. */
-export function overlaps(range: DamagedRange, from: Uint8Array, to: Uint8Array | null): boolean {
+export function overlaps(range: CorruptRange, from: Uint8Array, to: Uint8Array | null): boolean {
   return (
     (to === null || Buffer.compare(range.from, to) < 0) && (range.to === null || Buffer.compare(range.to, from) > 0)
   )

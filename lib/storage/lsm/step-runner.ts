@@ -1,24 +1,25 @@
 // Runs the jobs of a tree step by step beside other work: where there is no thread for them, and on the simulated disk.
-import type { Folder } from './folder.ts'
+
 import { type Job, type JobResult, type JobRunner, noResult, runJob } from './jobs.ts'
 import { type TreeLimits, treeLimits } from './limits.ts'
+import type { TableDirectory } from './table-directory.ts'
 
 /** A `JobRunner` that works in the calling thread and yields between steps. */
 export class StepRunner implements JobRunner {
-  readonly #folder: Folder
+  readonly #directory: TableDirectory
   readonly #pause: (next: () => void) => void
   readonly #limits: TreeLimits
   #closed = false
 
   /** `pause` calls `next` later, before each step and before the result. */
-  constructor(folder: Folder, pause: (next: () => void) => void, limits = treeLimits) {
+  constructor(directory: TableDirectory, pause: (next: () => void) => void, limits = treeLimits) {
     this.#limits = limits
-    this.#folder = folder
+    this.#directory = directory
     this.#pause = pause
   }
 
   run(job: Job, done: (error: Error | null, result: JobResult) => void): void {
-    const steps = runJob(this.#folder, job, this.#limits)
+    const steps = runJob(this.#directory, job, this.#limits)
     const step = (): void => {
       if (this.#closed) return
       let next: IteratorResult<undefined, JobResult>

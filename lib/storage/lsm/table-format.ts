@@ -60,7 +60,7 @@ export function writeFooter(footer: TableFooter, table: number, contentCrc: numb
 /** @throws StrettoError CORRUPT */
 export function readFooter(bytes: Buffer, table: number): TableFooter & { readonly contentCrc: number } {
   if (bytes.length !== footerBytes || bytes.readUInt32BE(0) !== checksum(bytes.subarray(4), table, 0)) {
-    throw damagedTable(table, 'its end')
+    throw corruptTable(table, 'its end')
   }
   if (bytes.readUInt16BE(4) > tableFormat) {
     throw new StrettoError('BAD_REQUEST', 'a newer version of stretto has written this state; start that version')
@@ -77,6 +77,6 @@ export function readFooter(bytes: Buffer, table: number): TableFooter & { readon
   }
 }
 
-export function damagedTable(table: number, what: string): StrettoError {
+export function corruptTable(table: number, what: string): StrettoError {
   return new StrettoError('CORRUPT', `the state is corrupt: ${what} in ${tableName(table)}`)
 }

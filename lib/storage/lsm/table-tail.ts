@@ -4,12 +4,12 @@
 // again, and a Bloom filter. Each part ends with a footer. One corrupt sector therefore loses no more than the rows in
 // it: the index is read from the other part, and a copied block from its copy.
 import { isError, StrettoError } from '../../base/errors.ts'
-import type { FileReader } from './folder.ts'
 import { keyLengthAt, u32At } from './row.ts'
+import type { FileReader } from './table-directory.ts'
 import {
   checksum,
   copiedFlag,
-  damagedTable,
+  corruptTable,
   footerBytes,
   indexHeaderBytes,
   readFooter,
@@ -36,7 +36,7 @@ export interface TableTail {
   /** Where the copies of blocks begin. */
   readonly copiesAt: number
   /** Why the first part was read in place of the second; null if it was not. */
-  readonly damage: StrettoError | null
+  readonly corruption: StrettoError | null
 }
 
 export function writeTail({ table, index, filter, copies, ...rest }: TailParts): Buffer {
@@ -67,10 +67,10 @@ export function readTail(file: FileReader, table: number): TableTail {
   try {
     return readPart(file, table, file.size)
   } catch (error) {
-    const damage = error as StrettoError
-    const first = damage.code === 'BAD_REQUEST' ? null : readFirstPart(file, table)
-    if (first === null) throw damage
-    return { ...first, filter: openFilter, damage }
+    const corruption = error as StrettoError
+    const first = corruption.code === 'BAD_REQUEST' ? null : readFirstPart(file, table)
+    if (first === null) throw corruption
+    return { ...first, filter: openFilter, corruption }
   }
 }
 
@@ -97,19 +97,19 @@ export function readPart(file: FileReader, table: number, end: number): TableTai
     table
   )
   const content = readBytes(file, table, indexAt, footerAt - indexAt)
-  if (checksum(content, table, indexAt) !== contentCrc) throw damagedTable(table, 'its index')
+  if (checksum(content, table, indexAt) !== contentCrc) throw corruptTable(table, 'its index')
   return {
     index: new RowBlockIndex(content.subarray(0, indexBytes), blocks, blocksEnd),
     filter: content.subarray(indexBytes, indexBytes + filterBytes),
     copiesAt: firstPartEnd(blocksEnd, indexBytes),
-    damage: null
+    corruption: null
   }
 }
 
 function readBytes(file: FileReader, table: number, offset: number, length: number): Buffer {
-  if (offset < 0 || length < 0) throw damagedTable(table, 'its length')
+  if (offset < 0 || length < 0) throw corruptTable(table, 'its length')
   const bytes = Buffer.allocUnsafeSlow(length)
-  if (readFrom(file, bytes, offset) < length) throw damagedTable(table, 'its length')
+  if (readFrom(file, bytes, offset) < length) throw corruptTable(table, 'its length')
   return bytes
 }
 

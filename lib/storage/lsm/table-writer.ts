@@ -1,8 +1,8 @@
 // Writes a table: rows in the order of their keys, collected into blocks of about 4 KiB.
 import { buildFilter, hashKey } from './bloom-filter.ts'
-import type { FileWriter, Folder } from './folder.ts'
 import { treeLimits } from './limits.ts'
 import { deletionLength, keyLengthAt, rowHeaderBytes, valueLengthAt } from './row.ts'
+import type { FileWriter, TableDirectory } from './table-directory.ts'
 import { blockTailBytes, checksum, copiedFlag, indexHeaderBytes, rowOffsetBytes, tableName } from './table-format.ts'
 import { writeTail } from './table-tail.ts'
 
@@ -59,11 +59,11 @@ export class TableWriter {
   #firstKey: Uint8Array | null = null
 
   /** Blocks with keys outside of `storedOnce` are written twice; null for none. */
-  constructor(folder: Folder, number: number, storedOnce: KeySpan | null, { blockBytes } = treeLimits) {
+  constructor(directory: TableDirectory, number: number, storedOnce: KeySpan | null, { blockBytes } = treeLimits) {
     this.#blockBytes = blockBytes
     this.#number = number
     this.#storedOnce = storedOnce
-    this.#file = folder.create(tableName(number))
+    this.#file = directory.create(tableName(number))
   }
 
   /** Size of the blocks so far. */

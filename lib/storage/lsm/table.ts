@@ -3,9 +3,9 @@ import { StrettoError } from '../../base/errors.ts'
 import { type RowBlock, rowAtOrAfter, rowStart } from './block.ts'
 import type { BlockCache, CachedBlocks } from './block-cache.ts'
 import { mayContain } from './bloom-filter.ts'
-import type { FileReader, Folder } from './folder.ts'
 import { compareToKey, deletionLength, rowHeaderBytes, u32At, valueLengthAt } from './row.ts'
-import { blockTailBytes, checksum, damagedTable, rowOffsetBytes, tableName } from './table-format.ts'
+import type { FileReader, TableDirectory } from './table-directory.ts'
+import { blockTailBytes, checksum, corruptTable, rowOffsetBytes, tableName } from './table-format.ts'
 import { readFrom, readPart, readTail, type TableTail, tableReadError } from './table-tail.ts'
 
 interface Contents extends TableTail {
@@ -43,16 +43,16 @@ const lookupMemory = new ReusedMemory()
 /** One immutable table file of the tree. */
 export class SortedTable {
   readonly number: number
-  readonly #folder: Folder
+  readonly #directory: TableDirectory
   #contents: Contents | null = null
   #users = 0
   readonly #cached: CachedBlocks = new Map()
   /** The table cannot be read at all. */
   #fault: StrettoError | null = null
-  #damage: StrettoError | null = null
+  #corruption: StrettoError | null = null
 
-  constructor(folder: Folder, number: number) {
-    this.#folder = folder
+  constructor(directory: TableDirectory, number: number) {
+    this.#directory = directory
     this.number = number
   }
 
@@ -61,8 +61,8 @@ export class SortedTable {
   }
 
   /** Corruption that a copy has made good; null for none. */
-  get damage(): StrettoError | null {
-    return this.#damage
+  get corruption(): StrettoError | null {
+    return this.#corruption
   }
 
   /** Each call needs one of `release`. */
@@ -164,10 +164,10 @@ export class SortedTable {
       cache?.keep(this.#cached, number, block)
       return block
     }
-    const damage = error ?? damagedTable(this.number, `the block at byte ${index.offsets[number]}`)
+    const corruption = error ?? corruptTable(this.number, `the block at byte ${index.offsets[number]}`)
     const copy = this.copy(number)
-    if (copy === null) throw damage
-    this.#damage ??= damage
+    if (copy === null) throw corruption
+    this.#corruption ??= corruption
     return copy
   }
 
@@ -181,7 +181,7 @@ export class SortedTable {
     if (at < 0) return null
     const bytes = Buffer.allocUnsafeSlow(index.bytesBetween(number, number + 1))
     const block = readFrom(file, bytes, copiesAt + at) < bytes.length ? null : this.#parse(bytes, 0, number)
-    if (block === null) throw damagedTable(this.number, `the copy of the block at byte ${index.offsets[number]}`)
+    if (block === null) throw corruptTable(this.number, `the copy of the block at byte ${index.offsets[number]}`)
     return block
   }
 
@@ -216,7 +216,7 @@ export class SortedTable {
     const length = index.bytesBetween(first, end)
     const bytes = memory?.allocate(length) ?? Buffer.allocUnsafeSlow(length)
     try {
-      if (readFrom(file, bytes, offset) < length) throw damagedTable(this.number, 'its length')
+      if (readFrom(file, bytes, offset) < length) throw corruptTable(this.number, 'its length')
       return { bytes, first, end, error: null }
     } catch (error) {
       if (end - first > 1) return this.#readSpan(wanted, wanted + 1, wanted, memory)
@@ -231,10 +231,10 @@ export class SortedTable {
   }
 
   #load(): Contents {
-    const file = openTable(this.#folder, this.number)
+    const file = openTable(this.#directory, this.number)
     try {
       const tail = readTail(file, this.number)
-      this.#damage ??= tail.damage
+      this.#corruption ??= tail.corruption
       return { ...tail, file }
     } catch (error) {
       file.close()
@@ -245,9 +245,9 @@ export class SortedTable {
   }
 }
 
-function openTable(folder: Folder, number: number): FileReader {
+function openTable(directory: TableDirectory, number: number): FileReader {
   try {
-    return folder.open(tableName(number))
+    return directory.open(tableName(number))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw tableReadError(error)
     throw new StrettoError('CORRUPT', `a file of the state is missing: ${tableName(number)}`, { cause: error })

@@ -17,14 +17,14 @@ import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { RowBatch } from './batch.ts'
 import { BlockCache } from './block-cache.ts'
-import { type DamagedRows, noDamage } from './find-corruption.ts'
-import type { Folder } from './folder.ts'
+import { type CorruptRows, noCorruption } from './find-corruption.ts'
 import type { Job, JobResult, JobRunner } from './jobs.ts'
 import { type TreeLimits, treeLimits } from './limits.ts'
 import { MergePlanner, sectionsOf, tableBytesOf } from './merge-plan.ts'
 import { RangeCursor } from './range-cursor.ts'
 import { type MergeSection, type Replacement, sectionsWith } from './section.ts'
 import type { ReadErrorTest, SortedTableRange } from './table-cursor.ts'
+import type { TableDirectory } from './table-directory.ts'
 import type { KeySpan } from './table-writer.ts'
 import { type MergePlan, type TreeVersion, VersionSet, withMerge, withRun } from './version.ts'
 
@@ -33,7 +33,7 @@ const retryMsMin = 1_000
 const retryMsMax = 60_000
 
 export interface TreeParts {
-  readonly folder: Folder
+  readonly directory: TableDirectory
   readonly runner: JobRunner
   readonly env: Pick<Env, 'after'>
   /** Blocks with keys outside this span are stored twice, because every start needs them. By default none is. */
@@ -47,7 +47,7 @@ export interface TreeParts {
 }
 
 /** What a check has found in a part of the key space. */
-export interface PartitionCheck extends DamagedRows {
+export interface PartitionCheck extends CorruptRows {
   /** Where the next part begins; null at the end. */
   readonly next: Buffer | null
 }
@@ -68,7 +68,7 @@ export interface TreeView {
 
 /** A sorted map from keys to values in a directory, with atomic writes and synchronous reads. */
 export class Tree {
-  readonly #folder: Folder
+  readonly #directory: TableDirectory
   readonly #runner: JobRunner
   readonly #env: Pick<Env, 'after'>
   readonly #storedOnce: KeySpan | null
@@ -99,16 +99,16 @@ export class Tree {
    * @throws StrettoError CORRUPT; BAD_REQUEST if a newer release has written it
    */
   constructor(parts: TreeParts) {
-    const { folder, runner, env, storedOnce = null, checksums = false, limits = treeLimits } = parts
+    const { directory, runner, env, storedOnce = null, checksums = false, limits = treeLimits } = parts
     this.#limits = limits
     this.#planner = new MergePlanner(limits)
     this.#cache = new BlockCache(parts.cacheBytesMax ?? limits.cacheBytesMax)
-    this.#folder = folder
+    this.#directory = directory
     this.#runner = runner
     this.#env = env
     this.#storedOnce = storedOnce
     this.#checksums = checksums
-    this.#versions = new VersionSet(folder)
+    this.#versions = new VersionSet(directory)
   }
 
   get #version(): TreeVersion {
@@ -127,7 +127,7 @@ export class Tree {
   /**
    * Corruption that a merge or a check has found, even if a second copy of the block covered for it; otherwise null.
    */
-  get damage(): StrettoError | null {
+  get corruption(): StrettoError | null {
     return this.#version.unreadable ?? this.#version.copied
   }
 
@@ -191,14 +191,14 @@ export class Tree {
         const tables = this.#version.tablesOf(this.#version.partitions[at]!)
         const next = this.#version.partitions[at + 1]?.from ?? null
         const sections = sectionsOf(this.#version, { kind: 'partitions', from: at, to: at + 1 })
-        this.#run({ kind: 'check', sections, checksums: this.#checksums }, (error, { damage }) => {
-          if (error === null) this.#versions.markDamage(damage.ranges, at)
+        this.#run({ kind: 'check', sections, checksums: this.#checksums }, (error, { corruption }) => {
+          if (error === null) this.#versions.markCorruption(corruption.ranges, at)
           // A run and its corruption remain until all partitions that read it have been rewritten.
-          const copied = damage.copied || tables.some(table => table.damage !== null)
-          this.#endTask(() => done(error, { ...damage, copied, next }))
+          const copied = corruption.copied || tables.some(table => table.corruption !== null)
+          this.#endTask(() => done(error, { ...corruption, copied, next }))
         })
       },
-      stopped: reason => done(reason, { ...noDamage, next: null })
+      stopped: reason => done(reason, { ...noCorruption, next: null })
     })
   }
 
@@ -310,7 +310,7 @@ export class Tree {
     }
     this.#run(job, (error, result) => {
       if (error !== null) return written(error)
-      this.#install(withRun(this.#folder, this.#version, result), result, written)
+      this.#install(withRun(this.#directory, this.#version, result), result, written)
     })
   }
 
@@ -335,16 +335,16 @@ export class Tree {
     }
     this.#run(job, (error, result) => {
       if (error !== null) return done(error)
-      this.#install(withMerge(this.#folder, this.#version, plan, result), result, done)
+      this.#install(withMerge(this.#directory, this.#version, plan, result), result, done)
     })
   }
 
   /** Handles a failed merge, which has changed nothing. Only merges that need a corrupt block wait for its repair. */
   #mergeFailed(error: Error, sections: readonly MergeSection[]): void {
     if (!isReadError(error)) return this.#restMerges(error)
-    this.#run({ kind: 'check', sections, checksums: false }, (failed, { damage }) => {
-      if (failed !== null || damage.ranges.length === 0) return this.#restMerges(failed ?? error)
-      this.#versions.markDamage(damage.ranges)
+    this.#run({ kind: 'check', sections, checksums: false }, (failed, { corruption }) => {
+      if (failed !== null || corruption.ranges.length === 0) return this.#restMerges(failed ?? error)
+      this.#versions.markCorruption(corruption.ranges)
       this.#work()
     })
   }

@@ -9,7 +9,6 @@ import type { Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { BlockCache } from './block-cache.ts'
 import { hashKey } from './bloom-filter.ts'
-import type { Folder } from './folder.ts'
 import { type JobResult, type PartitionShare, runToEnd } from './jobs.ts'
 import {
   isTreeFile,
@@ -21,8 +20,9 @@ import {
   writeManifest
 } from './manifest.ts'
 import { compareSlices } from './row.ts'
-import { type DamagedRange, overlaps } from './section.ts'
+import { type CorruptRange, overlaps } from './section.ts'
 import { SortedTable } from './table.ts'
+import type { TableDirectory } from './table-directory.ts'
 import { tableName } from './table-format.ts'
 import type { WrittenTable } from './table-writer.ts'
 
@@ -41,10 +41,10 @@ export interface TreePartition {
   readonly newerBytes: number
   readonly newerDeletions: number
   /** Rows that cannot be read, as a merge or a check has found: merges leave the partition alone. Null for none. */
-  readonly damage: PartitionDamage | null
+  readonly corruption: PartitionCorruption | null
 }
 
-export interface PartitionDamage {
+export interface PartitionCorruption {
   /** A corrupt table: it and older runs are not merged. A merge that meets a newer corrupt one notes that instead. */
   readonly table: number
   readonly error: StrettoError
@@ -108,12 +108,12 @@ export class TreeVersion {
 
   /** Why some rows cannot be read, as far as that is known; null if all can be. */
   get unreadable(): StrettoError | null {
-    return this.partitions.find(({ damage }) => damage !== null)?.damage?.error ?? null
+    return this.partitions.find(({ corruption }) => corruption !== null)?.corruption?.error ?? null
   }
 
   /** Corruption in one of the tables that a copy has made good; null for none. */
   get copied(): StrettoError | null {
-    for (const { damage } of this.#tables()) if (damage !== null) return damage
+    for (const { corruption } of this.#tables()) if (corruption !== null) return corruption
     return null
   }
 
@@ -166,14 +166,14 @@ export class TreeVersion {
   }
 }
 
-export function versionOf(folder: Folder, manifest: TreeManifest): TreeVersion {
-  const runs = manifest.runs.map(({ table, bytes }) => ({ table: new SortedTable(folder, table), bytes }))
+export function versionOf(directory: TableDirectory, manifest: TreeManifest): TreeVersion {
+  const runs = manifest.runs.map(({ table, bytes }) => ({ table: new SortedTable(directory, table), bytes }))
   const partitions = manifest.partitions.map(({ from, base, ...rest }) => {
     return {
       ...rest,
       from: Buffer.from(from, 'hex'),
-      base: base === 0 ? null : new SortedTable(folder, base),
-      damage: null
+      base: base === 0 ? null : new SortedTable(directory, base),
+      corruption: null
     }
   })
   return new TreeVersion(runs, partitions)
@@ -192,9 +192,9 @@ export function manifestOf({ runs, partitions }: TreeVersion, next: number): Tre
 }
 
 /** The version with a new run on top. */
-export function withRun(folder: Folder, version: TreeVersion, { tables, shares }: JobResult): TreeVersion {
+export function withRun(directory: TableDirectory, version: TreeVersion, { tables, shares }: JobResult): TreeVersion {
   const partitions = version.partitions.map((partition, number) => addShare(partition, shares[number]!))
-  return new TreeVersion([...tables.map(written => runOf(folder, written)), ...version.runs], partitions)
+  return new TreeVersion([...tables.map(written => runOf(directory, written)), ...version.runs], partitions)
 }
 
 function addShare(partition: TreePartition, { bytes, deletions }: PartitionShare): TreePartition {
@@ -209,19 +209,24 @@ function addShare(partition: TreePartition, { bytes, deletions }: PartitionShare
 }
 
 /** The version after a merge. */
-export function withMerge(folder: Folder, version: TreeVersion, plan: MergePlan, { tables }: JobResult): TreeVersion {
+export function withMerge(
+  directory: TableDirectory,
+  version: TreeVersion,
+  plan: MergePlan,
+  { tables }: JobResult
+): TreeVersion {
   return plan.kind === 'runs'
-    ? withMergedRuns(folder, version, plan.count, tables)
-    : withMergedPartitions(folder, version, plan, tables)
+    ? withMergedRuns(directory, version, plan.count, tables)
+    : withMergedPartitions(directory, version, plan, tables)
 }
 
 function withMergedRuns(
-  folder: Folder,
+  directory: TableDirectory,
   version: TreeVersion,
   count: number,
   tables: readonly WrittenTable[]
 ): TreeVersion {
-  const merged = tables.map(written => runOf(folder, written))
+  const merged = tables.map(written => runOf(directory, written))
   const partitions = version.partitions.map(partition => {
     const { runs } = partition
     return runs === 0 ? partition : { ...partition, runs: Math.max(0, runs - count) + merged.length }
@@ -230,13 +235,15 @@ function withMergedRuns(
 }
 
 function withMergedPartitions(
-  folder: Folder,
+  directory: TableDirectory,
   { runs, partitions }: TreeVersion,
   { from, to }: { readonly from: number; readonly to: number },
   tables: readonly WrittenTable[]
 ): TreeVersion {
   const start = partitions[from]!.from
-  const merged = tables.map((written, at) => basePartition(folder, at === 0 ? start : copy(written.firstKey), written))
+  const merged = tables.map((written, at) =>
+    basePartition(directory, at === 0 ? start : copy(written.firstKey), written)
+  )
   const before = partitions.slice(0, from)
   // Nothing is left here: the partition before also covers this part, unless it has newer rows of its own.
   if (merged.length === 0 && before.at(-1)?.runs !== 0) merged.push(emptyPartition(start))
@@ -250,16 +257,16 @@ function withoutUnusedRuns(runs: readonly Run[], partitions: readonly TreePartit
   return new TreeVersion(runs.slice(0, used), partitions)
 }
 
-function runOf(folder: Folder, { number, bytes }: WrittenTable): Run {
-  return { table: new SortedTable(folder, number), bytes }
+function runOf(directory: TableDirectory, { number, bytes }: WrittenTable): Run {
+  return { table: new SortedTable(directory, number), bytes }
 }
 
-function basePartition(folder: Folder, from: Buffer, { number, bytes, rows }: WrittenTable): TreePartition {
-  return { ...emptyPartition(from), base: new SortedTable(folder, number), baseBytes: bytes, baseRows: rows }
+function basePartition(directory: TableDirectory, from: Buffer, { number, bytes, rows }: WrittenTable): TreePartition {
+  return { ...emptyPartition(from), base: new SortedTable(directory, number), baseBytes: bytes, baseRows: rows }
 }
 
 function emptyPartition(from: Buffer): TreePartition {
-  return { from, base: null, baseBytes: 0, baseRows: 0, runs: 0, newerBytes: 0, newerDeletions: 0, damage: null }
+  return { from, base: null, baseBytes: 0, baseRows: 0, runs: 0, newerBytes: 0, newerDeletions: 0, corruption: null }
 }
 
 function copy(key: Uint8Array): Buffer {
@@ -268,7 +275,7 @@ function copy(key: Uint8Array): Buffer {
 
 /** The version that readers see, how the next one takes its place, and the tables that no version uses any more. */
 export class VersionSet {
-  readonly #folder: Folder
+  readonly #directory: TableDirectory
   #current: TreeVersion
   /** The version whose manifest is being saved. */
   #installing: TreeVersion | null = null
@@ -285,21 +292,21 @@ export class VersionSet {
    * Loads the version in the directory, or begins an empty one, and removes the files that it does not use.
    * @throws StrettoError CORRUPT; BAD_REQUEST if a newer release has written it
    */
-  constructor(folder: Folder) {
-    this.#folder = folder
-    const names = folder.names()
-    const manifest = loadManifest(folder)
+  constructor(directory: TableDirectory) {
+    this.#directory = directory
+    const names = directory.names()
+    const manifest = loadManifest(directory)
     const used = new Set<string>([manifestName])
     for (const { table } of manifest.runs) used.add(tableName(table))
     for (const { base } of manifest.partitions) used.add(tableName(base))
     // A killed process may leave a manifest that is not durable. Sync it, because readers rely on it from now on, and
     // the files that only its predecessor lists are removed.
-    if (names.includes(manifestName)) folder.sync()
+    if (names.includes(manifestName)) directory.sync()
     // Once there are tables, a missing manifest is corruption.
-    else runToEnd(folder, { kind: 'save', manifest: writeManifest(manifest) })
+    else runToEnd(directory, { kind: 'save', manifest: writeManifest(manifest) })
     // A crash leaves files that no manifest lists.
-    for (const name of names) if (isTreeFile(name) && !used.has(name)) folder.remove(name)
-    this.#current = versionOf(folder, manifest)
+    for (const name of names) if (isTreeFile(name) && !used.has(name)) directory.remove(name)
+    this.#current = versionOf(directory, manifest)
     this.#nextTable = manifest.next
   }
 
@@ -369,13 +376,13 @@ export class VersionSet {
   }
 
   /** Notes which partitions have corrupt rows. `checked`: the one that was read completely; absent: none was. */
-  markDamage(ranges: readonly DamagedRange[], checked = -1): void {
+  markCorruption(ranges: readonly CorruptRange[], checked = -1): void {
     const { runs, partitions } = this.#current
-    if (ranges.length === 0 && (partitions[checked]?.damage ?? null) === null) return
+    if (ranges.length === 0 && (partitions[checked]?.corruption ?? null) === null) return
     const marked = partitions.map((partition, at) => {
       const range = ranges.find(each => overlaps(each, partition.from, partitions[at + 1]?.from ?? null))
-      if (range === undefined) return at === checked ? { ...partition, damage: null } : partition
-      return { ...partition, damage: { table: range.table, error: new StrettoError('CORRUPT', range.message) } }
+      if (range === undefined) return at === checked ? { ...partition, corruption: null } : partition
+      return { ...partition, corruption: { table: range.table, error: new StrettoError('CORRUPT', range.message) } }
     })
     this.#replaceCurrent(new TreeVersion(runs, marked))
   }
@@ -391,7 +398,7 @@ export class VersionSet {
   /** Looks for the files first: the directory may be in use by the next tree, which has removed them. */
   #removeFiles(isUnused: (name: string) => boolean): void {
     try {
-      for (const name of this.#folder.names()) if (isUnused(name)) this.#folder.remove(name)
+      for (const name of this.#directory.names()) if (isUnused(name)) this.#directory.remove(name)
     } catch {
       // What is left is removed when the tree is opened again.
     }

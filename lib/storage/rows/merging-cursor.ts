@@ -103,16 +103,16 @@ export class MergingCursor<Row extends Keyed & { readonly deleted: boolean }, Va
   /** Skips the rest of a range that is known to be empty. */
   #pass(): void {
     if (++this.#passed % this.#passedPerLook !== 0 || this.#range.deleted === true) return
-    const place = this.#place
-    if (place === null) return
-    this.#emptyFrom ??= this.#range.reverse ? `${place}\0` : place
-    const known = this.#emptyRanges.find(place, this.#view.revision)
+    const position = this.#position
+    if (position === null) return
+    this.#emptyFrom ??= this.#range.reverse ? `${position}\0` : position
+    const known = this.#emptyRanges.find(position, this.#view.revision)
     if (known !== undefined) this.#skip(known)
-    else if (this.#passed % (looksPerPart * this.#passedPerLook) === 0) this.#addEmptyRange(place)
+    else if (this.#passed % (looksPerPart * this.#passedPerLook) === 0) this.#addEmptyRange(position)
   }
 
   /** All keys before this one have been passed. */
-  get #place(): string | null {
+  get #position(): string | null {
     const { key } = this.#keys
     if (this.#row === 'none') return key
     const row = entryKeyText(this.#rows.key)

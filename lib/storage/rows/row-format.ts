@@ -346,7 +346,7 @@ export function isSoundRow(rowKey: Uint8Array, row: Uint8Array): boolean {
 }
 
 /** Takes the place of a row that was found corrupt: every read of it is refused. */
-export const damagedRow: Uint8Array = Uint8Array.of(0xff)
+export const corruptionMarker: Uint8Array = Uint8Array.of(0xff)
 
 /** Fills in the CRC at the end of the value. */
 export function withChecksum(rowKey: Uint8Array, row: Uint8Array): Uint8Array {

@@ -4,11 +4,11 @@ import { isDiskFull } from '../../base/disk-full.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { RowBatch } from '../lsm/batch.ts'
-import type { Folder } from '../lsm/folder.ts'
 import type { JobRunner } from '../lsm/jobs.ts'
 import type { RangeCursor } from '../lsm/range-cursor.ts'
 import type { Replacement } from '../lsm/section.ts'
 import type { ReadErrorTest } from '../lsm/table-cursor.ts'
+import type { TableDirectory } from '../lsm/table-directory.ts'
 import { type PartitionCheck, Tree, type TreeView } from '../lsm/tree.ts'
 import { type StateLimits, stateLimits } from './limits.ts'
 import { allFlushRows, allRows, entryBounds, type RowRange } from './row-format.ts'
@@ -24,8 +24,8 @@ export interface RowStoreParts {
   /** Called before the store is opened; absent if there is nothing to prepare. */
   readonly prepare?: (done: Done) => void
   /** Called when the store is opened; may throw. */
-  readonly folder: () => Folder
-  readonly runner: (folder: Folder) => JobRunner
+  readonly directory: () => TableDirectory
+  readonly runner: (directory: TableDirectory) => JobRunner
   /** Memory for blocks that were read. */
   readonly cacheBytesMax?: number | undefined
   /** The limits, which must equal those of the runner. They default to the production values. */
@@ -68,8 +68,8 @@ export class RowStore {
   }
 
   /** Corruption that background work has met, or that a copy has made good; null for none. */
-  get damage(): StrettoError | null {
-    return this.#tree?.damage ?? null
+  get corruption(): StrettoError | null {
+    return this.#tree?.corruption ?? null
   }
 
   /** Does nothing if the store is open. */
@@ -167,10 +167,18 @@ export class RowStore {
   }
 
   #openTree(): Tree {
-    const { env, folder, runner, cacheBytesMax } = this.#parts
-    const files = folder()
+    const { env, directory, runner, cacheBytesMax } = this.#parts
+    const files = directory()
     const { limits } = this
-    return new Tree({ folder: files, runner: runner(files), env, storedOnce, checksums: true, cacheBytesMax, limits })
+    return new Tree({
+      directory: files,
+      runner: runner(files),
+      env,
+      storedOnce,
+      checksums: true,
+      cacheBytesMax,
+      limits
+    })
   }
 
   get #opened(): Tree {

@@ -24,21 +24,21 @@ interface Outside {
 /** Nodes of one test, each with a directory and an address of its own. */
 class Place {
   readonly #t: Test
-  readonly #folder: string
+  readonly #directory: string
   readonly #ports: number[]
   readonly addresses = new Map<string, string>()
   readonly lines: string[] = []
 
-  private constructor(t: Test, folder: string, ports: number[]) {
+  private constructor(t: Test, directory: string, ports: number[]) {
     this.#t = t
-    this.#folder = folder
+    this.#directory = directory
     this.#ports = ports
   }
 
   static async of(t: Test): Promise<Place> {
-    const folder = mkdtempSync(join(tmpdir(), 'stretto-join-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-    return new Place(t, folder, await freePorts(6))
+    const directory = mkdtempSync(join(tmpdir(), 'stretto-join-'))
+    t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+    return new Place(t, directory, await freePorts(6))
   }
 
   address(id: string): string {
@@ -52,17 +52,17 @@ class Place {
     const advertise = options.advertise ?? this.address(id)
     const log = pino({ base: null }, { write: text => this.lines.push((JSON.parse(text) as { msg: string }).msg) })
     const { join: others, learner } = options
-    const own = { id, listen: options.listen ?? advertise, advertise, 'data-dir': join(this.#folder, id) }
+    const own = { id, listen: options.listen ?? advertise, advertise, 'data-dir': join(this.#directory, id) }
     const cluster = options.cluster ?? options.found?.map(listed => `${listed}=${this.address(listed)}`).join(',')
     const flags = { ...own, join: others?.join(','), learner, cluster }
-    const read = await locateNode({ flags, env: {}, directory: this.#folder })
+    const read = await locateNode({ flags, env: {}, directory: this.#directory })
     const server = await startServer({ ...read, memoryBytes: 33_554_432 }, log)
     this.#t.teardown(() => server.stop())
     return server
   }
 
   wipe(id: string): void {
-    rmSync(join(this.#folder, id), { recursive: true })
+    rmSync(join(this.#directory, id), { recursive: true })
   }
 
   client(...ids: string[]): Client {

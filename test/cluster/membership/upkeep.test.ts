@@ -27,7 +27,7 @@ const [self, leader] = membershipOf([3, 1]).members
 function runWith(membership: Membership, knownLeader: string | null = leader!.key): NodeRuntime {
   const status = { self: self!.key, leader: knownLeader, membership, commit: 9 }
   const metadataStore = { metadata: { incarnation: self!.incarnation, clusterId: 'own' } }
-  const voters = { isLeaderInCharge: true, askForPlace: (done: Done<null>) => done(null, null) }
+  const voters = { isLeaderInCharge: true, askForPlacement: (done: Done<null>) => done(null, null) }
   const node = {
     raft: { status, membershipAt: () => membership },
     voters,
@@ -59,7 +59,7 @@ function startUpkeep(
   const standing: Standing = {
     staysLearner: false,
     isClusterVerified: options.join.length === 0,
-    placeReason: null,
+    placementReason: null,
     stoodByAt: null,
     otherClusters: []
   }

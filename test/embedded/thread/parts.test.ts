@@ -17,7 +17,7 @@ import { clientServiceLimits } from '../../../lib/server/clients/client-service-
 import { OpenError } from '../../../lib/storage/log/errors.ts'
 import { awaited, until } from '../../helpers/time/awaited.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
-import { CertificateFolder, TestAuthority } from '../../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority } from '../../helpers/tls/certificates.ts'
 
 /** Both ends of an open link in this thread, with what each has received. */
 async function openLink(t: Test) {
@@ -127,10 +127,10 @@ t.test('by default only a node with other nodes gets a thread, and only if it ha
 })
 
 t.test('the client dials with the certificate that the node has taken over', async t => {
-  const folder = new CertificateFolder()
+  const directory = new CertificateDirectory()
   const authority = await TestAuthority.create()
-  const tls = folder.write('n1', await authority.node('n1'))
-  const given = { id: 'n1', listen: '127.0.0.1:0', dataDir: folder.file('data'), ballast: '0', tls }
+  const tls = directory.write('n1', await authority.node('n1'))
+  const given = { id: 'n1', listen: '127.0.0.1:0', dataDir: directory.file('data'), ballast: '0', tls }
   const texts: string[] = []
   const keep = (_: object, text: string): void => void texts.push(text)
   const log = { info: keep, warn: keep, error: keep }
@@ -139,7 +139,7 @@ t.test('the client dials with the certificate that the node has taken over', asy
   t.teardown(async () => {
     other.close()
     await server.stop()
-    folder.remove()
+    directory.remove()
   })
   await Promise.all([server.start(), once(other, 'listening')])
   const net = server.dialNet()
@@ -152,7 +152,7 @@ t.test('the client dials with the certificate that the node has taken over', asy
     return serialNumber
   }
   const before = await shownSerial()
-  folder.write('n1', await authority.node('n1'))
+  directory.write('n1', await authority.node('n1'))
   await until('the new certificate', () => texts.some(text => text.startsWith('new certificate in use')))
   t.not(await shownSerial(), before)
 })

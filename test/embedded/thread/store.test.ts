@@ -38,11 +38,11 @@ function singleNode(t: Test): StoreOptions & { readonly valueEncoding?: undefine
 }
 
 t.test('a cluster accepts a write while all of its applications are blocked', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(2)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const start = (id: string): Promise<EmbeddedStore> =>
-    startStore({ id, cluster, dataDir: join(folder, id), ballast: '0', timeout: '3m' })
+    startStore({ id, cluster, dataDir: join(directory, id), ballast: '0', timeout: '3m' })
   await using first = await start('n1')
   await using second = await start('n2')
   await first.db.put('key', 'before')

@@ -11,12 +11,12 @@ import type { Test } from 'tap'
 import { WebSocket } from 'ws'
 
 const names = ['chromium', 'chromium-browser', 'google-chrome']
-const folders = (process.env['PATH'] ?? '').split(delimiter)
+const directories = (process.env['PATH'] ?? '').split(delimiter)
 
 /** The Chromium of the variable `CHROMIUM`, or the first on the path; null where none is installed. */
 export const chromiumFile: string | null =
   process.env['CHROMIUM'] ??
-  names.flatMap(name => folders.map(folder => join(folder, name))).find(file => existsSync(file)) ??
+  names.flatMap(name => directories.map(directory => join(directory, name))).find(file => existsSync(file)) ??
   null
 
 /** Serves one page with one script, and receives the JSON values that the script posts to `/told`. */

@@ -126,7 +126,7 @@ export function entry(key: string, value: string | null, modRevision: number) {
 
 export function put(number: number, revision: number, key: string, value: string): Uint8Array {
   const change = packChange({ kind: 0, entry: entry(key, value, revision), previous: undefined })
-  return writeEvents(revision, pack([change]), [{ number, places: null }])
+  return writeEvents(revision, pack([change]), [{ number, positions: null }])
 }
 
 export function page(number: number, revision: number, entries: Record<string, string>, flags = {}): Uint8Array {

@@ -19,15 +19,15 @@ import { withPredecessor } from '../machine/old-state.ts'
 import { rowsOf } from '../machine/state-rows.ts'
 import { eventually } from '../time/real-time.ts'
 
-export function folderOf(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-test-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+export function directoryOf(t: Test): string {
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-test-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }
 
 /** A copy that a test may damage. */
 export function copyOf(t: Test, directory: string): string {
-  const copy = join(folderOf(t), 'copy')
+  const copy = join(directoryOf(t), 'copy')
   cpSync(directory, copy, { recursive: true })
   return copy
 }
@@ -46,7 +46,7 @@ export async function runNode(
   options: ServerOptions,
   work: (client: Client, server: NodeServer) => Promise<unknown>
 ): Promise<void> {
-  const server = new NodeServer(options, quiet, folder => createKvMachine(folder, options))
+  const server = new NodeServer(options, quiet, directory => createKvMachine(directory, options))
   await server.start()
   const client = connect([options.advertise], { timeout: '20s' })
   try {

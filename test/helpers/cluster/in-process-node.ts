@@ -35,8 +35,8 @@ export class InProcessNode extends RunningNode {
   async #start(args: readonly string[], log: Logger): Promise<NodeServer> {
     const { 'machine-version': version, ...flags } = parseArgs({ args: [...args], options: argumentTypes }).values
     const options = await locateNode({ flags, env: {}, directory: process.cwd() })
-    const server = new NodeServer(options, log, folder => {
-      const inUse = createKvMachine(folder, options, log)
+    const server = new NodeServer(options, log, directory => {
+      const inUse = createKvMachine(directory, options, log)
       if (version !== undefined) Object.defineProperty(inUse.machine, 'versionMax', { value: Number(version) })
       return inUse
     })

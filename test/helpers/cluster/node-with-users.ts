@@ -27,17 +27,22 @@ export class NodeWithUsers {
 
   /** A node with root, and eve, who may use `a/`. */
   static async start(t: Test, flags: Readonly<Record<string, string>> = {}): Promise<NodeWithUsers> {
-    const folder = mkdtempSync(join(tmpdir(), 'stretto-auth-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+    const directory = mkdtempSync(join(tmpdir(), 'stretto-auth-'))
+    t.teardown(() => rmSync(directory, { recursive: true, force: true }))
     const [port] = await freePorts(1)
     const harness = new NodeWithUsers(t, `127.0.0.1:${port}`)
-    const secret = join(folder, 'peer-secret')
+    const secret = join(directory, 'peer-secret')
     makePeerSecret(secret)
-    const own = { listen: harness.address, 'data-dir': join(folder, 'data'), 'peer-secret-file': secret, ballast: '0' }
+    const own = {
+      listen: harness.address,
+      'data-dir': join(directory, 'data'),
+      'peer-secret-file': secret,
+      ballast: '0'
+    }
     const options = await locateNode({
       flags: { ...own, ...flags },
       env: {},
-      directory: folder
+      directory: directory
     })
     const log = pino({ base: null }, { write: text => harness.lines.push(JSON.parse(text) as Line) })
     const server: Server = await startServer(options, log)

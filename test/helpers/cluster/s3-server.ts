@@ -13,12 +13,12 @@ export const bucket = 'copies'
 export class S3Server {
   /** For programs that use the bucket. */
   readonly variables: Readonly<Record<string, string>>
-  readonly #folder: string
+  readonly #directory: string
   readonly #port: number
   #process: ChildProcess | null = null
 
-  private constructor(folder: string, port: number) {
-    this.#folder = folder
+  private constructor(directory: string, port: number) {
+    this.#directory = directory
     this.#port = port
     this.variables = {
       AWS_ACCESS_KEY_ID: 'tester',
@@ -28,11 +28,11 @@ export class S3Server {
   }
 
   /** Keeps its objects in the folder. */
-  static async start(folder: string): Promise<S3Server> {
+  static async start(directory: string): Promise<S3Server> {
     const [port] = await freePorts(1)
-    const server = new S3Server(folder, port!)
+    const server = new S3Server(directory, port!)
     // A folder is a bucket.
-    mkdirSync(join(folder, bucket), { recursive: true })
+    mkdirSync(join(directory, bucket), { recursive: true })
     await server.start()
     return server
   }
@@ -40,7 +40,7 @@ export class S3Server {
   async start(): Promise<void> {
     const { AWS_ACCESS_KEY_ID: user, AWS_SECRET_ACCESS_KEY: password } = this.variables
     const env = { ...process.env, MINIO_ROOT_USER: user, MINIO_ROOT_PASSWORD: password, MINIO_BROWSER: 'off' }
-    const args = ['server', '--address', `127.0.0.1:${this.#port}`, this.#folder]
+    const args = ['server', '--address', `127.0.0.1:${this.#port}`, this.#directory]
     this.#process = spawn('minio', args, { env, stdio: 'ignore' })
     const answers = async (): Promise<boolean> =>
       fetch(`http://127.0.0.1:${this.#port}/minio/health/live`).then(

@@ -99,16 +99,16 @@ export class ContainerNetwork {
   }
 
   async start(options: ContainerOptions): Promise<Container> {
-    const folder = mkdtempSync(join(tmpdir(), 'stretto-container-'))
-    writeFileSync(join(folder, 'start'), startScript(this.#image, options, folder))
+    const directory = mkdtempSync(join(tmpdir(), 'stretto-container-'))
+    writeFileSync(join(directory, 'start'), startScript(this.#image, options, directory))
     const namespaces = ['unshare', '--mount', '--pid', '--uts', '--fork', '--kill-child']
-    const args = [...(await this.inside()), ...namespaces, 'sh', '-e', join(folder, 'start')]
+    const args = [...(await this.inside()), ...namespaces, 'sh', '-e', join(directory, 'start')]
     // The container also ends when the test is killed.
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', 'nsenter', ...args])
     const container = new Container(child, this.#image, isRoot)
     this.#t.teardown(async () => {
       await container.stop('SIGKILL')
-      rmSync(folder, { recursive: true, force: true })
+      rmSync(directory, { recursive: true, force: true })
     })
     return container
   }
@@ -207,7 +207,7 @@ function asUser({ user, environment }: Image, more: readonly string[] = []): str
 }
 
 /** Builds the file system of a container, makes it read-only, and becomes process 1. */
-function startScript(image: Image, options: ContainerOptions, folder: string): string {
+function startScript(image: Image, options: ContainerOptions, directory: string): string {
   const { name, command = image.command, environment = {}, files = {}, volume } = options
   const given = Object.entries(environment).map(([key, value]) => `${key}=${value}`)
   const user = Object.entries(userIds).map(([user, id]) => `${user}:x:${id}:${id}::/:/bin/sh`)
@@ -219,7 +219,7 @@ function startScript(image: Image, options: ContainerOptions, folder: string): s
     ...files
   }
   return [
-    `hostname ${name} && mkdir ${folder}/root && mount -t tmpfs -o mode=755 tmpfs ${folder}/root && cd ${folder}/root`,
+    `hostname ${name} && mkdir ${directory}/root && mount -t tmpfs -o mode=755 tmpfs ${directory}/root && cd ${directory}/root`,
     'mkdir -p usr etc proc dev tmp data app',
     'mount --bind /usr usr && mount -o remount,bind,ro usr',
     'mount -t tmpfs -o mode=755 tmpfs usr/local && mkdir usr/local/bin',

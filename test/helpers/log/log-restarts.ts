@@ -25,11 +25,11 @@ export interface Parts {
   readonly env?: Env
 }
 
-export function fileParts(folder: string): Parts {
+export function fileParts(directory: string): Parts {
   return {
-    level: () => createLogDatabase(join(folder, 'log')),
-    slots: new FileSlots(join(folder, 'memory')),
-    directory: new FileDirectory(folder)
+    level: () => createLogDatabase(join(directory, 'log')),
+    slots: new FileSlots(join(directory, 'memory')),
+    directory: new FileDirectory(directory)
   }
 }
 
@@ -40,9 +40,9 @@ export function simParts(disk: SimDisk, env: Env): Parts {
 }
 
 /** A new folder, removed by `remove`. */
-export function temporaryFolder(): { readonly folder: string; readonly remove: () => void } {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-log-'))
-  return { folder, remove: () => rmSync(folder, { recursive: true, force: true }) }
+export function temporaryDirectory(): { readonly directory: string; readonly remove: () => void } {
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-log-'))
+  return { directory, remove: () => rmSync(directory, { recursive: true, force: true }) }
 }
 
 export function openMetadataOf(parts: Parts): Promise<MetadataStore> {

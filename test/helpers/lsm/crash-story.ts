@@ -3,14 +3,14 @@
 import type { Env } from '../../../lib/base/env.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
-import { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
+import { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
 import { type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'
-import { SimFolder } from '../../../lib/sim/disk/sim-folder.ts'
+import { SimTableDirectory } from '../../../lib/sim/disk/sim-table-directory.ts'
 import { check, Violation } from '../../../lib/sim/oracle/violation.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
 import { loadManifest } from '../../../lib/storage/lsm/manifest.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { Tree, type TreeView } from '../../../lib/storage/lsm/tree.ts'
 
 /** By key: the number of the write that gave it its value. */
@@ -29,11 +29,11 @@ const valueBytes = { small: 20, large: 400_000 }
 
 export class CrashStory {
   /** How often each has happened. */
-  readonly counts = { writes: 0, kills: 0, cuts: 0, merges: 0, errors: 0, damages: 0 }
+  readonly counts = { writes: 0, kills: 0, cuts: 0, merges: 0, errors: 0, corruptions: 0 }
   readonly #random: Random
   readonly #settings: DiskSettings = { ...healthyDisk, tornChance: 0.3 }
   readonly #drive: SimulatedDrive
-  readonly #image = new FolderImage()
+  readonly #image = new DirectoryImage()
   /** Large values bring a tree of several partitions. */
   readonly #valueBytes: number
   #tree: Tree
@@ -58,7 +58,7 @@ export class CrashStory {
 
   /** Of the key space, as the manifest has it. */
   get partitions(): number {
-    return loadManifest(new SimFolder({ ...this.#parts, alive: () => false })).partitions.length
+    return loadManifest(new SimTableDirectory({ ...this.#parts, alive: () => false })).partitions.length
   }
 
   run(steps: number): void {
@@ -78,7 +78,7 @@ export class CrashStory {
     else if (dice < 94) this.#change()
     else if (dice < 98) this.#read(this.#tree.view(), [this.#content], 'a reader')
     else if (dice < 99) this.#die(false)
-    else this.#damage()
+    else this.#corruption()
   }
 
   /** The next piece of the work that is under way. */
@@ -143,7 +143,7 @@ export class CrashStory {
   }
 
   /** Flips a bit of a file. Opening the folder must then report an error, or find all rows. */
-  #damage(): void {
+  #corruption(): void {
     const files = [...this.#image.files.values()].filter(({ bytes }) => bytes.length > 0)
     if (files.length === 0) return
     const file = files[this.#random.below(files.length)]!
@@ -151,15 +151,15 @@ export class CrashStory {
     file.flipBit(below => this.#random.below(below))
     const { openedBy } = this.#image
     try {
-      const folder = new SimFolder({ ...this.#parts, alive: () => false })
-      const tree = new Tree({ folder, runner: new StepRunner(folder, () => {}), env: this.#env })
+      const directory = new SimTableDirectory({ ...this.#parts, alive: () => false })
+      const tree = new Tree({ directory, runner: new StepRunner(directory, () => {}), env: this.#env })
       this.#compare(contentOf(tree.view()), [this.#content, ...this.#possible], 'a reader of a damaged state')
     } catch (error) {
       if ((error as { code?: string }).code !== 'CORRUPT') throw error
     }
     file.bytes = bytes
     this.#image.openedBy = openedBy
-    this.counts.damages++
+    this.counts.corruptions++
   }
 
   #die(powerCut: boolean): void {
@@ -184,10 +184,10 @@ export class CrashStory {
     const alive = { value: true }
     this.#alive = alive
     this.#turns = []
-    const folder: Folder = new SimFolder(this.#parts)
+    const directory: TableDirectory = new SimTableDirectory(this.#parts)
     const turns = this.#turns
     try {
-      return new Tree({ folder, runner: new StepRunner(folder, next => void turns.push(next)), env: this.#env })
+      return new Tree({ directory, runner: new StepRunner(directory, next => void turns.push(next)), env: this.#env })
     } catch (error) {
       // A killed process may find anything.
       if (alive.value) throw asViolation(error, 'the next process')

@@ -78,12 +78,12 @@ export class HarnessLink implements WatchSink {
     this.frames++
     this.lastPacked = packed
     const changes = readChanges(packed)
-    for (const { number, places } of receivers) {
+    for (const { number, positions } of receivers) {
       const watch = this.watches.get(number)
       if (watch === undefined) throw new Error('a watch that is not there is told of events')
       if (watch.credit <= 0) throw new Error('a watch without credit is told of events')
       const { previous = false } = watch.asked
-      const mine = places === null ? changes : places.map(place => changes[place]!)
+      const mine = positions === null ? changes : positions.map(place => changes[place]!)
       for (const { entry, previous: before } of mine) {
         watch.credit -= costOfChange(
           entry.key.length,

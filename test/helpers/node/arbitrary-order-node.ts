@@ -11,9 +11,9 @@ import { blockHeaderBytes, recordOffset } from '../../../lib/protocol/record.ts'
 import { defaultConfig } from '../../../lib/raft/config.ts'
 import { RaftCore } from '../../../lib/raft/core.ts'
 import { type Index, type LogId, type LogStart, lastIndexOf } from '../../../lib/raft/types.ts'
-import { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
+import { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
 import { healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'
-import { SimFolder } from '../../../lib/sim/disk/sim-folder.ts'
+import { SimTableDirectory } from '../../../lib/sim/disk/sim-table-directory.ts'
 import { KvMachine, type KvOptions } from '../../../lib/state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../../../lib/state/replicated-machine.ts'
 import { sessionLimits } from '../../../lib/state/session-table.ts'
@@ -58,7 +58,7 @@ export class ArbitraryOrderNode {
   readonly arrivals: Arrivals
   readonly image: LogImage
   /** The files of the state. */
-  readonly files = new FolderImage()
+  readonly files = new DirectoryImage()
   readonly history = new History()
   /** Errors that have ended a run. */
   readonly failures: Error[] = []
@@ -182,8 +182,8 @@ export class ArbitraryOrderNode {
     const parts = { image: this.files, drive, alive: () => !process.over, issued: nothing, took: nothing }
     return new RowStore({
       env: { ...env, defer: event('opening') },
-      folder: () => new SimFolder(parts),
-      runner: folder => new StepRunner(folder, event('write'))
+      directory: () => new SimTableDirectory(parts),
+      runner: directory => new StepRunner(directory, event('write'))
     })
   }
 

@@ -112,7 +112,7 @@ export class ScriptedNode {
   readonly failures: Error[] = []
   readonly warnings: string[] = []
   /** Where the node has met damaged blocks of its log. */
-  readonly damagedFrom: Index[] = []
+  readonly corruptFrom: Index[] = []
   readonly tally = new Tally()
   peers: 'none' | 'votes' | 'all'
   /** Peers that answer nothing. */
@@ -163,7 +163,7 @@ export class ScriptedNode {
         this.changes++
         this.onChange()
       },
-      logDamaged: from => this.damagedFrom.push(from),
+      logCorrupt: from => this.corruptFrom.push(from),
       warn: line => this.warnings.push(line),
       stateNumber: 1,
       createSnapshotTarget: () => {

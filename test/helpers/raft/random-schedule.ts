@@ -14,20 +14,20 @@ interface ScheduleOptions {
   readonly speeds?: readonly number[]
   readonly leases?: boolean
   /** Members lose the end of their logs, as long as the others can go on without them. */
-  readonly damage?: boolean
+  readonly corruption?: boolean
 }
 
 export class RandomSchedule {
   readonly cluster: CoreCluster
   readonly #random: Random
-  readonly #damage: boolean
+  readonly #corruption: boolean
   #cutOff: Member | null = null
   /** Messages that arrive later than others. */
   #late: { readonly envelope: Envelope; readonly at: number }[] = []
 
-  constructor({ count, seed, speeds = [1], leases = false, damage = false }: ScheduleOptions) {
+  constructor({ count, seed, speeds = [1], leases = false, corruption = false }: ScheduleOptions) {
     this.#random = new Random(seed, 'members')
-    this.#damage = damage
+    this.#corruption = corruption
     const rates = Array.from({ length: count }, () => this.#one(speeds))
     this.cluster = new CoreCluster({ count, seed, rates, config: { leaseMs: leases ? leaseMsDefault : 0 } })
     this.cluster.run(2_000)
@@ -76,7 +76,7 @@ export class RandomSchedule {
     else if (kind < 90) this.#change()
     else if (kind < 93) this.#slowDown(member)
     else if (kind < 95) this.#compact(member)
-    else if (kind < 98 && this.#damage) this.#loseEnd(any)
+    else if (kind < 98 && this.#corruption) this.#loseEnd(any)
     else this.#cutOff = null
     this.#pass(0)
   }
@@ -96,7 +96,7 @@ export class RandomSchedule {
   #restart(member: Member): void {
     // A node accepts nothing of an earlier run, and a damaged log depends on that.
     const isOfOthers = ({ from, to }: Envelope): boolean => from !== member.key && to !== member.key
-    if (this.#damage) {
+    if (this.#corruption) {
       this.cluster.network = this.cluster.network.filter(isOfOthers)
       this.#late = this.#late.filter(({ envelope }) => isOfOthers(envelope))
     }

@@ -4,10 +4,10 @@ import type { WriteResult } from '../../../lib/node/write-result.ts'
 import { commandHeadBytes, commandOffset, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
 import type { Envelope } from '../../../lib/raft/message.ts'
 import { type Block, type Index, lastIndexOf, type Membership } from '../../../lib/raft/types.ts'
+import type { ClusterObserver } from '../../../lib/sim/checks/observer.ts'
 import { SimCluster, type SimClusterOptions } from '../../../lib/sim/cluster.ts'
 import { latinTextOf } from '../../../lib/sim/latin-text.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
-import type { ClusterObserver } from '../../../lib/sim/oracle/observer.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { blockKey, readIndexedBlock } from '../../../lib/storage/log/block-index.ts'
 import { commandResultAt, fateOfStatus } from '../machine/command-results.ts'
@@ -259,7 +259,7 @@ function endOf({ last }: SimNode['durable']): Index {
 }
 
 /** Replaces the blocks on the disk of a stopped node. */
-export function damage(node: SimNode, blocks: readonly Block[]): void {
+export function corruption(node: SimNode, blocks: readonly Block[]): void {
   const { log } = node.disk
   const removed = blocksOf(node).map(block => ({ block, value: null }))
   const write = [...removed, ...blocks.map(block => ({ block, value: block.bytes }))].map(({ block, value }) => {
@@ -268,12 +268,12 @@ export function damage(node: SimNode, blocks: readonly Block[]): void {
   })
   log.begin(write)
   log.end(write, 'done', true)
-  node.damaged = true
+  node.corrupt = true
 }
 
 /** Removes all blocks above `index` from the disk of a stopped node. */
 export function loseEnd(node: SimNode, index: Index): void {
-  damage(
+  corruption(
     node,
     blocksOf(node).filter(block => lastIndexOf(block) <= index)
   )

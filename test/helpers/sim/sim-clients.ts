@@ -15,12 +15,12 @@ export interface SimClient {
 
 export class SimClients {
   readonly cluster: SimCluster
-  readonly #place: ClientPlace | undefined
+  readonly #origin: ClientPlace | undefined
   #count = 0
 
-  /** `place`: see `client`. */
-  constructor(seed: number, nodes = 3, place?: ClientPlace) {
-    this.#place = place
+  /** `origin`: see `client`. */
+  constructor(seed: number, nodes = 3, origin?: ClientPlace) {
+    this.#origin = origin
     this.cluster = new SimCluster({ seed, nodes, machine: keyValueMachines })
   }
 
@@ -46,8 +46,8 @@ export class SimClients {
     return clients
   }
 
-  /** `place`: it describes itself to those that wait for its locks. */
-  client(place = this.#place): SimClient {
+  /** `origin`: it describes itself to those that wait for its locks. */
+  client(origin = this.#origin): SimClient {
     const { world, memoryNetwork, endpoints } = this.cluster
     const name = `c${++this.#count}`
     const processRun = new ProcessRun(name)
@@ -56,7 +56,7 @@ export class SimClients {
     return {
       name,
       processRun,
-      db: new Client<string>(place === undefined ? { env, net } : { env, net, place }, endpoints, {
+      db: new Client<string>(origin === undefined ? { env, net } : { env, net, origin }, endpoints, {
         name,
         timeout: 10_000
       })

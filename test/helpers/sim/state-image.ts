@@ -1,9 +1,9 @@
 // Reads and changes the state on a simulated disk from outside of its node, in no time.
 import type { Env } from '../../../lib/base/env.ts'
 import { Random } from '../../../lib/base/random.ts'
-import type { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
+import type { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
 import { healthyDisk, noFaults, SimulatedDrive } from '../../../lib/sim/disk/disk-settings.ts'
-import { SimFolder } from '../../../lib/sim/disk/sim-folder.ts'
+import { SimTableDirectory } from '../../../lib/sim/disk/sim-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import { Tree } from '../../../lib/storage/lsm/tree.ts'
@@ -11,7 +11,7 @@ import { Tree } from '../../../lib/storage/lsm/tree.ts'
 type Row = readonly [key: Buffer, value: Buffer]
 
 /** All rows, in order. The node may run. */
-export function rowsOnDisk(image: FolderImage): Row[] {
+export function rowsOnDisk(image: DirectoryImage): Row[] {
   const { tree } = openTree(image, false)
   return rowsOf(tree)
 }
@@ -20,7 +20,7 @@ export function rowsOnDisk(image: FolderImage): Row[] {
  * Gives each row the value that `alter` returns, null to leave it. The node must not run. The checksums of the files
  * are right afterwards, so only the row itself can tell of the damage. Returns how many rows have changed.
  */
-export function alterRows(image: FolderImage, alter: (key: Buffer, value: Buffer) => Uint8Array | null): number {
+export function alterRows(image: DirectoryImage, alter: (key: Buffer, value: Buffer) => Uint8Array | null): number {
   const { tree, turns } = openTree(image, true)
   const batch = new RowBatch()
   let count = 0
@@ -45,7 +45,7 @@ export function withFlippedBit(value: Uint8Array): Uint8Array {
   return altered
 }
 
-function openTree(image: FolderImage, writes: boolean) {
+function openTree(image: DirectoryImage, writes: boolean) {
   const turns: (() => void)[] = []
   const later = (turn: () => void): void => void turns.push(turn)
   const env: Pick<Env, 'after'> = {
@@ -56,9 +56,9 @@ function openTree(image: FolderImage, writes: boolean) {
   }
   const { openedBy } = image
   const drive = new SimulatedDrive({ ...healthyDisk }, noFaults(), new Random(1), () => 0)
-  const folder = new SimFolder({ image, drive, alive: () => writes, issued: () => {}, took: () => {} })
+  const directory = new SimTableDirectory({ image, drive, alive: () => writes, issued: () => {}, took: () => {} })
   if (!writes) image.openedBy = openedBy
-  return { tree: new Tree({ folder, runner: new StepRunner(folder, later), env }), turns }
+  return { tree: new Tree({ directory, runner: new StepRunner(directory, later), env }), turns }
 }
 
 function rowsOf(tree: Tree): Row[] {

@@ -43,7 +43,7 @@ export class TestAuthority {
   }
 }
 
-export class CertificateFolder {
+export class CertificateDirectory {
   readonly path = mkdtempSync(join(tmpdir(), 'stretto-tls-'))
 
   /** Writes the texts as `name.crt`, `name.key` and `name.ca`; returns the names of the files. */

@@ -7,10 +7,10 @@ import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 import { nodeNamedIn } from '../../../lib/network/tls/identity.ts'
 import { locateNode } from '../../../lib/server/locate-node.ts'
 import { NodeTls } from '../../../lib/server/node-tls.ts'
-import { CertificateFolder, TestAuthority, validity } from '../../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority, validity } from '../../helpers/tls/certificates.ts'
 
-const folder = new CertificateFolder()
-t.teardown(() => folder.remove())
+const directory = new CertificateDirectory()
+t.teardown(() => directory.remove())
 const authority = await TestAuthority.create()
 const stranger = await TestAuthority.create()
 const n1 = await authority.node('n1')
@@ -26,23 +26,29 @@ async function read(files: TlsFiles, id = 'n1'): Promise<string> {
 }
 
 t.test('valid files are accepted, and each error in them is one line', async t => {
-  const files = folder.write('n1', n1)
+  const files = directory.write('n1', n1)
   t.equal(await read(files), '')
-  const unreadable = folder.write('unreadable', n1)
+  const unreadable = directory.write('unreadable', n1)
   chmodSync(unreadable.key, 0)
   const faults: readonly (readonly [files: TlsFiles, text: RegExp])[] = [
-    [folder.write('old', await authority.node('n1', validity(-2, -1))), /old\.crt has expired \(.*\): make a new one/],
     [
-      folder.write('new', await authority.node('n1', validity(1, 2))),
+      directory.write('old', await authority.node('n1', validity(-2, -1))),
+      /old\.crt has expired \(.*\): make a new one/
+    ],
+    [
+      directory.write('new', await authority.node('n1', validity(1, 2))),
       /new\.crt is not valid before .*: check the clock/
     ],
-    [folder.write('other-ca', { ...n1, ca: stranger.ca }), /other-ca\.crt was not issued by the CA in .*other-ca\.ca$/],
-    [folder.write('n2', await authority.node('n2')), /n2\.crt was issued to n2, not to n1$/],
-    [folder.write('alice', await authority.client('alice')), /alice\.crt belongs to a client, alice: use one that/],
-    [{ ...files, key: folder.file('old.key') }, /old\.key does not belong to the certificate in .*n1\.crt$/],
+    [
+      directory.write('other-ca', { ...n1, ca: stranger.ca }),
+      /other-ca\.crt was not issued by the CA in .*other-ca\.ca$/
+    ],
+    [directory.write('n2', await authority.node('n2')), /n2\.crt was issued to n2, not to n1$/],
+    [directory.write('alice', await authority.client('alice')), /alice\.crt belongs to a client, alice: use one that/],
+    [{ ...files, key: directory.file('old.key') }, /old\.key does not belong to the certificate in .*n1\.crt$/],
     [{ ...files, cert: files.key }, /n1\.key contains no certificate in PEM format$/],
     [{ ...files, key: files.cert }, /n1\.crt contains no private key in PEM format$/],
-    [{ ...files, ca: folder.file('nowhere') }, /cannot read the CA: ENOENT/],
+    [{ ...files, ca: directory.file('nowhere') }, /cannot read the CA: ENOENT/],
     ...(process.getuid?.() === 0 ? [] : [[unreadable, /cannot read the private key: EACCES/] as const])
   ]
   for (const [faulty, text] of faults) {
@@ -53,7 +59,7 @@ t.test('valid files are accepted, and each error in them is one line', async t =
 })
 
 t.test('files are read in each encoding, with comments in any', async t => {
-  const files = folder.write('saved', n1)
+  const files = directory.write('saved', n1)
   const saved: readonly ((text: string) => Buffer)[] = [
     text => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`),
     text => Buffer.from(`\ufeff${text}`, 'utf16le'),
@@ -74,7 +80,7 @@ t.test('a node is named by exactly one URI, which no other name can imitate', as
 })
 
 t.test('changed files are used once they match each other, and a lasting error is reported once', async t => {
-  const files = folder.write('changing', n1)
+  const files = directory.write('changing', n1)
   const tls = { files, credentials: await checkTlsTexts(n1, files, 'n1') }
   const lines: string[] = []
   const wakes: (() => void)[] = []
@@ -94,24 +100,24 @@ t.test('changed files are used once they match each other, and a lasting error i
   await look()
   t.same(lines, [])
   const next = await authority.node('n1', validity(-1, 60))
-  folder.write('changing', { ...next, key: n1.key })
+  directory.write('changing', { ...next, key: n1.key })
   for (let times = 0; times < 4; times++) await look()
   t.equal(lines.length, 1)
   t.match(lines[0], /changing\.key does not belong to .*; the previous certificate remains in use/)
-  folder.write('changing', next)
+  directory.write('changing', next)
   await look()
   t.match(lines[1], /new certificate in use, valid until/)
   t.ok(node.expiresAt! > tls.credentials.expiresAt)
-  folder.write('changing', await authority.node('n1', validity(-1, 3)))
+  directory.write('changing', await authority.node('n1', validity(-1, 3)))
   for (let times = 0; times < 3; times++) await look()
   t.match(lines.slice(2), [/new certificate in use/, /the certificate of this node expires in 3 days or less/])
   node.stop()
 })
 
 t.test('the files of reloaded options stay in force, also while the earlier ones are being read', async t => {
-  const files = folder.write('earlier', n1)
+  const files = directory.write('earlier', n1)
   const later = await authority.node('n1', validity(-1, 90))
-  const named = { files: folder.write('later', later), credentials: await checkTlsTexts(later, files, 'n1') }
+  const named = { files: directory.write('later', later), credentials: await checkTlsTexts(later, files, 'n1') }
   const wakes: (() => void)[] = []
   const tls = { files, credentials: await checkTlsTexts(n1, files, 'n1') }
   const node = new NodeTls({
@@ -122,7 +128,7 @@ t.test('the files of reloaded options stay in force, also while the earlier ones
   })
   const { createServer } = await import('node:http')
   node.serve(createServer(), unguarded)
-  folder.write('earlier', await authority.node('n1', validity(-1, 60)))
+  directory.write('earlier', await authority.node('n1', validity(-1, 60)))
   wakes[0]!()
   node.apply(named)
   while (wakes.length === 1) await new Promise(resolve => setImmediate(resolve))
@@ -133,7 +139,7 @@ t.test('the files of reloaded options stay in force, also while the earlier ones
 t.test(
   'a certificate that lacks the address of its node is a warning at the start and when it is replaced',
   async t => {
-    const files = folder.write('elsewhere', n1)
+    const files = directory.write('elsewhere', n1)
     const texts = [
       n1,
       await authority.node('n1', { hosts: ['10.0.0.5'] }),

@@ -5,18 +5,18 @@ import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { connect } from '../../../lib/client/client.ts'
 import { type EmbeddedStore, startStore } from '../../../lib/embedded/embed.ts'
-import { CertificateFolder, TestAuthority } from '../../helpers/tls/certificates.ts'
+import { CertificateDirectory, TestAuthority } from '../../helpers/tls/certificates.ts'
 
-const folder = new CertificateFolder()
-t.teardown(() => folder.remove())
+const directory = new CertificateDirectory()
+t.teardown(() => directory.remove())
 const authority = await TestAuthority.create()
 
 t.test('a cluster without a peer secret', async t => {
   const ports = await freePorts(2)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const start = async (id: string): Promise<EmbeddedStore> => {
-    const tls = folder.write(id, await authority.node(id))
-    return await startStore({ id, cluster, dataDir: folder.file(id), ballast: '0', tls })
+    const tls = directory.write(id, await authority.node(id))
+    return await startStore({ id, cluster, dataDir: directory.file(id), ballast: '0', tls })
   }
   const nodes = await Promise.all(Object.keys(cluster).map(start))
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
@@ -28,17 +28,19 @@ t.test('a cluster without a peer secret', async t => {
 })
 
 t.test('a rejected start leaves no timer, which would keep the process alive', async t => {
-  const tls = folder.write('n1', await authority.node('n1'))
+  const tls = directory.write('n1', await authority.node('n1'))
   const timers = (): number => process.getActiveResourcesInfo().filter(name => name === 'Timeout').length
   const before = timers()
-  await t.rejects(startStore({ id: 'n1', dataDir: folder.file('none'), tls, timeout: 'soon' }), { code: 'BAD_REQUEST' })
+  await t.rejects(startStore({ id: 'n1', dataDir: directory.file('none'), tls, timeout: 'soon' }), {
+    code: 'BAD_REQUEST'
+  })
   t.ok(timers() <= before)
 })
 
 t.test('a connection that sends nothing does not delay the end', async t => {
   const [port] = await freePorts(1)
-  const tls = folder.write('n1', await authority.node('n1'))
-  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: folder.file('silent'), ballast: '0' }
+  const tls = directory.write('n1', await authority.node('n1'))
+  const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: directory.file('silent'), ballast: '0' }
   const node = await startStore({ ...options, tls, etcdApi: true })
   const silent = connectSocket(port!, '127.0.0.1')
   silent.on('error', () => {})
@@ -50,8 +52,8 @@ t.test('a connection that sends nothing does not delay the end', async t => {
 })
 
 t.test('errors name the options as in JavaScript', async t => {
-  const { cert } = folder.write('n1', await authority.node('n1'))
-  const options = { id: 'n1', dataDir: folder.file('none') }
+  const { cert } = directory.write('n1', await authority.node('n1'))
+  const options = { id: 'n1', dataDir: directory.file('none') }
   const incomplete: object = { ...options, tls: { cert } }
   await t.rejects(startStore(incomplete as never), { message: /: add `tls.key` and `tls.ca`$/ })
   const misspelt: object = { ...options, tls: { crt: cert } }

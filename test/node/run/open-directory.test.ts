@@ -22,7 +22,7 @@ const n2 = { key: 'n2.00000000000000bb', id: 'n2', incarnation: '00000000000000b
 const pair: Membership = { ...alone, voters: [...alone.voters, n2.key], members: [...alone.members, n2] }
 const empty: Membership = { voters: [], outgoing: null, learners: [], members: [] }
 
-const damage = new StrettoError('CORRUPT', 'a table is missing')
+const corruption = new StrettoError('CORRUPT', 'a table is missing')
 
 /**
  * Opens a directory whose log was compacted under `before`, and then got the membership `after`. Its state has this
@@ -63,8 +63,8 @@ async function openWithout(before: Membership, after: Membership, fault: Error |
 
 t.test('a cluster that has grown since the log was compacted sends the state', async t => {
   for (const before of [alone, empty, pair]) {
-    const opened = await openWithout(before, pair, damage)
-    t.match(opened.damage, { message: 'a table is missing' })
+    const opened = await openWithout(before, pair, corruption)
+    t.match(opened.corruption, { message: 'a table is missing' })
     t.equal(opened.stateNumber, 2, 'an empty state is open')
     t.ok(opened.openedLog.restored.awaitsSnapshot)
     t.ok((await openWithout(before, pair, null)).openedLog.restored.awaitsSnapshot)
@@ -72,7 +72,7 @@ t.test('a cluster that has grown since the log was compacted sends the state', a
 })
 
 t.test('the only voter that is left does not start with an empty state', async t => {
-  await t.rejects(openWithout(pair, alone, damage), { message: /a table is missing/ })
+  await t.rejects(openWithout(pair, alone, corruption), { message: /a table is missing/ })
   await t.rejects(openWithout(pair, alone, null), {
     fault: 'corrupt',
     message:

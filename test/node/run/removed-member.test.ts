@@ -7,21 +7,21 @@ import { CommittedEntriesLost } from '../../../lib/raft/log-state.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
 
 t.test('it is opened until the member is removed, and refused afterwards', async t => {
-  const folder = t.testdir({})
-  const prepare = () => toPromise(done => new FileDataDirectory(folder).prepare(done))
+  const directory = t.testdir({})
+  const prepare = () => toPromise(done => new FileDataDirectory(directory).prepare(done))
   await prepare()
-  markRemoved(folder)
+  markRemoved(directory)
   await t.rejects(prepare(), { name: 'UsageError', message: /was removed from its cluster: delete .*--join/ })
 })
 
 t.test('a node with entries that its cluster has lost keeps them, and is not started again', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const fault = new Error('another fault')
-  t.equal(errorAtEnd(folder, fault), fault)
+  t.equal(errorAtEnd(directory, fault), fault)
   for (const loss of [new CommittedEntriesLost('truncated'), new OpenError('diverged', 'does not continue')]) {
-    const error = errorAtEnd(folder, loss)
-    t.match(error, { code: 'CORRUPT', message: new RegExp(`Keep ${folder}.*stretto recover`) })
-    const start = toPromise(done => new FileDataDirectory(folder).prepare(done))
+    const error = errorAtEnd(directory, loss)
+    t.match(error, { code: 'CORRUPT', message: new RegExp(`Keep ${directory}.*stretto recover`) })
+    const start = toPromise(done => new FileDataDirectory(directory).prepare(done))
     await t.rejects(start, { name: 'UsageError', message: error.message })
   }
 })

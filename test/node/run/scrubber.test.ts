@@ -16,7 +16,7 @@ t.test('a state that cannot be read is reported as damaged only if data are lost
   const node: Partial<Node> = {
     limits: { ...quickLimits, scrubAfterMs: 1000, scrubEveryMs: 1000 },
     counters,
-    reportStateDamage: ({ message }) => reported.push(message) < 0
+    reportStateCorruption: ({ message }) => reported.push(message) < 0
   }
   const emptyLog = { base: { index: 0 }, tail: { index: 0 }, unverified: 0 } as Log & ScrubberParts['log']
   const warnings: string[] = []

@@ -6,8 +6,8 @@ import { type Test, t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import type { EmbeddedStore } from '../../../lib/embedded/embed.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
-import { checkFilesInPlace } from '../../../lib/node/run/files-in-place.ts'
-import { folderOf } from '../../helpers/cluster/data-directories.ts'
+import { checkFilesPresent } from '../../../lib/node/run/present-files.ts'
+import { directoryOf } from '../../helpers/cluster/data-directories.ts'
 import { ask } from '../../helpers/cluster/real-cluster.ts'
 
 interface Started {
@@ -52,7 +52,7 @@ const losses: Readonly<Record<string, { lose: (dataDir: string) => void; named: 
 for (const [what, { lose, named }] of Object.entries(losses)) {
   t.test(`the node ends when ${what}, with or without writes`, async t => {
     for (const writes of [true, false]) {
-      const { store, dataDir, address, ended } = await startIn(t, join(folderOf(t), 'n1'))
+      const { store, dataDir, address, ended } = await startIn(t, join(directoryOf(t), 'n1'))
       await store.db.put('a', 'kept')
       lose(dataDir)
       let acknowledged = 0
@@ -75,7 +75,7 @@ for (const [what, { lose, named }] of Object.entries(losses)) {
 }
 
 t.test('an emptied directory begins no other cluster at the next start, until its mark is deleted', async t => {
-  const { store, dataDir, ended } = await startIn(t, join(folderOf(t), 'n1'))
+  const { store, dataDir, ended } = await startIn(t, join(directoryOf(t), 'n1'))
   await store.db.put('a', 'kept')
   const kept = `${dataDir}-kept`
   renameSync(dataDir, kept)
@@ -99,7 +99,7 @@ t.test('an emptied directory begins no other cluster at the next start, until it
 
 t.test('a state without the metadata of its node is refused, and not taken over by another cluster', async t => {
   for (const names of [['memory'], ['memory', 'log']]) {
-    const { store, dataDir } = await startIn(t, join(folderOf(t), 'n1'))
+    const { store, dataDir } = await startIn(t, join(directoryOf(t), 'n1'))
     await store.db.put('a', 'kept')
     await store.stop()
     for (const name of names) rmSync(join(dataDir, name), { recursive: true })
@@ -109,10 +109,10 @@ t.test('a state without the metadata of its node is refused, and not taken over 
 
 t.test('files that cannot be used for another reason are no vanished ones', async t => {
   const dataDir = t.testdir({ memory: '', log: { CURRENT: '' } })
-  await checkFilesInPlace(dataDir)
+  await checkFilesPresent(dataDir)
   if (process.getuid?.() === 0) return t.pass('the permissions', { skip: 'root may do everything' })
   chmodSync(dataDir, 0)
-  await t.rejects(checkFilesInPlace(dataDir), { fault: 'io', message: /EACCES/ })
+  await t.rejects(checkFilesPresent(dataDir), { fault: 'io', message: /EACCES/ })
   chmodSync(dataDir, 0o700)
   writeFileSync(join(dataDir, 'memory'), '')
 })

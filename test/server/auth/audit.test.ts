@@ -54,7 +54,7 @@ t.test('by default only what a user may not do is an event', async t => {
 })
 
 t.test('a write over HTTP is an event of the node that was asked', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const lines: Record<string, Line[]> = {}
@@ -66,7 +66,7 @@ t.test('a write over HTTP is an event of the node that was asked', async t => {
   }
   const stores = await Promise.all(
     Object.keys(cluster).map(id =>
-      startStore({ id, cluster, thread: false, dataDir: join(folder, id), audit: 'writes', log: logOf(id) })
+      startStore({ id, cluster, thread: false, dataDir: join(directory, id), audit: 'writes', log: logOf(id) })
     )
   )
   t.teardown(() => Promise.all(stores.map(store => store.stop())))

@@ -22,10 +22,10 @@ t.test('a token is valid for 30 days unless its ttl says more', async t => {
 })
 
 t.test('a password is the same in each encoding of its file, or is refused', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const file = (name: string, content: string | Buffer): string => {
-    writeFileSync(join(folder, name), content)
-    return join(folder, name)
+    writeFileSync(join(directory, name), content)
+    return join(directory, name)
   }
   const password = 'пароль "один"'
   const [utf8, utf16] = [file('utf8', password), file('utf16', Buffer.from(`\ufeff${password}\r\n`, 'utf16le'))]
@@ -59,9 +59,9 @@ t.test('a password is the same in each encoding of its file, or is refused', asy
 })
 
 t.test('spaces around a token and empty lines do no harm, and a refused login names what may be wrong', async t => {
-  const folder = t.testdir({ lines: 'secret\n  \n', spaced: 'secret \n', token: '' })
+  const directory = t.testdir({ lines: 'secret\n  \n', spaced: 'secret \n', token: '' })
   const status = (...options: string[]) => runCommand(['auth', 'status', ...options])
-  const logIn = (file: string) => status('--user', 'root', '--password-file', join(folder, file))
+  const logIn = (file: string) => status('--user', 'root', '--password-file', join(directory, file))
   t.match(await logIn('lines'), { code: 0 })
   const refused = 'stretto auth: wrong user or password, or an invalid token'
   const spaced = `${refused}: the given password begins or ends with a space\n`
@@ -72,9 +72,9 @@ t.test('spaces around a token and empty lines do no harm, and a refused login na
     err: `${refused}: the given user contains ' #', which does not start a comment here\n`
   })
   const { out } = await runCommand(['token', 'create', 'spaced', 'root', '-o', 'value'])
-  writeFileSync(join(folder, 'token'), ` ${out.trim()} \n`)
+  writeFileSync(join(directory, 'token'), ` ${out.trim()} \n`)
   const env = { STRETTO_ENDPOINTS: harness.address }
-  t.match(await runCommand(['auth', 'status', '--token-file', join(folder, 'token')], { env }), { code: 0 })
+  t.match(await runCommand(['auth', 'status', '--token-file', join(directory, 'token')], { env }), { code: 0 })
 })
 
 t.test('wrong arguments end a command with one line that says what to write', async t => {

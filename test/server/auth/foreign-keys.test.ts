@@ -125,7 +125,7 @@ t.test('calls of the client', async t => {
   await leavesAll(t)
 })
 
-const folder = t.testdir({
+const directory = t.testdir({
   entries: '{"key":"b/x","value":"1"}\n',
   txn: '{"then":[{"put":"b/x","value":"1"}]}\n'
 })
@@ -146,9 +146,9 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   history: ['b/x'],
   undo: ['b/x --revision 3', 'b/ --prefix --revision 3 --yes'],
   export: ['b/', ''],
-  import: [join(folder, 'entries')],
+  import: [join(directory, 'entries')],
   incr: ['b/x'],
-  txn: [join(folder, 'txn')],
+  txn: [join(directory, 'txn')],
   lease: ['list', `revoke ${lease.id}`, `ttl ${lease.id} --keys`],
   watch: ['b/x', 'b/ --prefix'],
   lock: ['b/job -- true'],
@@ -160,7 +160,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   inspect: null,
   repair: null,
   recover: null,
-  snapshot: [`save ${join(folder, 'backup')}`],
+  snapshot: [`save ${join(directory, 'backup')}`],
   members: ['add n2 127.0.0.1:1', 'remove n1', 'promote n1', 'replace n1'],
   plan: ['members remove n1'],
   'transfer-leader': [''],

@@ -6,11 +6,11 @@ import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 
 t.test('every node serves the keys to a user as soon as users are enabled', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const stores = await Promise.all(
-    Object.keys(cluster).map(id => startStore({ id, cluster, thread: false, dataDir: join(folder, id) }))
+    Object.keys(cluster).map(id => startStore({ id, cluster, thread: false, dataDir: join(directory, id) }))
   )
   t.teardown(() => Promise.all(stores.map(store => store.stop())))
   const { auth } = stores[0]!.db

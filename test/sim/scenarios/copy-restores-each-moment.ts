@@ -1,6 +1,6 @@
 // The copy of a cluster is written by one leader after the other into an unreliable store. Each state that it restores
 // is that of its record.
-import { CopiedSimCluster } from '../../helpers/sim/restored-copies.ts'
+import { CopiedSimCluster } from '../../helpers/sim/restored-backups.ts'
 
 const seeds = [1, 2]
 

@@ -2,7 +2,7 @@
 // has acknowledged.
 import type { Envelope } from '../../../lib/raft/message.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { blocksOf, damage, endOnDisk, Scenario } from '../../helpers/sim/scenario.ts'
+import { blocksOf, corruption, endOnDisk, Scenario } from '../../helpers/sim/scenario.ts'
 
 /** So large that each entry needs its own append. */
 const large = 'x'.repeat(700_000)
@@ -36,7 +36,7 @@ export async function scenario(): Promise<void> {
 
   await scene.awaitMetadata()
   b!.crash('killed')
-  damage(b!, old)
+  corruption(b!, old)
   scene.hold(envelope => (envelope.to === e!.key || envelope.to === b!.key) && laterThanFirst(envelope))
   b!.start()
   await scene.until('IX1', 'the first entry is repaired', () => endOnDisk(b!) === shared + 2)

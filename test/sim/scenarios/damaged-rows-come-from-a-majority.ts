@@ -4,7 +4,7 @@ import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { entryAt } from '../../../lib/state/kv/table/entry-row.ts'
-import { damagedRow, withChecksum } from '../../../lib/storage/rows/row-format.ts'
+import { corruptionMarker, withChecksum } from '../../../lib/storage/rows/row-format.ts'
 import { incrementsOf } from '../../helpers/machine/increment-proposals.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 import { alterRows, rowsOnDisk } from '../../helpers/sim/state-image.ts'
@@ -22,21 +22,21 @@ export async function scenario(): Promise<void> {
     await scene.pass(1_000)
     await scene.awaitConvergence()
     const followers = scene.others(leader)
-    const [wrong, damaged] = [followers[0]!, followers.at(-1)!]
+    const [wrong, corrupt] = [followers[0]!, followers.at(-1)!]
     changeRow(wrong, (key, row) => {
       const changed = Buffer.from(row)
       changed[entryAt.value] = 0x39
       return withChecksum(key, changed)
     })
-    changeRow(damaged, () => damagedRow)
-    await scene.until('IL3', 'it takes part again', () => damaged.node !== null)
-    damaged.node!.reportStateDamage(new StrettoError('CORRUPT', 'a damaged row'))
+    changeRow(corrupt, () => corruptionMarker)
+    await scene.until('IL3', 'it takes part again', () => corrupt.node !== null)
+    corrupt.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a damaged row'))
     const repaired = (): boolean => scene.lines.some(line => line.includes('the state has been repaired'))
     await scene.until('IL3', 'its state is repaired', repaired, 30_000)
-    const [, row] = rowsOnDisk([...damaged.disk.states.values()].at(-1)!).find(([key]) => isChanged(key))!
+    const [, row] = rowsOnDisk([...corrupt.disk.states.values()].at(-1)!).find(([key]) => isChanged(key))!
     const value = row.toString('latin1', entryAt.value, entryAt.value + 2)
-    check(value === '20', 'IA3', () => `${damaged.id} has ${value}, not 20`)
-    check(damaged.snapshots === 0, 'ID4', () => 'the whole state was replaced')
+    check(value === '20', 'IA3', () => `${corrupt.id} has ${value}, not 20`)
+    check(corrupt.snapshots === 0, 'ID4', () => 'the whole state was replaced')
   }
 }
 

@@ -3,7 +3,7 @@ import { Client } from '../../../lib/client/kv-client.ts'
 import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
-import { damagedRow } from '../../../lib/storage/rows/row-format.ts'
+import { corruptionMarker } from '../../../lib/storage/rows/row-format.ts'
 import { incrementsOf } from '../../helpers/machine/increment-proposals.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 import { alterRows } from '../../helpers/sim/state-image.ts'
@@ -21,10 +21,10 @@ export async function scenario(): Promise<void> {
   await scene.awaitConvergence()
   const [follower] = scene.others(leader)
   follower!.crash('killed')
-  const damaged = alterRows([...follower!.disk.states.values()].at(-1)!, row => {
-    return row[2] === 1 && row.subarray(3).toString() === 'b' ? damagedRow : null
+  const corrupt = alterRows([...follower!.disk.states.values()].at(-1)!, row => {
+    return row[2] === 1 && row.subarray(3).toString() === 'b' ? corruptionMarker : null
   })
-  check(damaged === 1, 'IX1', () => `${damaged} rows were damaged`)
+  check(corrupt === 1, 'IX1', () => `${corrupt} rows were damaged`)
   for (let at = 21; at <= 30; at++) await scene.write(leader, incrementsOf(keys, at))
   follower!.start()
   await scene.awaitConvergence()

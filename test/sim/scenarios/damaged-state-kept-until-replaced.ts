@@ -4,7 +4,7 @@ import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
-import { damagedRow } from '../../../lib/storage/rows/row-format.ts'
+import { corruptionMarker } from '../../../lib/storage/rows/row-format.ts'
 import { incrementsOf } from '../../helpers/machine/increment-proposals.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 import { alterRows } from '../../helpers/sim/state-image.ts'
@@ -13,11 +13,11 @@ const keys = ['a', 'b', 'c']
 const lost = 'b'
 
 /** Damages only the row of this key on disk. */
-function damage(node: SimNode, key: string): void {
-  const damaged = alterRows([...node.disk.states.values()].at(-1)!, row => {
-    return row[2] === 1 && row.subarray(3).toString() === key ? damagedRow : null
+function corruption(node: SimNode, key: string): void {
+  const corrupt = alterRows([...node.disk.states.values()].at(-1)!, row => {
+    return row[2] === 1 && row.subarray(3).toString() === key ? corruptionMarker : null
   })
-  check(damaged === 1, 'IX1', () => `${node.id} has no row of ${key}`)
+  check(corrupt === 1, 'IX1', () => `${node.id} has no row of ${key}`)
 }
 
 /**
@@ -33,7 +33,7 @@ export async function scenario(): Promise<void> {
   await scene.pass(1_000)
   await scene.awaitConvergence()
   for (const node of cluster.nodes) node.crash('killed')
-  for (const node of cluster.nodes) damage(node, lost)
+  for (const node of cluster.nodes) corruption(node, lost)
   for (const node of cluster.nodes) node.start()
   await scene.elect()
   const caller = new SimulatedCaller(cluster, 9)

@@ -1,6 +1,6 @@
 // A flush stores its entries and its log index together. Otherwise commands could be executed twice after a crash.
 
-import type { FolderImage } from '../../../lib/sim/disk/directory-image.ts'
+import type { DirectoryImage } from '../../../lib/sim/disk/directory-image.ts'
 import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { readEntryRow } from '../../../lib/state/kv/table/entry-row.ts'
@@ -31,7 +31,7 @@ export async function scenario(): Promise<void> {
 }
 
 /** Whether the state on disk has this version of a key, and with `withHead` also the log index. */
-function flushWatch(state: FolderImage, version: number, withHead: boolean): () => boolean {
+function flushWatch(state: DirectoryImage, version: number, withHead: boolean): () => boolean {
   let seen = state.files.get(manifestName)
   return () => {
     const manifest = state.files.get(manifestName)

@@ -24,7 +24,7 @@ export async function scenario(): Promise<void> {
     slots.durable[slot] = bytes
     slots.cached[slot] = bytes
   }
-  b.damaged = true
+  b.corrupt = true
   b.start()
   await scene.pass(10_000)
   check(b.processRun === null, 'IP3', () => `${b.id} runs without its metadata`)

@@ -23,7 +23,7 @@ export async function scenario(): Promise<void> {
   b!.start()
   await scene.until('IX1', 'it starts', () => b!.node !== null)
   // From here on nothing excuses the loss: no other node may rely on these entries.
-  b!.damaged = false
+  b!.corrupt = false
   await scene.until('IX1', 'the disk has it', () => endOnDisk(a) === shared + 1)
   await scene.pass(500)
   scene.letAllPass()

@@ -37,7 +37,7 @@ export async function scenario(): Promise<void> {
   b!.crash('killed')
   const lost = b!.disk.injectBitRot('log-undo', () => 0)
   check(lost?.from === shared + 1 && lost.to === shared + 1, 'IX1', () => 'another write is lost than intended')
-  b!.damaged = true
+  b!.corrupt = true
   b!.start()
   await scene.until('IL3', 'the lost entry is replicated again', () => b!.node?.raft.status.logIntact === true)
   c.node!.transferLeadership(b!.key)

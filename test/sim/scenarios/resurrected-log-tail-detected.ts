@@ -1,7 +1,7 @@
 // The last acknowledged entry is identified by its chain value. After a lost write the log may have the right length,
 // but old entries.
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { blocksOf, damage, endOnDisk, Scenario } from '../../helpers/sim/scenario.ts'
+import { blocksOf, corruption, endOnDisk, Scenario } from '../../helpers/sim/scenario.ts'
 
 /**
  * Of five nodes, C leads and stores six entries only on itself and B. A is elected by D and E, overwrites them on B,
@@ -31,7 +31,7 @@ export async function scenario(): Promise<void> {
 
   await scene.awaitMetadata()
   b!.crash('killed')
-  damage(b!, old)
+  corruption(b!, old)
   b!.start()
   await scene.until('IX1', 'it starts', () => b!.node !== null)
   check(!b!.node!.raft.status.logIntact, 'IP3', () => `${b!.id} accepts overwritten entries`)

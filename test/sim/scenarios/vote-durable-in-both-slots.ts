@@ -8,7 +8,7 @@ import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
 /** After each vote that is reported durable, either slot is damaged in turn. */
 export function scenario(): void {
-  for (const damaged of [0, 1] as const) {
+  for (const corrupt of [0, 1] as const) {
     const time = new VirtualTime()
     const image = new SlotImage()
     for (let term = 1; term <= 4; term++) {
@@ -16,9 +16,9 @@ export function scenario(): void {
       let isDurable = false
       store.save({ hardState: { term, vote: 'n2.0000000000000002' } }, () => (isDurable = true))
       time.until(() => isDurable)
-      const altered = new Uint8Array(image.durable[damaged]!)
+      const altered = new Uint8Array(image.durable[corrupt]!)
       altered[30]! ^= 1
-      image.durable[damaged] = altered
+      image.durable[corrupt] = altered
       for (const slot of [0, 1] as const) image.cached[slot] = image.durable[slot]
       const { hardState } = openedMetadata(image, time).metadata
       check(hardState.term === term && hardState.vote !== null, 'IP3', () => `the vote of term ${term} is forgotten`)

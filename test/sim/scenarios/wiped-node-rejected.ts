@@ -20,7 +20,7 @@ export async function scenario(): Promise<void> {
 
   b.crash('power')
   b.disk.wipe()
-  b.damaged = true
+  b.corrupt = true
   scene.isolate(a)
   lift()
   b.start()

@@ -12,16 +12,16 @@ import type { CommandContext } from '../../../lib/state/application/command-exec
 import type { Table, TableMachine, TableView } from '../../../lib/state/application/table-machine.ts'
 import { fromTableMachine } from '../../../lib/state/application/table-machine-adapter.ts'
 import type { Outcomes, StateMachine } from '../../../lib/state/state-machine.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
 import { type JobRunner, noResult } from '../../../lib/storage/lsm/jobs.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
 import { command, latin, Notes, textOf } from '../../helpers/tables/notes.ts'
 import { machineSuite } from '../../suite/machine.ts'
 import { Driver, type MachineRig } from '../../suite/machine-driver.ts'
-import { env, promised, temporaryFolder } from '../kv/harness.ts'
+import { env, promised, temporaryDirectory } from '../kv/harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 60)
 
@@ -63,7 +63,7 @@ function tableRig({ store, env, remove, machine: rules = new Notes() }: RigParts
 }
 
 async function createRig(): Promise<MachineRig> {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   return tableRig({ store: place => createStateFiles(join(path, place)), env, remove })
 }
 
@@ -85,14 +85,14 @@ function storeWith(path: string, seed: number): RowStore {
   if (seed % 2 === 0) return createStateFiles(path)
   const limits = drawSmallLimits(new Random(seed, 'limits'), true).disk.state
   const later = (next: () => void): void => env.defer(next)
-  const runner = (folder: Folder): StepRunner => new StepRunner(folder, later, limits)
-  return new RowStore({ env, folder: () => new FileFolder(path), runner, limits })
+  const runner = (directory: TableDirectory): StepRunner => new StepRunner(directory, later, limits)
+  return new RowStore({ env, directory: () => new FileTableDirectory(path), runner, limits })
 }
 
 t.test('it has the rows and the answers of a sorted map, whatever is flushed', async t => {
   await fc.assert(
     fc.asyncProperty(steps, ranges, fc.nat(), async (all, range, seed) => {
-      const { path, remove } = temporaryFolder()
+      const { path, remove } = temporaryDirectory()
       const rig = tableRig({ store: place => storeWith(join(path, place), seed), env, remove })
       const driver = new Driver(t, rig)
       await driver.open()
@@ -164,8 +164,8 @@ class CountedReads implements TableMachine {
 }
 
 /** A merge would remove the rows that are deleted. */
-function withoutMerges(folder: Folder): JobRunner {
-  const runner = new StepRunner(folder, next => env.defer(next))
+function withoutMerges(directory: TableDirectory): JobRunner {
+  const runner = new StepRunner(directory, next => env.defer(next))
   return {
     run: (job, done) => {
       if (job.kind === 'merge') env.defer(() => done(new Error('no merges'), noResult))
@@ -177,7 +177,7 @@ function withoutMerges(folder: Folder): JobRunner {
 
 for (const place of ['in memory', 'on disk']) {
   t.test(`a range passes many rows that were deleted ${place} in several turns`, async t => {
-    const { path, remove } = temporaryFolder()
+    const { path, remove } = temporaryDirectory()
     let turns = 0
     const defer = (turn: () => void): void => {
       turns++
@@ -185,7 +185,7 @@ for (const place of ['in memory', 'on disk']) {
     }
     const counted = { ...env, now: () => 0, defer }
     const store = (name: string): RowStore =>
-      new RowStore({ env, folder: () => new FileFolder(join(path, name)), runner: withoutMerges })
+      new RowStore({ env, directory: () => new FileTableDirectory(join(path, name)), runner: withoutMerges })
     const rig = tableRig({ store, env: counted, remove, machine: new CountedReads() })
     const driver = new Driver(t, rig)
     await driver.open()

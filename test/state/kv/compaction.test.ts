@@ -410,9 +410,9 @@ void t.test('damaged rows do not prevent a compaction, and a failed write ends t
   const story = new Story()
   threeFlushes(story)
   const spoilt = [historyKey('a', 2 + 2), flushRowKey(5)]
-  const damage = new RowBatch()
-  for (const key of spoilt) damage.put(key, bytes('nonsense'))
-  story.harness.call<void>(done => story.store.write(damage, true, done))
+  const corruption = new RowBatch()
+  for (const key of spoilt) corruption.put(key, bytes('nonsense'))
+  story.harness.call<void>(done => story.store.write(corruption, true, done))
   story.machine.compacted(4)
   story.settle()
   story.apply(put('c', '1'))

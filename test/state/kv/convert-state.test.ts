@@ -8,10 +8,10 @@ import { createStateDatabase } from '../../../lib/storage/leveldb/create-databas
 import { isTreeFile } from '../../../lib/storage/lsm/manifest.ts'
 import { entryKey } from '../../../lib/storage/rows/row-format.ts'
 import { createOldState, removeTables } from '../../helpers/machine/old-state.ts'
-import { temporaryFolder as emptyFolder, Harness, put, Records } from './harness.ts'
+import { temporaryDirectory as emptyDirectory, Harness, put, Records } from './harness.ts'
 
-function temporaryFolder(): ReturnType<typeof emptyFolder> {
-  const { path, remove } = emptyFolder()
+function temporaryDirectory(): ReturnType<typeof emptyDirectory> {
+  const { path, remove } = emptyDirectory()
   return {
     path,
     remove() {
@@ -46,7 +46,7 @@ async function countOf(path: string): Promise<number> {
 }
 
 t.test('a converted state has all rows, also those that the older version writes later', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   const log = new Records()
   await writeOld(path, log, 0, 10_000)
@@ -67,7 +67,7 @@ t.test('a converted state has all rows, also those that the older version writes
 })
 
 t.test('old files are looked for again after a compaction of the log that could not read the folder', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   writeFileSync(join(path, 'CURRENT'), '')
   t.ok(hasOldState(path))
@@ -75,7 +75,7 @@ t.test('old files are looked for again after a compaction of the log that could 
 })
 
 t.test('an interrupted conversion starts again', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   await writeOld(path, new Records(), 0, 100)
   await convertState(path, parts)
@@ -87,7 +87,7 @@ t.test('an interrupted conversion starts again', async t => {
 })
 
 t.test('without space for both forms nothing changes, and the error names the required space', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   const log = new Records()
   await writeOld(path, log, 0, 3000)
@@ -103,7 +103,7 @@ t.test('without space for both forms nothing changes, and the error names the re
 })
 
 t.test('a damaged state of the older version is refused and not changed', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   await writeOld(path, new Records(), 0, 100)
   const current = readFileSync(join(path, 'CURRENT'))
@@ -118,7 +118,7 @@ t.test('a damaged state of the older version is refused and not changed', async 
 })
 
 t.test('reads of a row that was corrupt in LevelDB fail, and other rows are served', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   await writeOld(path, new Records(), 0, 100)
   const old = createStateDatabase(path)

@@ -2,17 +2,17 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import { historyKey } from '../../../lib/storage/rows/row-format.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
-import { env, Harness, promised, put, Records, temporaryFolder } from './harness.ts'
+import { env, Harness, promised, put, Records, temporaryDirectory } from './harness.ts'
 
 /** Flips a bit in the first byte of this text, in each table that contains it outside of its index. */
-function damage(folder: string, part: Buffer): number {
+function corruption(directory: string, part: Buffer): number {
   let count = 0
-  for (const name of readdirSync(folder).filter(each => each.endsWith('.table'))) {
-    const path = join(folder, name)
+  for (const name of readdirSync(directory).filter(each => each.endsWith('.table'))) {
+    const path = join(directory, name)
     const bytes = readFileSync(path)
     const at = bytes.indexOf(part)
     if (at < 0) continue
@@ -24,7 +24,7 @@ function damage(folder: string, part: Buffer): number {
 }
 
 t.test('the log is compacted although a part of the history is corrupt', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   const keys = Array.from({ length: 300 }, (_, at) => `${'key'.repeat(30)}/${String(at).padStart(3, '0')}`)
   const log = new Records()
@@ -34,12 +34,12 @@ t.test('the log is compacted although a part of the history is corrupt', async t
     await before.flush(log.last)
   }
   await before.close()
-  const [damaged, sound] = [keys[150]!, keys[10]!]
-  t.ok(damage(path, historyKey(damaged, 0).subarray(0, -8)) > 0)
+  const [corrupt, sound] = [keys[150]!, keys[10]!]
+  t.ok(corruption(path, historyKey(corrupt, 0).subarray(0, -8)) > 0)
   const after = await new Harness(path).open()
   await promised<void>(done => after.machine.prepareCompaction(log.last.index, done))
   after.machine.compacted(log.last.index)
-  t.equal((await after.get(damaged))?.value, '3', 'its entry is in another block')
+  t.equal((await after.get(corrupt))?.value, '3', 'its entry is in another block')
   await after.apply(log.commands([put(sound, '4')]))
   await after.flush(log.last)
   t.equal((await after.get(sound))?.value, '4')
@@ -47,7 +47,7 @@ t.test('the log is compacted although a part of the history is corrupt', async t
 })
 
 t.test('the log is not compacted while the history cannot be read for a moment', async t => {
-  const { path, remove } = temporaryFolder()
+  const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   const log = new Records()
   const before = await new Harness(path).open()
@@ -56,7 +56,7 @@ t.test('the log is not compacted while the history cannot be read for a moment',
     await before.flush(log.last)
   }
   await before.close()
-  const files = new FileFolder(path)
+  const files = new FileTableDirectory(path)
   const open = files.open.bind(files)
   let isBusy = false
   files.open = name => {
@@ -68,7 +68,7 @@ t.test('the log is not compacted while the history cannot be read for a moment',
     return { size: file.size, read, close: () => file.close() }
   }
   const runner = () => new StepRunner(files, next => env.defer(next))
-  const store = new RowStore({ env, folder: () => files, runner, cacheBytesMax: 0 })
+  const store = new RowStore({ env, directory: () => files, runner, cacheBytesMax: 0 })
   const after = await new Harness(path, undefined, store).open()
   const leave = () => promised<void>(done => after.machine.prepareCompaction(log.last.index, done))
   isBusy = true

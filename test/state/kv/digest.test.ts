@@ -8,15 +8,15 @@ import type { Command } from '../../../lib/protocol/kv/commands.ts'
 import { entryKey } from '../../../lib/storage/rows/row-format.ts'
 import { deleteRow } from '../../helpers/machine/state-rows.ts'
 import { anyCommandArbitrary } from './arbitrary-command.ts'
-import { del, Harness, increment, put, Records, temporaryFolder } from './harness.ts'
+import { del, Harness, increment, put, Records, temporaryDirectory } from './harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 40)
 
 /** Digests of the records, each applied alone; with `restless` each is flushed, and a new machine meets the next. */
 async function digests(records: readonly (readonly Command[])[], restless: boolean): Promise<(number | undefined)[]> {
-  const folder = temporaryFolder()
+  const directory = temporaryDirectory()
   const log = new Records()
-  let harness = await new Harness(folder.path).open()
+  let harness = await new Harness(directory.path).open()
   const found: (number | undefined)[] = []
   for (const commands of records) {
     const [outcome] = await harness.apply(log.commands(commands))
@@ -24,10 +24,10 @@ async function digests(records: readonly (readonly Command[])[], restless: boole
     if (!restless) continue
     await harness.flush(log.last)
     await harness.close()
-    harness = await new Harness(folder.path).open()
+    harness = await new Harness(directory.path).open()
   }
   await harness.close()
-  folder.remove()
+  directory.remove()
   return found
 }
 
@@ -61,18 +61,18 @@ void t.test('any difference between commands changes the hash', async t => {
 })
 
 void t.test('the next write to a key whose entry was lost or changed on disk changes the hash', async t => {
-  const after = async (damage: (harness: Harness) => Promise<void>, command: Command) => {
-    const folder = temporaryFolder()
+  const after = async (corruption: (harness: Harness) => Promise<void>, command: Command) => {
+    const directory = temporaryDirectory()
     const log = new Records()
-    const first = await new Harness(folder.path).open()
+    const first = await new Harness(directory.path).open()
     await first.apply(log.commands([put('a', '1'), put('a', '2'), put('b', '3')]))
     await first.flush(log.last)
-    await damage(first)
+    await corruption(first)
     await first.close()
-    const harness = await new Harness(folder.path).open()
+    const harness = await new Harness(directory.path).open()
     const [outcome] = await harness.apply(log.commands([command]))
     await harness.close()
-    folder.remove()
+    directory.remove()
     return outcome!.digest
   }
   const none = async (): Promise<void> => {}

@@ -5,7 +5,7 @@ import { unpack } from '../../../lib/protocol/msgpack.ts'
 import { writeEntry } from '../../../lib/state/kv/table/entry-row.ts'
 import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import type { ScanPage, Source } from '../../../lib/state/state-machine.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import { EmptyRanges } from '../../../lib/storage/rows/empty-ranges.ts'
@@ -13,15 +13,15 @@ import { stateLimits } from '../../../lib/storage/rows/limits.ts'
 import type { CursorRange } from '../../../lib/storage/rows/merging-cursor.ts'
 import { entryKey } from '../../../lib/storage/rows/row-format.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
-import { bytes, del, env, Harness, promised, put, Records, temporaryFolder, text } from './harness.ts'
+import { bytes, del, env, Harness, promised, put, Records, temporaryDirectory, text } from './harness.ts'
 
 const smallLimits = { ...stateLimits, passedPerLook: 1, createdKeysKept: 3 }
 
 function storeIn(path: string, limits = stateLimits): RowStore {
   return new RowStore({
     env,
-    folder: () => new FileFolder(path),
-    runner: folder => new StepRunner(folder, next => env.defer(next)),
+    directory: () => new FileTableDirectory(path),
+    runner: directory => new StepRunner(directory, next => env.defer(next)),
     limits
   })
 }
@@ -66,9 +66,9 @@ void t.test('empty ranges are those that a model has, at every revision of a rea
 })
 
 void t.test('the first entry costs the same after many deletions as after none', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const store = storeIn(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const store = storeIn(directory.path)
   await promised(done => store.open(done))
   const table = new StateTable(store, 0)
   const name = (at: number): string => `job/${String(at).padStart(6, '0')}`
@@ -146,8 +146,8 @@ void t.test('scans that stay open during changes and flushes return what was the
   )
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 80 }), async steps => {
-      const folder = temporaryFolder()
-      const harness = await new Harness(folder.path, undefined, storeIn(folder.path, smallLimits)).open()
+      const directory = temporaryDirectory()
+      const harness = await new Harness(directory.path, undefined, storeIn(directory.path, smallLimits)).open()
       const log = new Records()
       const model = new Map<string, string>()
       const scans: { readonly source: Source; readonly expected: string[]; readonly found: string[] }[] = []
@@ -180,7 +180,7 @@ void t.test('scans that stay open during changes and flushes return what was the
       }
       while (scans.length > 0) await read(0)
       await harness.close()
-      folder.remove()
+      directory.remove()
     }),
     { numRuns: 60 }
   )

@@ -10,7 +10,7 @@ import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { flushRowKey, headKey, type StateHeader, writePacked } from '../../../lib/storage/rows/row-format.ts'
 import { createOldState, removeTables } from '../../helpers/machine/old-state.ts'
 import { rowsOf } from '../../helpers/machine/state-rows.ts'
-import { bytes, del, Harness, put, Records, temporaryFolder } from './harness.ts'
+import { bytes, del, Harness, put, Records, temporaryDirectory } from './harness.ts'
 
 /** Rows of generations, each [its revision, that of the one before; null: written before this was told]. */
 function faultOf(rows: readonly (readonly [number, number | null])[], head: Partial<StateHeader>): string | null {
@@ -52,7 +52,7 @@ void t.test('flush records of older versions without a predecessor are accepted'
 })
 
 void t.test('after a flipped bit in a write-ahead file the state is one that was flushed, or an error', async t => {
-  const whole = temporaryFolder()
+  const whole = temporaryDirectory()
   t.teardown(() => {
     removeTables(whole.path)
     whole.remove()
@@ -73,7 +73,7 @@ void t.test('after a flipped bit in a write-ahead file the state is one that was
     const shown = shownBy(harness)
     states.set(shown, `flush ${flush}`)
   }
-  const copy = temporaryFolder()
+  const copy = temporaryDirectory()
   t.teardown(copy.remove)
   cpSync(whole.path, copy.path, { recursive: true })
   await harness.close()
@@ -108,11 +108,11 @@ function placesIn(wal: Uint8Array): number[] {
 
 /** Opens the folder with another write-ahead file: which state it shows, or why it does not open. */
 async function opened(path: string, wal: string, content: Uint8Array, states: ReadonlyMap<string, string>) {
-  const folder = temporaryFolder()
+  const directory = temporaryDirectory()
   try {
-    cpSync(path, folder.path, { recursive: true })
-    writeFileSync(join(folder.path, wal), content)
-    const harness = new Harness(folder.path)
+    cpSync(path, directory.path, { recursive: true })
+    writeFileSync(join(directory.path, wal), content)
+    const harness = new Harness(directory.path)
     try {
       await harness.open()
       return states.get(shownBy(harness)) ?? (shownBy(harness) === '' ? 'empty' : 'never was')
@@ -122,7 +122,7 @@ async function opened(path: string, wal: string, content: Uint8Array, states: Re
       await harness.close().catch(() => {})
     }
   } finally {
-    folder.remove()
+    directory.remove()
   }
 }
 
@@ -133,9 +133,9 @@ function shownBy({ store }: Harness): string {
 }
 
 void t.test('flush rows are deleted once the log before them is compacted', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path, undefined, createStateFiles(folder.path)).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path, undefined, createStateFiles(directory.path)).open()
   const log = new Records()
   const flush = async (value: string): Promise<void> => {
     await harness.apply(log.commands([put('a', value)]))

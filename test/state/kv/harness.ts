@@ -40,7 +40,7 @@ export const env: Env = {
 }
 
 /** A folder of its own, removed by `remove`. */
-export function temporaryFolder(): { readonly path: string; readonly remove: () => void } {
+export function temporaryDirectory(): { readonly path: string; readonly remove: () => void } {
   const path = mkdtempSync(join(tmpdir(), 'stretto-kv-'))
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) }
 }

@@ -13,7 +13,7 @@ import { logOrigin } from '../../../lib/raft/types.ts'
 import { previousValuesBytesMax } from '../../../lib/state/kv/commands/execute.ts'
 import { KvMachine } from '../../../lib/state/kv/kv-machine.ts'
 import type { CommandBatch, Outcomes, ScanPage, Source } from '../../../lib/state/state-machine.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
@@ -29,7 +29,7 @@ import {
   promised,
   put,
   Records,
-  temporaryFolder,
+  temporaryDirectory,
   text
 } from './harness.ts'
 import { keyArbitrary, Model, type Said, said } from './model.ts'
@@ -80,9 +80,9 @@ void t.test('the revision and the result of each command', async t => {
     ['is not counted', increment('w', 1), [badRequest, 17, null]]
   ]
   for (const records of ['in one record', 'in a record each']) {
-    const folder = temporaryFolder()
-    t.teardown(folder.remove)
-    const harness = await new Harness(folder.path).open()
+    const directory = temporaryDirectory()
+    t.teardown(directory.remove)
+    const harness = await new Harness(directory.path).open()
     t.same(harness.opened, { durable: logOrigin, sidecar: null }, 'an empty folder is the origin')
     t.equal(harness.machine.revision, 1, 'an empty store is at revision 1')
     const log = new Records()
@@ -97,9 +97,9 @@ void t.test('the revision and the result of each command', async t => {
 })
 
 void t.test('skipped, expired and malformed commands', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path).open()
   const log = new Records()
   t.same(await harness.apply(), [], 'no batches')
   const skipping = log.commands([put('a', '1'), put('b', '1'), put('c', '1')], { skip: [false, true, false] })
@@ -137,13 +137,13 @@ void t.test('skipped, expired and malformed commands', async t => {
 })
 
 void t.test('the total size of the entries in the results of a record is limited', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   const value = 'v'.repeat(1_000_000)
   const keys = ['a', 'b', 'c', 'd', 'e', 'f']
   const cold = [false, true]
   for (const flushed of cold) {
-    const path = `${folder.path}/${String(flushed)}`
+    const path = `${directory.path}/${String(flushed)}`
     let harness = await new Harness(path).open()
     const log = new Records()
     for (const key of keys) await harness.apply(log.commands([put(key, value)]))
@@ -180,8 +180,8 @@ function digests(outcomes: readonly Outcomes[]) {
 }
 
 void t.test('large values on disk are read only for results that need them', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   const value = 'v'.repeat(1_000_000)
   const keys = ['a', 'b', 'c', 'd', 'e', 'f']
   const records: [string, Command[][], (number | null)[][]][] = [
@@ -207,13 +207,13 @@ void t.test('large values on disk are read only for results that need them', asy
     ]
   ]
   for (const [number, [name, commands, expected]] of records.entries()) {
-    const cold = await new Harness(`${folder.path}/${number}`).open()
+    const cold = await new Harness(`${directory.path}/${number}`).open()
     const log = new Records()
     for (const key of keys) await cold.apply(log.commands([put(key, value)]))
     await cold.flush(log.last)
     await cold.close()
-    const harness = await new Harness(`${folder.path}/${number}`).open()
-    const warm = await new Harness(`${folder.path}/warm ${number}`).open()
+    const harness = await new Harness(`${directory.path}/${number}`).open()
+    const warm = await new Harness(`${directory.path}/warm ${number}`).open()
     const again = new Records()
     for (const key of keys) await warm.apply(again.commands([put(key, value)]))
     const batches = log.cut(commands.map(each => each.map(packCommand)))
@@ -235,9 +235,9 @@ void t.test('large values on disk are read only for results that need them', asy
 void t.test(
   'a query returns several entries and counts of one revision, or the reason why it cannot be read',
   async t => {
-    const folder = temporaryFolder()
-    t.teardown(folder.remove)
-    const harness = await new Harness(folder.path).open()
+    const directory = temporaryDirectory()
+    t.teardown(directory.remove)
+    const harness = await new Harness(directory.path).open()
     const log = new Records()
     await harness.apply(
       log.commands([put('a', '1'), put('b', '2'), put('b/1', '3'), put('b/2', '4'), del('b/1'), put('c', '5')])
@@ -284,9 +284,9 @@ void t.test(
 )
 
 void t.test('a result that would be too large is refused, from memory and from disk', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  let harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  let harness = await new Harness(directory.path).open()
   const log = new Records()
   const keys = Array.from({ length: 12 }, (_, at) => `k${at}`)
   for (const key of keys) await harness.apply(log.commands([put(key, 'v'.repeat(900_000))]))
@@ -294,16 +294,16 @@ void t.test('a result that would be too large is refused, from memory and from d
   await t.rejects(harness.ask(...requests), { code: 'TOO_LARGE' })
   await harness.flush(log.last)
   await harness.close()
-  harness = await new Harness(folder.path).open()
+  harness = await new Harness(directory.path).open()
   await t.rejects(harness.ask(...requests), { code: 'TOO_LARGE' })
   t.equal((await harness.ask(...requests.slice(0, 8))).length, 9)
   await harness.close()
 })
 
 void t.test('after a crash the state is exactly that of the last flush', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  let harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  let harness = await new Harness(directory.path).open()
   const log = new Records()
   await harness.apply(log.commands([increment('n', 1), put('a', 'old'), put('gone', 'x')]))
   await harness.flush(log.last, bytes('sidecar 1'))
@@ -315,7 +315,7 @@ void t.test('after a crash the state is exactly that of the last flush', async t
   const before = await harness.apply(...later)
   await harness.close()
 
-  harness = await new Harness(folder.path).open()
+  harness = await new Harness(directory.path).open()
   t.same(harness.opened?.durable, durable)
   t.equal(text(harness.opened!.sidecar!), 'sidecar 1')
   t.equal(harness.machine.revision, 4)
@@ -333,30 +333,34 @@ void t.test('after a crash the state is exactly that of the last flush', async t
   // The process dies while the next generation is being written: none of it may be seen, its sidecar included.
   const dying = harness.flush(log.last, bytes('sidecar 2'))
   await Promise.all([t.rejects(dying, { code: 'STOPPED' }), harness.close()])
-  harness = await new Harness(folder.path).open()
+  harness = await new Harness(directory.path).open()
   t.same(harness.opened?.durable, durable)
   t.equal((await harness.get('n'))?.value, '1')
   await harness.close()
 })
 
 void t.test('a flush that changes nothing still moves the applied id and the sidecar', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  let harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  let harness = await new Harness(directory.path).open()
   await harness.flush({ index: 7, term: 3 }, bytes('s'))
   await harness.close()
-  harness = await new Harness(folder.path).open()
+  harness = await new Harness(directory.path).open()
   t.same(harness.opened?.durable, { index: 7, term: 3 })
   t.equal(harness.machine.revision, 1)
   await harness.close()
 })
 
 void t.test('a failed flush ends the machine', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const files = new FileFolder(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const files = new FileTableDirectory(directory.path)
   const runner = () => new StepRunner(files, next => env.defer(next))
-  const harness = await new Harness(folder.path, undefined, new RowStore({ env, folder: () => files, runner })).open()
+  const harness = await new Harness(
+    directory.path,
+    undefined,
+    new RowStore({ env, directory: () => files, runner })
+  ).open()
   const log = new Records()
   await harness.apply(log.commands([put('a', '1')]))
   files.create = () => {
@@ -370,14 +374,14 @@ void t.test('a failed flush ends the machine', async t => {
 })
 
 void t.test('a flush is built over several turns, and commands are applied meanwhile', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   // Each look at the clock finds that a millisecond has passed.
   let now = 0
   let turns = 0
   const after = (ms: number, turn: () => void) => (turns++, env.after(ms, turn))
   const slow = { ...env, now: () => ++now, after }
-  const machine = new KvMachine(createStateFiles(folder.path), slow)
+  const machine = new KvMachine(createStateFiles(directory.path), slow)
   await promised(done => machine.open(done))
   const log = new Records()
   const apply = (commands: Command[]) => promised(done => machine.apply([log.commands(commands)], done))
@@ -391,21 +395,21 @@ void t.test('a flush is built over several turns, and commands are applied meanw
   await flush
   t.ok(turns >= 10, `${turns} turns`)
   await promised<void>(done => machine.close(done))
-  const harness = await new Harness(folder.path).open()
+  const harness = await new Harness(directory.path).open()
   t.equal((await harness.get('k1'))?.value, 'v', 'the generation was frozen before')
   t.equal((await harness.get('k2'))?.value, 'v')
   await harness.close()
 })
 
 void t.test('a flush pauses between its turns, until many commands are waiting for it', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   let now = 0
   let rests = 0
   const after = (ms: number, turn: () => void) => (rests++, env.after(ms, turn))
   const slow = { ...env, now: () => ++now, after }
   const options = { tableBytesMax: 1_000_000, cleanCacheBytesMax: 1_000_000 }
-  const machine = new KvMachine(createStateFiles(folder.path), slow, options)
+  const machine = new KvMachine(createStateFiles(directory.path), slow, options)
   await promised(done => machine.open(done))
   const log = new Records()
   const apply = (commands: Command[]) => promised(done => machine.apply([log.commands(commands)], done))
@@ -420,8 +424,8 @@ void t.test('a flush pauses between its turns, until many commands are waiting f
 })
 
 void t.test('a flush skips pauses that take too long, as on a node with limited CPU time', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   let now = 0
   let rests = 0
   const after = (ms: number, turn: () => void) => {
@@ -429,7 +433,7 @@ void t.test('a flush skips pauses that take too long, as on a node with limited 
     now += 100
     return env.after(ms, turn)
   }
-  const machine = new KvMachine(createStateFiles(folder.path), { ...env, now: () => ++now, after })
+  const machine = new KvMachine(createStateFiles(directory.path), { ...env, now: () => ++now, after })
   await promised(done => machine.open(done))
   const log = new Records()
   const puts = Array.from({ length: 1000 }, (_, at) => put(`k${at}`, 'v'))
@@ -441,15 +445,15 @@ void t.test('a flush skips pauses that take too long, as on a node with limited 
 })
 
 void t.test('every read of a damaged row fails', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   const log = new Records()
-  let harness = await new Harness(folder.path).open()
+  let harness = await new Harness(directory.path).open()
   await harness.apply(log.commands([put('a', 'sound'), put('b', 'x'.repeat(5000)), put('c', 'sound')]))
   await harness.flush(log.last)
   await harness.close()
-  const tables = readdirSync(folder.path).filter(name => name.endsWith('.table'))
-  const table = join(folder.path, tables.find(name => readFileSync(join(folder.path, name)).includes('xxxx'))!)
+  const tables = readdirSync(directory.path).filter(name => name.endsWith('.table'))
+  const table = join(directory.path, tables.find(name => readFileSync(join(directory.path, name)).includes('xxxx'))!)
   const spoiled = readFileSync(table)
   spoiled[spoiled.indexOf('xxxx')]! ^= 4
   writeFileSync(table, spoiled)
@@ -460,11 +464,11 @@ void t.test('every read of a damaged row fails', async t => {
     ['an apply', harness => harness.apply(log.commands([put('b', '1')]))]
   ]
   for (const [name, read] of reads) {
-    harness = await new Harness(folder.path).open()
+    harness = await new Harness(directory.path).open()
     await t.rejects(read(harness), { code: 'CORRUPT' }, name)
     await harness.close()
   }
-  harness = await new Harness(folder.path).open()
+  harness = await new Harness(directory.path).open()
   await t.rejects(harness.apply(log.commands([put('a', '1'), put('b', '1')])), { code: 'CORRUPT' })
   await t.rejects(harness.apply(log.commands([put('a', '1')])), { code: 'CORRUPT' }, 'nothing is applied any more')
   await t.rejects(harness.get('a'), { code: 'UNAVAILABLE' }, 'a late read does not report the damage to the next run')
@@ -472,11 +476,11 @@ void t.test('every read of a damaged row fails', async t => {
 })
 
 void t.test('memory is limited while 200,000 keys are written', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   const tableBytesMax = 4_194_304
   const cleanCacheBytesMax = 2_097_152
-  const harness = await new Harness(folder.path, { tableBytesMax, cleanCacheBytesMax }).open()
+  const harness = await new Harness(directory.path, { tableBytesMax, cleanCacheBytesMax }).open()
   const log = new Records()
   let flushing: Promise<void> | null = null
   let flushes = 0
@@ -510,9 +514,9 @@ void t.test('memory is limited while 200,000 keys are written', async t => {
 })
 
 void t.test('commands wait for free memory only while a flush is running', { timeout: 10_000 }, async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path, { tableBytesMax: 1000, cleanCacheBytesMax: 1000 }).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path, { tableBytesMax: 1000, cleanCacheBytesMax: 1000 }).open()
   const log = new Records()
   const big = () => harness.apply(log.commands([put('a', 'v'.repeat(2000))]))
   await big()
@@ -681,11 +685,11 @@ class Pair {
 }
 
 void t.test('it equals the model across flushes, restarts, scans and queries', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   let number = 0
   const property = fc.asyncProperty(fc.array(actionArbitrary, { maxLength: 40, size: 'max' }), async actions => {
-    const pair = new Pair(`${folder.path}/${number++}`)
+    const pair = new Pair(`${directory.path}/${number++}`)
     await pair.open()
     for (const action of actions) await pair.take(action)
     await pair.end()
@@ -695,8 +699,8 @@ void t.test('it equals the model across flushes, restarts, scans and queries', a
 })
 
 void t.test('machines with the same log give the same results, regardless of batches and flushes', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
   let number = 0
   const step = fc.record({
     records: recordsArbitrary,
@@ -705,8 +709,8 @@ void t.test('machines with the same log give the same results, regardless of bat
   })
   const property = fc.asyncProperty(fc.array(step, { maxLength: 12, size: 'max' }), async steps => {
     const log = new Records()
-    const one = await new Harness(`${folder.path}/${number++}`).open()
-    const other = await new Harness(`${folder.path}/${number++}`, {
+    const one = await new Harness(`${directory.path}/${number++}`).open()
+    const other = await new Harness(`${directory.path}/${number++}`, {
       tableBytesMax: 500,
       cleanCacheBytesMax: 200
     }).open()

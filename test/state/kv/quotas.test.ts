@@ -9,11 +9,11 @@ import { pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import { QuotaTable } from '../../../lib/state/kv/quotas/quota-table.ts'
 import type { Outcomes } from '../../../lib/state/state-machine.ts'
 import type { SnapshotSource } from '../../../lib/storage/snapshot.ts'
-import { bytes, Harness, increment, promised, put, Records, temporaryFolder } from './harness.ts'
+import { bytes, Harness, increment, promised, put, Records, temporaryDirectory } from './harness.ts'
 
 const exceeded = numberOfCode('QUOTA_EXCEEDED')
-const folder = temporaryFolder()
-t.teardown(folder.remove)
+const directory = temporaryDirectory()
+t.teardown(directory.remove)
 let places = 0
 
 const quota = (prefix: string, bytesMax: number | null, keysMax: number | null): Command => {
@@ -26,7 +26,7 @@ class QuotaHarness extends Harness {
   readonly records = new Records()
 
   static create(): Promise<QuotaHarness> {
-    return new QuotaHarness(join(folder.path, `state-${++places}`)).open()
+    return new QuotaHarness(join(directory.path, `state-${++places}`)).open()
   }
 
   async run(...commands: readonly Command[]): Promise<number[]> {
@@ -194,7 +194,7 @@ t.test('the use is that of the entries, and a copy of the state refuses the same
 
 /** A machine that has received a snapshot. */
 async function copyOf(harness: Harness): Promise<Harness> {
-  const copy = new Harness(join(folder.path, `state-${++places}`))
+  const copy = new Harness(join(directory.path, `state-${++places}`))
   const source = (await promised<SnapshotSource | null>(done => harness.machine.snapshot(done)))!
   const sink = copy.machine.restore()
   for (let offset = 0; offset < source.size; offset += 65_536) {

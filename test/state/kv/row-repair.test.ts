@@ -7,13 +7,13 @@ import { StrettoError } from '../../../lib/base/errors.ts'
 import { type Command, packCommand } from '../../../lib/protocol/kv/commands.ts'
 import { RowRepair } from '../../../lib/state/kv/table/row-repair.ts'
 import type { Replicas } from '../../../lib/state/state-machine.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
-import type { FileReader, Folder } from '../../../lib/storage/lsm/folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
+import type { FileReader, TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import type { PartitionCheck } from '../../../lib/storage/lsm/tree.ts'
 import { effectsKey, entryBounds, entryKey, historyKey } from '../../../lib/storage/rows/row-format.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
-import { bytes, clock, env, Harness, increment, promised, put, Records, temporaryFolder } from './harness.ts'
+import { bytes, clock, env, Harness, increment, promised, put, Records, temporaryDirectory } from './harness.ts'
 
 const keys = Array.from({ length: 300 }, (_, at) => `${'key'.repeat(30)}/${String(at).padStart(3, '0')}`)
 const [early, damaged, late] = [keys[10]!, keys[150]!, keys[290]!]
@@ -26,7 +26,7 @@ interface Replica {
 /** Two machines with the same rows on disk, of which each value has been replaced once. */
 async function replicas(t: Test): Promise<{ readonly log: Records; readonly pair: readonly [Replica, Replica] }> {
   const log = new Records()
-  const places = [temporaryFolder(), temporaryFolder()] as const
+  const places = [temporaryDirectory(), temporaryDirectory()] as const
   const open = async ({ path }: { readonly path: string }): Promise<Replica> => {
     return { path, machine: await new Harness(path).open() }
   }
@@ -46,7 +46,7 @@ async function replicas(t: Test): Promise<{ readonly log: Records; readonly pair
 }
 
 /** Flips a bit in each table that contains this part, and opens the machine again. */
-async function damage(replica: Replica, part: Buffer): Promise<void> {
+async function corruption(replica: Replica, part: Buffer): Promise<void> {
   await replica.machine.close()
   let count = 0
   for (const name of readdirSync(replica.path).filter(each => each.endsWith('.table'))) {
@@ -62,13 +62,13 @@ async function damage(replica: Replica, part: Buffer): Promise<void> {
   replica.machine = await new Harness(replica.path).open()
 }
 
-function bound(folder: Folder): Omit<Folder, 'open'> {
+function bound(directory: TableDirectory): Omit<TableDirectory, 'open'> {
   return {
-    names: () => folder.names(),
-    create: name => folder.create(name),
-    remove: name => folder.remove(name),
-    rename: (from, to) => folder.rename(from, to),
-    sync: () => folder.sync()
+    names: () => directory.names(),
+    create: name => directory.create(name),
+    remove: name => directory.remove(name),
+    rename: (from, to) => directory.rename(from, to),
+    sync: () => directory.sync()
   }
 }
 
@@ -79,7 +79,7 @@ function helpedBy({ machine }: Replica): Replicas {
 t.test('a write to a damaged row waits until another replica has sent it', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   one.machine.machine.connect(helpedBy(other))
   await t.rejects(one.machine.get(damaged), { code: 'CORRUPT' })
   const first = log.commands([put(early, '3')])
@@ -107,7 +107,7 @@ t.test('an expiry that has waited for a row counts the keys of a quota once', as
     await machine.apply(batch)
     await machine.flush(log.last)
   }
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   one.machine.machine.connect(helpedBy(other))
   const expiry = log.cut([[]], { expiry: true, time: 5000 })
   const applied = one.machine.apply(...expiry)
@@ -122,7 +122,7 @@ t.test('an expiry that has waited for a row counts the keys of a quota once', as
 t.test('a count of keys in a damaged part fails, and nothing else', async t => {
   const { pair } = await replicas(t)
   const [one] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   await t.rejects(one.machine.ask({ op: 'count', from: bytes(''), to: null }), { code: 'CORRUPT' })
   t.equal((await one.machine.get(early))?.value, '2')
 })
@@ -227,11 +227,11 @@ t.test('an apply fails only if a repair has not helped with the same row', async
 /** Opens the machine again on a disk that refuses to read the newest row of the key `damaged`, with this error. */
 async function loseSector(one: Replica, code = 'EIO'): Promise<void> {
   await one.machine.close()
-  const folder = new FileFolder(one.path)
+  const directory = new FileTableDirectory(one.path)
   const refused = readdirSync(one.path).findLast(name => readFileSync(join(one.path, name)).includes(damaged))!
   const at = readFileSync(join(one.path, refused)).indexOf(damaged)
   const open = (name: string): FileReader => {
-    const file = folder.open(name)
+    const file = directory.open(name)
     const read = (into: Uint8Array, offset: number): number => {
       const isHit = name === refused && offset <= at && at < offset + into.length
       if (isHit) throw Object.assign(new Error(`${code}: the file cannot be read`), { code })
@@ -239,9 +239,9 @@ async function loseSector(one: Replica, code = 'EIO'): Promise<void> {
     }
     return { size: file.size, read, close: () => file.close() }
   }
-  const refusing: Folder = { ...bound(folder), open }
-  const runner = (files: Folder): StepRunner => new StepRunner(files, env.defer)
-  one.machine = await new Harness(one.path, undefined, new RowStore({ env, folder: () => refusing, runner })).open()
+  const refusing: TableDirectory = { ...bound(directory), open }
+  const runner = (files: TableDirectory): StepRunner => new StepRunner(files, env.defer)
+  one.machine = await new Harness(one.path, undefined, new RowStore({ env, directory: () => refusing, runner })).open()
 }
 
 t.test('a sector that the disk refuses to read is repaired too', async t => {
@@ -258,7 +258,7 @@ t.test('damaged history is left out, and earlier revisions are refused instead o
   const { log, pair } = await replicas(t)
   const [one, other] = pair
   const { revision } = one.machine.machine
-  await damage(one, historyKey(damaged, 0).subarray(0, -8))
+  await corruption(one, historyKey(damaged, 0).subarray(0, -8))
   one.machine.machine.connect(helpedBy(other))
   await promised<void>(done => one.machine.machine.repair(done))
   t.same(await one.machine.all({}), await other.machine.all({}))
@@ -280,7 +280,7 @@ t.test('lost effects are left out only if the log no longer contains their recor
     await machine.flush(log.last)
   }
   const { revision } = one.machine.machine
-  await damage(one, effectsKey(batches[150]!.index))
+  await corruption(one, effectsKey(batches[150]!.index))
   const reader = { base: 0, endBefore: () => 0, read: () => t.fail('the log is not read') }
   one.machine.machine.attachLog(reader)
   one.machine.machine.connect(helpedBy(other))
@@ -308,7 +308,7 @@ async function repairInVain(t: Test, { machine }: Harness): Promise<void> {
 t.test('a repair that nobody can help with fails, and so does the write', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   const alone = new StrettoError('UNAVAILABLE', 'nobody', { fate: 'not-applied' })
   one.machine.machine.connect({ none: false, canReplace: true, ask: (_request, done) => done(alone, Buffer.alloc(0)) })
   const applied = t.rejects(one.machine.apply(log.commands([put(damaged, '3')])), { code: 'CORRUPT' })
@@ -320,7 +320,7 @@ t.test('a repair that nobody can help with fails, and so does the write', async 
 t.test('a write waits while the other replicas cannot help yet', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   const { ask } = helpedBy(other)
   const others: { none: boolean; canReplace: boolean; ask: Replicas['ask'] } = {
     none: false,
@@ -360,7 +360,7 @@ for (const [code, expected, result] of [
 t.test('a write that waits for a row is refused once no other copy of the state is left', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   const others = {
     none: false,
     canReplace: true,
@@ -381,7 +381,7 @@ t.test('a write that waits for a row is refused once no other copy of the state 
 t.test('without any other copy, only the commands that need the damaged row are refused', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
   const quota: Command = { op: 'quota', prefix: bytes(''), bytesMax: null, keysMax: 9 }
   const [outcomes] = await one.machine.apply(log.commands([put(early, '3'), increment(damaged), quota, put(late, '3')]))
@@ -421,7 +421,7 @@ t.test(
   async t => {
     const { log, pair } = await replicas(t)
     const [one] = pair
-    await damage(one, Buffer.from(damaged))
+    await corruption(one, Buffer.from(damaged))
     const learners = {
       none: false,
       canReplace: false,
@@ -451,7 +451,7 @@ t.test('without any other copy, a put replaces a lost entry', async t => {
   const leased = keys.map(key => ({ ...put(key, '3'), ttlMs: key === damaged ? 1000 : 0 }) as Command)
   await one.machine.apply(log.commands(leased))
   await one.machine.flush(log.last)
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
   t.equal((await one.machine.apply(log.commands([put(damaged, 'new')])))[0]?.each, null)
   t.equal(one.machine.machine.dueAt, Number.POSITIVE_INFINITY, 'the lease of the old value is gone')
@@ -468,7 +468,7 @@ t.test('without any other copy, an expired key is deleted although its row is lo
   await one.machine.apply(batch)
   await one.machine.flush(log.last)
   const { revision } = one.machine.machine
-  await damage(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(damaged))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
   await one.machine.apply(...log.cut([[]], { expiry: true, time: 5000 }))
   t.equal(one.machine.machine.dueAt, Number.POSITIVE_INFINITY)

@@ -34,7 +34,7 @@ import {
   writePacked
 } from '../../../lib/storage/rows/row-format.ts'
 import { putRow, rowsOf } from '../../helpers/machine/state-rows.ts'
-import { bytes, del, Harness, increment, put, Records, temporaryFolder, text } from './harness.ts'
+import { bytes, del, Harness, increment, put, Records, temporaryDirectory, text } from './harness.ts'
 
 const golden = new URL('golden/state-1.txt', import.meta.url)
 
@@ -150,16 +150,16 @@ void t.test('rows are ordered by key and revision', async t => {
 })
 
 void t.test('a state of a later format is refused with a message that says so', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  let harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  let harness = await new Harness(directory.path).open()
   await putRow(harness.store, headKey, sealed(bytes('\0\x03whatever it holds')))
   await harness.close()
-  harness = new Harness(folder.path)
+  harness = new Harness(directory.path)
   await t.rejects(harness.open(), { code: 'BAD_REQUEST', message: /format 3.*reads up to 2.*newer version/ })
   await putRow(harness.store, headKey, bytes('torn'))
   await harness.close()
-  harness = new Harness(folder.path)
+  harness = new Harness(directory.path)
   await t.rejects(harness.open(), { code: 'CORRUPT' })
   await harness.close()
 })
@@ -172,9 +172,9 @@ function sealed(content: Uint8Array): Uint8Array {
 }
 
 void t.test('a flush writes entries, history, effects and a flush record, and no other rows', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path).open()
   const log = new Records()
   const rows = async (kind: number) => {
     const found: [string, MsgpackValue][] = []

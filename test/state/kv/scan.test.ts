@@ -23,12 +23,12 @@ import {
   put,
   Records,
   readAll,
-  temporaryFolder
+  temporaryDirectory
 } from './harness.ts'
 
 async function createRig(): Promise<MachineRig> {
-  const folder = temporaryFolder()
-  return kvRig({ store: place => createStateFiles(join(folder.path, place)), env, remove: folder.remove })
+  const directory = temporaryDirectory()
+  return kvRig({ store: place => createStateFiles(join(directory.path, place)), env, remove: directory.remove })
 }
 
 machineSuite(t, 'the key-value machine', createRig)
@@ -51,9 +51,9 @@ async function filledBed(path: string): Promise<{ readonly harness: Harness; rea
 }
 
 void t.test('bounds, limit, direction and `keysOnly`, with entries on disk and in memory', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness } = await filledBed(directory.path)
   const all = await harness.all({}, 1000)
   t.equal(all.length, 1450)
   t.same(
@@ -81,9 +81,9 @@ void t.test('bounds, limit, direction and `keysOnly`, with entries on disk and i
 })
 
 void t.test('pages have about the requested size, and never exceed the limit', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness, log } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness, log } = await filledBed(directory.path)
   const small = await readAll(harness.scan({}), 1000)
   t.ok(Math.max(...small.sizes) <= 1010, `${Math.max(...small.sizes)} bytes`)
   t.ok(small.sizes.slice(0, -1).every(size => size > 400))
@@ -99,9 +99,9 @@ void t.test('pages have about the requested size, and never exceed the limit', a
 })
 
 void t.test('a scan reads one revision while all keys are overwritten, deleted and flushed', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness, log } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness, log } = await filledBed(directory.path)
   const before = await harness.all({}, 100_000)
   const scans = [harness.scan({}), harness.scan({ reverse: true })]
   const seen: Plain[][] = []
@@ -126,9 +126,9 @@ void t.test('a scan reads one revision while all keys are overwritten, deleted a
 })
 
 void t.test('a scan can be closed twice, and then has no view', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness } = await filledBed(directory.path)
   const source = harness.scan({})
   t.equal(harness.machine.openScans, 1)
   source.close()
@@ -199,9 +199,9 @@ void t.test('a scan whose revision is compacted meanwhile fails with COMPACTED',
 })
 
 void t.test('a scan or a machine can be closed while a page is read', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness } = await filledBed(directory.path)
   const source = harness.scan({})
   const page = onePage(source)
   source.close()
@@ -213,24 +213,24 @@ void t.test('a scan or a machine can be closed while a page is read', async t =>
 })
 
 void t.test('a scan that outlives its machine reports no damage, although the files are gone', async t => {
-  const folder = temporaryFolder()
-  const { harness, log } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  const { harness, log } = await filledBed(directory.path)
   await harness.flush(log.last)
   const sources = [harness.scan({}), harness.scan({ reverse: true }), harness.scan({})]
   for (const source of sources) t.ok((await onePage(source)).length > 0)
   const restarting = { code: 'UNAVAILABLE', fate: 'not-applied' }
   const waiting = t.rejects(onePage(sources[0]!), restarting)
   await harness.close()
-  folder.remove()
+  directory.remove()
   await waiting
   for (const source of sources.slice(1)) await t.rejects(onePage(source), restarting)
   t.equal(harness.machine.openScans, 0)
 })
 
 void t.test('a range at an earlier revision reads no rows after it was closed', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const { harness } = await filledBed(folder.path)
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const { harness } = await filledBed(directory.path)
   const { store } = harness
   const rows = store.rows.bind(store)
   let readsAfterClose = 0

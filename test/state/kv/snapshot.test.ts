@@ -29,7 +29,7 @@ import { StreamReader, streamEnd, streamHead, streamRow } from '../../../lib/sto
 import type { SnapshotSource } from '../../../lib/storage/snapshot.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 import { rowsOf } from '../../helpers/machine/state-rows.ts'
-import { bytes, del, env, Harness, increment, promised, put, Records, temporaryFolder } from './harness.ts'
+import { bytes, del, env, Harness, increment, promised, put, Records, temporaryDirectory } from './harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 60)
 const golden = new URL('golden/snapshot-1.txt', import.meta.url)
@@ -164,9 +164,9 @@ async function restore(machine: KvMachine, stream: Uint8Array, pieceBytes = 65_5
 }
 
 void t.test('a large snapshot can be read from any offset, and restores all entries without history', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(`${folder.path}/source`).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(`${directory.path}/source`).open()
   const log = new Records()
   await fill(harness, log)
   const source = await freeze(harness.machine)
@@ -188,10 +188,10 @@ void t.test('a large snapshot can be read from any offset, and restores all entr
   t.same([...new Set(rows.map(([key]) => key[2]))], [0, 1, 4], 'no rows that name places in the log')
   t.equal(rows.filter(([key]) => key[2] === 4).length, 1, 'and one generation')
 
-  const target = new Harness(`${folder.path}/target`)
+  const target = new Harness(`${directory.path}/target`)
   await restore(target.machine, whole)
   await target.close()
-  const restored = await new Harness(`${folder.path}/target`).open()
+  const restored = await new Harness(`${directory.path}/target`).open()
   t.same(restored.opened, { durable: { index: 18, term: 1 }, sidecar: Buffer.from('sidecar 5') })
   t.same(await restored.all({}, 1_000_000), expected)
   t.equal(restored.machine.compactedRevision, restored.machine.revision)
@@ -203,13 +203,13 @@ void t.test('a large snapshot can be read from any offset, and restores all entr
 })
 
 void t.test('a snapshot is restored only into an empty state', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path).open()
   await harness.apply(new Records().commands([put('a', '1')]))
   await harness.flush({ index: 1, term: 1 })
   await harness.close()
-  const other = new Harness(folder.path)
+  const other = new Harness(directory.path)
   await t.rejects(restore(other.machine, streamOf(sampleRows)), { code: 'BAD_REQUEST' })
   const sink = other.machine.restore()
   await t.rejects(
@@ -217,7 +217,7 @@ void t.test('a snapshot is restored only into an empty state', async t => {
     { code: 'BAD_REQUEST' }
   )
   await other.close()
-  const again = await new Harness(folder.path).open()
+  const again = await new Harness(directory.path).open()
   t.equal((await again.get('a'))?.value, '1')
   await again.close()
 })
@@ -251,9 +251,9 @@ class SpoiledStore {
 
   #of(key: Buffer, value: Buffer): Buffer {
     if (this.spoiled === null || Buffer.compare(key, this.spoiled) !== 0) return value
-    const damaged = Buffer.from(value)
-    damaged[damaged.length >> 1]! ^= 4
-    return damaged
+    const corrupt = Buffer.from(value)
+    corrupt[corrupt.length >> 1]! ^= 4
+    return corrupt
   }
 }
 
@@ -269,9 +269,9 @@ function replacing<T extends object>(inner: T, members: Partial<T>): T {
 }
 
 void t.test('a snapshot with a damaged row fails, when it is created or read', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const spoiler = new SpoiledStore(createStateFiles(folder.path))
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const spoiler = new SpoiledStore(createStateFiles(directory.path))
   const machine = new KvMachine(spoiler.store, env)
   await promised(done => machine.open(done))
   const log = new Records()
@@ -312,9 +312,9 @@ void t.test('a snapshot with a damaged row fails, when it is created or read', a
 })
 
 void t.test('closing the machine ends pending snapshot reads', async t => {
-  const folder = temporaryFolder()
-  t.teardown(folder.remove)
-  const harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  t.teardown(directory.remove)
+  const harness = await new Harness(directory.path).open()
   const log = new Records()
   await fill(harness, log)
   const source = await freeze(harness.machine)
@@ -326,7 +326,7 @@ void t.test('closing the machine ends pending snapshot reads', async t => {
   await t.rejects(freeze(harness.machine), { code: 'STOPPED' })
   source.close()
 
-  const target = new Harness(`${folder.path}/target`)
+  const target = new Harness(`${directory.path}/target`)
   const sink = target.machine.restore()
   await promised<void>(done => sink.write(streamOf(sampleRows), done))
   await target.close()
@@ -346,15 +346,15 @@ const pieceBytes = 3_000
 
 /** A stream of several batches, from a real machine. */
 async function streamOfPieces(): Promise<Buffer> {
-  const folder = temporaryFolder()
-  const harness = await new Harness(folder.path).open()
+  const directory = temporaryDirectory()
+  const harness = await new Harness(directory.path).open()
   const log = new Records()
   await fill(harness, log, 9_000)
   const source = await freeze(harness.machine)
   const stream = await readAll(source)
   source.close()
   await harness.close()
-  folder.remove()
+  directory.remove()
   return stream
 }
 

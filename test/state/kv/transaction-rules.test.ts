@@ -14,7 +14,7 @@ import {
 import { readEntry } from '../../../lib/protocol/kv/queries.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import { type Block, lastIndexOf } from '../../../lib/raft/types.ts'
-import { bytes, Harness, Records, temporaryFolder } from './harness.ts'
+import { bytes, Harness, Records, temporaryDirectory } from './harness.ts'
 import { type Said, said } from './model.ts'
 
 const largeId = '18446744073709551613'
@@ -33,17 +33,17 @@ function txn(onTrue: readonly TxnOperation[], compares: readonly PackedCompariso
 
 /** A machine that is closed and opened over its folder. */
 class Machine {
-  readonly #folder = temporaryFolder()
+  readonly #directory = temporaryDirectory()
   readonly #log = new Records()
   readonly #blocks: Block[] = []
-  harness = new Harness(this.#folder.path)
+  harness = new Harness(this.#directory.path)
 
   static async open(t: { teardown: (end: () => unknown) => void }): Promise<Machine> {
     const machine = new Machine()
     await machine.harness.open()
     t.teardown(async () => {
       await machine.harness.close()
-      machine.#folder.remove()
+      machine.#directory.remove()
     })
     return machine
   }
@@ -58,7 +58,7 @@ class Machine {
   async restart(): Promise<void> {
     await this.harness.flush(this.#log.last)
     await this.harness.close()
-    this.harness = await new Harness(this.#folder.path).open()
+    this.harness = await new Harness(this.#directory.path).open()
     this.harness.machine.attachLog({
       base: 0,
       endBefore: () => 0,

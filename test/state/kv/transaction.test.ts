@@ -11,7 +11,7 @@ import type {
 import { kvVersionMax, packCommand, touchedBytesMax, touchedKeysMax } from '../../../lib/protocol/kv/commands.ts'
 import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import { effectsKey, verifyRow } from '../../../lib/storage/rows/row-format.ts'
-import { bytes, del, Harness, increment, promised, put, Records, temporaryFolder, text } from './harness.ts'
+import { bytes, del, Harness, increment, promised, put, Records, temporaryDirectory, text } from './harness.ts'
 import { type Said, said } from './model.ts'
 
 function txn(
@@ -45,16 +45,16 @@ function isVersion(key: string, operand: number): PackedComparison {
 
 /** A machine that is closed and opened over its folder, and the log that it applies. */
 class Store {
-  readonly #folder = temporaryFolder()
+  readonly #directory = temporaryDirectory()
   readonly log = new Records()
-  harness = new Harness(this.#folder.path)
+  harness = new Harness(this.#directory.path)
 
   static async open(t: { teardown: (end: () => unknown) => void }): Promise<Store> {
     const store = new Store()
     await store.harness.open()
     t.teardown(async () => {
       await store.harness.close()
-      store.#folder.remove()
+      store.#directory.remove()
     })
     return store
   }
@@ -70,7 +70,7 @@ class Store {
   async restart(): Promise<void> {
     await this.harness.flush(this.log.last)
     await this.harness.close()
-    this.harness = await new Harness(this.#folder.path).open()
+    this.harness = await new Harness(this.#directory.path).open()
   }
 
   async keys(): Promise<string[]> {

@@ -2,16 +2,16 @@
 // crash on anything else.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { claimGeneration, readCopyHead, readLineage } from '../../../lib/backup/objects/lineage.ts'
+import { claimGeneration, readBackupHead, readLineage } from '../../../lib/backup/objects/lineage.ts'
 import {
-  copyLayoutOf,
   headName,
   logName,
   ownerName,
   partName,
   readLogNames,
   readStateNames,
-  stateFolder
+  secondLayoutOf,
+  stateDirectory
 } from '../../../lib/backup/objects/object-names.ts'
 import { readListPage } from '../../../lib/backup/stores/s3-store.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
@@ -35,7 +35,7 @@ const logArb = fc
   .map(({ length, ...log }) => ({ ...log, index: log.first + length }))
 
 /** The text with one character replaced, or cut short. */
-const damage = (text: string) =>
+const corruption = (text: string) =>
   fc
     .tuple(fc.nat(text.length - 1), fc.string({ maxLength: 2 }), fc.boolean())
     .map(([at, insert, isCut]) => text.slice(0, at) + (isCut ? '' : insert + text.slice(at + 1)))
@@ -44,7 +44,7 @@ t.test('the name of an object of the log is read back, and a listing from any ea
   fc.assert(
     fc.property(logArb, count, (log, from) => {
       const name = logName(generation, log)
-      const { logPrefix, logsAfter } = copyLayoutOf(generation)
+      const { logPrefix, logsAfter } = secondLayoutOf(generation)
       const [read] = readLogNames([name])
       const isSame = Object.entries({ ...log, name }).every(
         ([field, value]) => read![field as keyof typeof read] === value
@@ -56,8 +56,8 @@ t.test('the name of an object of the log is read back, and a listing from any ea
 })
 
 t.test('a full backup is complete only with all of its parts', async t => {
-  const folder = stateFolder(generation, { index: 7, time: 8, revision: 9, chain: 10, bytes: 11 }, 12)
-  const parts = [0, 1, 2, 3].map(number => folder + partName(number, number === 3))
+  const directory = stateDirectory(generation, { index: 7, time: 8, revision: 9, chain: 10, bytes: 11 }, 12)
+  const parts = [0, 1, 2, 3].map(number => directory + partName(number, number === 3))
   t.strictSame(readStateNames(parts), [
     { index: 7, time: 8, revision: 9, chain: 10, bytes: 11, parts, isComplete: true }
   ])
@@ -67,7 +67,7 @@ t.test('a full backup is complete only with all of its parts', async t => {
     )
   )
   fc.assert(
-    fc.property(damage(parts[3]!), name =>
+    fc.property(corruption(parts[3]!), name =>
       readStateNames([name]).every(({ index, time }) => Number.isInteger(index + time))
     )
   )
@@ -83,7 +83,7 @@ t.test('no beginning of a listing is a page', async t => {
   t.strictSame(readListPage(text), { keys: ['a b', 'b/', 'c&<'], token: 'c&<' })
   for (let length = 0; length < text.length; length++)
     if (readListPage(text.slice(0, length)) !== null) t.fail(`${length} characters`)
-  fc.assert(fc.property(damage(text), damaged => void readListPage(damaged)))
+  fc.assert(fc.property(corruption(text), corrupt => void readListPage(corrupt)))
 })
 
 t.test('a damaged record or head is refused, or still has valid fields', async t => {
@@ -94,12 +94,12 @@ t.test('a damaged record or head is refused, or still has valid fields', async t
   t.match(await readLineage(store), [{ ...generation, parent, revision: 6, time: 7, record: 'complete' }])
   for (const name of [ownerName(generation.number), headName(generation)]) {
     const sound = bucket.objects.get(name)!
-    const contents = fc.oneof(damage(Buffer.from(sound).toString()), fc.json())
+    const contents = fc.oneof(corruption(Buffer.from(sound).toString()), fc.json())
     await fc.assert(
       fc.asyncProperty(contents, async content => {
         bucket.objects.set(name, Buffer.from(content))
         try {
-          const [lineage, head] = [await readLineage(store), await readCopyHead(store, generation)]
+          const [lineage, head] = [await readLineage(store), await readBackupHead(store, generation)]
           return (
             lineage.length === 1 && [lineage[0]!.revision, head!.promised, head!.revision].every(Number.isSafeInteger)
           )

@@ -8,9 +8,9 @@ import { replaceFunction } from '../../helpers/replace-function.ts'
 import { promised } from '../../state/kv/harness.ts'
 
 function temporaryPath(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-state-file-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return join(folder, 'machine')
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-state-file-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  return join(directory, 'machine')
 }
 
 t.test('a file is closed after the save under way, so that the next run can write it', async t => {

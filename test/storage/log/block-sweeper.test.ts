@@ -5,15 +5,15 @@ import { baseKey, blockKey } from '../../../lib/storage/log/block-index.ts'
 import { BlockSweeper } from '../../../lib/storage/log/block-sweeper.ts'
 import { type Level, type LevelOperation, type LevelRange, unsynced } from '../../../lib/storage/log/leveldb.ts'
 import { block, call } from '../../helpers/log/log-blocks.ts'
-import { temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 
 function keyOf(first: number): Uint8Array {
   return blockKey(block({ index: first - 1, term: 1, chain: first }, 1, 1))
 }
 
 void t.test('each part begins after the blocks that the parts before it have deleted', async t => {
-  const { folder, remove } = temporaryFolder()
-  const level: Level = createLogDatabase(folder)
+  const { directory, remove } = temporaryDirectory()
+  const level: Level = createLogDatabase(directory)
   await level.open()
   t.teardown(async () => {
     await level.close()

@@ -2,16 +2,16 @@
 import { mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { FileDirectory, makeFolder } from '../../../lib/storage/log/directory.ts'
+import { FileDirectory, makeDirectory } from '../../../lib/storage/log/directory.ts'
 import { call } from '../../helpers/log/log-blocks.ts'
-import { temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 
 t.test('creates, lists and removes', async t => {
-  const { folder, remove } = temporaryFolder()
+  const { directory: folder, remove } = temporaryDirectory()
   t.teardown(remove)
   const path = join(folder, 'a', 'b')
-  await call<void>(done => makeFolder(path, done))
-  await call<void>(done => makeFolder(path, done))
+  await call<void>(done => makeDirectory(path, done))
+  await call<void>(done => makeDirectory(path, done))
   t.equal(statSync(path).mode & 0o777, 0o700)
   const directory = new FileDirectory(path)
   for (const name of ['state-2', 'state-1', 'state-2']) await call<void>(done => directory.create(name, done))
@@ -25,10 +25,10 @@ t.test('creates, lists and removes', async t => {
 })
 
 t.test('reports errors', async t => {
-  const { folder, remove } = temporaryFolder()
+  const { directory, remove } = temporaryDirectory()
   t.teardown(remove)
-  writeFileSync(join(folder, 'file'), '')
-  const nowhere = new FileDirectory(join(folder, 'none'))
+  writeFileSync(join(directory, 'file'), '')
+  const nowhere = new FileDirectory(join(directory, 'none'))
   await t.rejects(
     call<readonly string[]>(done => nowhere.list(done)),
     { code: 'ENOENT' }
@@ -38,7 +38,7 @@ t.test('reports errors', async t => {
     { code: 'ENOENT' }
   )
   await t.rejects(
-    call<void>(done => makeFolder(join(folder, 'file', 'x'), done)),
+    call<void>(done => makeDirectory(join(directory, 'file', 'x'), done)),
     { code: 'ENOTDIR' }
   )
 })

@@ -16,7 +16,7 @@ import { LevelLog } from '../../../lib/storage/log/level-log.ts'
 import type { OpenedLog } from '../../../lib/storage/log/log.ts'
 import { type MetadataStore, openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
 import type { AppliedState } from '../../../lib/storage/log/recovery.ts'
-import { type DamagedBlock, scrub } from '../../../lib/storage/log/scrub.ts'
+import { type CorruptBlock, scrub } from '../../../lib/storage/log/scrub.ts'
 import { CrashDisk } from '../../helpers/log/crash-disk.ts'
 import {
   block,
@@ -29,7 +29,7 @@ import {
   membershipBlock,
   persist
 } from '../../helpers/log/log-blocks.ts'
-import { fileParts, mountLog, openMetadataOf, temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { fileParts, mountLog, openMetadataOf, temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
 import { logSuite } from '../../suite/log.ts'
@@ -49,8 +49,8 @@ t.test('on LevelDB', async t => {
   logSuite(
     t,
     async hotBytesMax => {
-      const { folder, remove } = temporaryFolder()
-      return { mount: () => mountLog(fileParts(folder), null, hotBytesMax), end: async () => remove() }
+      const { directory, remove } = temporaryDirectory()
+      return { mount: () => mountLog(fileParts(directory), null, hotBytesMax), end: async () => remove() }
     },
     base,
     runs
@@ -275,12 +275,12 @@ t.test('overwritten blocks that reappear are detected (ABA), and a truncation ca
 
   disk.disk.log.durable = before
   const other = await mountLog(disk.mount())
-  const damaged = await call<OpenedLog>(done => other.open(done))
-  t.equal(damaged.tail.index, lastIndexOf(fresh[2]!), 'as long as promised')
-  t.equal(damaged.tail.term, 2)
-  t.equal(damaged.restored.logIntact, false)
-  t.match(damaged.warnings, [/another record at \d+ than was acknowledged/])
-  t.match(damaged.restored.acknowledged, { term: 3, index: lastIndexOf(fresh[2]!) }, 'the mark stays')
+  const corrupt = await call<OpenedLog>(done => other.open(done))
+  t.equal(corrupt.tail.index, lastIndexOf(fresh[2]!), 'as long as promised')
+  t.equal(corrupt.tail.term, 2)
+  t.equal(corrupt.restored.logIntact, false)
+  t.match(corrupt.warnings, [/another record at \d+ than was acknowledged/])
+  t.match(corrupt.restored.acknowledged, { term: 3, index: lastIndexOf(fresh[2]!) }, 'the mark stays')
   await call<void>(done => other.close(done))
 
   const index = lastIndexOf(fresh[2]!) + 5
@@ -522,12 +522,12 @@ t.test('old blocks are not read when the log opens, but by the scrubber', async 
   await call<void>(done => log.write(persist({ blocks }), done))
   await call<void>(done => log.close(done))
   const last = lastIndexOf(blocks[8]!)
-  const scrubbed = async (): Promise<{ opened: OpenedLog; found: DamagedBlock | null; read: number }> => {
+  const scrubbed = async (): Promise<{ opened: OpenedLog; found: CorruptBlock | null; read: number }> => {
     const reopened = await mountLog(disk.mount(), (_, done) => done(null, { index: last, term: 1 }), 1)
     const opened = await call<OpenedLog>(done => reopened.open(done))
     t.equal(reopened.unverified, lastIndexOf(blocks[7]!))
     let read = 0
-    const found = await new Promise<DamagedBlock | null>(resolve => {
+    const found = await new Promise<CorruptBlock | null>(resolve => {
       scrub(reopened, { from: 1, upTo: reopened.unverified }, realEnv, resolve, bytes => (read += bytes), {
         bytesMax: 200,
         restMs: 0
@@ -586,7 +586,7 @@ t.test('state directories that the base record does not name are removed', async
 })
 
 t.test('a directory that cannot be opened is refused with one line', async t => {
-  const { folder, remove } = temporaryFolder()
+  const { directory: folder, remove } = temporaryDirectory()
   t.teardown(remove)
   const unfounded = await openMetadataOf(fileParts(folder))
   t.equal(unfounded.metadata.clusterId, null)

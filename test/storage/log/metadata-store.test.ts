@@ -18,7 +18,7 @@ import {
 import { type MetadataStore, openMetadata } from '../../../lib/storage/log/metadata/metadata-store.ts'
 import { InMemorySlots } from '../../helpers/log/in-memory-slots.ts'
 import { call, identity } from '../../helpers/log/log-blocks.ts'
-import { temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
@@ -232,9 +232,9 @@ t.test('after the first error nothing is written', async t => {
 })
 
 t.test('slots in a file', async t => {
-  const { folder, remove } = temporaryFolder()
+  const { directory, remove } = temporaryDirectory()
   t.teardown(remove)
-  const path = `${folder}/memory`
+  const path = `${directory}/memory`
   const files = (): FileSlots => new FileSlots(path)
   const keeper = await call<MetadataStore>(done => openMetadata(files(), realEnv, identity, done))
   await call<void>(done => keeper.save({ hardState: { term: 2, vote } }, done))
@@ -256,7 +256,7 @@ t.test('slots in a file', async t => {
     'the file can still be written, but not found again'
   )
   await close(again)
-  const missing = new FileSlots(`${folder}/none/memory`)
+  const missing = new FileSlots(`${directory}/none/memory`)
   await t.rejects(
     call<MetadataStore>(done => openMetadata(missing, realEnv, identity, done)),
     { fault: 'io', code: 'UNAVAILABLE', message: /cannot be opened/ }

@@ -7,9 +7,9 @@ import { initialLogStart } from '../../../lib/storage/log/create-log.ts'
 import type { LevelLog } from '../../../lib/storage/log/level-log.ts'
 import type { Level } from '../../../lib/storage/log/leveldb.ts'
 import { type OpenedLog, readLogId } from '../../../lib/storage/log/log.ts'
-import { type DamagedBlock, scrub } from '../../../lib/storage/log/scrub.ts'
+import { type CorruptBlock, scrub } from '../../../lib/storage/log/scrub.ts'
 import { bootstrapResult, call, chainOf, endOf, membershipBlock, persist } from '../../helpers/log/log-blocks.ts'
-import { fileParts, mountLog, temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { fileParts, mountLog, temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
 
 const base = initialLogStart(bootstrapResult)
@@ -26,13 +26,13 @@ const blocks = history()
 const tail = endOf(blocks.at(-1)!)
 
 class OldLog {
-  readonly folder: string
+  readonly directory: string
   /** The number of keys that the last start has read. */
   keysRead = 0
 
   constructor(t: Test) {
-    const { folder, remove } = temporaryFolder()
-    this.folder = folder
+    const { directory, remove } = temporaryDirectory()
+    this.directory = directory
     t.teardown(remove)
   }
 
@@ -47,7 +47,7 @@ class OldLog {
 
   /** Opens the log beside a state that ends at `state`. */
   async use(state: LogId, work: (log: LevelLog, opened: OpenedLog) => Promise<unknown>): Promise<void> {
-    const parts = fileParts(this.folder)
+    const parts = fileParts(this.directory)
     const level = (): Level => this.#counted(parts.level())
     const log = await mountLog({ ...parts, level }, (_, done) => done(null, state), 1, { summary })
     this.keysRead = 0
@@ -60,7 +60,7 @@ class OldLog {
   }
 
   change<T>(work: Parameters<typeof withLogDatabase<T>>[1]): Promise<T> {
-    return withLogDatabase(`${this.folder}/log`, work)
+    return withLogDatabase(`${this.directory}/log`, work)
   }
 
   #counted(level: Level): Level {
@@ -94,7 +94,7 @@ function chainsOf(some: readonly Block[]): number[] {
   return some.map(({ chain }) => chain)
 }
 
-function scrubbed(log: LevelLog): Promise<DamagedBlock | null> {
+function scrubbed(log: LevelLog): Promise<CorruptBlock | null> {
   const pace = { bytesMax: 2_000, restMs: 0 }
   return new Promise(resolve => scrub(log, { from: 1, upTo: log.unverified }, realEnv, resolve, () => {}, pace))
 }
@@ -163,10 +163,13 @@ t.test('the scrub finds an old block that is corrupt, missing or of another hist
     const old = await new OldLog(t).fill()
     await old.change(fault)
     await old.use(tail, async log => {
-      const damage = await scrubbed(log)
-      t.match(damage, { error: { code: 'CORRUPT' } }, name)
-      t.ok(damage!.last >= lastIndexOf(victim) && damage!.last < blocks[217]!.first, 'it costs at most its span')
-      await call<void>(done => log.advanceBase({ ...base, ...log.endBefore(0, 0, damage!.last) }, done))
+      const corruption = await scrubbed(log)
+      t.match(corruption, { error: { code: 'CORRUPT' } }, name)
+      t.ok(
+        corruption!.last >= lastIndexOf(victim) && corruption!.last < blocks[217]!.first,
+        'it costs at most its span'
+      )
+      await call<void>(done => log.advanceBase({ ...base, ...log.endBefore(0, 0, corruption!.last) }, done))
       t.equal(await scrubbed(log), null)
     })
   }

@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import type { RowBlock } from '../../../lib/storage/lsm/block.ts'
 import { BlockCache, type CachedBlocks } from '../../../lib/storage/lsm/block-cache.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { createHarness, type Harness, read, withOperations } from './harness.ts'
 
 const value = 'x'.repeat(200)
@@ -11,10 +11,10 @@ const key = (number: number): string => `key/${String(number).padStart(5, '0')}`
 /** Counts the reads of table files; `spoil` makes them return other bytes. */
 function watched() {
   const disk = { reads: 0, spoil: false }
-  const wrap = (folder: Folder): Folder =>
-    withOperations(folder, {
+  const wrap = (directory: TableDirectory): TableDirectory =>
+    withOperations(directory, {
       open: name => {
-        const file = folder.open(name)
+        const file = directory.open(name)
         return {
           size: file.size,
           read: (into, offset) => {

@@ -3,7 +3,7 @@ import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { contentOf, createHarness, digest, expected, type Harness, read, withOperations } from './harness.ts'
 
 const mebibyte = 1_048_576
@@ -11,12 +11,12 @@ const value = 'v'.repeat(40_000)
 const nameOf = (at: number): string => `key ${String(at).padStart(6, '0')}`
 
 /** The disk without its waits, which these tests do not need. `appended` is called with the size of each write. */
-function unsynced(appended: (bytes: number) => void = () => {}): (folder: Folder) => Folder {
-  return folder =>
-    withOperations(folder, {
+function unsynced(appended: (bytes: number) => void = () => {}): (directory: TableDirectory) => TableDirectory {
+  return directory =>
+    withOperations(directory, {
       sync: () => {},
       create: name => {
-        const file = folder.create(name)
+        const file = directory.create(name)
         return {
           append: bytes => {
             appended(bytes.length)

@@ -7,7 +7,7 @@ const runs = Number(process.env['FC_RUNS'] ?? 60)
 t.test(
   'after a crash, power cut, error or damage at any step, the last write is complete, or reported as failed',
   async t => {
-    const sum = { writes: 0, kills: 0, cuts: 0, merges: 0, errors: 0, damages: 0 }
+    const sum = { writes: 0, kills: 0, cuts: 0, merges: 0, errors: 0, corruptions: 0 }
     const add = (story: CrashStory): void => {
       for (const name of Object.keys(sum) as (keyof typeof sum)[]) sum[name] += story.counts[name]
     }

@@ -7,10 +7,10 @@ import { isDataLoss } from '../../../lib/base/data-loss.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { Tree } from '../../../lib/storage/lsm/tree.ts'
 import { createHarness, withOperations } from './harness.ts'
 
@@ -23,8 +23,8 @@ const idle = { run: () => {}, close: (done: () => void) => done() }
 type Rows = ReadonlyMap<string, string>
 
 /** Gives the keys that cannot be read. All others have their values. */
-function lostKeys(folder: Folder, rows: Rows): { readonly lost: string[]; readonly reported: boolean } {
-  const tree = new Tree({ folder, runner: idle, env: realEnv(), storedOnce })
+function lostKeys(directory: TableDirectory, rows: Rows): { readonly lost: string[]; readonly reported: boolean } {
+  const tree = new Tree({ directory, runner: idle, env: realEnv(), storedOnce })
   const lost: string[] = []
   for (const [key, value] of rows) {
     try {
@@ -39,13 +39,13 @@ function lostKeys(folder: Folder, rows: Rows): { readonly lost: string[]; readon
   while (vital.next()) count++
   vital.close()
   t.equal(count, [...rows.keys()].filter(key => key >= 'y').length, 'a range of rows that are stored twice')
-  return { lost, reported: tree.damage !== null }
+  return { lost, reported: tree.corruption !== null }
 }
 
 /** The folder with a disk that refuses to read one sector. */
-function refusing(folder: Folder, name: string, sector: number): Folder {
-  const open: Folder['open'] = each => {
-    const file = folder.open(each)
+function refusing(directory: TableDirectory, name: string, sector: number): TableDirectory {
+  const open: TableDirectory['open'] = each => {
+    const file = directory.open(each)
     if (each !== name) return file
     const read: typeof file.read = (into, offset) => {
       const isHit = offset < (sector + 1) * sectorBytes && offset + into.length > sector * sectorBytes
@@ -54,12 +54,12 @@ function refusing(folder: Folder, name: string, sector: number): Folder {
     }
     return { size: file.size, read, close: () => file.close() }
   }
-  return withOperations(folder, {
+  return withOperations(directory, {
     open,
-    create: n => folder.create(n),
-    remove: n => folder.remove(n),
-    rename: (a, b) => folder.rename(a, b),
-    sync: () => folder.sync()
+    create: n => directory.create(n),
+    remove: n => directory.remove(n),
+    rename: (a, b) => directory.rename(a, b),
+    sync: () => directory.sync()
   })
 }
 
@@ -70,27 +70,27 @@ for (const [size, keys] of [
   t.test(`${size}: each sector of each file`, async t => {
     const path = mkdtempSync(join(tmpdir(), 'stretto-sector-'))
     t.teardown(() => rmSync(path, { recursive: true, force: true }))
-    const folder = new FileFolder(path)
+    const directory = new FileTableDirectory(path)
     const rows = new Map([['a', 'head']])
     for (let at = 0; at < keys; at++) rows.set(`k${at}`, 'v'.repeat(90)).set(`z${at}`, 'w'.repeat(90))
     const batch = new RowBatch()
     for (const [key, value] of rows) batch.put(Buffer.from(key), Buffer.from(value))
     const env = realEnv()
-    const tree = new Tree({ folder, runner: new StepRunner(folder, env.defer), env, storedOnce })
+    const tree = new Tree({ directory, runner: new StepRunner(directory, env.defer), env, storedOnce })
     await toPromise(done => tree.write(batch, true, done))
     await toPromise(done => tree.close(done))
-    t.same(lostKeys(folder, rows), { lost: [], reported: false })
+    t.same(lostKeys(directory, rows), { lost: [], reported: false })
     let reports = 0
     for (const name of readdirSync(path)) {
       const file = join(path, name)
       const sound = readFileSync(file)
       for (let sector = 0; sector * sectorBytes < sound.length; sector++) {
-        const damaged = Buffer.from(sound)
-        damaged.subarray(sector * sectorBytes, (sector + 1) * sectorBytes).fill(0xee)
-        writeFileSync(file, damaged)
-        const overwritten = lostKeys(folder, rows)
+        const corrupt = Buffer.from(sound)
+        corrupt.subarray(sector * sectorBytes, (sector + 1) * sectorBytes).fill(0xee)
+        writeFileSync(file, corrupt)
+        const overwritten = lostKeys(directory, rows)
         writeFileSync(file, sound)
-        const refused = lostKeys(refusing(folder, name, sector), rows)
+        const refused = lostKeys(refusing(directory, name, sector), rows)
         for (const { lost, reported } of [overwritten, refused]) {
           t.ok(
             lost.length <= 90 && lost.every(key => key.startsWith('k')),
@@ -106,13 +106,13 @@ for (const [size, keys] of [
 
 t.test('a cursor that passes damage does not pass a table that cannot be opened for a moment', async t => {
   let code: string | null = null
-  const harness = createHarness(folder => {
-    const open = folder.open.bind(folder)
-    folder.open = name => {
+  const harness = createHarness(directory => {
+    const open = directory.open.bind(directory)
+    directory.open = name => {
       if (code !== null && name.endsWith('.table')) throw Object.assign(new Error(`${code}: open`), { code })
       return open(name)
     }
-    return folder
+    return directory
   })
   t.teardown(() => harness.end())
   await harness.write([['a', '1']])

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { checkTreeFiles } from '../../../lib/storage/lsm/check-files.ts'
 import { loadManifest } from '../../../lib/storage/lsm/manifest.ts'
 import { createHarness, read } from './harness.ts'
@@ -56,31 +56,31 @@ t.test('the files are read, and damage names its file', async t => {
     ['b', 'second']
   ])
   view.close()
-  const folder = new FileFolder(harness.path)
-  t.match(checkTreeFiles(folder), { faults: [], harmless: [], manifest: loadManifest(folder) })
+  const directory = new FileTableDirectory(harness.path)
+  t.match(checkTreeFiles(directory), { faults: [], harmless: [], manifest: loadManifest(directory) })
   for (const name of readdirSync(harness.path)) {
     const path = join(harness.path, name)
     const sound = readFileSync(path)
     for (let at = 0; at < sound.length; at++) {
       // Most bytes are padding.
       if (sound[at] === sound[at + 1] && at % 64 > 0) continue
-      const damaged = Buffer.from(sound)
-      damaged[at]! ^= 1 << (at % 8)
-      writeFileSync(path, damaged)
-      const { faults, harmless } = checkTreeFiles(folder)
+      const corrupt = Buffer.from(sound)
+      corrupt[at]! ^= 1 << (at % 8)
+      writeFileSync(path, corrupt)
+      const { faults, harmless } = checkTreeFiles(directory)
       const [fault] = [...faults, ...harmless]
       if (fault?.message.includes(name) !== true) t.fail(`byte ${at} of ${name}: ${fault?.message}`)
     }
     writeFileSync(path, sound)
   }
-  t.match(checkTreeFiles(folder), { faults: [], harmless: [] })
+  t.match(checkTreeFiles(directory), { faults: [], harmless: [] })
 })
 
 t.test('tables without a manifest are a damaged state', async t => {
   const path = mkdtempSync(join(tmpdir(), 'stretto-lsm-'))
   t.teardown(() => rmSync(path, { recursive: true, force: true }))
-  const folder = new FileFolder(path)
-  t.match(loadManifest(folder), { next: 1, runs: [] })
+  const directory = new FileTableDirectory(path)
+  t.match(loadManifest(directory), { next: 1, runs: [] })
   writeFileSync(join(path, '00000001.table'), '')
-  t.throws(() => loadManifest(folder), { code: 'CORRUPT', message: /MANIFEST/ })
+  t.throws(() => loadManifest(directory), { code: 'CORRUPT', message: /MANIFEST/ })
 })

@@ -5,10 +5,10 @@ import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import type { KeySpan } from '../../../lib/storage/lsm/table-writer.ts'
 import { Tree, type TreeView } from '../../../lib/storage/lsm/tree.ts'
 
@@ -23,28 +23,28 @@ export interface Harness {
 }
 
 /** The folder with some of its operations replaced. */
-export function withOperations(folder: Folder, replaced: Partial<Folder>): Folder {
+export function withOperations(directory: TableDirectory, replaced: Partial<TableDirectory>): TableDirectory {
   return {
-    names: () => folder.names(),
-    create: name => folder.create(name),
-    open: name => folder.open(name),
-    remove: name => folder.remove(name),
-    rename: (from, to) => folder.rename(from, to),
-    sync: () => folder.sync(),
+    names: () => directory.names(),
+    create: name => directory.create(name),
+    open: name => directory.open(name),
+    remove: name => directory.remove(name),
+    rename: (from, to) => directory.rename(from, to),
+    sync: () => directory.sync(),
     ...replaced
   }
 }
 
 /** `wrap` may change what the tree sees of its folder. `storedOnce`: as in `TreeParts`. */
 export function createHarness(
-  wrap: (folder: Folder) => Folder = folder => folder,
+  wrap: (directory: TableDirectory) => TableDirectory = directory => directory,
   storedOnce: KeySpan | null = null
 ): Harness {
   const path = mkdtempSync(join(tmpdir(), 'stretto-lsm-'))
   const env = realEnv()
   const open = (): Tree => {
-    const folder = wrap(new FileFolder(path))
-    return new Tree({ folder, runner: new StepRunner(folder, env.defer), env, storedOnce })
+    const directory = wrap(new FileTableDirectory(path))
+    return new Tree({ directory, runner: new StepRunner(directory, env.defer), env, storedOnce })
   }
   const harness: Harness = {
     path,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Env } from '../../../lib/base/env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import {
   type Job,
@@ -81,14 +81,14 @@ export class LargeState implements JobRunner {
       const base = { base: at + 1, baseBytes: baseTableBytes, baseRows: baseTableBytes / rowBytes }
       return { from, ...base, runs: 0, newerBytes: 0, newerDeletions: 0 }
     })
-    const folder = new FileFolder(this.#path)
-    runToEnd(folder, { kind: 'save', manifest: writeManifest({ next: bases + 1, runs: [], partitions }) })
+    const directory = new FileTableDirectory(this.#path)
+    runToEnd(directory, { kind: 'save', manifest: writeManifest({ next: bases + 1, runs: [], partitions }) })
     const after: Env['after'] = (ms, run) => {
       if (ms === 0) setImmediate(run)
       else this.timers.push(run)
       return () => {}
     }
-    this.tree = new Tree({ folder, runner: this, env: { after } })
+    this.tree = new Tree({ directory, runner: this, env: { after } })
   }
 
   /** Overwrites rows of so many bytes. */

@@ -59,18 +59,25 @@ function versionOf(
   partitions: readonly Partial<TreePartition>[],
   bytes: number
 ): TreeVersion {
-  const plain = { baseBytes: 8 * mebibyte, baseRows: 1_000, runs: 0, newerBytes: 0, newerDeletions: 0, damage: null }
+  const plain = {
+    baseBytes: 8 * mebibyte,
+    baseRows: 1_000,
+    runs: 0,
+    newerBytes: 0,
+    newerDeletions: 0,
+    corruption: null
+  }
   const run = (_: unknown, number: number): Run => ({ table: { number } as SortedTable, bytes: runBytes })
   const all = { runs: Array.from({ length: runs }, run), partitions: partitions.map(each => ({ ...plain, ...each })) }
   return { ...all, bytes } as unknown as TreeVersion
 }
 
 t.test('what a damaged part of the state needs does not keep all newer rows on disk', async t => {
-  const damage = { table: 99, error: new StrettoError('CORRUPT', 'damaged') }
+  const corruption = { table: 99, error: new StrettoError('CORRUPT', 'damaged') }
   const part = { runs: 6, newerBytes: mebibyte }
   const planFor = (first: Partial<TreePartition>) =>
     new MergePlanner().next(versionOf(6, 20 * mebibyte, [first, {}, {}], 144 * mebibyte))
-  t.same(planFor({ ...part, damage }), { kind: 'runs', count: 6 })
+  t.same(planFor({ ...part, corruption }), { kind: 'runs', count: 6 })
   t.equal(planFor(part)?.kind, 'partitions')
 })
 

@@ -72,7 +72,7 @@ t.test('damage in base tables and in newer ones is repaired in place, and newer 
     ['key 000100x', 'new']
   ])
   t.equal(await repairAll(harness, model), 3)
-  t.equal(harness.tree.damage, null)
+  t.equal(harness.tree.corruption, null)
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
   await harness.reopen()
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
@@ -108,9 +108,9 @@ t.test('a table whose damage a copy has made good is replaced in all parts that 
   spoil(harness, `head${long}`)
   await harness.reopen()
   t.equal(harness.tree.get(Buffer.from('head'))?.toString(), long)
-  t.match(harness.tree.damage, { code: 'CORRUPT' })
+  t.match(harness.tree.corruption, { code: 'CORRUPT' })
   t.equal(await repairAll(harness, harness.model), 0)
-  t.equal(harness.tree.damage, null)
+  t.equal(harness.tree.corruption, null)
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
 })
 
@@ -134,7 +134,7 @@ t.test('disk space is freed although one table is corrupt', async t => {
   t.ok(harness.tree.bytes < before / 3, `${harness.tree.bytes} of ${before} bytes are left`)
   await harness.write([['other', 'row']])
   t.ok(onDisk() < before / 3)
-  t.match(harness.tree.damage, { code: 'CORRUPT' })
+  t.match(harness.tree.corruption, { code: 'CORRUPT' })
 })
 
 t.test('writes do not wait for the end of a long check', async t => {
@@ -157,19 +157,19 @@ t.test('damage that is gone at the next check delays nothing', async t => {
   spoil(harness, nameOf(50))
   await harness.reopen()
   t.equal((await check(harness, '')).ranges.length, 1)
-  t.match(harness.tree.damage, { code: 'CORRUPT' })
+  t.match(harness.tree.corruption, { code: 'CORRUPT' })
   spoil(harness, nameOf(50))
   t.equal((await check(harness, '')).ranges.length, 0)
-  t.equal(harness.tree.damage, null)
+  t.equal(harness.tree.corruption, null)
   await toPromise(done => harness.tree.compact(done))
 })
 
 t.test('a table that cannot be opened at present is not damaged, one with a lost sector is', async t => {
   let refusal: string | null = null
-  const harness = createHarness(folder =>
-    withOperations(folder, {
+  const harness = createHarness(directory =>
+    withOperations(directory, {
       open: name => {
-        const file = folder.open(name)
+        const file = directory.open(name)
         const read: typeof file.read = (into, offset) => {
           if (refusal !== null) throw Object.assign(new Error('refused'), { code: refusal })
           return file.read(into, offset)
@@ -182,8 +182,8 @@ t.test('a table that cannot be opened at present is not damaged, one with a lost
   await harness.write(rows(0, 100))
   refusal = 'EMFILE'
   await t.rejects(check(harness, ''), { code: 'UNAVAILABLE' })
-  t.equal(harness.tree.damage, null)
+  t.equal(harness.tree.corruption, null)
   refusal = 'EIO'
   t.equal((await check(harness, '')).ranges.length, 1)
-  t.match(harness.tree.damage, { message: /refused/ })
+  t.match(harness.tree.corruption, { message: /refused/ })
 })

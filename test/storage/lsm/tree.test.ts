@@ -5,9 +5,9 @@ import fc from 'fast-check'
 import { t } from 'tap'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
-import { FileFolder } from '../../../lib/storage/files/file-folder.ts'
+import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
-import type { Folder } from '../../../lib/storage/lsm/folder.ts'
+import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { Tree } from '../../../lib/storage/lsm/tree.ts'
 import { contentOf, createHarness, digest, expected, type Harness, read, withOperations } from './harness.ts'
 
@@ -87,7 +87,7 @@ t.test('a flipped bit makes only the rows in its block unreadable, or changes no
   const unmerged = (): Tree => {
     // Nothing is merged, so that the files stay as they are.
     const runner = { run: () => {}, close: (done: () => void) => done() }
-    return new Tree({ folder: new FileFolder(harness.path), runner, env: realEnv() })
+    return new Tree({ directory: new FileTableDirectory(harness.path), runner, env: realEnv() })
   }
   unmerged()
   const names = readdirSync(harness.path)
@@ -103,7 +103,7 @@ t.test('a flipped bit makes only the rows in its block unreadable, or changes no
     try {
       const tree = unmerged()
       t.equal(contentOf(tree), rows)
-      if (tree.damage !== null) found.reported++
+      if (tree.corruption !== null) found.reported++
     } catch (error) {
       t.match(error, { code: 'CORRUPT' })
       found.errors++
@@ -118,7 +118,7 @@ t.test('damage found by a merge is reported, and all other rows can be read and 
   t.teardown(() => harness.end())
   const value = 'v'.repeat(1000)
   await harness.write(Array.from({ length: 20 }, (_, at) => [`old ${String(at).padStart(2, '0')}`, value]))
-  t.equal(harness.tree.damage, null)
+  t.equal(harness.tree.corruption, null)
   const path = join(harness.path, readdirSync(harness.path).find(name => name.endsWith('.table'))!)
   const spoiled = readFileSync(path)
   spoiled[100]! ^= 1
@@ -128,7 +128,7 @@ t.test('damage found by a merge is reported, and all other rows can be read and 
     await harness.write(['a', 'b', 'c', 'd'].map(name => [`new ${name}${write}`, value]))
     tablesMost = Math.max(tablesMost, readdirSync(harness.path).length)
   }
-  t.match(harness.tree.damage, { code: 'CORRUPT', message: /^the state is corrupt: the block at byte 0/ })
+  t.match(harness.tree.corruption, { code: 'CORRUPT', message: /^the state is corrupt: the block at byte 0/ })
   await t.rejects(
     toPromise(done => harness.tree.compact(done)),
     { code: 'CORRUPT' }
@@ -142,16 +142,16 @@ t.test('damage found by a merge is reported, and all other rows can be read and 
 
 t.test('on a full disk a write fails as a whole, merges wait, and deletes succeed with little space', async t => {
   let room = Number.POSITIVE_INFINITY
-  const limited = (folder: Folder): Folder =>
-    withOperations(folder, {
+  const limited = (directory: TableDirectory): TableDirectory =>
+    withOperations(directory, {
       remove: name => {
-        const file = folder.open(name)
+        const file = directory.open(name)
         room += file.size
         file.close()
-        folder.remove(name)
+        directory.remove(name)
       },
       create: name => {
-        const file = folder.create(name)
+        const file = directory.create(name)
         return {
           append: bytes => {
             if (bytes.length > room) throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' })
@@ -185,10 +185,10 @@ t.test('on a full disk a write fails as a whole, merges wait, and deletes succee
 
 t.test('after a failed disk read, the next one succeeds', async t => {
   let refuses = false
-  const harness = createHarness(folder =>
-    withOperations(folder, {
+  const harness = createHarness(directory =>
+    withOperations(directory, {
       open(name) {
-        const file = folder.open(name)
+        const file = directory.open(name)
         const read: typeof file.read = (into, offset) => {
           if (refuses) throw Object.assign(new Error('EIO: i/o error, read'), { code: 'EIO' })
           return file.read(into, offset)

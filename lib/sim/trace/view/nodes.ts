@@ -92,15 +92,15 @@ export function paintIndexChanges(pen: CanvasContext, scene: Scene, line: NodeLi
   const commits = indexChangesWithin(line.commits, scene).filter(({ index, event }) => index > 0 && event >= 0)
   let before = -1
   pen.beginPath()
-  for (let place = 0; place < commits.length; place++) {
-    const { at, index } = commits[place]!
+  for (let position = 0; position < commits.length; position++) {
+    const { at, index } = commits[position]!
     const x = xOf(scene, at)
     if (x - before < 1) continue
     before = x
     pen.moveTo(x, y + 2)
     pen.lineTo(x, y + 11)
     const text = String(index)
-    const next = commits[place + 1]
+    const next = commits[position + 1]
     const room = next === undefined ? scene.layout.width - margin - x : xOf(scene, next.at) - x
     if (room > 5 + text.length * 6.2) pen.fillText(text, x + 2, y + 5)
   }

@@ -4,7 +4,7 @@
 // Before the log is compacted, the values that the history still needs are copied from it into the history rows. Then,
 // in two steps, the next flush makes the new compaction revision durable, and the rows below it are deleted. Nothing
 // waits for this, and an interrupted compaction is repeated after a restart.
-import { isDamage, isDataLoss } from '../../../base/data-loss.ts'
+import { isCorruption, isDataLoss } from '../../../base/data-loss.ts'
 import type { Done, Env } from '../../../base/env.ts'
 import { asStrettoError } from '../../../base/errors.ts'
 import type { Index } from '../../../raft/types.ts'
@@ -145,7 +145,7 @@ export class HistoryCompaction {
     this.#raiseUpcomingLogBase(base)
     const isRetry = this.#hasFailed
     // What the disk refuses to read may be read in the next attempt.
-    const parts = { ...this.#newJob(), records: this.#records, isRetry, passes: isRetry ? isDataLoss : isDamage }
+    const parts = { ...this.#newJob(), records: this.#records, isRetry, passes: isRetry ? isDataLoss : isCorruption }
     const prepared: Done = error => {
       this.#hasFailed = error !== null
       done(error)

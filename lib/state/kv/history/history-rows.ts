@@ -39,9 +39,9 @@ export function newestUpTo(fields: HistoryFields, revision: number): number {
  * @throws StrettoError CORRUPT
  */
 export function versionFrom(key: string, fields: HistoryFields, at: number): Version {
-  const [mod, create, count, lease, place, command] = fields.slice(at, at + fieldsPerVersion)
-  const preserved = isBytes(place) ? place : null
-  const index = preserved === null ? place : 0
+  const [mod, create, count, lease, position, command] = fields.slice(at, at + fieldsPerVersion)
+  const preserved = isBytes(position) ? position : null
+  const index = preserved === null ? position : 0
   if (!isNumbers([mod, create, count, index, command]) || !(typeof lease === 'number' || typeof lease === 'string'))
     throw corruptHistoryError()
   const version = new Version(key, mod as number, index as number, command as number)

@@ -1,7 +1,7 @@
 // Copies values from the log into their history rows, in the background, before the log is compacted. This is needed
 // for versions that were current at the compaction revision and have been replaced since.
 import { isBytes } from '../../../base/bytes.ts'
-import { isDamage } from '../../../base/data-loss.ts'
+import { isCorruption } from '../../../base/data-loss.ts'
 import type { Done } from '../../../base/env.ts'
 import { asStrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
@@ -101,7 +101,7 @@ class ValuePreserver {
     const versions = wanted.map(({ version }) => version)
     records.loadValues(versions, take, error => {
       // A corrupt log is not a corrupt state, so the log reader wraps the corruption.
-      if (error !== null && !isDamage(error) && !isDamage(error.cause) && !isRetry) return this.#done(error)
+      if (error !== null && !isCorruption(error) && !isCorruption(error.cause) && !isRetry) return this.#done(error)
       const found = wanted.slice(0, taken).filter(({ version }) => !lacksValue(version))
       const rest = wanted.slice(error === null ? taken : taken + 1)
       const { whenFree } = this.#parts
@@ -147,7 +147,7 @@ function readableRow(store: RowStore, rowKey: Buffer, passes: ReadErrorTest): Bu
 function withValue(rowKey: Uint8Array, row: Uint8Array, version: Version): Uint8Array {
   const fields = readHistory(rowKey, row)
   const at = newestUpTo(fields, version.modRevision)
-  const changed = fields.map((field, place): MsgpackValue => (place < at && isBytes(field) ? 0 : field))
+  const changed = fields.map((field, position): MsgpackValue => (position < at && isBytes(field) ? 0 : field))
   changed[at + 4] = version.value
   return writePacked(rowKey, changed)
 }

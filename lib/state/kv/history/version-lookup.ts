@@ -68,10 +68,10 @@ export class VersionLookup {
     const results: FoundVersionList = queries.map(() => null)
     const onDisk: number[] = []
     const inHistory: number[] = []
-    const places = new Map<string, FoundPlace>()
+    const locations = new Map<string, FoundLocation>()
     for (const at of latestFirst(queries)) {
       const { key, revision } = queries[at]!
-      const found = this.#inMemory(key, revision, places)
+      const found = this.#inMemory(key, revision, locations)
       if (found === 'older') inHistory.push(at)
       else if (found === undefined) onDisk.push(at)
       else results[at] = found
@@ -174,9 +174,13 @@ export class VersionLookup {
   /**
    * Looks for the version in memory. Returns `older` if it is in the history on disk, and undefined for an unknown key.
    */
-  #inMemory(key: string, revision: number, places: Map<string, FoundPlace>): Version | null | 'older' | undefined {
+  #inMemory(
+    key: string,
+    revision: number,
+    locations: Map<string, FoundLocation>
+  ): Version | null | 'older' | undefined {
     const { table } = this.#parts
-    const found = findInMemtables(table.memtables, key, revision, places)
+    const found = findInMemtables(table.memtables, key, revision, locations)
     if (found !== undefined) return found
     const cached = table.cache.get(key)
     if (cached === undefined) return undefined
@@ -225,14 +229,14 @@ export class VersionLookup {
 }
 
 /** Where the search for a key has stopped: number of the memtable, and the version found in it. */
-interface FoundPlace {
+interface FoundLocation {
   readonly memtable: number
   readonly version: Version | null
 }
 
 /**
  * Finds the version of a key in the memtables; its value may be in the log. Null: the key did not exist. `older`: the
- * key has changed, and its version is older than the memtables. Undefined: they do not contain the key. `places`
+ * key has changed, and its version is older than the memtables. Undefined: they do not contain the key. `locations`
  * remembers places for callers that ask for several revisions, latest first: the many versions of a busy key are
  * then passed only once.
  */
@@ -240,18 +244,18 @@ export function findInMemtables(
   memtables: readonly Memtable[],
   key: string,
   revision: number,
-  places?: Map<string, FoundPlace>
+  locations?: Map<string, FoundLocation>
 ): Version | null | 'older' | undefined {
-  const place = places?.get(key)
-  let known = place !== undefined
-  for (let number = place?.memtable ?? 0; number < memtables.length; number++) {
+  const location = locations?.get(key)
+  let known = location !== undefined
+  for (let number = location?.memtable ?? 0; number < memtables.length; number++) {
     const { versions } = memtables[number]!
     const newest = versions.get(key)
     if (newest === undefined) continue
     known = true
-    let version = place?.memtable === number ? place.version : newest
+    let version = location?.memtable === number ? location.version : newest
     while (version !== null && version.modRevision > revision) version = version.older
-    places?.set(key, { memtable: number, version })
+    locations?.set(key, { memtable: number, version })
     if (version !== null) return presentCopy(version)
   }
   return known ? 'older' : undefined

@@ -4,7 +4,7 @@ import { Heap } from '../../../base/heap.ts'
 import { compareLeaseIds } from '../../../protocol/kv/fields.ts'
 import type { GrantedLease } from './lease.ts'
 
-interface Place {
+interface Position {
   readonly deadline: number
   readonly lease: GrantedLease
 }
@@ -14,57 +14,57 @@ const placesMin = 64
 
 /** A priority queue of leases by deadline, with lazy deletion. */
 export class LeaseOrder {
-  readonly #places = new Heap(isBefore)
+  readonly #positions = new Heap(isBefore)
   #count = 0
 
   /** The lease with the earliest deadline. */
   get first(): GrantedLease | undefined {
-    return this.#firstPlace()?.lease
+    return this.#firstPosition()?.lease
   }
 
   /** Adds a lease, or moves it to its present deadline. */
   add(lease: GrantedLease): void {
-    if (lease.place === null) this.#count++
-    const place = { deadline: lease.deadline, lease }
-    lease.place = place
-    this.#places.push(place)
-    if (this.#places.size > placesMin + 2 * this.#count) this.#places.keep(isValid)
+    if (lease.position === null) this.#count++
+    const position = { deadline: lease.deadline, lease }
+    lease.position = position
+    this.#positions.push(position)
+    if (this.#positions.size > placesMin + 2 * this.#count) this.#positions.keep(isValid)
   }
 
   remove(lease: GrantedLease): void {
-    lease.place = null
+    lease.position = null
     this.#count--
   }
 
   /** The leases with a deadline before `time`, earliest first. None may change meanwhile. */
   *before(time: number): Generator<GrantedLease, undefined> {
-    const taken: Place[] = []
+    const taken: Position[] = []
     try {
       for (;;) {
-        const first = this.#firstPlace()
+        const first = this.#firstPosition()
         if (first === undefined || first.deadline >= time) return
         taken.push(first)
-        this.#places.pop()
+        this.#positions.pop()
         yield first.lease
       }
     } finally {
-      for (const place of taken) this.#places.push(place)
+      for (const position of taken) this.#positions.push(position)
     }
   }
 
-  #firstPlace(): Place | undefined {
+  #firstPosition(): Position | undefined {
     for (;;) {
-      const { first } = this.#places
+      const { first } = this.#positions
       if (first === undefined || isValid(first)) return first
-      this.#places.pop()
+      this.#positions.pop()
     }
   }
 }
 
-function isValid(place: Place): boolean {
-  return place.lease.place === place
+function isValid(position: Position): boolean {
+  return position.lease.position === position
 }
 
-function isBefore(a: Place, b: Place): boolean {
+function isBefore(a: Position, b: Position): boolean {
   return a.deadline < b.deadline || (a.deadline === b.deadline && compareLeaseIds(a.lease.id, b.lease.id) < 0)
 }

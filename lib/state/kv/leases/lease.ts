@@ -26,7 +26,7 @@ export class GrantedLease {
   /** Its part of the checksum over all leases (`lease-table.ts`). */
   hash = 0
   /** Its place in the order of the deadlines (`lease-order.ts`); null if it has been removed. */
-  place: object | null = null
+  position: object | null = null
   /** Most leases have a single key, which is stored without a tree. */
   #keys: string | Keys | null = null
 

@@ -10,7 +10,7 @@ export const entryAt = { create: 1, mod: 9, version: 17, lease: 25, index: 33, c
 
 /**
  * Length of the value in an entry row, which begins at `start` and ends at `end`.
- * @throws StrettoError CORRUPT for `damagedRow`
+ * @throws StrettoError CORRUPT for `corruptionMarker`
  */
 export function entryValueLength(bytes: Uint8Array, start: number, end: number): number {
   const length = end - start - entryAt.value - crcBytes

@@ -14,7 +14,7 @@ import { readPageContent } from '../../../protocol/kv/read-page.ts'
 import { keyAfter } from '../../../protocol/kv/watches.ts'
 import type { Index } from '../../../raft/types.ts'
 import { RowBatch } from '../../../storage/lsm/batch.ts'
-import type { DamagedRange, Replacement } from '../../../storage/lsm/section.ts'
+import type { CorruptRange, Replacement } from '../../../storage/lsm/section.ts'
 import type { StateLimits } from '../../../storage/rows/limits.ts'
 import { allRows, effectsUpTo, entryKey, entryRange, historyRange, keyText } from '../../../storage/rows/row-format.ts'
 import { checkTwice, type RowStore, storedOnce } from '../../../storage/rows/row-store.ts'
@@ -78,7 +78,7 @@ export class RowRepair {
   }
 
   /** Why an apply waits; null if none does. */
-  get damage(): StrettoError | null {
+  get corruption(): StrettoError | null {
     return this.#blocked?.error ?? null
   }
 
@@ -111,7 +111,7 @@ export class RowRepair {
       if (!this.#mayGetHelp(fault)) {
         // The only replica stays in use: the apply continues, and refuses what it cannot read.
         const goesOn = fault === null || this.#replicas?.none === true
-        this.resume(goesOn ? null : this.damage, fault === null && this.#progress)
+        this.resume(goesOn ? null : this.corruption, fault === null && this.#progress)
       }
       // A check that could not read says nothing about corruption.
       if (error !== null) this.#progress = true
@@ -185,13 +185,13 @@ export class RowRepair {
    * Confirms the loss of rows that the check could not read either and that cannot be repaired. The waiting apply would
    * fail again in every run, so it ends with CORRUPT, which causes the state to be replaced.
    */
-  #confirmLoss({ message }: DamagedRange): void {
+  #confirmLoss({ message }: CorruptRange): void {
     if (this.#blocked === null || !isLostSector(this.#blocked.error)) return
     this.#blocked = { ...this.#blocked, error: new StrettoError('CORRUPT', message) }
   }
 
   /** Collects what takes the place of the ranges, one after the other. */
-  #replace(ranges: readonly DamagedRange[], found: readonly Replacement[], done: Done<readonly Replacement[]>): void {
+  #replace(ranges: readonly CorruptRange[], found: readonly Replacement[], done: Done<readonly Replacement[]>): void {
     const range = ranges[found.length]
     if (range === undefined) return done(null, found)
     const { from, to, message, unread = false } = range

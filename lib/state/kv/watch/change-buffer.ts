@@ -85,20 +85,20 @@ export class PackedRevision implements Revision {
     return (this.#packed[at] ??= pack(this.changes.map(change => this.#pack(change, withPrevious))))
   }
 
-  packedPart(places: readonly number[], withPrevious: boolean): Uint8Array {
-    return pack(places.map(place => this.#pack(this.changes[place]!, withPrevious)))
+  packedPart(positions: readonly number[], withPrevious: boolean): Uint8Array {
+    return pack(positions.map(position => this.#pack(this.changes[position]!, withPrevious)))
   }
 
   /** The credit that all changes cost a watch. */
   totalCost(withPrevious: boolean): number {
     let cost = 0
-    for (let place = 0; place < this.changes.length; place++) cost += this.cost(place, withPrevious)
+    for (let position = 0; position < this.changes.length; position++) cost += this.cost(position, withPrevious)
     return cost
   }
 
   /** The credit that a change costs its watch. */
-  cost(place: number, withPrevious: boolean): number {
-    const { key, value, previous } = this.changes[place]!
+  cost(position: number, withPrevious: boolean): number {
+    const { key, value, previous } = this.changes[position]!
     return costOfChange(key.length, value?.length ?? 0, withPrevious ? (previous?.value.length ?? 0) : 0)
   }
 

@@ -124,10 +124,10 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
     }
   }
 
-  collect(watch: ServedWatch, place: number): void {
-    if (watch.changeIndexes.length > 0) return void watch.changeIndexes.push(place)
+  collect(watch: ServedWatch, position: number): void {
+    if (watch.changeIndexes.length > 0) return void watch.changeIndexes.push(position)
     // Not by `push`, which reserves 17 places: most revisions have one change.
-    watch.changeIndexes = [place]
+    watch.changeIndexes = [position]
     if (this.#hits.length === 0) this.#hits = [watch]
     else this.#hits.push(watch)
   }
@@ -157,12 +157,12 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
   replay(revision: PackedRevision, watches: WatcherIndex<ServedWatch>, among?: ReadonlySet<ServedWatch>): void {
     const wanting: ServedWatch[] = []
     const beyond: ServedWatch[] = []
-    for (const [place, change] of revision.changes.entries()) {
+    for (const [position, change] of revision.changes.entries()) {
       watches.find(change.key, watch => {
         if (watch.credit <= 0 || watch.position >= revision.revision || watch.state === 'ended') return
         if (!watch.wants(change) || among?.has(watch) === false) return
         if (watch.changeIndexes.length === 0) wanting.push(watch)
-        watch.changeIndexes.push(place)
+        watch.changeIndexes.push(position)
         if (watch.previous && change.previous === undefined && !beyond.includes(watch)) beyond.push(watch)
       })
     }
@@ -196,14 +196,14 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
     const cost = isWhole ? [revision.totalCost(false), withPrevious ? revision.totalCost(true) : 0] : null
     for (const watch of watches) {
       if (cost !== null) watch.credit -= cost[watch.previous ? 1 : 0]!
-      else for (const place of watch.changeIndexes) watch.credit -= revision.cost(place, watch.previous)
+      else for (const position of watch.changeIndexes) watch.credit -= revision.cost(position, watch.previous)
       watch.changeIndexes = []
       watch.position = revision.revision
       watch.progressAt = now + watch.progressMs
     }
     if (part === null) {
       this.sink.events(revision.revision, revision.packed(withPrevious), this.#receiversOfAll(watches))
-    } else this.sink.events(revision.revision, revision.packedPart(part.places, withPrevious), part.receivers)
+    } else this.sink.events(revision.revision, revision.packedPart(part.positions, withPrevious), part.receivers)
   }
 
   /**
@@ -212,7 +212,7 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
   #receiversOfAll(watches: readonly ServedWatch[]): readonly WatchRecipient[] {
     const known = this.#lastReceivers
     if (known.length === watches.length && watches.every(({ number }, at) => known[at]!.number === number)) return known
-    this.#lastReceivers = watches.map(({ number }) => ({ number, places: null }))
+    this.#lastReceivers = watches.map(({ number }) => ({ number, positions: null }))
     return this.#lastReceivers
   }
 
@@ -406,15 +406,15 @@ function previousTooLargeError({ revision }: PackedRevision, bytesMax: number): 
 
 /** The places of all changes that any of the watches matches, and which of them each watch receives. */
 function partFor(watches: readonly ServedWatch[]): {
-  readonly places: readonly number[]
+  readonly positions: readonly number[]
   readonly receivers: readonly WatchRecipient[]
 } {
   const all = new Set<number>()
-  for (const watch of watches) for (const place of watch.changeIndexes) all.add(place)
-  const places = [...all].sort((a, b) => a - b)
-  const moved = new Map(places.map((place, at) => [place, at]))
+  for (const watch of watches) for (const position of watch.changeIndexes) all.add(position)
+  const positions = [...all].sort((a, b) => a - b)
+  const moved = new Map(positions.map((position, at) => [position, at]))
   const receivers = watches.map(({ number, changeIndexes }) => {
-    return { number, places: changeIndexes.map(place => moved.get(place)!) }
+    return { number, positions: changeIndexes.map(position => moved.get(position)!) }
   })
-  return { places, receivers }
+  return { positions, receivers }
 }

@@ -121,10 +121,10 @@ export class WatchHub implements ChangeListener, WatchHubView {
     while (this.dispatched < buffer.last) {
       const revision = buffer.at(this.dispatched + 1)
       const deliveries = new Set<WatchDelivery>()
-      for (const [place, change] of revision.changes.entries()) {
+      for (const [position, change] of revision.changes.entries()) {
         this.live.find(change.key, watch => {
           if (!watch.wants(change)) return
-          watch.delivery.collect(watch, place)
+          watch.delivery.collect(watch, position)
           deliveries.add(watch.delivery)
         })
       }

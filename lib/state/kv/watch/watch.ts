@@ -21,7 +21,7 @@ type WatchState = 'live' | 'behind' | 'catching-up' | 'initial' | 'ended'
 /** Sends matching changes to a watch: implemented by `ConnectionWatches`. */
 export interface WatchDelivery {
   /** A live watch matches this change of the revision being dispatched. */
-  collect(watch: ServedWatch, place: number): void
+  collect(watch: ServedWatch, position: number): void
   /** All changes of this revision have been collected. */
   deliver(revision: PackedRevision): void
 }

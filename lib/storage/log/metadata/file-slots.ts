@@ -3,7 +3,7 @@ import { accessSync, close, constants, fdatasync, fsync, open, read, write } fro
 import { dirname } from 'node:path'
 import { assert } from '../../../base/assert.ts'
 import { type Done, failCallback } from '../../../base/env.ts'
-import { syncFolder } from '../directory.ts'
+import { syncDirectory } from '../directory.ts'
 import type { MetadataSlots } from './format.ts'
 import { slotBytesMax } from './format.ts'
 
@@ -109,7 +109,7 @@ export class FileSlots implements MetadataSlots {
       this.#fd = fd
       write(fd, new Uint8Array(2 * pageBytes), 0, 2 * pageBytes, 0, error => {
         if (error) return done(error)
-        fsync(fd, error => (error ? done(error) : syncFolder(dirname(this.#path), done)))
+        fsync(fd, error => (error ? done(error) : syncDirectory(dirname(this.#path), done)))
       })
     })
   }

@@ -195,7 +195,7 @@ export class MetadataStore {
    */
   saveCopied(done: Done): void {
     const unknownId = 1 + this.#env.random(0xffff_ffff)
-    const startIds = this.#metadata.startIds.map((id, place) => (place === 0 ? id : unknownId))
+    const startIds = this.#metadata.startIds.map((id, position) => (position === 0 ? id : unknownId))
     this.save({ acknowledged: unknownLogId, startIds }, done)
     this.#isOutdated = true
   }

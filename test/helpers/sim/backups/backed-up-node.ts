@@ -1,8 +1,8 @@
 // A simulated node with a continuous backup: the production life cycle, uploader and restore on a simulated disk.
 
-import type { CopyPace } from '../../../../lib/backup/pace.ts'
-import { CopyStart } from '../../../../lib/backup/start/cold-start.ts'
-import { CopyUploader } from '../../../../lib/backup/upload/uploader.ts'
+import type { BackupPace } from '../../../../lib/backup/pace.ts'
+import { ColdStart } from '../../../../lib/backup/start/cold-start.ts'
+import { BackupUploader } from '../../../../lib/backup/upload/uploader.ts'
 import type { Env } from '../../../../lib/base/env.ts'
 import { toPromise } from '../../../../lib/base/process/to-promise.ts'
 import { type RunParts, Supervisor } from '../../../../lib/cluster/life-cycle/supervisor.ts'
@@ -31,7 +31,7 @@ export interface BackupWorld {
   readonly network: MemoryNetwork
   readonly bucket: SimBucket
   readonly machine: CommandOwner
-  readonly pace: CopyPace
+  readonly pace: BackupPace
   readonly keepMs: number
   readonly wallTime: () => number
   readonly log: (line: string) => void
@@ -60,7 +60,7 @@ export class BackedUpNode {
   readonly parts: BackedUpNodeParts
   readonly disk: SimDisk
   runtime: NodeRuntime | null = null
-  uploader: CopyUploader | null = null
+  uploader: BackupUploader | null = null
   /** Why the node does not serve yet. */
   waitReason = ''
   /** The error that has ended the node. */
@@ -84,7 +84,7 @@ export class BackedUpNode {
     this.#process = new ProcessRun(this.parts.host)
     const env = world.env(this.#process, world.random(`${this.parts.host} ${++this.#starts}`))
     const requests = new AbortController()
-    this.uploader = new CopyUploader({
+    this.uploader = new BackupUploader({
       env,
       store: bucket.connect(env, requests.signal),
       requests,
@@ -165,7 +165,7 @@ export class BackedUpNode {
     })
     const { bucket, pace, wallTime } = this.#shared
     const halt = new AbortController().signal
-    const origin: CopyStart = new CopyStart({
+    const origin: ColdStart = new ColdStart({
       env,
       store: bucket.connect(env, halt),
       options: { id, restoreFromCopy: true },
@@ -181,7 +181,7 @@ export class BackedUpNode {
     env.defer(() => void supervisor.start().catch(failed))
   }
 
-  #runParts(env: Env, net: MemoryNet, origin: CopyStart): RunParts {
+  #runParts(env: Env, net: MemoryNet, origin: ColdStart): RunParts {
     const { id, manualStart } = this.parts
     const mounted = this.disk.mount(env)
     const disk = stateDiskOf(mounted, env)

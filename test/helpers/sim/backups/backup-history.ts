@@ -1,7 +1,7 @@
 // Clusters that follow each other on one unreliable bucket, and the checks of what their backup promises (ID8).
 
 import { readLineage } from '../../../../lib/backup/objects/lineage.ts'
-import { listCopies } from '../../../../lib/backup/restore/restorable-ranges.ts'
+import { listRestorableRanges } from '../../../../lib/backup/restore/restorable-ranges.ts'
 import { prepareRestore, type RestoredMoment } from '../../../../lib/backup/restore/restore-cluster.ts'
 import type { RestoreLimit } from '../../../../lib/backup/restore/restore-plan.ts'
 import type { ObjectStore } from '../../../../lib/backup/stores/object-store.ts'
@@ -176,7 +176,7 @@ export class BackupHistory {
       return check(isExact, invariant, () => `revision ${write.revision} restores revision ${moment!.revision}`)
     }
     // Times around the beginning of a full backup are the hardest.
-    const starts = (await listCopies(this.reader, await readLineage(this.reader)))
+    const starts = (await listRestorableRanges(this.reader, await readLineage(this.reader)))
       .map(range => range.from)
       .filter(time => time > from)
     const near = this.random.chance(0.3) ? starts[this.random.below(starts.length)] : undefined

@@ -1,7 +1,7 @@
 // What happens to a cluster with a continuous backup: losses, restores, recoveries, and faults of its bucket.
 
-import { readCopyHead, readLineage } from '../../../../lib/backup/objects/lineage.ts'
-import { listCopies } from '../../../../lib/backup/restore/restorable-ranges.ts'
+import { readBackupHead, readLineage } from '../../../../lib/backup/objects/lineage.ts'
+import { listRestorableRanges } from '../../../../lib/backup/restore/restorable-ranges.ts'
 import { prepareRestore } from '../../../../lib/backup/restore/restore-cluster.ts'
 import { toPromise } from '../../../../lib/base/process/to-promise.ts'
 import { Random } from '../../../../lib/base/random.ts'
@@ -83,7 +83,7 @@ const episodes = {
     await history.pass(1_000)
     // A request that arrives twice may have brought an older head back, which cannot reveal the loss
     // of the newest object.
-    const head = await readCopyHead(reader, (await readLineage(reader)).at(-1)!)
+    const head = await readBackupHead(reader, (await readLineage(reader)).at(-1)!)
     const names = [...shared.bucket.objects.keys()]
     const name = names[names.length - 1 - random.below(random.chance(0.7) ? Math.min(5, names.length) : names.length)]!
     const isLost = head!.promised >= current.reported!.index
@@ -234,7 +234,7 @@ const episodes = {
     await history.awaitRestorable()
     history.lose()
     await history.pass(1_000)
-    const ranges = await listCopies(history.reader, await readLineage(history.reader))
+    const ranges = await listRestorableRanges(history.reader, await readLineage(history.reader))
     await restoreByHand(history, ranges[history.random.below(ranges.length)]!.to)
   },
 
@@ -359,7 +359,7 @@ async function restoreByItself(history: BackupHistory, terms: RestoreTerms = {})
   }
   history.lose(next)
   await history.pass(1_000)
-  const ranges = await listCopies(reader, await readLineage(reader))
+  const ranges = await listRestorableRanges(reader, await readLineage(reader))
   // Without a lost object, only a gap after everything that was reported can be the reason.
   const hasAll = current.reported === null || (ranges.at(-1)?.lastIndex ?? 0) >= current.reported.index
   check(

@@ -1,7 +1,7 @@
 // Runs a storm (`storm-events.ts`). Afterwards all faults end, and the service must return without a person, with every
 // write that the manual promises. Throughout, one cluster serves at a time, and no process reads many generations.
 
-import { headName, newestName, ownerFolder, ownerName } from '../../../../lib/backup/objects/object-names.ts'
+import { headName, newestName, ownerDirectory, ownerName } from '../../../../lib/backup/objects/object-names.ts'
 import type { S3Request } from '../../../../lib/backup/stores/s3-store.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import type { SimBucket } from '../object-store.ts'
@@ -184,7 +184,7 @@ class StormRun {
 
   #onRequest({ key }: S3Request, host: string): number {
     const fleet = this.#fleet
-    if (key.startsWith(`${ownerFolder}/`)) {
+    if (key.startsWith(`${ownerDirectory}/`)) {
       const read = this.#recordsRead.get(host) ?? new Set()
       this.#recordsRead.set(host, read.add(key))
       if (read.size > generationsReadMax)

@@ -13,7 +13,16 @@ import { leaseIdAt } from '../../../../lib/state/kv/leases/staged-leases.ts'
 import type { CommandBatch } from '../../../../lib/state/state-machine.ts'
 import type { SnapshotSource } from '../../../../lib/storage/snapshot.ts'
 import { packReadRequest } from '../../../helpers/machine/pack-read-request.ts'
-import { bytes, Harness, increment, promised, put, type RecordOptions, Records, temporaryFolder } from '../harness.ts'
+import {
+  bytes,
+  Harness,
+  increment,
+  promised,
+  put,
+  type RecordOptions,
+  Records,
+  temporaryDirectory
+} from '../harness.ts'
 
 const denied = numberOfCode('PERMISSION_DENIED')
 const unknown = numberOfCode('UNAUTHENTICATED')
@@ -66,10 +75,11 @@ class AuthHarness extends Harness {
   }
 }
 
-const folder = temporaryFolder()
-t.teardown(folder.remove)
+const directory = temporaryDirectory()
+t.teardown(directory.remove)
 let places = 0
-const newBed = (place = `state-${++places}`): Promise<AuthHarness> => new AuthHarness(join(folder.path, place)).open()
+const newBed = (place = `state-${++places}`): Promise<AuthHarness> =>
+  new AuthHarness(join(directory.path, place)).open()
 
 t.test(
   'without users everything is allowed, and they can be enabled only with a user that has the role root',
@@ -268,7 +278,7 @@ t.test('users survive a flush, a restart and a snapshot', async t => {
   t.match(before[1], [true, 8, 2, 2, 1, 'root'])
   await harness.flush(harness.records.last)
   const source = (await promised<SnapshotSource | null>(done => harness.machine.snapshot(done)))!
-  const copy = new Harness(join(folder.path, 'copy'))
+  const copy = new Harness(join(directory.path, 'copy'))
   const sink = copy.machine.restore()
   for (let offset = 0; offset < source.size; offset += 1000) {
     const part = await promised<Uint8Array>(done => source.read(offset, 1000, done))

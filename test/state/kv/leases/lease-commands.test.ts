@@ -19,25 +19,25 @@ import { leaseIdAt } from '../../../../lib/state/kv/leases/staged-leases.ts'
 import { leaseRowKey, writeLease } from '../../../../lib/state/kv/table/lease-rows.ts'
 import { packReadRequest } from '../../../helpers/machine/pack-read-request.ts'
 import { deleteRow, putRow } from '../../../helpers/machine/state-rows.ts'
-import { bytes, Harness, Records, temporaryFolder } from '../harness.ts'
+import { bytes, Harness, Records, temporaryDirectory } from '../harness.ts'
 
 /** A machine over a folder, and a log of one record after the other. */
 class Machine {
-  readonly folder: ReturnType<typeof temporaryFolder>
+  readonly directory: ReturnType<typeof temporaryDirectory>
   readonly log = new Records()
   harness!: Harness
   time = 1_000
 
   constructor(t: { teardown(end: () => Promise<void>): void }) {
-    this.folder = temporaryFolder()
+    this.directory = temporaryDirectory()
     t.teardown(async () => {
       await this.harness.close()
-      this.folder.remove()
+      this.directory.remove()
     })
   }
 
   async open(): Promise<this> {
-    this.harness = await new Harness(this.folder.path).open()
+    this.harness = await new Harness(this.directory.path).open()
     this.harness.machine.version(2)
     return this
   }
@@ -192,7 +192,7 @@ t.test('a state with missing, surplus or outdated lease rows is refused', async 
   ]) {
     await change()
     await machine.harness.close()
-    machine.harness = new Harness(machine.folder.path)
+    machine.harness = new Harness(machine.directory.path)
     await t.rejects(machine.harness.open(), { code: 'CORRUPT', message: /leases/ })
     await putRow(machine.harness.store, key, row)
   }

@@ -10,7 +10,7 @@ import { type MsgpackValue, unpack } from '../../../../lib/protocol/msgpack.ts'
 import { leaseIdAt } from '../../../../lib/state/kv/leases/staged-leases.ts'
 import type { CommandBatch, Outcomes } from '../../../../lib/state/state-machine.ts'
 import type { SnapshotSource } from '../../../../lib/storage/snapshot.ts'
-import { bytes, Harness, promised, Records, temporaryFolder, text } from '../harness.ts'
+import { bytes, Harness, promised, Records, temporaryDirectory, text } from '../harness.ts'
 import { Model, said } from '../model.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 60)
@@ -75,17 +75,17 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 class Pair {
   readonly model = new Model()
   readonly #log = new Records()
-  readonly #folder: string
+  readonly #directory: string
   #place = 0
   #harness!: Harness
   #time = 1_000
 
-  constructor(folder: string) {
-    this.#folder = folder
+  constructor(directory: string) {
+    this.#directory = directory
   }
 
   async open(): Promise<this> {
-    this.#harness = await new Harness(join(this.#folder, `${this.#place}`)).open()
+    this.#harness = await new Harness(join(this.#directory, `${this.#place}`)).open()
     this.#harness.machine.version(3)
     return this
   }
@@ -138,7 +138,7 @@ class Pair {
   async #snapshot(): Promise<void> {
     await this.#harness.flush(this.#log.last)
     const source = (await promised<SnapshotSource | null>(done => this.#harness.machine.snapshot(done)))!
-    const next = new Harness(join(this.#folder, `${++this.#place}`))
+    const next = new Harness(join(this.#directory, `${++this.#place}`))
     const sink = next.machine.restore()
     const all = await promised<Uint8Array>(done => source.read(0, source.size, done))
     await promised<void>(done => sink.write(all, done))
@@ -238,13 +238,13 @@ const lastKeyAndAnother: [Step, number][] = [
 void t.test('leases and their keys equal those of the model', async t => {
   await fc.assert(
     fc.asyncProperty(fc.array(fc.tuple(step, fc.nat(1_200)), { maxLength: 25 }), async steps => {
-      const folder = temporaryFolder()
-      const pair = await new Pair(folder.path).open()
+      const directory = temporaryDirectory()
+      const pair = await new Pair(directory.path).open()
       try {
         for (const [step, ms] of steps) await pair.step(step, ms)
       } finally {
         await pair.close()
-        folder.remove()
+        directory.remove()
       }
     }),
     // A transaction takes the last key from a lease and gives it another.

@@ -6,7 +6,7 @@ import { toHex } from '../../../../lib/base/bytes.ts'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
 import { leaseIdAt } from '../../../../lib/state/kv/leases/staged-leases.ts'
 import type { CommandBatch, Outcomes } from '../../../../lib/state/state-machine.ts'
-import { bytes, Harness, Records, temporaryFolder } from '../harness.ts'
+import { bytes, Harness, Records, temporaryDirectory } from '../harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 40)
 
@@ -41,10 +41,10 @@ const step = fc.record({
 
 void t.test('replicas with the same log have the same leases, regardless of batches, flushes and restarts', async t => {
   const property = fc.asyncProperty(fc.array(step, { maxLength: 12, size: 'max' }), async steps => {
-    const folder = temporaryFolder()
+    const directory = temporaryDirectory()
     const log = new Records()
     const open = async (place: string): Promise<Harness> => {
-      const harness = await new Harness(`${folder.path}/${place}`, {
+      const harness = await new Harness(`${directory.path}/${place}`, {
         tableBytesMax: 500,
         cleanCacheBytesMax: 200
       }).open()
@@ -79,7 +79,7 @@ void t.test('replicas with the same log have the same leases, regardless of batc
     assert.deepEqual(await other.ask(leases), await one.ask(leases))
     assert.equal(other.machine.dueAt, one.machine.dueAt)
     await Promise.all([one.close(), other.close()])
-    folder.remove()
+    directory.remove()
   })
   await fc.assert(property, { numRuns: runs })
   t.pass('for every run')

@@ -1,4 +1,4 @@
-// A `Folder` of the tree in the file system, readable by its owner only.
+// A `TableDirectory` of the tree in the file system, readable by its owner only.
 import {
   closeSync,
   fdatasyncSync,
@@ -13,20 +13,20 @@ import {
   writeSync
 } from 'node:fs'
 import { join } from 'node:path'
-import { canSyncFolders } from '../log/directory.ts'
-import type { FileReader, FileWriter, Folder } from '../lsm/folder.ts'
+import { canSyncDirectories } from '../log/directory.ts'
+import type { FileReader, FileWriter, TableDirectory } from '../lsm/table-directory.ts'
 
-const folderMode = 0o700
+const directoryMode = 0o700
 const fileMode = 0o600
 
 /** The directory of an LSM tree on a real disk. */
-export class FileFolder implements Folder {
+export class FileTableDirectory implements TableDirectory {
   readonly #path: string
 
   /** Creates the directory if it does not exist. */
   constructor(path: string) {
     this.#path = path
-    mkdirSync(path, { recursive: true, mode: folderMode })
+    mkdirSync(path, { recursive: true, mode: directoryMode })
   }
 
   names(): readonly string[] {
@@ -63,12 +63,12 @@ export class FileFolder implements Folder {
   }
 
   sync(): void {
-    if (!canSyncFolders()) return
-    const folder = openSync(this.#path, 'r')
+    if (!canSyncDirectories()) return
+    const directory = openSync(this.#path, 'r')
     try {
-      fsyncSync(folder)
+      fsyncSync(directory)
     } finally {
-      closeSync(folder)
+      closeSync(directory)
     }
   }
 }

@@ -4,7 +4,7 @@
  * The directory of one tree, which may also hold other files.
  * Errors are thrown with the `code` of the operating system.
  */
-export interface Folder {
+export interface TableDirectory {
   names(): readonly string[]
   /** Creates an empty file, or empties an existing one. */
   create(name: string): FileWriter

@@ -14,7 +14,7 @@ const neededFiles = ['memory', join('log', 'CURRENT')]
 const markOf = (dataDir: string): string => join(dataDir, 'vanished')
 
 /** @throws OpenError `vanished` if a file is not there, `io` if it cannot be used for another reason */
-export async function checkFilesInPlace(dataDir: string): Promise<void> {
+export async function checkFilesPresent(dataDir: string): Promise<void> {
   for (const name of neededFiles) {
     const path = join(dataDir, name)
     try {

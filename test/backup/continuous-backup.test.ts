@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedNode, type EmbeddedStore, startNode, startStore } from '../../lib/embedded/embed.ts'
-import { folderOf } from '../helpers/cluster/data-directories.ts'
+import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { command, latin, Notes } from '../helpers/tables/notes.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -35,7 +35,7 @@ async function copied(url: string, node: { status(): { readonly appliedIndex: nu
 }
 
 async function restored(t: Test, url: string, ...args: string[]): Promise<EmbeddedStore> {
-  const dataDir = join(folderOf(t), 'new')
+  const dataDir = join(directoryOf(t), 'new')
   const said = await runCommand(['snapshot', 'restore', url, '--data-dir', dataDir, ...args])
   t.match(said, { code: 0, err: '' })
   const store = await startStore({ ...options, dataDir })
@@ -44,9 +44,9 @@ async function restored(t: Test, url: string, ...args: string[]): Promise<Embedd
 }
 
 t.test('each moment of a store can be restored from its copy', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
-  const store = await startStore({ ...options, dataDir: join(folder, 'n1'), copyTo })
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
   t.teardown(() => store.stop())
   await store.db.put('a', 'first')
   await copied(copyTo, store)
@@ -63,7 +63,7 @@ t.test('each moment of a store can be restored from its copy', async t => {
   t.equal((await (await restored(t, copyTo, '--at', `${revision}`)).db.get('a'))?.value, 'second')
   t.equal((await (await restored(t, copyTo, '--at', `${revision + 100}`)).db.get('a'))?.value, 'bad 99')
   const restore = (at: string) =>
-    runCommand(['snapshot', 'restore', copyTo, '--at', at, '--data-dir', join(folder, 'new'), '-o', 'table'])
+    runCommand(['snapshot', 'restore', copyTo, '--at', at, '--data-dir', join(directory, 'new'), '-o', 'table'])
   const nearest = `the nearest revisions are ${together.revision - 1} and ${together.revision + 1}`
   t.match(await restore(`${together.revision}`), { code: 2, err: nearest })
   t.match(await restore('2100-01-01T00:00Z'), { code: 2, err: /cannot restore 2100-\S+: the nearest moment is \d{4}-/ })
@@ -75,12 +75,12 @@ t.test('each moment of a store can be restored from its copy', async t => {
 
 for (const kind of ['memory', 'tables'] as const) {
   t.test(`the copy of a state machine of an application is restored: ${kind}`, async t => {
-    const folder = t.testdir({ copy: {} })
-    const copyTo = `file://${folder}/copy`
+    const directory = t.testdir({ copy: {} })
+    const copyTo = `file://${directory}/copy`
     const machine = () => (kind === 'tables' ? new Notes() : new List())
     const text = async (node: EmbeddedNode): Promise<string> => Buffer.from(await node.query('')).toString('latin1')
     const start = (name: string, more: object): Promise<EmbeddedNode> =>
-      startNode({ ...options, dataDir: join(folder, name), machine: machine(), ...more }).then(node => {
+      startNode({ ...options, dataDir: join(directory, name), machine: machine(), ...more }).then(node => {
         t.teardown(() => node.stop())
         return node
       })
@@ -101,10 +101,10 @@ for (const kind of ['memory', 'tables'] as const) {
     await until('the new cluster writes into the copy', async () => (await listed(copyTo)).length === 2)
     await next.stop()
 
-    const said = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(folder, 'n3')])
+    const said = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(directory, 'n3')])
     t.match(said, { code: 0, err: '' })
     t.match(await text(await start('n3', {})), before, 'what the new cluster has written comes after')
-    t.match(await runCommand(['snapshot', 'restore', copyTo, '--at', '3', '--data-dir', join(folder, 'n4')]), {
+    t.match(await runCommand(['snapshot', 'restore', copyTo, '--at', '3', '--data-dir', join(directory, 'n4')]), {
       code: 2
     })
   })
@@ -132,9 +132,9 @@ class List {
 }
 
 t.test('a second cluster does not write into the backup, and says so', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
-  const start = (name: string, more: object) => startStore({ ...options, dataDir: join(folder, name), ...more })
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
+  const start = (name: string, more: object) => startStore({ ...options, dataDir: join(directory, name), ...more })
   await (await start('second', {})).stop()
   const first = await start('first', { copyTo })
   t.teardown(() => first.stop())
@@ -154,9 +154,9 @@ t.test('a second cluster does not write into the backup, and says so', async t =
 })
 
 t.test('a copy that was away goes on, and nothing waits for it', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
-  const store = await startStore({ ...options, dataDir: join(folder, 'n1'), copyTo, logMax: '1MiB' })
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo, logMax: '1MiB' })
   t.teardown(() => store.stop())
   const lag = async (): Promise<number> => {
     const text = await (await fetch(`http://${store.address}/metrics`)).text()
@@ -164,12 +164,12 @@ t.test('a copy that was away goes on, and nothing waits for it', async t => {
   }
   await store.db.put('a', '1')
   await copied(copyTo, store)
-  renameSync(join(folder, 'copy'), join(folder, 'away'))
+  renameSync(join(directory, 'copy'), join(directory, 'away'))
   const value = 'x'.repeat(100_000)
   for (let number = 0; number < 60; number++) await store.db.put(`large/${number % 5}`, `${number}${value}`)
   await until('the log is compacted beyond the copy', () => store.status().firstIndex > 20)
   t.ok((await lag()) > 0)
-  renameSync(join(folder, 'away'), join(folder, 'copy'))
+  renameSync(join(directory, 'away'), join(directory, 'copy'))
   await copied(copyTo, store)
   t.match(await listed(copyTo), [{ backups: 1 }, { backups: 1 }], 'a new backup begins the copy anew')
   await until('the copy is level', async () => (await lag()) === 0)
@@ -178,10 +178,10 @@ t.test('a copy that was away goes on, and nothing waits for it', async t => {
 })
 
 t.test('a backup with a missing object is refused, with the moment that it can restore', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
   for (const step of ['1', '2', '3']) {
-    const store = await startStore({ ...options, dataDir: join(folder, 'n1'), copyTo })
+    const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
     await store.db.put('step', step)
     await store.stop()
   }
@@ -190,23 +190,23 @@ t.test('a backup with a missing object is refused, with the moment that it can r
     code: 0,
     out: /^valid backup: it restores the data of cluster \w+ at \S+, record \d+, revision 4: 1 keys/
   })
-  const names = readdirSync(join(folder, 'copy'), { recursive: true, encoding: 'utf8' }).toSorted()
-  const last = join(folder, 'copy', names.findLast(name => /\/log\/\d/.test(name))!)
+  const names = readdirSync(join(directory, 'copy'), { recursive: true, encoding: 'utf8' }).toSorted()
+  const last = join(directory, 'copy', names.findLast(name => /\/log\/\d/.test(name))!)
   truncateSync(last, 40)
   t.match(await verify(), { code: 1, err: /is corrupt: .*\/log\// })
   rmSync(last)
   t.match(await verify(), { code: 1, err: /is incomplete/ })
-  const refused = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(folder, 'n2')])
+  const refused = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(directory, 'n2')])
   t.match(refused, { code: 1, err: /is incomplete: the log of cluster \w+ has a gap after record/ })
   const accepted = await restored(t, copyTo, '--at', /--at (\S+)/.exec(refused.err)![1]!)
   t.equal((await accepted.db.get('step'))?.value, '2')
 })
 
 t.test('a recovered cluster continues the backup, and no restore repeats its revisions', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
   const write = async (name: string, value: string): Promise<number> => {
-    const store = await startStore({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
+    const store = await startStore({ ...options, dataDir: join(directory, name), copyTo, restoreFromCopy: true })
     const { revision } = await store.db.put('written', value)
     await store.stop()
     return revision
@@ -214,9 +214,9 @@ t.test('a recovered cluster continues the backup, and no restore repeats its rev
   const first = await write('n1', 'before')
   const recovered = await runCommand([
     'recover',
-    join(folder, 'n1'),
+    join(directory, 'n1'),
     '--data-dir',
-    join(folder, 'm1'),
+    join(directory, 'm1'),
     '--yes',
     '-o',
     'table'
@@ -231,10 +231,10 @@ t.test('a recovered cluster continues the backup, and no restore repeats its rev
 })
 
 t.test("an application's backup is restored when a new term begins right after the full backup", async t => {
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
+  const directory = t.testdir({ copy: {} })
+  const copyTo = `file://${directory}/copy`
   const start = (name: string) =>
-    startNode({ ...options, dataDir: join(folder, name), machine: new List(), copyTo, restoreFromCopy: true })
+    startNode({ ...options, dataDir: join(directory, name), machine: new List(), copyTo, restoreFromCopy: true })
   for (const word of ['a', 'b']) {
     const node = await start('first')
     await node.propose(word)
@@ -254,11 +254,11 @@ async function stopWithoutState(copy: string, node: EmbeddedStore | EmbeddedNode
 }
 
 t.test('generations without a full backup are restored from their logs', async t => {
-  const folder = t.testdir({ store: {}, application: {} })
+  const directory = t.testdir({ store: {}, application: {} })
   const terms = (copy: string, name: string) => ({
     ...options,
-    dataDir: join(folder, name),
-    copyTo: `file://${folder}/${copy}`,
+    dataDir: join(directory, name),
+    copyTo: `file://${directory}/${copy}`,
     ephemeral: true
   })
 
@@ -270,7 +270,7 @@ t.test('generations without a full backup are restored from their logs', async t
       await store.db.delete(word === 'c' ? 'a' : 'none')
       await store.db.increment('count')
       revision = (await store.db.put(word, 'new')).revision
-      await (word === 'a' ? store.stop() : stopWithoutState(join(folder, 'store'), store))
+      await (word === 'a' ? store.stop() : stopWithoutState(join(directory, 'store'), store))
     }
     const { copyTo } = terms('store', '')
     const verified = await runCommand(['snapshot', 'verify', copyTo, '-o', 'json'])
@@ -286,7 +286,7 @@ t.test('generations without a full backup are restored from their logs', async t
     for (const word of ['x', 'y', 'z']) {
       const node = await startNode({ ...terms('application', word), machine: new List() })
       await node.propose(word)
-      await (word === 'x' ? node.stop() : stopWithoutState(join(folder, 'application'), node))
+      await (word === 'x' ? node.stop() : stopWithoutState(join(directory, 'application'), node))
     }
     const last = await startNode({ ...terms('application', 'last'), machine: new List() })
     t.teardown(() => last.stop())
@@ -295,13 +295,13 @@ t.test('generations without a full backup are restored from their logs', async t
 })
 
 t.test('a node that starts before its backup is mounted writes nothing into the mount point', async t => {
-  const folder = t.testdir({ copy: {} })
-  const copy = join(folder, 'copy')
-  const start = () => startStore({ ...options, dataDir: join(folder, 'n1'), copyTo: `file://${copy}` })
+  const directory = t.testdir({ copy: {} })
+  const copy = join(directory, 'copy')
+  const start = () => startStore({ ...options, dataDir: join(directory, 'n1'), copyTo: `file://${copy}` })
   const first = await start()
   await copied(`file://${copy}`, first)
   await first.stop()
-  renameSync(copy, join(folder, 'share'))
+  renameSync(copy, join(directory, 'share'))
   mkdirSync(copy)
   const second = await start()
   await until('the node refuses the location', () => second.status().backup!.refused)
@@ -309,7 +309,7 @@ t.test('a node that starts before its backup is mounted writes nothing into the 
   await second.stop()
   t.same(readdirSync(copy), [])
 
-  const share = join(folder, 'share')
+  const share = join(directory, 'share')
   const [cluster] = readdirSync(share).filter(name => name.length === 32)
   const generation = readdirSync(join(share, 'owner'))[0]!
   for (const name of [`owner/${generation}`, `owner/${'9'.padStart(16, '0')}`, `${cluster}/${generation}/head`])

@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { readLineage } from '../../../lib/backup/objects/lineage.ts'
 import { usualPace } from '../../../lib/backup/pace.ts'
-import { openCopiedState } from '../../../lib/backup/restore/read-objects.ts'
-import { listCopies } from '../../../lib/backup/restore/restorable-ranges.ts'
+import { openStateObject } from '../../../lib/backup/restore/read-objects.ts'
+import { listRestorableRanges } from '../../../lib/backup/restore/restorable-ranges.ts'
 import { replayPlan } from '../../../lib/backup/restore/restore-cluster.ts'
 import { planBranch, type RestorePlan } from '../../../lib/backup/restore/restore-plan.ts'
 import type { ObjectStore } from '../../../lib/backup/stores/object-store.ts'
-import { CopyUploader } from '../../../lib/backup/upload/uploader.ts'
+import { BackupUploader } from '../../../lib/backup/upload/uploader.ts'
 import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { toPromise } from '../../../lib/base/process/to-promise.ts'
 import { restoreState, stateIn } from '../../../lib/offline/state-directory.ts'
@@ -59,7 +59,7 @@ export class CopiedSimCluster {
     this.#copying.set(node, processRun)
     const { world } = this.cluster
     const requests = new AbortController()
-    new CopyUploader({
+    new BackupUploader({
       env,
       store: this.store.connect(env, requests.signal),
       requests,
@@ -76,7 +76,7 @@ export class CopiedSimCluster {
   /** The last record that can be restored at this moment; 0 for none. */
   async end(): Promise<Index> {
     const store = this.store.reader(realEnv())
-    return (await listCopies(store, await readLineage(store))).at(-1)?.lastIndex ?? 0
+    return (await listRestorableRanges(store, await readLineage(store))).at(-1)?.lastIndex ?? 0
   }
 
   /** Without further calls, the copy soon has all records. */
@@ -107,12 +107,12 @@ export class CopiedSimCluster {
       check(applied === index, 'ID7', () => `the copy restores ${applied} and not ${index}, which it had`)
       compareContents(`the copy up to ${index}`, contents, this.cluster.checks.store!)
     } catch (error) {
-      throw error instanceof Violation ? new Violation('ID7', error.message) : damageOf(error as Error)
+      throw error instanceof Violation ? new Violation('ID7', error.message) : corruptionOf(error as Error)
     }
   }
 }
 
-function damageOf(error: Error): Error {
+function corruptionOf(error: Error): Error {
   const { code } = error as { readonly code?: string }
   return code === 'CORRUPT' ? new Violation('ID7', error.message) : error
 }
@@ -121,10 +121,10 @@ async function restoredContents(
   store: ObjectStore,
   plan: RestorePlan
 ): Promise<{ readonly applied: Index; readonly contents: Contents }> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-copy-'))
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-copy-'))
   try {
-    await restoreState(stateIn(folder), (await openCopiedState(store, plan)).snapshot)
-    const { machine } = await replayPlan(store, plan, stateIn(folder), () => {})
+    await restoreState(stateIn(directory), (await openStateObject(store, plan)).snapshot)
+    const { machine } = await replayPlan(store, plan, stateIn(directory), () => {})
     const source = machine.inner.scan(everything)
     const { bytes } = await toPromise<ScanPage>(done => source.page(64 * pageBytes, done))
     source.close()
@@ -135,6 +135,6 @@ async function restoredContents(
     })
     return { applied: machine.applied.index, contents: { revision, entries: found } }
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }

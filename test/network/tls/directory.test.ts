@@ -15,8 +15,8 @@ const orders: CertificateOrders = {
 }
 
 t.test('the files work for nodes and clients, and only their owner can read the keys', async t => {
-  const folder = `${t.testdir({})}/certs`
-  const made = await makeCertificates(folder, orders)
+  const directory = `${t.testdir({})}/certs`
+  const made = await makeCertificates(directory, orders)
   t.same(
     made.map(({ name, kind, isNew }) => [name, kind, isNew]),
     [
@@ -25,7 +25,7 @@ t.test('the files work for nodes and clients, and only their owner can read the 
       ['alice@example.org', 'client', true]
     ]
   )
-  const { expiresAt } = await readTlsFiles(tlsFilesIn(folder, 'n1'), 'n1')
+  const { expiresAt } = await readTlsFiles(tlsFilesIn(directory, 'n1'), 'n1')
   t.equal(new Date(expiresAt).toISOString(), made[1]!.expires)
   const [cert, key] = [made[2]!.cert, made[2]!.key].map(file => readFileSync(file, 'latin1'))
   t.ok(clientDialOptions({ ca: readFileSync(made[0]!.cert), cert, key }).secureContext)
@@ -33,9 +33,9 @@ t.test('the files work for nodes and clients, and only their owner can read the 
 })
 
 t.test('existing certificates are kept, or renewed by the same CA', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const texts = async (more: Partial<CertificateOrders>): Promise<string[]> => {
-    const made = await makeCertificates(folder, { ...orders, ...more })
+    const made = await makeCertificates(directory, { ...orders, ...more })
     return made.map(({ cert }) => readFileSync(cert, 'latin1'))
   }
   const [ca, n1, alice] = await texts({})
@@ -46,61 +46,64 @@ t.test('existing certificates are kept, or renewed by the same CA', async t => {
   const renewed = await texts({ renew: true })
   t.equal(renewed[0], ca)
   t.not(renewed[1], n1)
-  await readTlsFiles(tlsFilesIn(folder, 'n1'), 'n1')
+  await readTlsFiles(tlsFilesIn(directory, 'n1'), 'n1')
 })
 
 t.test('a stored certificate that lacks a new name or address of its node is not kept silently', async t => {
-  const folder = t.testdir({})
-  const [, n1] = await makeCertificates(folder, orders)
+  const directory = t.testdir({})
+  const [, n1] = await makeCertificates(directory, orders)
   const before = readFileSync(n1!.cert, 'latin1')
   const more = ['10.0.0.1', 'DB.example.org', 'localhost', '10.0.0.2', 'fd00::2']
   const changed = { ...orders, nodes: new Map([['n2', more] as const, ['n1', more] as const]) }
-  await t.rejects(makeCertificates(folder, changed), {
+  await t.rejects(makeCertificates(directory, changed), {
     code: 'BAD_REQUEST',
     message: /n1\.crt is not valid for DB\.example\.org, 10\.0\.0\.2, fd00::2: add --renew/
   })
   t.equal(readFileSync(n1!.cert, 'latin1'), before)
-  t.notOk(existsSync(`${folder}/n2.crt`), 'nothing is issued')
-  await makeCertificates(folder, { ...changed, renew: true })
-  const kept = await makeCertificates(folder, changed)
+  t.notOk(existsSync(`${directory}/n2.crt`), 'nothing is issued')
+  await makeCertificates(directory, { ...changed, renew: true })
+  const kept = await makeCertificates(directory, changed)
   t.notOk(kept.some(({ isNew }) => isNew))
 })
 
 t.test('invalid names are refused with one line, and no file is created', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   for (const clients of [['ca'], ['n1'], ['../x'], ['']]) {
-    await t.rejects(makeCertificates(folder, { ...orders, clients }), { code: 'BAD_REQUEST', message: /cannot name/ })
+    await t.rejects(makeCertificates(directory, { ...orders, clients }), {
+      code: 'BAD_REQUEST',
+      message: /cannot name/
+    })
   }
-  await makeCertificates(folder, orders)
-  rmSync(`${folder}/ca.key`)
-  await t.rejects(makeCertificates(folder, orders), { code: 'BAD_REQUEST', message: /is missing ca\.key/ })
+  await makeCertificates(directory, orders)
+  rmSync(`${directory}/ca.key`)
+  await t.rejects(makeCertificates(directory, orders), { code: 'BAD_REQUEST', message: /is missing ca\.key/ })
 })
 
 t.test('certificates end with their CA, and an expired one issues none', async t => {
-  const folder = t.testdir({})
+  const directory = t.testdir({})
   const days = (from: number): Date => new Date(Date.now() + from * 86_400_000)
   const useAuthority = async (notAfter: Date): Promise<void> => {
     const { cert, key } = await createAuthority({ notBefore: days(-20), notAfter })
-    writeFileSync(`${folder}/ca.crt`, cert)
-    writeFileSync(`${folder}/ca.key`, key)
+    writeFileSync(`${directory}/ca.crt`, cert)
+    writeFileSync(`${directory}/ca.key`, key)
   }
-  await t.rejects(makeCertificates(folder, { ...orders, renew: true }), { message: /contains no CA to renew/ })
+  await t.rejects(makeCertificates(directory, { ...orders, renew: true }), { message: /contains no CA to renew/ })
   await useAuthority(days(10))
-  const [ca, n1] = await makeCertificates(folder, orders)
+  const [ca, n1] = await makeCertificates(directory, orders)
   t.equal(n1!.expires, ca!.expires)
   await useAuthority(days(-1))
-  await t.rejects(makeCertificates(folder, { ...orders, renew: true }), { message: /has expired: create a new one/ })
+  await t.rejects(makeCertificates(directory, { ...orders, renew: true }), { message: /has expired: create a new one/ })
 })
 
 t.test('certificates that root renews stay readable for the node', { skip: process.getuid?.() !== 0 }, async t => {
-  const folder = t.testdir({})
-  chownSync(folder, 12_345, 12_345)
-  await makeCertificates(folder, orders)
-  const { cert, key } = tlsFilesIn(folder, 'n1')
+  const directory = t.testdir({})
+  chownSync(directory, 12_345, 12_345)
+  await makeCertificates(directory, orders)
+  const { cert, key } = tlsFilesIn(directory, 'n1')
   t.same([statSync(cert).uid, statSync(key).uid], [12_345, 12_345])
   chownSync(key, 0, 12_346)
   chmodSync(key, 0o640)
-  await makeCertificates(folder, { ...orders, renew: true })
+  await makeCertificates(directory, { ...orders, renew: true })
   const { uid, gid, mode } = statSync(key)
   t.same([uid, gid, mode & 0o777], [0, 12_346, 0o640])
 })

@@ -6,12 +6,12 @@ import { t } from 'tap'
 t.test('a folder that a test has asked for before its teardown', async t => {
   let isThere = false
   await t.test('is removed after it', async t => {
-    const folder = t.testdir({})
+    const directory = t.testdir({})
     t.teardown(async () => {
       await turn()
-      isThere = existsSync(folder)
+      isThere = existsSync(directory)
     })
-    t.ok(existsSync(folder))
+    t.ok(existsSync(directory))
   })
   t.ok(isThere)
 })

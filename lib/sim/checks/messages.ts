@@ -6,11 +6,11 @@ import type { MemoryLink, MemoryNetwork } from '../../network/memory-net.ts'
 import { clientFrameKind as clientFrame, framesOf } from '../../protocol/client.ts'
 import { type PeerFrame, peerFrameKind as peerFrame, readPeerFrame } from '../../protocol/peer.ts'
 import type { Envelope } from '../../raft/message.ts'
-import type { ClusterChecker } from '../checks/cluster-checker.ts'
+import type { NetworkLinks } from '../faults/links.ts'
 import type { SimNode } from '../node/sim-node.ts'
-import type { ClusterObserver } from '../oracle/observer.ts'
 import { Violation } from '../oracle/violation.ts'
-import type { NetworkLinks } from './links.ts'
+import type { ClusterChecker } from './cluster-checker.ts'
+import type { ClusterObserver } from './observer.ts'
 
 /** Intercepts the messages of the in-memory network, to inject faults and to inform the checks. */
 export class SimulatedMessages implements NonNullable<MemoryNetwork['observer']> {

@@ -1,12 +1,12 @@
 // The directory of a state on a simulated disk, for one process. Operations take effect immediately. Their duration
 // passes between the steps of the job that uses them.
 import { assert } from '../../base/assert.ts'
-import type { FileReader, FileWriter, Folder } from '../../storage/lsm/folder.ts'
-import { FileImage, type FolderImage } from './directory-image.ts'
+import type { FileReader, FileWriter, TableDirectory } from '../../storage/lsm/table-directory.ts'
+import { type DirectoryImage, FileImage } from './directory-image.ts'
 import type { SimulatedDrive } from './disk-settings.ts'
 
-export interface SimFolderParts {
-  readonly image: FolderImage
+export interface SimTableDirectoryParts {
+  readonly image: DirectoryImage
   readonly drive: SimulatedDrive
   /** False after the end of the process, when nothing may change any more. */
   readonly alive: () => boolean
@@ -16,11 +16,11 @@ export interface SimFolderParts {
   readonly took: (ms: number) => void
 }
 
-/** The simulator's implementation of `Folder`. */
-export class SimFolder implements Folder {
-  readonly #parts: SimFolderParts
+/** The simulator's implementation of `TableDirectory`. */
+export class SimTableDirectory implements TableDirectory {
+  readonly #parts: SimTableDirectoryParts
 
-  constructor(parts: SimFolderParts) {
+  constructor(parts: SimTableDirectoryParts) {
     this.#parts = parts
     parts.image.openedBy = this
   }

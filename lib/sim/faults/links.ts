@@ -1,8 +1,8 @@
 // Simulated links between hosts: delay, loss, duplication, reordering, bandwidth and partitions.
 import type { Random } from '../../base/random.ts'
 import type { MemoryNetwork } from '../../network/memory-net.ts'
-import type { FaultCounts } from '../faults/schedule.ts'
-import type { Scheduler } from './scheduler.ts'
+import type { Scheduler } from '../world/scheduler.ts'
+import type { FaultCounts } from './schedule.ts'
 
 /** A fault of all links that lasts until it is ended. Several may be active at the same time. */
 interface Disturbance {

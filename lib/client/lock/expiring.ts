@@ -1,12 +1,12 @@
 // `touch`: restarts or sets the time after which a key expires.
 import { encodeKey, type Key, toBinaryString } from '../encoding.ts'
-import type { Leases } from '../lock/leases.ts'
 import { type CallOptions, type Duration, knownOptions, type PutOptions, rejectUnknownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import type { Entry, PutResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
-import { OptimisticRetry } from './optimistic-retry.ts'
-import { isConflict } from './update.ts'
+import { OptimisticRetry } from '../write/optimistic-retry.ts'
+import { isConflict } from '../write/update.ts'
+import type { Leases } from './leases.ts'
 
 /** Options of `touch`. */
 export interface TouchOptions extends CallOptions {

@@ -7,19 +7,19 @@ import { Random } from '../../../lib/base/random.ts'
 import type { Block } from '../../../lib/raft/types.ts'
 import type { OpenedLog } from '../../../lib/storage/log/log.ts'
 import { block, call, persist } from '../../helpers/log/log-blocks.ts'
-import { fileParts, mountLog, temporaryFolder } from '../../helpers/log/log-restarts.ts'
+import { fileParts, mountLog, temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 
 const blocksCount = 500
 
 /**
  * A log of 2,000 records in 500 synced writes, all of it in LevelDB's write-ahead file, as a killed process leaves it.
  */
-async function fill(): Promise<{ folder: string; blocks: Block[] }> {
-  const live = temporaryFolder()
-  const { folder, remove } = temporaryFolder()
+async function fill(): Promise<{ directory: string; blocks: Block[] }> {
+  const live = temporaryDirectory()
+  const { directory, remove } = temporaryDirectory()
   t.teardown(live.remove)
   t.teardown(remove)
-  const log = await mountLog(fileParts(live.folder))
+  const log = await mountLog(fileParts(live.directory))
   await call<OpenedLog>(done => log.open(done))
   const blocks: Block[] = []
   for (let number = 0; number < blocksCount; number++) {
@@ -28,33 +28,36 @@ async function fill(): Promise<{ folder: string; blocks: Block[] }> {
     await call<void>(done => log.write(persist({ blocks: [next] }), done))
   }
   await call<void>(done => log.close(done))
-  cpSync(live.folder, folder, { recursive: true })
-  return { folder, blocks }
+  cpSync(live.directory, directory, { recursive: true })
+  return { directory, blocks }
 }
 
 const filled = fill()
 
-function walOf(folder: string): string {
-  const names = readdirSync(join(folder, 'log')).filter(name => name.endsWith('.log'))
-  const sizes = names.map(name => ({ path: join(folder, 'log', name), size: statSync(join(folder, 'log', name)).size }))
+function walOf(directory: string): string {
+  const names = readdirSync(join(directory, 'log')).filter(name => name.endsWith('.log'))
+  const sizes = names.map(name => ({
+    path: join(directory, 'log', name),
+    size: statSync(join(directory, 'log', name)).size
+  }))
   return sizes.toSorted((a, b) => b.size - a.size)[0]!.path
 }
 
 /**
  * Opens a copy that `hurt` has damaged, and checks that the log reports what is missing and returns no altered block.
  */
-async function checkDamaged(
+async function checkCorrupt(
   t: Test,
   whole: string,
   blocks: readonly Block[],
   about: string,
   hurt: (wal: string) => void
 ) {
-  const { folder, remove } = temporaryFolder()
-  cpSync(whole, folder, { recursive: true })
-  hurt(walOf(folder))
+  const { directory, remove } = temporaryDirectory()
+  cpSync(whole, directory, { recursive: true })
+  hurt(walOf(directory))
   try {
-    const log = await mountLog(fileParts(folder))
+    const log = await mountLog(fileParts(directory))
     const opened = await call<OpenedLog>(done => log.open(done)).catch((error: Error) => error)
     if (opened instanceof Error) {
       t.match(opened, { code: 'CORRUPT' }, `${about}: refuses to open`)
@@ -80,14 +83,14 @@ async function checkDamaged(
 }
 
 t.test('a changed bit in the write-ahead file', async t => {
-  const { folder, blocks } = await filled
+  const { directory, blocks } = await filled
   const random = new Random(5)
-  const size = statSync(walOf(folder)).size
+  const size = statSync(walOf(directory)).size
   t.ok(size > 150_000, 'the log is in the write-ahead file')
   const outcomes = new Map<string, number>()
   for (let run = 0; run < 24; run++) {
     const bit = run === 0 ? (size - 50) * 8 : random.below(size * 8)
-    const outcome = await checkDamaged(t, folder, blocks, `bit ${bit}`, wal => {
+    const outcome = await checkCorrupt(t, directory, blocks, `bit ${bit}`, wal => {
       const bytes = readFileSync(wal)
       bytes[bit >> 3]! ^= 1 << (bit & 7)
       writeFileSync(wal, bytes)
@@ -98,15 +101,15 @@ t.test('a changed bit in the write-ahead file', async t => {
 })
 
 t.test('a missing end or middle of the write-ahead file', async t => {
-  const { folder, blocks } = await filled
-  const size = statSync(walOf(folder)).size
+  const { directory, blocks } = await filled
+  const size = statSync(walOf(directory)).size
   for (const keep of [0.2, 0.9, 0.999]) {
-    const outcome = await checkDamaged(t, folder, blocks, `cut to ${keep}`, wal =>
+    const outcome = await checkCorrupt(t, directory, blocks, `cut to ${keep}`, wal =>
       truncateSync(wal, Math.floor(size * keep))
     )
     t.equal(outcome, 'damaged')
   }
-  const outcome = await checkDamaged(t, folder, blocks, 'zeros', wal => {
+  const outcome = await checkCorrupt(t, directory, blocks, 'zeros', wal => {
     const bytes = readFileSync(wal)
     bytes.fill(0, Math.floor(size / 2), Math.floor(size / 2) + 4096)
     writeFileSync(wal, bytes)
@@ -115,24 +118,24 @@ t.test('a missing end or middle of the write-ahead file', async t => {
 })
 
 t.test('a changed bit in a table, which LevelDB does not detect', async t => {
-  const { folder: inWal, blocks } = await filled
-  const { folder, remove } = temporaryFolder()
+  const { directory: inWal, blocks } = await filled
+  const { directory, remove } = temporaryDirectory()
   t.teardown(remove)
-  cpSync(inWal, folder, { recursive: true })
-  const log = await mountLog(fileParts(folder))
+  cpSync(inWal, directory, { recursive: true })
+  const log = await mountLog(fileParts(directory))
   await call<OpenedLog>(done => log.open(done))
   await call<void>(done => log.close(done))
-  const tables = readdirSync(join(folder, 'log')).filter(name => name.endsWith('.ldb'))
-  const sizes = tables.map(name => ({ name, size: statSync(join(folder, 'log', name)).size }))
+  const tables = readdirSync(join(directory, 'log')).filter(name => name.endsWith('.ldb'))
+  const sizes = tables.map(name => ({ name, size: statSync(join(directory, 'log', name)).size }))
   const { name, size } = sizes.toSorted((a, b) => b.size - a.size)[0]!
-  const table = join(folder, 'log', name)
+  const table = join(directory, 'log', name)
   const sound = `${table}.sound`
   copyFileSync(table, sound)
   const random = new Random(6)
   let seen = 0
   for (let run = 0; run < 10; run++) {
     const bit = random.below(Math.floor(size * 0.9) * 8)
-    const outcome = await checkDamaged(t, folder, blocks, `table bit ${bit}`, wal => {
+    const outcome = await checkCorrupt(t, directory, blocks, `table bit ${bit}`, wal => {
       const target = join(wal, '..', name)
       const bytes = readFileSync(sound)
       bytes[bit >> 3]! ^= 1 << (bit & 7)

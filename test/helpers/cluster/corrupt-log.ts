@@ -22,7 +22,7 @@ export async function changeLog(
  */
 const oldBlock = 5
 
-export function damageOldBlock(directory: string): Promise<void> {
+export function corruptionOldBlock(directory: string): Promise<void> {
   return changeLog(directory, async (level, blocks) => {
     const key = blocks[oldBlock]!
     const bytes = Buffer.from((await level.get(key))!)
