@@ -75,7 +75,8 @@ t.test('a session ends with its cookie, and a request prolongs it', async t => {
   await set('a', dataOf(60_000))
   await set('b', dataOf(null))
   t.ok(Math.abs((await ttlOf('a')) - 66_000) < 1_000, 'a tenth longer than the cookie')
-  t.equal(await ttlOf('b'), 5_500)
+  // The store subtracts one reading of the clock from another.
+  t.ok(Math.abs((await ttlOf('b')) - 5_500) < 400, 'a tenth longer than the option')
   await touch('a', dataOf(600_000, 7))
   t.ok((await ttlOf('a')) > 600_000)
   const found = await promisify(store.get.bind(store))('a')
