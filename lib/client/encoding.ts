@@ -31,6 +31,10 @@ export interface Codec<V> {
 export interface ValueCodec extends Codec<unknown> {
   /** Absent for all formats but JSON. `schema`: a schema validates each value. */
   readonly format?: 'json' | 'schema'
+  /** True once this process has read a value from which the schema has removed fields. */
+  hasMetUnknownFields?(): boolean
+  /** Adds the fields of `stored` that the schema does not know to the encoded value that replaces it. */
+  keepUnknownFields?(stored: Uint8Array, changed: Uint8Array): Uint8Array
 }
 
 /** A key: text, which is stored as UTF-8, or bytes. At most 8,192 bytes. */
@@ -308,6 +312,14 @@ export class Namespace {
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   value(value: unknown): Uint8Array {
     return encodeValue(this.codec, value)
+  }
+
+  /**
+   * The bytes that replace a value which the caller has read: `changed`, with all that the codec has left out.
+   * @throws StrettoError BAD_REQUEST, TOO_LARGE
+   */
+  rewritten(stored: Uint8Array | null | undefined, changed: Uint8Array): Uint8Array {
+    return (stored && this.codec.keepUnknownFields?.(stored, changed)) ?? changed
   }
 
   /**

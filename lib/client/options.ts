@@ -146,6 +146,12 @@ export interface RangeOptions extends GetOptions, Bounds {
   readonly reverse?: boolean | undefined
   /** Returns entries without their values: `value` is null. */
   readonly keysOnly?: boolean | undefined
+  /**
+   * What to do with a value that cannot be decoded. `fail` rejects with BAD_REQUEST. `skip` leaves it out, and lists
+   * its key in `undecodable` of the range or page. It counts towards `limit`.
+   * @defaultValue `'fail'`
+   */
+  readonly undecodable?: 'fail' | 'skip' | undefined
 }
 
 /** Options of `page`. */
@@ -228,9 +234,9 @@ export const knownOptions = {
   put: [...changeNames, 'ifRevision', 'previous', 'fencing', 'ifAbsent', 'ttl', 'lease'],
   get: [...readNames, 'atRevision', 'explain'],
   getMany: [...readNames, 'atRevision'],
-  page: [...readNames, ...boundNames, 'atRevision', 'limit', 'reverse', 'keysOnly', 'cursor'],
+  page: [...readNames, ...boundNames, 'atRevision', 'limit', 'reverse', 'keysOnly', 'undecodable', 'cursor'],
   count: [...readNames, ...boundNames, 'atRevision'],
-  range: [...readNames, ...boundNames, 'atRevision', 'explain', 'limit', 'reverse', 'keysOnly']
+  range: [...readNames, ...boundNames, 'atRevision', 'explain', 'limit', 'reverse', 'keysOnly', 'undecodable']
 } as const
 
 interface Kind {
@@ -289,6 +295,12 @@ export function checkList(value: unknown, name: string): void {
 /** @throws StrettoError BAD_REQUEST */
 export function checkChoice(value: string, name: string, choices: readonly string[]): void {
   if (!choices.includes(value)) refuseInput(`${name} must be one of ${choices.join(', ')}`)
+}
+
+/** Parses the option `undecodable`. @throws StrettoError BAD_REQUEST */
+export function skipsUndecodable({ undecodable = 'fail' }: Pick<RangeOptions, 'undecodable'>): boolean {
+  if (undecodable !== 'fail' && undecodable !== 'skip') refuseInput("undecodable must be 'fail' or 'skip'")
+  return undecodable === 'skip'
 }
 
 /** @throws StrettoError BAD_REQUEST */

@@ -18,7 +18,8 @@ import {
   parseMs,
   type RangeOptions,
   type ReadOptions,
-  rejectUnknownOptions
+  rejectUnknownOptions,
+  skipsUndecodable
 } from './options.ts'
 import { defaultRangeSettings, type RangeSettings } from './read/range.ts'
 import type { ReadRequirements } from './read/read-queue.ts'
@@ -121,6 +122,7 @@ export function parseRangeOptions(options: RangeOptions, namespace: Namespace, t
     timeoutMs: timeout === undefined ? timeoutMs : parseMs(timeout, 'timeout'),
     signal,
     explain,
+    skipUndecodable: skipsUndecodable(options),
     hidesReserved: namespace.hidesReserved(range)
   }
 }

@@ -6,7 +6,14 @@ import { readEntry } from '../protocol/kv/queries.ts'
 import type { EntryWithKey } from '../protocol/kv/read-page.ts'
 import { type MsgpackValue, unpack } from '../protocol/msgpack.ts'
 import type { WithTimings } from './core/timings.ts'
-import { encodeText, type Namespace, type ReceivedKey } from './encoding.ts'
+import {
+  encodeText,
+  type Key,
+  type Namespace,
+  type ReceivedKey,
+  type UndecodableValue,
+  undecodableError
+} from './encoding.ts'
 
 type PackedEntry = EntryWithKey<ReceivedKey>
 
@@ -133,6 +140,35 @@ export function withKeyBytes<V>(entry: Entry<V>, key: Uint8Array, { prefix }: Na
   // Always copy, because a view would keep the whole response in memory. A Buffer's own `slice` does not copy.
   const keyBytes: Uint8Array = Uint8Array.prototype.slice.call(key, prefix.length)
   return compareBytes(encodeText(entry.key), keyBytes) === 0 ? entry : { ...entry, keyBytes }
+}
+
+/** Decodes the value of an entry that was read as bytes. @throws StrettoError BAD_REQUEST */
+export function withDecodedValue(entry: Entry<Uint8Array>, namespace: Namespace): Entry<unknown> {
+  try {
+    return { ...entry, value: namespace.decode(entry.value, entry.key) }
+  } catch (error) {
+    throw undecodableError(error as UndecodableValue)
+  }
+}
+
+/**
+ * Decodes the entries of a range. Those that cannot be decoded are left out, and their keys added to `skipped`, unless
+ * that is null. @throws StrettoError BAD_REQUEST
+ */
+export function decodeOrSkip(
+  entries: readonly Entry<Uint8Array>[],
+  namespace: Namespace,
+  skipped: Key[] | null
+): Entry<unknown>[] {
+  return entries.flatMap(entry => {
+    try {
+      return withDecodedValue(entry, namespace)
+    } catch (error) {
+      if (skipped === null) throw error
+      skipped.push(entry.keyBytes ?? entry.key)
+      return []
+    }
+  })
 }
 
 export function decodeEntryOrNull(

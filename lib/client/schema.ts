@@ -3,6 +3,7 @@ import { refuseInput } from '../base/errors.ts'
 import { shorten } from '../base/message-text.ts'
 import { catchRejection } from '../base/process/guard.ts'
 import { codecOf, encodeValue, json, type ValueCodec } from './encoding.ts'
+import { hasUnknownFields, withUnknownFields } from './unknown-fields.ts'
 import { valueDifference } from './value-difference.ts'
 
 /** The Standard Schema interface, version 1: https://standardschema.dev. */
@@ -27,6 +28,9 @@ const issuesShown = 5
 /** Validators repeat the value in their messages, and its property names in their paths. */
 const issueLengthMax = 200
 
+/** The schemas that have read a value with fields that they do not know. */
+const outdated = new WeakSet<StandardSchema>()
+
 /** The codec for a codec, the name of an encoding, or a schema. @throws StrettoError BAD_REQUEST */
 export function codecFor(described: unknown): ValueCodec {
   return isSchema(described) ? checked(described) : codecOf(described)
@@ -49,8 +53,47 @@ function checked(schema: StandardSchema): ValueCodec {
         `the value could not be read back, since the schema must accept its own output as JSON and leave it unchanged: ${shorten(fault, 2 * issueLengthMax)}`
       )
     },
-    decode: bytes => validate(schema, json.decode(bytes))
+    decode(bytes) {
+      const stored = json.decode(bytes)
+      const known = validate(schema, stored)
+      if (hasUnknownFields(stored, known)) outdated.add(schema)
+      return known
+    },
+    hasMetUnknownFields: () => outdated.has(schema),
+    keepUnknownFields: (stored, changed) => keepUnknownFields(schema, stored, changed)
   }
+}
+
+/** @throws StrettoError BAD_REQUEST, TOO_LARGE */
+function keepUnknownFields(schema: StandardSchema, storedBytes: Uint8Array, bytes: Uint8Array): Uint8Array {
+  const changed = json.decode(bytes)
+  /** What a read returns for these bytes, as JSON; undefined if it fails. */
+  const read = (text: Uint8Array): unknown => {
+    try {
+      return JSON.parse(JSON.stringify(validate(schema, json.decode(text))))
+    } catch {
+      return undefined
+    }
+  }
+  let stored: unknown
+  try {
+    stored = json.decode(storedBytes)
+  } catch {
+    return bytes
+  }
+  // Of a value that is being repaired, the schema has understood nothing but what the new one has.
+  const known = read(storedBytes) ?? changed
+  if (!hasUnknownFields(stored, known)) return bytes
+  const merge = (keeps: (name: string) => boolean): Uint8Array =>
+    encodeValue(json, withUnknownFields(stored, known, changed, keeps))
+  // A field that changes what is read is not unknown: the schema converts it, or knows it in another variant.
+  const readsAsChanged = (merged: Uint8Array): boolean => valueDifference(read(merged), changed) === null
+  const names = new Set<string>()
+  const whole = merge(name => names.add(name).size > 0)
+  if (names.size === 0 || readsAsChanged(whole)) return whole
+  const kept = new Set<string>()
+  for (const name of names) if (!readsAsChanged(merge(each => kept.add(name).has(each)))) kept.delete(name)
+  return merge(name => kept.has(name))
 }
 
 /** @throws StrettoError BAD_REQUEST with the issues that the schema reports */

@@ -20,7 +20,7 @@ import { cursorAfter, type Page, rangeAfterCursor } from './read/page.ts'
 import { type Range, type RangeItem, RangeStream } from './read/range.ts'
 import { checkReadSize, PendingRead, type ReadKind } from './read/read-queue.ts'
 import { atRevisionOf, emptyRangeSettings, parseRangeOptions, requirementsOf } from './request-options.ts'
-import type { Entry, Reading } from './results.ts'
+import { decodeOrSkip, type Entry, type Reading } from './results.ts'
 import { LiveMirror, type Mirror } from './watch/mirror.ts'
 import { type Watch, WatchStream } from './watch/watch.ts'
 import { type Change, parseWatchOptions, type WatchOptions } from './watch/watch-options.ts'
@@ -146,13 +146,20 @@ export class StoreReader<V> {
       const settings = { ...parseRangeOptions(others, storeNamespace, sessionClient.timeoutMs), limit: limit + 1 }
       const rest =
         cursor === null || cursor === '' ? {} : rangeAfterCursor(settings, cursor, settings.reverse, storeNamespace)
-      const range = new RangeStream(sessionClient.context, sessionClient.ranges, storeNamespace, {
+      // Values are decoded afterwards, so that the cursor follows skipped entries, and the extra one cannot fail.
+      const range = new RangeStream(sessionClient.context, sessionClient.ranges, storeNamespace.raw(), {
         ...settings,
         ...rest
       })
-      const entries: Entry<never>[] = await range.toArray()
-      const hasMore = entries.splice(limit).length > 0
-      return { entries, cursor: hasMore ? cursorAfter(entries.at(-1)!) : null, revision: range.revision! }
+      const stored: Entry<never>[] = await range.toArray()
+      const hasMore = stored.splice(limit).length > 0
+      const undecodable = settings.skipUndecodable ? [] : null
+      return {
+        entries: settings.keysOnly ? stored : (decodeOrSkip(stored, storeNamespace, undecodable) as Entry<never>[]),
+        cursor: hasMore ? cursorAfter(stored.at(-1)!) : null,
+        revision: range.revision!,
+        ...(undecodable && { undecodable })
+      }
     })
   }
 

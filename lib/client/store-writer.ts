@@ -9,6 +9,7 @@ import {
 } from '../protocol/kv/commands.ts'
 import type { Key } from './encoding.ts'
 import {
+  type CallOptions,
   type ChangeOptions,
   type DeleteOptions,
   type DeleteRangeOptions,
@@ -20,12 +21,13 @@ import {
   rejectUnknownOptions
 } from './options.ts'
 import { conditionOf, fencingOf, leaseOf } from './request-options.ts'
-import type { AppendResult, DeleteResult, IncrementResult, PutResult } from './results.ts'
+import type { AppendResult, DeleteResult, Entry, IncrementResult, PutResult } from './results.ts'
 import { StoreReader } from './store-reader.ts'
 import { type DeleteRangeResult, deleteRangeInPages } from './txn/delete-range.ts'
 import { sequenceOf } from './txn/encode-txn.ts'
 import { expiringIncrement, incrementedValue, numberCommand } from './txn/number-commands.ts'
 import { sendPackedTxn } from './txn/send-txn.ts'
+import { OptimisticRetry } from './write/optimistic-retry.ts'
 import {
   decodeDeleted,
   decodeLength,
@@ -67,8 +69,20 @@ export class StoreWriter<V, In, CounterKey extends Key> extends StoreReader<V> {
         })
       }
       rejectUnknownOptions(options, knownOptions.put)
-      return this.#putBytes(key, this.storeNamespace.value(value), options)
+      const { sessionClient, storeNamespace } = this
+      const bytes = storeNamespace.value(value)
+      if (!conditionOf(options) || !storeNamespace.codec.hasMetUnknownFields?.())
+        return this.#putBytes(key, bytes, options)
+      const attempts = new OptimisticRetry(sessionClient, options)
+      return this.#getBytes(key, attempts.options).then(entry => {
+        const stored = entry?.modRevision === options.ifRevision ? entry?.value : null
+        return this.#putBytes(key, storeNamespace.rewritten(stored, bytes), { ...options, ...attempts.options })
+      })
     })
+  }
+
+  #getBytes(key: Key, options: CallOptions): Promise<Entry<Uint8Array> | null> {
+    return new StoreReader<Uint8Array>(this.sessionClient, this.storeNamespace.raw()).get(key, options)
   }
 
   #putBytes(key: Key, bytes: Uint8Array, options: PutOptions): Promise<PutResult<V>> {
@@ -179,15 +193,20 @@ export class StoreWriter<V, In, CounterKey extends Key> extends StoreReader<V> {
 
   /**
    * Replaces a value with the result of `change`. If another write interferes, it calls `change` again, until the
-   * deadline. The key keeps its lease unless `ttl` or `lease` is given.
+   * deadline. The key keeps its lease unless `ttl` or `lease` is given, and the value keeps the fields that its schema
+   * does not know.
    *
    * @param change - Gets the current value, or null if the key does not exist. It may run several times, so it should
    *   have no side effects.
    * @example
    * await db.update('stock', value => String(Number(value) - 1))
    */
-  update(key: Key, change: UpdateFunction<V, In>, options: UpdateOptions = {}): Promise<UpdateResult<V>> {
-    const store = { namespace: this.storeNamespace, get: this.get.bind(this), putBytes: this.#putBytes.bind(this) }
+  update(key: Key, change: UpdateFunction<V, In>, options: UpdateOptions<In> = {}): Promise<UpdateResult<V>> {
+    const store = {
+      namespace: this.storeNamespace,
+      getBytes: this.#getBytes.bind(this),
+      putBytes: this.#putBytes.bind(this)
+    }
     return this.sessionClient.attempt(() => update<V, In>(store, this.sessionClient, key, change, options))
   }
 

@@ -32,6 +32,7 @@ import type { Resolution } from './results.ts'
 import { codecFor, type StandardSchema } from './schema.ts'
 import type { SessionClient } from './session-client.ts'
 import { StoreWriter } from './store-writer.ts'
+import type { CounterKeyFor } from './txn/number-commands.ts'
 import { runOptimisticTxn, Transaction } from './txn/optimistic-txn.ts'
 import type { TransactionAttempt } from './txn/transaction-attempt.ts'
 import { Txn } from './txn/txn.ts'
@@ -39,13 +40,6 @@ import { resolvedDecoder } from './write/result-decoders.ts'
 
 /** Room for the name of a lease in a queue, and for the bound after it. */
 const leaseNameMax = 20
-
-/** The key of a counter. In a namespace whose values cannot be numbers, no key has this type. */
-type CounterKeyFor<V> = unknown extends V
-  ? Key
-  : [Extract<V, number | bigint | string | Uint8Array>] extends [never]
-    ? never
-    : Key
 
 /**
  * The keys of the store, or those under a prefix. Calls reject with the reason of their signal, or with a

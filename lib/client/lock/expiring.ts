@@ -1,5 +1,5 @@
 // `touch`: restarts or sets the time after which a key expires.
-import { encodeKey, type Key, toBinaryString } from '../encoding.ts'
+import { type Key, type Namespace, toBinaryString } from '../encoding.ts'
 import { type CallOptions, type Duration, knownOptions, type PutOptions, rejectUnknownOptions } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
 import type { Entry, PutResult } from '../results.ts'
@@ -19,6 +19,7 @@ export interface TouchOptions extends CallOptions {
 
 /** The part of the store that `touch` uses: its values are bytes. */
 interface TouchableStore {
+  readonly internals: { readonly namespace: Namespace }
   get(key: Key, options: CallOptions): Promise<Entry<Uint8Array> | null>
   put(key: Key, value: Uint8Array, options: PutOptions): Promise<PutResult<Uint8Array>>
 }
@@ -47,7 +48,7 @@ export async function touch(
       } catch (error) {
         if (!isConflict(error)) throw error
       }
-      await attempts.rest(toBinaryString(encodeKey(key)))
+      await attempts.rest(toBinaryString(store.internals.namespace.toStoredKey(key)))
     }
   } finally {
     attempts.end()

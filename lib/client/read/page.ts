@@ -2,7 +2,15 @@
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
-import { boundAfter, checkKeyLength, encodeKey, fromBinaryString, type Namespace, toBinaryString } from '../encoding.ts'
+import {
+  boundAfter,
+  checkKeyLength,
+  encodeKey,
+  fromBinaryString,
+  type Key,
+  type Namespace,
+  toBinaryString
+} from '../encoding.ts'
 import type { Entry } from '../results.ts'
 
 /** The result of `page`. */
@@ -12,6 +20,8 @@ export interface Page<V> {
   readonly cursor: string | null
   /** The revision of all entries of this page. */
   readonly revision: number
+  /** With `undecodable: 'skip'`: the keys of this page that were left out. */
+  readonly undecodable?: Key[]
 }
 
 export function cursorAfter({ key, keyBytes }: Entry<unknown>): string {

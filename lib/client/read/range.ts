@@ -24,6 +24,7 @@ import type { Timings } from '../core/timings.ts'
 import {
   boundAfter,
   encodeText,
+  type Key,
   type Namespace,
   type ReceivedKey,
   UndecodableValue,
@@ -45,6 +46,7 @@ export interface RangeSettings extends Scan {
   readonly timeoutMs: number
   readonly signal: AbortSignal | null
   readonly explain: boolean
+  readonly skipUndecodable: boolean
   /** Leaves out the keys that stretto keeps for itself. They do not count towards `limit`. */
   readonly hidesReserved: boolean
 }
@@ -60,6 +62,7 @@ export const defaultRangeSettings = {
   maxAgeMs: 0,
   signal: null,
   explain: false,
+  skipUndecodable: false,
   hidesReserved: false
 } as const
 
@@ -69,6 +72,8 @@ export interface Range<V> extends AsyncItems<Entry<V>> {
   readonly revision: number | null
   /** With `explain`: timings from the first `next` to the first page; null until it arrives. */
   readonly timings: Timings | null
+  /** With `undecodable: 'skip'`: the keys that were left out so far. */
+  readonly undecodable: readonly Key[]
   /**
    * Reads the remaining entries into memory.
    *
@@ -193,7 +198,6 @@ class RangeRequest extends StreamRequest {
     this.unreadBytes += body.length
     const shown = this.#shown(entries)
     this.#received += shown.length
-    if (shown.length === 0) this.consumed(body.length)
     const skips = entries.length > 0 && this.#passed(entries[0]!.key, entries.at(-1)!.key)
     const isComplete = (limit > 0 && this.#received === limit) || (last && this.#expected > 0)
     if (last) this.connection = null
@@ -276,16 +280,17 @@ class RangeRequest extends StreamRequest {
 
 /** A range that is being read. It starts with the first `next`, and ends with the last entry, `return` or an error. */
 export class RangeStream extends PagedIterator<Entry<unknown>> implements AsyncItems<Entry<never>> {
+  readonly undecodable: Key[] = []
   readonly #request: RangeRequest
   readonly #namespace: Namespace
-  readonly #keysOnly: boolean
+  readonly #settings: RangeSettings
   #isStarted = false
 
   constructor(context: ClientContext, slots: RangeSlots, namespace: Namespace, settings: RangeSettings) {
     super(settings.signal)
     this.#request = new RangeRequest(context, slots, settings, this)
     this.#namespace = namespace
-    this.#keysOnly = settings.keysOnly
+    this.#settings = settings
   }
 
   get revision(): number | null {
@@ -316,17 +321,21 @@ export class RangeStream extends PagedIterator<Entry<unknown>> implements AsyncI
   }
 
   receive(packed: readonly EntryWithKey<ReceivedKey>[], bytes: number, isLast: boolean): void {
-    const decode = this.#keysOnly ? withoutValue : toClientEntry
-    try {
-      this.addPage(
-        packed.map(entry => decode(entry, this.#namespace)),
-        bytes
-      )
-    } catch (error) {
-      if (!(error instanceof UndecodableValue)) throw error
-      this.fail(undecodableError(error))
-      return
+    const { keysOnly, skipUndecodable } = this.#settings
+    const decode = keysOnly ? withoutValue : toClientEntry
+    const entries: Entry<unknown>[] = []
+    for (const entry of packed) {
+      try {
+        entries.push(decode(entry, this.#namespace))
+      } catch (error) {
+        if (!(error instanceof UndecodableValue)) throw error
+        if (!skipUndecodable) return this.fail(undecodableError(error))
+        const { key, keyBytes = key } = withoutValue(entry, this.#namespace)
+        this.undecodable.push(keyBytes)
+      }
     }
+    if (entries.length === 0) this.consumed(bytes)
+    else this.addPage(entries, bytes)
     if (isLast) this.end()
     this.resolveWaiting()
   }

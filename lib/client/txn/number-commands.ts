@@ -7,6 +7,13 @@ import { ttlOf } from '../request-options.ts'
 import { numberOf } from '../results.ts'
 import { responsesOf } from './encode-txn.ts'
 
+/** The key of a counter. In a namespace whose values cannot be numbers, no key has this type. */
+export type CounterKeyFor<V> = unknown extends V
+  ? Key
+  : [Extract<V, number | bigint | string | Uint8Array>] extends [never]
+    ? never
+    : Key
+
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function numberCommand(op: NumberCommand['op'], namespace: Namespace, key: Key, by: number): NumberCommand {
   checkNumber(op, by)

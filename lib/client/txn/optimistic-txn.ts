@@ -5,6 +5,7 @@ import type { Key, Namespace } from '../encoding.ts'
 import {
   checkFunction,
   checkList,
+  type IncrementOptions,
   knownOptions,
   type LeaseOptions,
   rejectUnknownOptions,
@@ -15,6 +16,7 @@ import { fencingOf } from '../request-options.ts'
 import type { Entry } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { OptimisticRetry } from '../write/optimistic-retry.ts'
+import type { CounterKeyFor } from './number-commands.ts'
 import { TransactionAttempt } from './transaction-attempt.ts'
 
 /** Runs `body` until its writes are stored, and returns its result. If `body` throws, nothing is written. */
@@ -37,10 +39,11 @@ export async function runOptimisticTxn<V, In, T>(
       } catch (error) {
         // After an error of the commit, the writes may be applied: runs again only if the function itself has failed.
         if (attempt.over || !attempt.snapshotUnavailable) throw error
+        attempt.over = true
+        await attempts.rest(attempt.firstRead, false)
       } finally {
         attempt.over = true
       }
-      await attempts.rest(attempt.firstRead, !attempt.snapshotUnavailable)
     }
   } finally {
     attempts.end()
@@ -93,9 +96,24 @@ export class Transaction<V, In = V> {
     return (await this.#attempt.range(this.#namespace, options)) as Entry<V>[]
   }
 
-  /** Stores a value when the transaction commits. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+  /**
+   * Stores a value when the transaction commits. If the transaction has read the key, the value keeps the fields that
+   * its schema does not know. @throws StrettoError BAD_REQUEST, TOO_LARGE
+   */
   put(key: Key, value: In, options: LeaseOptions = {}): void {
     this.#attempt.put(this.#namespace, key, value, options)
+  }
+
+  /**
+   * Adds `by` to an integer when the transaction commits; an absent key counts as 0. Other changes of the counter do
+   * not make the function run again, unless it also reads the key. With `ttl`, a key that it creates is deleted after
+   * this time. The transaction rejects with BAD_REQUEST if the value is no integer, or its schema rejects the result.
+   *
+   * @example
+   * tx.increment('orders/count')
+   */
+  increment(key: CounterKeyFor<V>, by = 1, options: Pick<IncrementOptions, 'ttl'> = {}): void {
+    this.#attempt.increment(this.#namespace, key, by, options)
   }
 
   /** Deletes a key when the transaction commits. @throws StrettoError BAD_REQUEST, TOO_LARGE */

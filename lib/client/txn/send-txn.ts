@@ -6,12 +6,14 @@
 //
 // The outer result is true only if the caller's first branch ran, so `resolve` reports it correctly to any client.
 // `fencing` is a guard. So are the revisions of the counters in a namespace with a schema: nodes compute the new value
-// of a counter and know no schema, so the client validates the value in advance.
+// of a counter and know no schema, so the client validates the value in advance. It also reads the values that the
+// transaction compares and replaces, to keep the fields that the schema does not know.
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { quotedLengthMax, shorten } from '../../base/message-text.ts'
 import {
   type NumberCommand,
   type PackedComparison,
+  type PutCommand,
   packCommand,
   type TxnCommand,
   type TxnOperation
@@ -23,7 +25,7 @@ import type { CommitOptions } from '../options.ts'
 import { fencingOf } from '../request-options.ts'
 import { readPackedList, unpackResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
-import { readSnapshot } from '../store-requests.ts'
+import { rawNamespace, readSnapshot } from '../store-requests.ts'
 import { lostFenceText } from '../write/error-text.ts'
 import { OptimisticRetry } from '../write/optimistic-retry.ts'
 import type { ResultDecoder } from '../write/result-decoders.ts'
@@ -63,10 +65,10 @@ export function sendPackedTxn(
   options: CommitOptions,
   decode: TxnDecoder
 ): Promise<never> {
-  const counters = namespace.codec.format === 'schema' ? numberCommandsOf(txn) : []
+  const read = namespace.codec.format === 'schema' ? commandsToRead(txn, namespace) : []
   const call = { session, namespace, decode }
   return (
-    counters.length === 0 ? sendGuarded(call, txn, [], options) : sendValidated(call, txn, counters, options)
+    read.length === 0 ? sendGuarded(call, txn, [], options) : sendValidated(call, txn, read, options)
   ) as Promise<never>
 }
 
@@ -126,75 +128,124 @@ function send(
   return session.sendWrite({ read, namespace, command, contentBytes }, options)
 }
 
-/** Reads the counters, validates their new values, and sends the transaction. Starts again if a counter has changed. */
+/** Adapts `commands` to what is stored, and sends the transaction. Starts again if one of their keys has changed. */
 async function sendValidated(
   call: TxnCall,
   txn: TxnCommand,
-  counters: readonly NumberCommand[],
+  commands: readonly (NumberCommand | PutCommand)[],
   options: CommitOptions
 ): Promise<object> {
   const { session, namespace } = call
-  const keys = counters.map(({ key }) => toBinaryString(key))
+  const keys = commands.map(({ key }) => toBinaryString(key))
   const attempts = new OptimisticRetry(session, options)
   try {
-    await attempts.queueBehindOthers(keys[0]!)
+    await attempts.queueBehindOthers(keys)
     for (;;) {
       const { entries } = await readSnapshot(session, keys, 0, attempts.options)
-      const unchanged = counters.map(({ key }, at) => hasRevision(key, 'modRevision', entries[at]?.modRevision ?? 0))
-      const refusals = new Map<TxnOperation, unknown>()
-      for (const [at, counter] of counters.entries()) {
+      const unchanged = commands.map(({ key }, at) => hasRevision(key, 'modRevision', entries[at]?.modRevision ?? 0))
+      const replacements = new Map<TxnOperation, TxnOperation[]>()
+      const refusals: unknown[] = []
+      for (const [at, command] of commands.entries()) {
+        const stored = entries[at]?.value
         try {
-          validateCounter(namespace, counter, entries[at]?.value)
+          if (command.op !== 'put') validateCounter(namespace, command, stored)
+          else replacements.set(command, [{ ...command, value: namespace.rewritten(stored, command.value) }])
         } catch (error) {
-          refusals.set(counter, error)
+          // It must fail only if its branch runs, which only the node knows. A node rejects the whole transaction with
+          // BAD_REQUEST when it changes a key for the second time.
+          replacements.set(command, [command, command])
+          refusals.push(error)
         }
       }
       try {
-        const result = await sendGuarded(call, withFailures(txn, refusals), unchanged, {
+        const result = await sendGuarded(call, withReplacements(txn, replacements), unchanged, {
           ...options,
           ...attempts.options
         })
         if (result !== null) return result
       } catch (error) {
         const isRefused = error instanceof StrettoError && error.code === 'BAD_REQUEST' && error.fate === 'not-applied'
-        throw isRefused && refusals.size > 0 ? [...refusals.values()][0] : error
+        throw isRefused && refusals.length > 0 ? refusals[0] : error
       }
-      await attempts.rest(keys[0]!)
+      await attempts.rest(
+        await conflictingKey(session, new Map(keys.map((key, at) => [key, [unchanged[at]!]])), attempts)
+      )
     }
   } finally {
     attempts.end()
   }
 }
 
+/**
+ * Finds out which read has made a transaction fail. `reads` has the comparisons of each key or range that was read.
+ * Only a transaction with a conflict pays for this request.
+ */
+export async function conflictingKey(
+  session: SessionClient,
+  reads: ReadonlyMap<string, readonly PackedComparison[]>,
+  attempts: OptimisticRetry
+): Promise<string> {
+  const keys = [...reads.keys()]
+  if (keys.length === 1) return keys[0]!
+  const tests = sequenceOf([...reads.values()].map(compares => ({ ...sequenceOf([]), compares })))
+  try {
+    const held: unknown[] = await sendPackedTxn(session, rawNamespace, tests, attempts.options, (_, answer) =>
+      responsesOf(answer ?? [0, []]).map(each => readPackedList(each)[0])
+    )
+    return keys[held.indexOf(0)] ?? keys[0]!
+  } catch {
+    // The key only chooses the line in which to wait. The next attempt reports what is wrong.
+    return keys[0]!
+  }
+}
+
 /** @throws StrettoError BAD_REQUEST unless the schema accepts the value that the command would store, as it is */
-function validateCounter(namespace: Namespace, { op, by }: NumberCommand, stored: Uint8Array | undefined): void {
-  const before = stored === undefined ? null : Number(decodeText(stored))
+export function validateCounter(
+  namespace: Namespace,
+  { op, by }: Pick<NumberCommand, 'op' | 'by'>,
+  stored: Uint8Array | null | undefined
+): void {
+  const before = stored ? Number(decodeText(stored)) : null
   const after = before === null ? by : op === 'increment' ? before + by : Math[op](before, by)
   const output = decodeText(namespace.value(after))
   if (output !== String(after))
     refuseInput(`the schema turns the new value of the counter, ${after}, into ${shorten(output, quotedLengthMax)}`)
 }
 
-function numberCommandsOf(operation: TxnOperation): NumberCommand[] {
-  if (operation.op === 'txn') return [...operation.onTrue, ...operation.onFalse].flatMap(numberCommandsOf)
-  return 'by' in operation ? [operation] : []
+/**
+ * The commands that depend on the stored value in a namespace with a schema: those on counters, and the puts of keys
+ * whose revision or version the transaction compares, because the caller has read these.
+ */
+function commandsToRead(
+  txn: TxnCommand,
+  namespace: Namespace,
+  outer: readonly string[] = []
+): (NumberCommand | PutCommand)[] {
+  const compares = namespace.codec.hasMetUnknownFields!() ? txn.compares : []
+  const compared = [
+    ...outer,
+    ...compares.filter(({ operand }) => operand !== 0).map(({ from }) => toBinaryString(from))
+  ]
+  const isCompared = new Set(compared)
+  return [...txn.onTrue, ...txn.onFalse].flatMap(each => {
+    if (each.op === 'txn') return commandsToRead(each, namespace, compared)
+    return 'by' in each || (each.op === 'put' && isCompared.has(toBinaryString(each.key))) ? each : []
+  })
 }
 
-/**
- * Makes refused operations fail only if their branch runs, which only the node knows. Each appears twice, because a
- * node rejects the whole transaction with BAD_REQUEST when it changes a key for the second time.
- */
-function withFailures(txn: TxnCommand, refusals: ReadonlyMap<TxnOperation, unknown>): TxnCommand {
-  const replace = (each: TxnOperation): TxnOperation | TxnOperation[] => {
-    if (refusals.has(each)) return [each, each]
-    return each.op === 'txn' ? withFailures(each, refusals) : each
-  }
+function withReplacements(txn: TxnCommand, replacements: ReadonlyMap<TxnOperation, TxnOperation[]>): TxnCommand {
+  const replace = (each: TxnOperation): TxnOperation | TxnOperation[] =>
+    replacements.get(each) ?? (each.op === 'txn' ? withReplacements(each, replacements) : each)
   const onTrue = txn.onTrue.flatMap(replace)
   // The second branch of an expiring increment stores the same refused value with a put.
   const isRefusedIncrement = 'isExpiringIncrement' in txn && onTrue.length > 1
   return { ...txn, onTrue, onFalse: isRefusedIncrement ? onTrue : txn.onFalse.flatMap(replace) }
 }
 
-function hasRevision(key: Uint8Array, target: 'createRevision' | 'modRevision', operand: number): PackedComparison {
+export function hasRevision(
+  key: Uint8Array,
+  target: 'createRevision' | 'modRevision',
+  operand: number
+): PackedComparison {
   return { target, relation: 'eq', from: key, to: undefined, operand }
 }

@@ -4,13 +4,24 @@
 // is applied only if nothing that was read has changed. It compares the mod revision of each key that was read (0 for
 // an absent one). For each range it checks that no key in it changed after R, which detects new and changed entries,
 // and compares the mod revision of each returned entry, which detects deleted ones.
+// An increment reads nothing, so it adds no comparison.
 
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
-import { txnDepthMax } from '../../protocol/kv/commands.ts'
+import { quote } from '../../base/message-text.ts'
+import { type PackedComparison, type TxnOperation, txnDepthMax } from '../../protocol/kv/commands.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
-import { boundAfter, fromBinaryString, type Key, type Namespace, toBinaryString } from '../encoding.ts'
 import {
+  boundAfter,
+  decodeText,
+  encodeText,
+  fromBinaryString,
+  type Key,
+  type Namespace,
+  toBinaryString
+} from '../encoding.ts'
+import {
+  checkNumber,
   type FencingRef,
   knownOptions,
   type LeaseOptions,
@@ -21,30 +32,30 @@ import {
 import { checkReadSize } from '../read/read-queue.ts'
 import { leaseOf } from '../request-options.ts'
 import { reservedRangeOf } from '../reserved-keys.ts'
-import { type Entry, withKeyBytes } from '../results.ts'
+import { type Entry, withDecodedValue, withKeyBytes } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, rawNamespace, readAll, readSnapshot, snapshotRequirements } from '../store-requests.ts'
 import type { OptimisticRetry } from '../write/optimistic-retry.ts'
-import { Comparison } from './comparisons.ts'
-import { checkTxnSize, leastBytesOf, type PackableOp } from './encode-txn.ts'
+import { checkTxnSize, leastBytesOf } from './encode-txn.ts'
 import { type Op, op } from './operations.ts'
-import { sendTxn } from './send-txn.ts'
+import { conflictingKey, hasRevision, sendTxn, validateCounter } from './send-txn.ts'
 
+/** What the transaction does to a key. */
 interface Written {
-  /** Null if the transaction deletes the key. */
-  readonly value: Uint8Array | null
+  /** Null if the transaction deletes the key; absent if it only increments it. */
+  readonly value?: Uint8Array | null
+  /** What it adds to the stored counter. */
+  readonly by?: number
+  /** The namespace of a counter whose new value a schema must accept. */
+  readonly validator?: Namespace | undefined
   readonly options: LeaseOptions
-}
-
-interface RangeRead extends KeyRange {
-  readonly revision: number
 }
 
 /** All namespaces of a transaction share one attempt, which knows keys by their full names. */
 export class TransactionAttempt {
   /** The function has returned: later reads and writes throw. */
   over = false
-  /** The first key or range that was read: transactions that read it, too, are likely to conflict with this one. */
+  /** The first key or range that was read: the transaction takes turns by it if it fails without a conflict. */
   firstRead = ''
   /** A read failed because the revision of the transaction is compacted. */
   snapshotUnavailable = false
@@ -52,11 +63,12 @@ export class TransactionAttempt {
   readonly #attempts: OptimisticRetry
   /** The revision of the first read, once known. */
   #revision: Promise<number> | null = null
-  /** The mod revisions of the keys that were read. */
-  readonly #read = new Map<string, number>()
-  readonly #ranges: RangeRead[] = []
+  /** The entries that were read; null for an absent key. */
+  readonly #read = new Map<string, RawEntry | null>()
+  /** The comparisons of the commit, by the key that was read, or by the beginning of the range. */
+  readonly #compares = new Map<string, PackedComparison[]>()
   readonly #written = new Map<string, Written>()
-  readonly #included = new Map<string, PackableOp>()
+  readonly #included = new Map<string, TxnOperation>()
   /** A lower bound of the size of the commit. */
   #bytes = 0
 
@@ -80,22 +92,16 @@ export class TransactionAttempt {
     })
     // A read returns the writes before its call, not those that follow while it waits.
     const own = names.map(name => this.#written.get(name))
-    const stored = new Map<string, RawEntry | null>()
-    const missing = [...new Set(names.filter((_, at) => own[at] === undefined))]
+    const missing = [...new Set(names.filter((_, at) => own[at]?.value === undefined))]
     if (missing.length > 0) {
-      const { entries } = await this.#reading(missing[0]!, at =>
+      const { entries } = await this.#reading(missing, at =>
         readSnapshot(this.#client, missing, at, this.#attempts.options)
       )
-      for (const [at, name] of missing.entries()) {
-        const entry = entries[at]!
-        stored.set(name, entry)
-        this.#read.set(name, entry?.modRevision ?? 0)
-      }
+      for (const [at, name] of missing.entries()) this.#noteRead(name, entries[at]!)
     }
     return names.map((name, at) => {
-      const written = own[at]
-      const entry = written === undefined ? stored.get(name)! : writtenEntry(name, written)
-      return entry === null ? null : toEntry(entry, namespace)
+      const entry = this.#entryAfter(name, own[at])
+      return entry && toEntry(entry, namespace)
     })
   }
 
@@ -111,7 +117,8 @@ export class TransactionAttempt {
     )
     // Reads more entries, because this transaction may have deleted some of them.
     const asked = limit === 0 ? 0 : limit + own.size
-    const { revision, entries } = await this.#reading(toBinaryString(range.from), at => {
+    const start = toBinaryString(range.from)
+    const { revision, entries } = await this.#reading([start], at => {
       const { timeout, signal = null } = this.#attempts.options
       const terms = {
         limit: asked,
@@ -127,10 +134,13 @@ export class TransactionAttempt {
     if (range.to !== null && compareBytes(range.from, range.to) >= 0) return []
     const isCut = asked > 0 && entries.length === asked
     const observed = isCut ? observedRange(range, entries.at(-1)!.key, reverse) : range
-    for (const part of namespace.split(observed)) this.#ranges.push({ ...part, revision })
-    for (const { key, modRevision } of entries) this.#read.set(key, modRevision)
+    // The entries come first, so that a conflict is blamed on the key that has changed, if the range has returned it.
+    for (const entry of entries) this.#noteRead(entry.key, entry)
+    for (const part of namespace.split(observed)) {
+      this.#compare(start, { target: 'modRevision', relation: 'lt', ...part, operand: revision + 1 })
+    }
     const left = entries.filter(({ key }) => !own.has(key))
-    const added = [...own].flatMap(([name, written]) => writtenEntry(name, written) ?? [])
+    const added = [...own].flatMap(([name, written]) => this.#entryAfter(name, written) ?? [])
     const all = [...left, ...added].toSorted((a, b) => (a.key < b.key ? -1 : 1))
     if (reverse) all.reverse()
     return (limit === 0 ? all : all.slice(0, limit)).map(entry => toEntry(entry, namespace))
@@ -140,20 +150,38 @@ export class TransactionAttempt {
     this.#refuseIfOver()
     rejectUnknownOptions(options, knownOptions.lease)
     leaseOf(options)
-    this.#write(namespace.toWrittenKey(key), { value: namespace.value(value), options })
+    const name = toBinaryString(namespace.toWrittenKey(key))
+    // Only a key that the transaction has read keeps its unknown fields, and not after its deletion.
+    const before = this.#read.has(name) ? this.#entryAfter(name, this.#written.get(name)) : null
+    this.#write(name, { value: namespace.rewritten(before?.value, namespace.value(value)), options })
+  }
+
+  increment(namespace: Namespace, key: Key, by: number, options: Pick<LeaseOptions, 'ttl'>): void {
+    this.#refuseIfOver()
+    rejectUnknownOptions(options, knownOptions.opAdd)
+    leaseOf(options)
+    checkNumber('increment', by)
+    const name = toBinaryString(namespace.toWrittenKey(key))
+    const validator = namespace.codec.format === 'schema' ? namespace : undefined
+    const before = this.#written.get(name)
+    if (before?.value === undefined) {
+      return this.#write(name, { validator, options, ...before, by: (before?.by ?? 0) + by })
+    }
+    const value = sumOf(name, before.value, by)
+    if (validator) validateCounter(validator, { op: 'increment', by }, before.value)
+    this.#write(name, { value, options: before.value === null ? options : before.options })
   }
 
   delete(namespace: Namespace, key: Key): void {
     this.#refuseIfOver()
-    this.#write(namespace.toStoredKey(key), { value: null, options: {} })
+    this.#write(toBinaryString(namespace.toStoredKey(key)), { value: null, options: {} })
   }
 
   /** A write that exceeds the limit is kept, so that the commit fails even if the function catches the error. */
-  #write(key: Uint8Array, written: Written): void {
-    const name = toBinaryString(key)
+  #write(name: string, written: Written): void {
     const before = this.#written.get(name)
     this.#written.set(name, written)
-    this.#bytes += (written.value?.length ?? 0) + (before === undefined ? key.length : -(before.value?.length ?? 0))
+    this.#bytes += (written.value?.length ?? 0) + (before === undefined ? name.length : -(before.value?.length ?? 0))
     checkTxnSize(this.#bytes)
   }
 
@@ -166,44 +194,82 @@ export class TransactionAttempt {
     const name = toBinaryString(namespace.toStoredKey(key))
     if (this.#included.has(name)) return
     const packed = operation.pack(namespace, txnDepthMax - 1)
-    this.#included.set(name, { pack: () => packed, read: () => null })
+    this.#included.set(name, packed)
     checkTxnSize((this.#bytes += leastBytesOf(packed)))
   }
 
-  /** False after a conflict with another write. */
+  /** False if the function must run again. The transaction has waited for its turn then. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
     this.over = true
     if (this.#written.size + this.#included.size === 0) return true
-    const onTrue = [...this.#included.values()]
-    for (const [name, { value, options }] of this.#written) {
-      onTrue.push(value === null ? op.delete(fromBinaryString(name)) : op.put(fromBinaryString(name), value, options))
+    const client = this.#client
+    const attempts = this.#attempts
+    const written = [...this.#written]
+    // A commit out of turn would make the transaction fail whose turn it is. After the wait, what was read is outdated.
+    const turn = attempts.queueBehindOthers([...this.#written.keys()].filter(name => this.#read.has(name)))
+    if (turn !== null) return turn.then(() => false)
+    const onTrue = [
+      ...[...this.#included.values()].map(packed => ({ pack: () => packed, read: () => null })),
+      ...written.map(([name, change]) => operationOf(fromBinaryString(name), change))
+    ]
+    const counters = written.filter(([, { validator }]) => validator).map(([name]) => name)
+    for (;;) {
+      const reads = new Map(this.#compares)
+      if (counters.length > 0) await this.#validateCounters(counters, reads)
+      const parts = { compares: [{ pack: () => [...reads.values()].flat() }], onTrue, onFalse: [] }
+      const { succeeded } = await client.attempt((): Promise<{ readonly succeeded: boolean }> => {
+        return sendTxn(client, rawNamespace, parts, { ...attempts.options, fencing })
+      })
+      if (succeeded) return true
+      const key = await conflictingKey(client, reads, attempts)
+      await attempts.rest(key)
+      // Otherwise only a counter has changed, which the function has not seen.
+      if (this.#compares.has(key)) return false
     }
-    const parts = { compares: this.#compares(), onTrue, onFalse: [] }
-    const { succeeded } = await this.#client.attempt((): Promise<{ readonly succeeded: boolean }> => {
-      return sendTxn(this.#client, rawNamespace, parts, { ...this.#attempts.options, fencing })
-    })
-    return succeeded
   }
 
-  #compares(): Comparison[] {
-    const keys = [...this.#read].map(([name, modRevision]) => {
-      return new Comparison(() => compareOf({ from: fromBinaryString(name), to: undefined }, 'eq', modRevision))
-    })
-    const ranges = this.#ranges.map(({ from, to, revision }) => {
-      return new Comparison(() => compareOf({ from, to }, 'lt', revision + 1))
-    })
-    return [...keys, ...ranges]
+  /** Nodes know no schema, so the client validates the new values, and adds to `reads` what it has read for that. */
+  async #validateCounters(names: readonly string[], reads: Map<string, PackedComparison[]>): Promise<void> {
+    const unread = names.filter(name => !this.#read.has(name))
+    await this.#attempts.queueBehindOthers(unread)
+    const { entries } = await readSnapshot(this.#client, names, 0, this.#attempts.options)
+    for (const [at, name] of names.entries()) {
+      const { validator, by } = this.#written.get(name)!
+      const entry = this.#read.has(name) ? this.#read.get(name) : entries[at]
+      validateCounter(validator!, { op: 'increment', by: by! }, entry?.value)
+      reads.set(name, [...(reads.get(name) ?? []), isUnchanged(name, entry)])
+    }
+  }
+
+  #noteRead(name: string, entry: RawEntry | null): void {
+    if (!this.#read.has(name)) this.#compare(name, isUnchanged(name, entry))
+    this.#read.set(name, entry)
+  }
+
+  #compare(read: string, comparison: PackedComparison): void {
+    this.#compares
+      .set(read, this.#compares.get(read) ?? [])
+      .get(read)!
+      .push(comparison)
+  }
+
+  /** The entry as it was read, after the change that the transaction has made to it. */
+  #entryAfter(key: string, written: Written | undefined): RawEntry | null {
+    const stored = this.#read.get(key) ?? null
+    if (written === undefined) return stored
+    const { by, value = sumOf(key, stored?.value, by!) } = written
+    return value && { key, value, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 }
   }
 
   /** Runs a read at the revision of the first one. */
   async #reading<T extends { readonly revision: number }>(
-    key: string,
+    keys: readonly string[],
     ask: (atRevision: number) => Promise<T>
   ): Promise<T> {
     try {
       if (this.#revision !== null) return await ask(await this.#revision)
-      this.firstRead = key
-      const first = this.#attempts.queueBehindOthers(key)?.then(() => ask(0)) ?? ask(0)
+      this.firstRead = keys[0]!
+      const first = this.#attempts.queueBehindOthers(keys)?.then(() => ask(0)) ?? ask(0)
       this.#revision = first.then(({ revision }) => revision)
       // No other read may be waiting for it: avoids an unhandled rejection.
       this.#revision.catch(() => {})
@@ -221,26 +287,27 @@ export class TransactionAttempt {
   }
 }
 
-function compareOf(
-  place: { readonly from: Uint8Array; readonly to: Uint8Array | null | undefined },
-  relation: 'eq' | 'lt',
-  operand: number
-) {
-  return { target: 'modRevision', relation, ...place, operand } as const
+function isUnchanged(name: string, entry: RawEntry | null | undefined): PackedComparison {
+  return hasRevision(fromBinaryString(name), 'modRevision', entry?.modRevision ?? 0)
+}
+
+function operationOf(key: Uint8Array, { value, by, options }: Written): Op {
+  if (value === undefined) return op.add(key, by, options)
+  return value === null ? op.delete(key) : op.put(key, value, options)
+}
+
+/** The counter after an increment, by the rules of the nodes. @throws StrettoError BAD_REQUEST */
+function sumOf(name: string, stored: Uint8Array | null | undefined, by: number): Uint8Array {
+  const text = stored ? decodeText(stored) : '0'
+  const before = Number(text)
+  if (String(before) === text && [before, before + by].every(Number.isSafeInteger))
+    return encodeText(String(before + by))
+  refuseInput(`the value of ${quote(name)} is not an integer, or the result would exceed ${Number.MAX_SAFE_INTEGER}`)
 }
 
 function toEntry(entry: RawEntry, namespace: Namespace): Entry<unknown> {
   const key = fromBinaryString(entry.key)
-  const text = namespace.toUserKey(key)
-  try {
-    return withKeyBytes({ ...entry, key: text, value: namespace.decode(entry.value, text) }, key, namespace)
-  } catch (cause) {
-    refuseInput((cause as Error).message, { cause })
-  }
-}
-
-function writtenEntry(key: string, { value }: Written): RawEntry | null {
-  return value === null ? null : { key, value, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 }
+  return withKeyBytes(withDecodedValue({ ...entry, key: namespace.toUserKey(key) }, namespace), key, namespace)
 }
 
 function isWithin(name: string, { from, to }: KeyRange): boolean {

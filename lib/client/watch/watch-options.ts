@@ -3,7 +3,7 @@ import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { changeKind, keyAfter, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
 import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
-import { type Duration, parseCount, parseMs, rejectUnknownOptions } from '../options.ts'
+import { type Duration, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
 
 /** One key, or a range of keys as in `range`. */
@@ -113,8 +113,7 @@ const names =
 export function parseWatchOptions(options: WatchOptions, namespace: Namespace): WatchSettings {
   rejectUnknownOptions(options, names)
   const { fromRevision, clusterId = null, initial = false, previous = false, lost = 'reset', signal = null } = options
-  const { latest = false, filter = ['put', 'delete'], progress, undecodable = 'fail' } = options
-  if (undecodable !== 'fail' && undecodable !== 'skip') refuseInput("undecodable must be 'fail' or 'skip'")
+  const { latest = false, filter = ['put', 'delete'], progress } = options
   if (lost !== 'reset' && lost !== 'throw') refuseInput("lost must be 'reset' or 'throw'")
   const isFilter = Array.isArray(filter) && filter.every(type => type === 'put' || type === 'delete')
   if (!isFilter || filter.length === 0) refuseInput("filter must be an array with 'put', 'delete' or both")
@@ -131,7 +130,7 @@ export function parseWatchOptions(options: WatchOptions, namespace: Namespace): 
     deletes: filter.includes('delete'),
     progressMs: progress === undefined ? 0 : Math.ceil(parseMs(progress, 'progress')),
     failIfCompacted: lost === 'throw',
-    skipUndecodable: undecodable === 'skip',
+    skipUndecodable: skipsUndecodable(options),
     hidesReserved: namespace.hidesReserved(span),
     signal
   }

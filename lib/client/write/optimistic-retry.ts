@@ -21,11 +21,14 @@ interface RetryingClient {
 export class OptimisticRetry {
   readonly #client: RetryingClient
   readonly #deadline: number
+  /** The place of this call among those of its client. */
+  readonly #ticket: number
   readonly #signal: AbortSignal | undefined
   #attempt = 1
   #conflicts = 0
   #rests = 0
   #hasEnded = false
+  #hasQueued = false
   /** The key that this change has a turn for, see `Contention`; null before the first conflict. */
   #contendedKey: string | null = null
 
@@ -33,6 +36,7 @@ export class OptimisticRetry {
   constructor(session: RetryingClient, options: CallOptions) {
     this.#client = session
     this.#deadline = session.deadline(options)
+    this.#ticket = session.contention.nextTicket++
     this.#signal = options.signal
   }
 
@@ -44,26 +48,28 @@ export class OptimisticRetry {
   }
 
   /**
-   * Waits behind other changes of this client that compete for the key. Call it before the first read. It waits for at
-   * most half of the remaining time, because this change may be nested in the one whose turn it is.
+   * Waits behind other changes of this client that compete for one of the keys. It waits only once, and for at most
+   * half of the remaining time, because this change may be nested in the one whose turn it is.
    *
-   * @param key - The stored key, with one character for each byte.
+   * @param keys - Stored keys, with one character for each byte.
    */
-  queueBehindOthers(key: string): Promise<void> | null {
+  queueBehindOthers(keys: readonly string[]): Promise<void> | null {
     const { contention, context } = this.#client
-    if (this.#contendedKey !== null || !contention.has(key)) return null
+    const key = keys.find(each => contention.has(each))
+    if (this.#hasQueued || this.#contendedKey !== null || key === undefined) return null
+    this.#hasQueued = true
     const halfway = (context.env.now() + this.#deadline) / 2
-    return contention
-      .enter(key, 'waiting', halfway, () => this.#late(), this.#signal)
-      .then(
-        () => {
-          this.#contendedKey = key
-          // The function of a transaction may have returned without awaiting its read.
-          if (this.#hasEnded) this.end()
-        },
-        // If the call is aborted or the client is closed, the read reports it.
-        () => {}
-      )
+    const turn = contention.enter(key, this.#ticket, halfway, () => this.#late(), this.#signal)
+    contention.admit(key)
+    return turn.then(
+      () => {
+        this.#contendedKey = key
+        // The function of a transaction may have returned without awaiting its read.
+        if (this.#hasEnded) this.end()
+      },
+      // If the call is aborted or the client is closed, the read reports it.
+      () => {}
+    )
   }
 
   /**
@@ -79,14 +85,9 @@ export class OptimisticRetry {
     this.#contendedKey = null
     this.#attempt++
     if (isConflict) this.#conflicts++
-    const turn = contention.enter(
-      key,
-      former === key ? 'retrying' : 'waiting',
-      this.#deadline,
-      () => this.#late(),
-      this.#signal
-    )
+    const turn = contention.enter(key, this.#ticket, this.#deadline, () => this.#late(), this.#signal)
     const wasAlone = former !== null && contention.leave(former, false) === 0
+    if (former !== key) contention.admit(key)
     await turn
     this.#contendedKey = key
     if (!wasAlone) return
@@ -118,15 +119,15 @@ interface Lane {
   running: number
   /** Doubled after a success, 1 after a conflict: changes that only read the key need no turns. */
   runningMax: number
-  /** The changes that have had a turn and failed. They go before `waiting`. */
-  readonly retrying: Set<Turn>
-  readonly waiting: Set<Turn>
+  /** In the order of their tickets. */
+  readonly waiting: Turn[]
 }
 
 const togetherMax = 64
 
 /** The queues in which the conflicting changes of one client wait for their turn. */
 export class Contention {
+  nextTicket = 0
   readonly #context: ClientContext
   readonly #lanes = new Map<string, Lane>()
 
@@ -140,27 +141,23 @@ export class Contention {
 
   /** How many changes wait for their turn. */
   waitingFor(key: string): number {
-    const { retrying, waiting } = this.#lanes.get(key)!
-    return retrying.size + waiting.size
+    return this.#lanes.get(key)!.waiting.length
   }
 
-  /** Resolves when a change that competes for `key` may run. `late` creates the error for the deadline. */
+  /** Resolves when a change that competes for `key` may run, after `admit` or `leave`. `late` is for the deadline. */
   enter(
     key: string,
-    line: 'retrying' | 'waiting',
+    ticket: number,
     deadline: number,
     late: () => StrettoError,
     signal: AbortSignal | undefined
   ): Promise<void> {
     let lane = this.#lanes.get(key)
     if (lane === undefined) {
-      lane = { running: 0, runningMax: 1, retrying: new Set(), waiting: new Set() }
+      lane = { running: 0, runningMax: 1, waiting: [] }
       this.#lanes.set(key, lane)
     }
-    const turn = new Turn(this.#context, deadline, lane[line], late).begin(signal)
-    // A change that retries still has its turn: `leave` follows, and admits the next one.
-    if (line === 'waiting') this.#admit(key, lane)
-    return turn
+    return new Turn(this.#context, deadline, ticket, lane.waiting, late).begin(signal)
   }
 
   /** A change has run. Returns how many others of this client run. */
@@ -168,17 +165,16 @@ export class Contention {
     const lane = this.#lanes.get(key)!
     const others = --lane.running
     lane.runningMax = hasSucceeded ? Math.min(togetherMax, lane.runningMax * 2) : 1
-    this.#admit(key, lane)
+    this.admit(key)
     return others
   }
 
-  #admit(key: string, lane: Lane): void {
-    for (const line of [lane.retrying, lane.waiting]) {
-      for (const turn of line) {
-        if (lane.running >= lane.runningMax) return
-        lane.running++
-        turn.admit()
-      }
+  /** Lets the oldest changes run, as many as the lane allows. */
+  admit(key: string): void {
+    const lane = this.#lanes.get(key)!
+    while (lane.running < lane.runningMax && lane.waiting.length > 0) {
+      lane.running++
+      lane.waiting[0]!.admit()
     }
     if (lane.running === 0) this.#lanes.delete(key)
   }
@@ -187,11 +183,13 @@ export class Contention {
 /** Waits for its turn, and sends nothing. */
 class Turn extends CallRequest {
   override readonly endsOnClose = true
-  readonly #waiting: Set<Turn>
+  readonly #ticket: number
+  readonly #waiting: Turn[]
   readonly #late: () => StrettoError
 
-  constructor(context: ClientContext, deadline: number, waiting: Set<Turn>, late: () => StrettoError) {
+  constructor(context: ClientContext, deadline: number, ticket: number, waiting: Turn[], late: () => StrettoError) {
     super(context, deadline)
+    this.#ticket = ticket
     this.#waiting = waiting
     this.#late = late
   }
@@ -201,12 +199,13 @@ class Turn extends CallRequest {
   }
 
   override end(): void {
-    this.#waiting.delete(this)
+    const at = this.#waiting.indexOf(this)
+    if (at >= 0) this.#waiting.splice(at, 1)
     super.end()
   }
 
   protected override wait(): void {
-    this.#waiting.add(this)
+    this.#waiting.splice(this.#waiting.findLastIndex(each => each.#ticket < this.#ticket) + 1, 0, this)
   }
 
   protected override transmit(): void {}

@@ -1,6 +1,6 @@
 // `update`: reads an entry, computes the new value, and stores it unless another write has changed the entry.
 import { StrettoError } from '../../base/errors.ts'
-import { type Key, type Namespace, toBinaryString } from '../encoding.ts'
+import { json, type Key, type Namespace, toBinaryString } from '../encoding.ts'
 import {
   type CallOptions,
   checkFunction,
@@ -11,7 +11,7 @@ import {
   type TransactOptions
 } from '../options.ts'
 import { fencingOf, leaseOf } from '../request-options.ts'
-import type { Entry, PutResult } from '../results.ts'
+import { type Entry, type PutResult, withDecodedValue } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { OptimisticRetry } from './optimistic-retry.ts'
 
@@ -23,11 +23,18 @@ export interface UpdateResult<V> {
 }
 
 /** Without `ttl` and `lease`, the key keeps the lease that it has. */
-export interface UpdateOptions extends TransactOptions, LeaseOptions {}
+export interface UpdateOptions<In = unknown> extends TransactOptions, LeaseOptions {
+  /**
+   * Gets the stored JSON of a value that the schema rejects, which its type does not show, and returns a valid value.
+   * `change` then gets that one.
+   * @defaultValue the call rejects with BAD_REQUEST
+   */
+  repair?(this: void, stored: In): In
+}
 
 /** The part of the store that `update` uses. */
 interface Updatable<V> {
-  get(key: Key, options: CallOptions): Promise<Entry<V> | null>
+  getBytes(key: Key, options: CallOptions): Promise<Entry<Uint8Array> | null>
   readonly namespace: Namespace
   putBytes(key: Key, value: Uint8Array, options: PutOptions): Promise<PutResult<V>>
 }
@@ -40,22 +47,34 @@ export async function update<V, In>(
   session: SessionClient,
   key: Key,
   change: UpdateFunction<V, In>,
-  { ttl, lease, fencing, ...options }: UpdateOptions
+  { ttl, lease, fencing, repair, ...options }: UpdateOptions<In>
 ): Promise<UpdateResult<V>> {
   rejectUnknownOptions(options, knownOptions.call)
   const given = ttl === undefined && lease === undefined ? null : { ttl, lease }
   leaseOf(given ?? {})
   fencingOf({ fencing })
   checkFunction(change, 'change')
-  const storedKey = toBinaryString(store.namespace.toWrittenKey(key))
+  if (repair !== undefined) checkFunction(repair, 'repair')
+  const { namespace } = store
+  const decode = (stored: Entry<Uint8Array>): Entry<unknown> => {
+    try {
+      return withDecodedValue(stored, namespace)
+    } catch (error) {
+      if (repair === undefined) throw error
+      const repaired = repair(withDecodedValue(stored, namespace.within('', json)).value as In)
+      return withDecodedValue({ ...stored, value: namespace.value(repaired) }, namespace)
+    }
+  }
+  const storedKey = toBinaryString(namespace.toWrittenKey(key))
   const attempts = new OptimisticRetry(session, options)
   try {
-    const turn = attempts.queueBehindOthers(storedKey)
+    const turn = attempts.queueBehindOthers([storedKey])
     if (turn !== null) await turn
     for (;;) {
-      const entry = await store.get(key, attempts.options)
+      const stored = await store.getBytes(key, attempts.options)
+      const entry = stored && (decode(stored) as Entry<V>)
       const value = await change(entry === null ? null : entry.value, entry)
-      const bytes = store.namespace.value(value)
+      const bytes = namespace.rewritten(stored?.value, namespace.value(value))
       const kept = entry !== null && entry.leaseId !== 0 ? { lease: entry.leaseIdText ?? entry.leaseId } : {}
       try {
         const ifRevision = entry === null ? 0 : entry.modRevision
@@ -65,7 +84,7 @@ export async function update<V, In>(
           ...attempts.options,
           ...(given ?? kept)
         })
-        const { codec } = store.namespace
+        const { codec } = namespace
         // A schema may have added defaults or converted the value.
         return { value: (codec.format === 'schema' ? codec.decode(bytes) : value) as V, revision }
       } catch (error) {
