@@ -25,6 +25,21 @@ const page = await build({
   logLevel: 'warning'
 })
 
+// The page of a simulated run.
+await build({
+  stdin: {
+    contents: `import { startTraceView } from './input.ts'
+      import { unpackRecording } from './packing.ts'
+      startTraceView(window, unpackRecording(JSON.parse(document.getElementById('recording').textContent)))`,
+    resolveDir: 'lib/sim/trace/view'
+  },
+  outfile: 'dist/console/trace.js',
+  bundle: true,
+  target: 'es2022',
+  minify: true,
+  logLevel: 'warning'
+})
+
 const {
   outputFiles: [worker]
 } = await build({
@@ -53,6 +68,9 @@ const inserted = {
           export const readConsoleFile = name => Buffer.from(files[name])`
       }
     })
+    onLoad({ filter: /trace\/page-script\.ts$/ }, () => ({
+      contents: `export const readPageScript = () => ${JSON.stringify(readFileSync('dist/console/trace.js', 'utf8'))}`
+    }))
     onLoad({ filter: /bench\/uplot-files\.ts$/ }, () => ({
       contents: `import script from 'uplot/dist/uPlot.iife.min.js' with { type: 'text' }
         import style from 'uplot/dist/uPlot.min.css' with { type: 'text' }

@@ -1,5 +1,4 @@
-// Binary search: finds a place in a list of rising values. The page of a trace needs its own, because its script
-// consists of `trace/view` alone.
+// Binary search: finds a position in a list of rising values.
 
 /** Position of the first of `count` rising values that is at least `least`; `count` if there is none. */
 export function lowerBoundOf(count: number, valueOf: (index: number) => number, least: number): number {

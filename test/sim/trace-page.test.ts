@@ -1,8 +1,5 @@
 // The HTML page of a trace: its content security policy, escaping, and its script in a fake browser.
-import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { readdirSync, readFileSync } from 'node:fs'
-import { fileURLToPath } from 'node:url'
 import { createContext, runInContext } from 'node:vm'
 import fc from 'fast-check'
 import { t } from 'tap'
@@ -107,27 +104,6 @@ t.test('the data in the page equal the recording, with times in microseconds', a
   const trace = new Trace({ nodes: [] })
   trace.note(1.23456789, null, 'x')
   t.equal(unpackRecording(packRecording(trace.recorded())).events[0]!.at, 1.235)
-})
-
-t.test('the modules of the page can be joined: all of their names are exported and unique', async t => {
-  const directory = fileURLToPath(new URL('../../lib/sim/trace/view/', import.meta.url))
-  const names = readdirSync(directory).filter(name => name !== 'dom-types.ts')
-  const listed = readFileSync(`${directory}../page.ts`, 'utf8')
-  const seen = new Set<string>()
-  for (const name of names) {
-    const text = readFileSync(directory + name, 'utf8')
-    t.ok(listed.includes(`'./view/${name}'`), `${name} is in the page`)
-    t.notOk(/^(async |function|class|const|let)/m.test(text), `${name}: all of it is exported`)
-    for (const [, what, from] of text.matchAll(/^import (?!type )([^']*) from '([^']+)'/gm)) {
-      t.match(from, /^\.\/[a-z-]+\.ts$/, `${name}: what it uses is in the page`)
-      t.notMatch(what, / as /, `${name}: nothing has another name elsewhere`)
-    }
-    for (const [, own] of text.matchAll(/^export (?:function|class|const) (\w+)/gm)) {
-      t.notOk(seen.has(own!), `${own} is there once`)
-      seen.add(own!)
-    }
-  }
-  t.ok(seen.size > 50)
 })
 
 /** The page before a fake browser, its script run as the browser would. */
@@ -349,28 +325,6 @@ t.test('wheel, drag, buttons, keys and overview move the view', async t => {
   near(40, 'keys of the browser are left alone')
   browser.dispatch('to-violation', 'click')
   t.match(pinnedIn(browser), /VIOLATION/)
-})
-
-t.test('the page also works if Node strips the types of its modules', async t => {
-  const code = `
-    import { Trace } from './lib/sim/trace/trace.ts'
-    import { tracePage } from './lib/sim/trace/page.ts'
-    const trace = new Trace({ nodes: ['n1', 'n2'] })
-    trace.sent(1, { from: 'n1', to: 'n2', term: 1, message: { kind: 'timeout-now' } })
-    trace.violation(2, 'IS1', 'broken')
-    process.stdout.write(tracePage(trace.recorded(), { seed: 1, digest: '', command: '', violation: null, facts: [] }))`
-  const options = {
-    cwd: fileURLToPath(new URL('../..', import.meta.url)),
-    encoding: 'utf8',
-    env: { PATH: process.env['PATH'] }
-  } as const
-  const page = execFileSync('node', ['--import=ts-blank-space/register', '--input-type=module', '-e', code], options)
-  const browser = open(page)
-  t.same(rowsIn(browser), [
-    '1.000 n1 sends n1 -> n2 @1 timeout-now (not seen to arrive)',
-    '2.000  VIOLATION IS1 broken'
-  ])
-  t.ok(browser.element('stage').texts.includes('IS1 broken'))
 })
 
 t.test('an empty trace gives a page', async t => {

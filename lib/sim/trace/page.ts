@@ -1,22 +1,10 @@
 // Formats a trace as one self-contained HTML file: a space-time diagram and a list of all events.
 import { createHash } from 'node:crypto'
 import type { Recording } from './events.ts'
+import { readPageScript } from './page-script.ts'
 import { traceStyle } from './page-style.ts'
-import * as arrows from './view/arrows.ts'
-import * as stage from './view/canvas.ts'
-import * as moments from './view/event-list.ts'
-import * as find from './view/hit-test.ts'
-import * as input from './view/input.ts'
-import * as bands from './view/lanes.ts'
-import * as layout from './view/layout.ts'
-import * as list from './view/list.ts'
-import * as map from './view/minimap.ts'
-import * as model from './view/model.ts'
-import * as nodes from './view/nodes.ts'
-import * as packing from './view/packing.ts'
-import * as scale from './view/scale.ts'
-import * as tools from './view/toolbar.ts'
-import * as view from './view/view.ts'
+import { timeText } from './view/event-list.ts'
+import { packRecording } from './view/packing.ts'
 
 export interface TraceSummary {
   readonly seed: number
@@ -30,21 +18,22 @@ export interface TraceSummary {
 
 /** The HTML file. All text of the trace and the summary is escaped. */
 export function tracePage(recording: Recording, summary: TraceSummary): string {
-  const data = scriptSafe(JSON.stringify(packing.packRecording(recording)))
+  const data = scriptSafe(JSON.stringify(packRecording(recording)))
+  const script = readPageScript()
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${policy}">
+<html lang="en"><head><meta charset="utf-8"><meta http-equiv="Content-Security-Policy" content="${policyOf(script)}">
 <meta name="viewport" content="width=device-width, initial-scale=1"><title>${escaped(titleOf(summary))}</title>
 <link rel="icon" href="data:,"><style>${traceStyle}</style></head><body>
 ${header(recording, summary)}${body}
 <script type="application/json" id="recording">${data}</script>
-<script>${traceScript}</script></body></html>
+<script>${script}</script></body></html>
 `
 }
 
 /** Describes the events that a recording omits; empty if it is complete. */
 export function leftOutLines({ leftOut }: Recording): string[] {
   return leftOut.map(({ what, kept, leftOut, edge }) => {
-    return `${what}: the last ${count(kept)} are kept, ${count(leftOut)} before ${moments.timeText(edge)} ms are left out`
+    return `${what}: the last ${count(kept)} are kept, ${count(leftOut)} before ${timeText(edge)} ms are left out`
   })
 }
 
@@ -88,46 +77,10 @@ aria-label="search in the events" autocomplete="off" spellcheck="false"><span id
 <div id="tip" role="tooltip" hidden></div>
 <noscript><p>The diagram needs JavaScript.</p></noscript>`
 
-/**
- * The script of the page consists of modules of this repository, so that it is type-checked and tested. Their exports
- * are written into one script, so the modules must export all their definitions, under unique names.
- */
-function sourceOf(modules: readonly Readonly<Record<string, unknown>>[]): string {
-  const definitions = modules.flatMap(Object.entries).map(([name, value]) => {
-    return `const ${name} = ${typeof value === 'function' ? String(value) : JSON.stringify(value)}`
-  })
-  // Some compilers wrap each function in a call of `__name` to keep its name; here the call does nothing.
-  return `'use strict'\nconst __name = made => made\n${definitions.join('\n')}\n`
+function policyOf(script: string): string {
+  const own = `style-src '${hashOf(traceStyle)}'; script-src '${hashOf(script)}'`
+  return `default-src 'none'; ${own}; img-src data:; base-uri 'none'; form-action 'none'`
 }
-
-const modules = [
-  scale,
-  moments,
-  model,
-  packing,
-  layout,
-  nodes,
-  arrows,
-  bands,
-  find,
-  stage,
-  map,
-  list,
-  tools,
-  view,
-  input
-]
-
-const traceScript = `${sourceOf(modules)}startTraceView(window, unpackRecording(JSON.parse(document.getElementById('recording').textContent)))`
-
-const policy = [
-  "default-src 'none'",
-  `style-src '${hashOf(traceStyle)}'`,
-  `script-src '${hashOf(traceScript)}'`,
-  'img-src data:',
-  "base-uri 'none'",
-  "form-action 'none'"
-].join('; ')
 
 function hashOf(text: string): string {
   return `sha256-${createHash('sha256').update(text).digest('base64')}`

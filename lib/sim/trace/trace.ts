@@ -1,11 +1,12 @@
 // Records the events of a simulation, up to a limit. Runs without a trace have no sink and no cost.
-import { assert } from '../../base/assert.ts'
+import { assert, unreachable } from '../../base/assert.ts'
 import { describeEnvelope, describeMember } from '../../raft/describe.ts'
-import type { Envelope } from '../../raft/message.ts'
+import type { Append, AppendReply, Envelope } from '../../raft/message.ts'
 import type { Index, MemberKey, Role, Term } from '../../raft/types.ts'
 import type {
   CallOutcome,
   LeftOut,
+  MessageKind,
   NodeBefore,
   ProcessChange,
   Recording,
@@ -14,7 +15,6 @@ import type {
   TracedMessage,
   TraceEvent
 } from './events.ts'
-import { MessageClassifier } from './message-kind.ts'
 
 /** The part of a core's status that a trace shows. */
 export interface TraceStatus {
@@ -248,4 +248,58 @@ class EventBuffer {
 
 function unknown(node: string): NodeBefore {
   return { node, role: null, term: 0, leader: null, lastChange: null, commit: 0, applied: 0 }
+}
+
+/** The last append or append reply from one node to another. */
+interface LastAppend {
+  readonly kind: Append['kind'] | AppendReply['kind']
+  readonly term: Term
+  readonly round: number
+  /** The index of the record before an append, or of the last matching record. */
+  readonly logPosition: Index
+  readonly commit: Index
+}
+
+/** Classifies messages. An append or a reply without new information is a heartbeat. */
+class MessageClassifier {
+  readonly #lastAppends = new Map<string, LastAppend>()
+
+  kindOf(envelope: Envelope): MessageKind {
+    const { message } = envelope
+    switch (message.kind) {
+      case 'vote':
+      case 'vote-reply':
+      case 'timeout-now':
+        return 'vote'
+      case 'read-index':
+      case 'read-index-reply':
+        return 'read'
+      case 'snapshot':
+      case 'snapshot-reply':
+        return 'snapshot'
+      case 'append':
+        return this.#classifyAppend(envelope, message.prev.index, message.commit, message.blocks.length > 0)
+      case 'append-reply':
+        return this.#classifyAppend(envelope, message.match, 0, message.reject !== null)
+      default:
+        return unreachable(message)
+    }
+  }
+
+  /** A message without records is new only if its log position, commit index or read round has changed. */
+  #classifyAppend(envelope: Envelope, place: Index, commit: Index, brings: boolean): MessageKind {
+    const { from, to, term, message } = envelope
+    assert(
+      message.kind === 'append' || message.kind === 'append-reply',
+      'only appends and their answers have news',
+      message
+    )
+    const pair = `${from}>${to}`
+    const before = this.#lastAppends.get(pair)
+    const { kind, round } = message
+    this.#lastAppends.set(pair, { kind, term, round, logPosition: place, commit })
+    if (brings || before === undefined || before.term !== term || before.kind !== kind) return 'append'
+    if (before.logPosition !== place || before.commit !== commit) return 'append'
+    return before.round === round ? 'heartbeat' : 'read'
+  }
 }

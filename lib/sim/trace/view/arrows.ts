@@ -5,10 +5,10 @@ import { distanceTo, type Scene, type Segment, segmentOf, shortText } from './la
 import { type Spanned, spansWithin } from './model.ts'
 
 /** Arrow heads, and labels, are painted only up to these numbers of visible messages. */
-export const headsMax = 1_500
-export const textsMax = 70
+const headsMax = 1_500
+const textsMax = 70
 /** Limit of lines in one canvas path: paths with very many lines are slow. */
-export const linesPerPath = 400
+const linesPerPath = 400
 
 interface Arrow {
   readonly segment: Segment
@@ -58,7 +58,7 @@ export function paintArrows(pen: CanvasContext, scene: Scene): void {
 }
 
 /** Sorts dim and frequent messages first, so that rare ones are painted above them. */
-export function byWeight(a: string, b: string): number {
+function byWeight(a: string, b: string): number {
   const weights = ['heartbeat', 'append', 'read', 'snapshot', 'vote', 'drop']
   const weightOf = (name: string): number => {
     const kind = name.replace(' dim', '')
@@ -67,7 +67,7 @@ export function byWeight(a: string, b: string): number {
   return weightOf(a) - weightOf(b)
 }
 
-export function strokeSegments(pen: CanvasContext, segments: readonly Segment[]): void {
+function strokeSegments(pen: CanvasContext, segments: readonly Segment[]): void {
   for (let at = 0; at < segments.length; at += linesPerPath) {
     pen.beginPath()
     for (const { x1, y1, x2, y2 } of segments.slice(at, at + linesPerPath)) {
@@ -78,7 +78,7 @@ export function strokeSegments(pen: CanvasContext, segments: readonly Segment[])
   }
 }
 
-export function fillHeads(pen: CanvasContext, segments: readonly Segment[]): void {
+function fillHeads(pen: CanvasContext, segments: readonly Segment[]): void {
   pen.beginPath()
   for (const { x1, y1, x2, y2 } of segments) {
     const length = Math.hypot(x2 - x1, y2 - y1)
@@ -93,7 +93,7 @@ export function fillHeads(pen: CanvasContext, segments: readonly Segment[]): voi
   pen.fill()
 }
 
-export function strokeCrosses(pen: CanvasContext, segments: readonly Segment[]): void {
+function strokeCrosses(pen: CanvasContext, segments: readonly Segment[]): void {
   pen.beginPath()
   for (const { x2, y2 } of segments) {
     pen.moveTo(x2 - 3, y2 - 3)
@@ -105,7 +105,7 @@ export function strokeCrosses(pen: CanvasContext, segments: readonly Segment[]):
 }
 
 /** Paints the labels of arrows that match the search, unless they overlap. */
-export function paintTexts(pen: CanvasContext, scene: Scene, arrows: readonly Arrow[]): void {
+function paintTexts(pen: CanvasContext, scene: Scene, arrows: readonly Arrow[]): void {
   const written: Segment[] = []
   for (const arrow of arrows) {
     const { segment, span } = arrow
@@ -117,7 +117,7 @@ export function paintTexts(pen: CanvasContext, scene: Scene, arrows: readonly Ar
 }
 
 /** Paints the text along the arrow; returns false if the arrow is too short. */
-export function paintText(pen: CanvasContext, scene: Scene, { segment, span }: Arrow): boolean {
+function paintText(pen: CanvasContext, scene: Scene, { segment, span }: Arrow): boolean {
   const { x1, y1, x2, y2 } = segment
   const room = Math.floor((Math.hypot(x2 - x1, y2 - y1) - 24) / 6.1)
   if (room < 6) return false

@@ -81,7 +81,7 @@ export function paintOverlay(pen: CanvasContext, scene: Scene, { at, hovered, pi
 }
 
 /** Paints the state of each node at that time in the gutter. */
-export function paintStates(pen: CanvasContext, scene: Scene, at: number): void {
+function paintStates(pen: CanvasContext, scene: Scene, at: number): void {
   const { colours } = scene
   pen.textAlign = 'left'
   pen.textBaseline = 'middle'
@@ -101,7 +101,7 @@ export function paintStates(pen: CanvasContext, scene: Scene, at: number): void 
   }
 }
 
-export function paintHighlight(pen: CanvasContext, scene: Scene, index: number, alpha: number): void {
+function paintHighlight(pen: CanvasContext, scene: Scene, index: number, alpha: number): void {
   const { layout, colours, model } = scene
   const event = model.recording.events[index]!
   // A violation is a line across everything already.

@@ -22,7 +22,7 @@ export function momentsOf(recording: Recording): Moment[] {
   return moments.sort((a, b) => a.at - b.at || a.number - b.number)
 }
 
-export function momentsOfEvent(event: TraceEvent, index: number): Moment[] {
+function momentsOfEvent(event: TraceEvent, index: number): Moment[] {
   const { at, number } = event
   const one = (lane: string, verb: string, text: string): Moment[] => [{ at, number, lane, verb, text, event: index }]
   switch (event.kind) {
@@ -49,7 +49,7 @@ export function momentsOfEvent(event: TraceEvent, index: number): Moment[] {
   }
 }
 
-export function momentsOfMessage(event: TracedMessage, index: number): Moment[] {
+function momentsOfMessage(event: TracedMessage, index: number): Moment[] {
   const { at, number, from, to, fate, until, untilNumber } = event
   const text = event.copy ? `${event.text} (a copy)` : event.text
   if (until === null || untilNumber === null) {
@@ -67,7 +67,7 @@ export function momentsOfMessage(event: TracedMessage, index: number): Moment[] 
   return event.copy ? [ended] : [sent, ended]
 }
 
-export function momentsOfCall(event: TracedCall, index: number): Moment[] {
+function momentsOfCall(event: TracedCall, index: number): Moment[] {
   const { at, number, until, untilNumber, text, node } = event
   const lane = `c${event.process}`
   const called = node === null ? text : `${text} -> ${node}`
@@ -77,7 +77,7 @@ export function momentsOfCall(event: TracedCall, index: number): Moment[] {
   return [begin, { at: until, number: untilNumber, lane, verb: event.outcome ?? 'info', text: ended, event: index }]
 }
 
-export function momentsOfFault(event: TracedFault, index: number): Moment[] {
+function momentsOfFault(event: TracedFault, index: number): Moment[] {
   const { at, number, until } = event
   const text = faultText(event)
   const lane = event.nodes.length === 1 ? event.nodes[0]! : ''

@@ -41,7 +41,7 @@ export function eventAt(scene: Scene, x: number, y: number): number {
   return boxAt(scene, x, y)
 }
 
-export function arrowAt(scene: Scene, x: number, y: number): number {
+function arrowAt(scene: Scene, x: number, y: number): number {
   let best = 6
   let found = -1
   for (const { segment, span } of arrowsWithin(scene)) {
@@ -53,7 +53,7 @@ export function arrowAt(scene: Scene, x: number, y: number): number {
   return found
 }
 
-export function boxAt(scene: Scene, x: number, y: number): number {
+function boxAt(scene: Scene, x: number, y: number): number {
   const { layout, model } = scene
   // Two pixels wide, so that short events can be hit.
   const from = timeOf(scene, x - 2)
@@ -123,7 +123,7 @@ export function detailOf(model: TraceModel, event: TraceEvent): Detail {
 }
 
 /** The state of a node at a time, in one line. */
-export function stateText(model: TraceModel, name: string, at: number): string {
+function stateText(model: TraceModel, name: string, at: number): string {
   const line = model.nodes.find(node => node.name === name)
   if (line === undefined) return 'unknown'
   const { roleSpan, commit, applied, isStalled } = nodeAt(line, at)

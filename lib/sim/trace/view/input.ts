@@ -21,9 +21,9 @@ export function startTraceView(page: BrowserWindow, recording: Recording): Trace
 }
 
 /** Pixels that the pointer may move while a click remains a click. */
-export const clickPixelsMax = 4
+const clickPixelsMax = 4
 
-export function listenToStage(trace: TraceView): void {
+function listenToStage(trace: TraceView): void {
   const overlay = trace.element('overlay')
   let drag: { readonly x: number; readonly view: TraceView['view']; far: boolean } | null = null
   overlay.addEventListener(
@@ -64,17 +64,17 @@ export function listenToStage(trace: TraceView): void {
   )
 }
 
-export function pointerPosition(element: PageElement, event: PageEvent): { readonly x: number; readonly y: number } {
+function pointerPosition(element: PageElement, event: PageEvent): { readonly x: number; readonly y: number } {
   const { left, top } = element.getBoundingClientRect()
   return { x: event.clientX - left, y: event.clientY - top }
 }
 
-export function zoomAt(trace: TraceView, factor: number, at = (trace.view.from + trace.view.to) / 2): void {
+function zoomAt(trace: TraceView, factor: number, at = (trace.view.from + trace.view.to) / 2): void {
   trace.go(zoomed(trace.view, factor, at, trace.whole))
 }
 
 /** The wheel zooms; sideways or with shift, it scrolls. */
-export function turnWheel(trace: TraceView, event: PageEvent, x: number): void {
+function turnWheel(trace: TraceView, event: PageEvent, x: number): void {
   const sideways = Math.abs(event.deltaX) > Math.abs(event.deltaY)
   if (sideways || event.shiftKey) {
     const pixels = sideways ? event.deltaX : event.deltaY
@@ -87,7 +87,7 @@ export function turnWheel(trace: TraceView, event: PageEvent, x: number): void {
     )
 }
 
-export function showTip(trace: TraceView, event: PageEvent): void {
+function showTip(trace: TraceView, event: PageEvent): void {
   const tip = trace.element('tip')
   const found = trace.model.recording.events[trace.hovered]
   tip.hidden = found === undefined
@@ -100,7 +100,7 @@ export function showTip(trace: TraceView, event: PageEvent): void {
   tip.style.setProperty('transform', `translate(${Math.max(0, left)}px, ${Math.max(0, top)}px)`)
 }
 
-export function listenToMap(trace: TraceView): void {
+function listenToMap(trace: TraceView): void {
   const map = trace.element('map')
   let held = false
   const follow = (event: PageEvent): void => {
@@ -121,7 +121,7 @@ export function listenToMap(trace: TraceView): void {
   })
 }
 
-export function listenToList(trace: TraceView): void {
+function listenToList(trace: TraceView): void {
   const list = trace.element('list')
   list.addEventListener('scroll', () => trace.paint(false))
   list.addEventListener('click', event => {
@@ -135,7 +135,7 @@ export function listenToList(trace: TraceView): void {
   list.addEventListener('pointerleave', () => trace.hover(-1, null))
 }
 
-export function listenToTools(trace: TraceView): void {
+function listenToTools(trace: TraceView): void {
   for (const [id, act] of Object.entries(actsOf(trace))) trace.element(id).addEventListener('click', act)
   trace.element('to-violation').hidden = trace.model.violations.length === 0
   const search = trace.element('search')
@@ -150,7 +150,7 @@ export function listenToTools(trace: TraceView): void {
   })
 }
 
-export function actsOf(trace: TraceView): Record<string, () => void> {
+function actsOf(trace: TraceView): Record<string, () => void> {
   return {
     'zoom-in': () => zoomAt(trace, 0.5),
     'zoom-out': () => zoomAt(trace, 2),
@@ -161,7 +161,7 @@ export function actsOf(trace: TraceView): Record<string, () => void> {
   }
 }
 
-export function pressKey(trace: TraceView, event: PageEvent): void {
+function pressKey(trace: TraceView, event: PageEvent): void {
   const target = event.target as PageElement
   if (event.ctrlKey || event.metaKey || event.altKey || target === trace.element('search')) return
   const acts = actsOf(trace)

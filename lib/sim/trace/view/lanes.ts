@@ -61,23 +61,13 @@ export function paintFaults(pen: CanvasContext, scene: Scene): void {
   }
 }
 
-export function boxOf(
-  scene: Scene,
-  { from, to }: Spanned<TracedFault> | Spanned<TracedCall>
-): { x: number; width: number } {
+function boxOf(scene: Scene, { from, to }: Spanned<TracedFault> | Spanned<TracedCall>): { x: number; width: number } {
   const x = Math.max(gutter, xOf(scene, from))
   return { x, width: Math.max(2, Math.min(scene.layout.width - margin, xOf(scene, to)) - x) }
 }
 
 /** Paints the text, shortened to the width; nothing if too little would remain. */
-export function paintFitting(
-  pen: CanvasContext,
-  text: string,
-  x: number,
-  y: number,
-  width: number,
-  colour: string
-): void {
+function paintFitting(pen: CanvasContext, text: string, x: number, y: number, width: number, colour: string): void {
   const room = Math.floor(width / 6)
   if (room < 3) return
   pen.fillStyle = colour
@@ -154,7 +144,7 @@ export function paintViolations(pen: CanvasContext, scene: Scene): void {
 }
 
 /** Paints a small flag above the line of a node. */
-export function paintFlag(pen: CanvasContext, x: number, y: number, colour: string): void {
+function paintFlag(pen: CanvasContext, x: number, y: number, colour: string): void {
   pen.fillStyle = colour
   pen.fillRect(x - 0.5, y - 9, 1.5, 9)
   pen.beginPath()

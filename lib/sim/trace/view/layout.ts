@@ -43,8 +43,8 @@ export const margin = 14
 export const axisHeight = 26
 export const faultHeight = 17
 export const callHeight = 15
-export const nodeSpaceMin = 64
-export const nodeSpaceMax = 210
+const nodeSpaceMin = 64
+const nodeSpaceMax = 210
 
 export function layoutOf(model: TraceModel, filters: Filters, width: number, heightLeast: number): Layout {
   const lines = model.nodes.filter(line => filters.nodes[line.name] === true)

@@ -1,15 +1,17 @@
 // The event list at the side. Only the visible rows are in the document.
+
+import { lowerBoundOf } from '../../lower-bound.ts'
 import type { TraceEvent } from '../events.ts'
 import type { BrowserWindow, PageElement } from './dom-types.ts'
 import { type Moment, timeText } from './event-list.ts'
 import type { Filters } from './layout.ts'
-import { lowerBound, type TraceModel } from './model.ts'
+import { type TraceModel } from './model.ts'
 import type { TimeRange } from './scale.ts'
 
-export const rowHeight = 21
+const rowHeight = 21
 
 /** Whether the filters show an event. */
-export function isShown(event: TraceEvent, filters: Filters): boolean {
+function isShown(event: TraceEvent, filters: Filters): boolean {
   switch (event.kind) {
     case 'message':
       return filters.kinds[event.what] && filters.nodes[event.from] === true && filters.nodes[event.to] === true
@@ -43,7 +45,7 @@ export function momentsMatching(model: TraceModel, filters: Filters, search: str
 }
 
 /** The class of a row, for its colour. */
-export function classOf(event: TraceEvent): string {
+function classOf(event: TraceEvent): string {
   if (event.kind === 'message') return event.fate === 'dropped' ? 'drop' : event.what
   if (event.kind === 'role') return event.role
   if (event.kind === 'call') return event.outcome ?? 'quiet'
@@ -86,7 +88,7 @@ export class MomentList {
   }
 
   firstRowAt(at: number): number {
-    return lowerBound(this.moments.length, row => this.moments[row]!.at, at)
+    return lowerBoundOf(this.moments.length, row => this.moments[row]!.at, at)
   }
 
   /** Scrolls to this row, with some rows before it. */

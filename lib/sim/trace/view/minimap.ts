@@ -5,7 +5,7 @@ import type { TimeRange } from './scale.ts'
 
 export const mapHeight = 46
 
-export function mapX(whole: TimeRange, width: number, at: number): number {
+function mapX(whole: TimeRange, width: number, at: number): number {
   return gutter + ((at - whole.from) / (whole.to - whole.from)) * (width - gutter - margin)
 }
 
@@ -49,7 +49,7 @@ export function paintMap(pen: CanvasContext, scene: Scene, whole: TimeRange): vo
 }
 
 /** Paints the number of messages for each two pixels of time, with the lost ones on top. */
-export function paintDensity(pen: CanvasContext, scene: Scene, whole: TimeRange): void {
+function paintDensity(pen: CanvasContext, scene: Scene, whole: TimeRange): void {
   const { model, filters, layout, colours } = scene
   const sent = new Map<number, { all: number; lost: number }>()
   let most = 1

@@ -1,6 +1,8 @@
 // Converts a recording into the form that is painted: the states of each node over time, messages in order, and rows of
 // faults.
+
 import type { Role } from '../../../raft/types.ts'
+import { lowerBoundOf } from '../../lower-bound.ts'
 import type { Recording, TracedCall, TracedFault, TracedMessage, TraceEvent } from '../events.ts'
 import { type Moment, momentsOf } from './event-list.ts'
 
@@ -115,24 +117,12 @@ export function spansOf<T>(spans: readonly Spanned<T>[]): Spans<T> {
 /** The spans that overlap [from, to]. */
 export function spansWithin<T>({ spans, reach }: Spans<T>, from: number, to: number): Spanned<T>[] {
   const found: Spanned<T>[] = []
-  for (let index = lowerBound(reach.length, at => reach[at]!, from); index < spans.length; index++) {
+  for (let index = lowerBoundOf(reach.length, at => reach[at]!, from); index < spans.length; index++) {
     const span = spans[index]!
     if (span.from > to) break
     if (span.to >= from) found.push(span)
   }
   return found
-}
-
-/** Position of the first of `count` rising values that is at least `least`; `count` if there is none. */
-export function lowerBound(count: number, valueOf: (index: number) => number, least: number): number {
-  let low = 0
-  let high = count
-  while (low < high) {
-    const middle = (low + high) >> 1
-    if (valueOf(middle) < least) low = middle + 1
-    else high = middle
-  }
-  return low
 }
 
 /** The row of each span: the first free one, or the one that becomes free first if there are too many. */
@@ -168,17 +158,12 @@ export function nodeLinesOf(recording: Recording): NodeLine[] {
   return [...lines.values()]
 }
 
-export function isFirstStarted(events: readonly TraceEvent[], node: string): boolean {
+function isFirstStarted(events: readonly TraceEvent[], node: string): boolean {
   const first = events.find(event => event.kind === 'process' && event.node === node)
   return first?.kind === 'process' && first.change === 'started'
 }
 
-export function followNode(
-  lines: ReadonlyMap<string, NodeLine>,
-  event: TraceEvent,
-  index: number,
-  until: number
-): void {
+function followNode(lines: ReadonlyMap<string, NodeLine>, event: TraceEvent, index: number, until: number): void {
   if (event.kind !== 'role' && event.kind !== 'process' && event.kind !== 'commit' && event.kind !== 'applied') return
   const line = lines.get(event.node)!
   const { at } = event
@@ -213,7 +198,7 @@ export function nodeAt(
 ): { roleSpan: RoleSpan; commit: number; applied: number; isStalled: boolean } {
   const { roleSpans, commits, applies, stalls } = line
   const last = <T>(list: readonly T[], timeOf: (item: T) => number): T | undefined =>
-    list[lowerBound(list.length, index => timeOf(list[index]!), at + 1e-9) - 1]
+    list[lowerBoundOf(list.length, index => timeOf(list[index]!), at + 1e-9) - 1]
   const stall = last(stalls, item => item.from)
   return {
     roleSpan: last(roleSpans, item => item.from) ?? roleSpans[0]!,

@@ -1,7 +1,9 @@
 // Paints the lines of the nodes: roles, terms, restarts, stalls and commit indexes.
+
+import { lowerBoundOf } from '../../lower-bound.ts'
 import type { CanvasContext } from './dom-types.ts'
 import { gutter, margin, type Scene, xOf } from './layout.ts'
-import { type IndexChange, lowerBound, type NodeLine, type RoleSpan } from './model.ts'
+import { type IndexChange, type NodeLine, type RoleSpan } from './model.ts'
 
 export function paintNodes(pen: CanvasContext, scene: Scene): void {
   for (const { line, y } of scene.layout.nodes) {
@@ -14,11 +16,11 @@ export function paintNodes(pen: CanvasContext, scene: Scene): void {
 }
 
 /** The line of a leader is thicker than that of a follower, for people who cannot distinguish the colours. */
-export function thicknessOf(role: RoleSpan['role']): number {
+function thicknessOf(role: RoleSpan['role']): number {
   return role === 'leader' ? 9 : role === 'candidate' ? 7 : role === 'pre-candidate' ? 5 : role === 'learner' ? 2 : 3
 }
 
-export function paintRoleSpan(pen: CanvasContext, scene: Scene, span: RoleSpan, y: number): void {
+function paintRoleSpan(pen: CanvasContext, scene: Scene, span: RoleSpan, y: number): void {
   const x = Math.max(gutter, xOf(scene, span.from))
   const end = Math.min(scene.layout.width - margin, xOf(scene, span.to))
   if (end < x) return
@@ -39,7 +41,7 @@ export function paintRoleSpan(pen: CanvasContext, scene: Scene, span: RoleSpan, 
 }
 
 /** A stalled process has a broken line. */
-export function paintStall(pen: CanvasContext, scene: Scene, from: number, to: number, y: number): void {
+function paintStall(pen: CanvasContext, scene: Scene, from: number, to: number, y: number): void {
   const x = Math.max(gutter, xOf(scene, from))
   const end = Math.min(scene.layout.width - margin, xOf(scene, to))
   if (end < x) return
@@ -61,7 +63,7 @@ export function paintStall(pen: CanvasContext, scene: Scene, from: number, to: n
   pen.restore()
 }
 
-export function paintStartOrStop(pen: CanvasContext, scene: Scene, at: number, begins: boolean, y: number): void {
+function paintStartOrStop(pen: CanvasContext, scene: Scene, at: number, begins: boolean, y: number): void {
   const x = xOf(scene, at)
   if (x < gutter - 1 || x > scene.layout.width) return
   pen.lineWidth = 2
@@ -82,7 +84,7 @@ export function paintStartOrStop(pen: CanvasContext, scene: Scene, at: number, b
 }
 
 /** Paints ticks where the commit index rises and dots where the state machine follows, at most one for each pixel. */
-export function paintIndexChanges(pen: CanvasContext, scene: Scene, line: NodeLine, y: number): void {
+function paintIndexChanges(pen: CanvasContext, scene: Scene, line: NodeLine, y: number): void {
   pen.strokeStyle = scene.colours['commit']
   pen.fillStyle = scene.colours['commit']
   pen.font = '10px ui-monospace, monospace'
@@ -115,8 +117,8 @@ export function paintIndexChanges(pen: CanvasContext, scene: Scene, line: NodeLi
 }
 
 export function indexChangesWithin(changes: readonly IndexChange[], { view }: Scene): readonly IndexChange[] {
-  const first = lowerBound(changes.length, at => changes[at]!.at, view.from)
-  const last = lowerBound(changes.length, at => changes[at]!.at, view.to + 1e-9)
+  const first = lowerBoundOf(changes.length, at => changes[at]!.at, view.from)
+  const last = lowerBoundOf(changes.length, at => changes[at]!.at, view.to + 1e-9)
   return changes.slice(first, last)
 }
 
@@ -127,7 +129,7 @@ interface Label {
 }
 
 /** Paints role changes as labels. If there is not enough room, leaders come first, then candidates. */
-export function paintLabels(pen: CanvasContext, scene: Scene, line: NodeLine, y: number): void {
+function paintLabels(pen: CanvasContext, scene: Scene, line: NodeLine, y: number): void {
   const labels: Label[] = []
   let before: RoleSpan | null = null
   for (const span of line.roleSpans) {

@@ -25,7 +25,7 @@ export function packRecording({ events, ...rest }: Recording): Packed {
 }
 
 /** Rounds times to microseconds, which is enough to read. The order of events is stored separately. */
-export function toMicroseconds(value: unknown): unknown {
+function toMicroseconds(value: unknown): unknown {
   return typeof value === 'number' ? Math.round(value * 1_000) / 1_000 : value
 }
 

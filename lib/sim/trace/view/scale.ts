@@ -7,7 +7,7 @@ export interface TimeRange {
 }
 
 /** Smallest visible part, milliseconds. */
-export const viewMsMin = 0.05
+const viewMsMin = 0.05
 
 /** Moves `view` into the run, with the same width if possible. */
 export function keepWithin(view: TimeRange, whole: TimeRange): TimeRange {

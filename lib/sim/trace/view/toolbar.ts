@@ -13,7 +13,7 @@ export function filtersOf(recording: Recording): Filters {
   }
 }
 
-export const kindNames: Record<MessageKind, string> = {
+const kindNames: Record<MessageKind, string> = {
   vote: 'votes',
   append: 'appends',
   heartbeat: 'heartbeats',
@@ -22,7 +22,7 @@ export const kindNames: Record<MessageKind, string> = {
 }
 
 /** A checkbox; `name` is the class of its colour. */
-export function toggle(
+function toggle(
   page: BrowserWindow,
   name: string,
   text: string,

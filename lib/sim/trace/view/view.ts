@@ -12,12 +12,12 @@ import { keepWithin, showing, type TimeRange } from './scale.ts'
 import { filtersOf, nodeTogglesOf, togglesOf } from './toolbar.ts'
 
 /** Adds some space at the end, so that the last event is not at the edge. */
-export function wholeOf({ until }: Recording): TimeRange {
+function wholeOf({ until }: Recording): TimeRange {
   return { from: 0, to: Math.max(until * 1.01, 1) }
 }
 
 /** The first visible part: a readable time before a violation, otherwise everything. */
-export function firstView({ recording, violations, messages }: TraceModel, filters: Filters): TimeRange {
+function firstView({ recording, violations, messages }: TraceModel, filters: Filters): TimeRange {
   const whole = wholeOf(recording)
   const last = violations.at(-1)
   if (last === undefined) return whole
@@ -28,7 +28,7 @@ export function firstView({ recording, violations, messages }: TraceModel, filte
   return keepWithin({ from: last.at - width, to: last.at + width * 0.06 }, whole)
 }
 
-export const colourNames = [
+const colourNames = [
   'ground card ink quiet line leader candidate pre-candidate follower learner vote append heartbeat read snapshot',
   'drop commit ok fail info process clock disk network'
 ]
