@@ -2,6 +2,7 @@
 
 import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:http'
+import { Server as Listener } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatDuration } from '../base/duration-text.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -18,9 +19,11 @@ import { closeSoon } from '../server/clients/own-node-net.ts'
 import type { NodeServer } from '../server/server.ts'
 import type { ServerEvents } from '../server/server-events.ts'
 import { OpenError } from '../storage/log/errors.ts'
-import { endServer } from './end-server.ts'
 import { asProperty } from './read-options.ts'
 import { explainReadiness, type WaitReport } from './wait-report.ts'
+
+/** Clients with requests all the time leave by then: each answer says that it is the last one of its connection. */
+const noticeMs = 1_000
 
 /** Options of `stop`. */
 export interface StopOptions {
@@ -212,4 +215,35 @@ function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptio
   const remedy = `The workers of a machine share one store: run it in a separate process, and connect the workers to ${advertise}`
   if (cause instanceof OpenError) return new OpenError('locked', `${dataDir} is already in use. ${remedy}`, cause)
   return new UsageError(`${formatAddress(listen)} is already in use. ${remedy}`, { cause, code: 'EADDRINUSE' })
+}
+
+/**
+ * Node would wait for ever for a connection that sends no request, such as one that a browser has opened in advance.
+ */
+const closeMsMax = 5_000
+
+/**
+ * Stops accepting connections, and resolves when all requests are answered and no connection is left, or after
+ * `closeMsMax`. `server.close` alone is not enough: it immediately ends idle connections, on which a request may be
+ * arriving, and never ends busy ones.
+ */
+async function endServer(server: Server): Promise<void> {
+  server.prependListener('request', (_, response) => response.setHeader('connection', 'close'))
+  const control = new AbortController()
+  const closed = new Promise<void>(resolve => {
+    // The HTTP server's own `close` also ends the idle connections. Bun's server is not a listener of Node.
+    const ended = (): void => {
+      control.abort()
+      resolve()
+    }
+    if ((server as object) instanceof Listener) Listener.prototype.close.call(server, ended)
+    else server.close(ended)
+  })
+  const later = (ms: number): Promise<void> => sleep(ms, undefined, { signal: control.signal }).catch(() => {})
+  await later(noticeMs)
+  server.closeIdleConnections()
+  await later(closeMsMax - noticeMs)
+  server.closeAllConnections()
+  // WebSockets are not among them: the application ends those.
+  await Promise.race([closed, sleep(0)])
 }

@@ -2,15 +2,17 @@
 // start of the node does.
 import { readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
+import { exists, nullIfAbsent } from '../base/process/absent-files.ts'
 import { readMembership } from '../protocol/membership.ts'
+import { readCorruptFile } from '../storage/leveldb/read-corrupt-file.ts'
 import { isStateDirectoryName, stateDirectoryName } from '../storage/log/base-record.ts'
 import { OpenError } from '../storage/log/errors.ts'
 import { integrityFaults, missingStateFault } from '../storage/log/integrity.ts'
 import type { Metadata } from '../storage/log/metadata/format.ts'
+import { readMetadata, slotBytesMax } from '../storage/log/metadata/format.ts'
 import { checkLog, coverCorruption, hasUnusedBlocks, type LogCheck } from './check-log.ts'
-import { checkMetadata, type MetadataCheck } from './check-metadata.ts'
 import { checkState, type StateCheck } from './check-state.ts'
-import { exists, nullIfAbsent, withLock } from './temporary-directory.ts'
+import { withLock } from './directory-lock.ts'
 
 /** The results of checking each part of a data directory. */
 export interface DirectoryCheck {
@@ -104,4 +106,36 @@ function integrityFaultsOf(metadata: Metadata | null, { recovered }: LogCheck, s
 
 export function isBootstrapped({ metadata: { metadata, findings } }: DirectoryCheck): boolean {
   return metadata === null ? findings.length > 0 : metadata.clusterId !== null
+}
+
+interface MetadataCheck {
+  /** The metadata that the node would use; null if there is none, or it cannot be read. */
+  readonly metadata: Metadata | null
+  readonly findings: readonly string[]
+  /** Written by a later version, which is no corruption. */
+  readonly newer: boolean
+}
+
+const slotStarts = [0, 4096] as const
+
+/** Reads both metadata slots, without creating or changing them. */
+async function checkMetadata(directory: string): Promise<MetadataCheck> {
+  const file = await nullIfAbsent(readCorruptFile(join(directory, 'memory')))
+  if (file === null) return { metadata: null, findings: ['the file memory is missing'], newer: false }
+  const findings: string[] = []
+  const slots = slotStarts.map((start, number) => {
+    const bytes = new Uint8Array(file.bytes.subarray(start, start + slotBytesMax))
+    if (bytes.every(byte => byte === 0)) return null
+    const content = readMetadata(bytes)
+    if (content === null) findings.push(`slot ${number + 1} of the file memory is corrupt`)
+    if (content === 'newer')
+      findings.push(`slot ${number + 1} of the file memory was written by a newer version of stretto`)
+    return content
+  })
+  const newer = slots.includes('newer')
+  const valid = slots.filter(slot => slot !== null && slot !== 'newer').toSorted((a, b) => b.sequence - a.sequence)
+  const metadata = newer ? null : (valid[0]?.metadata ?? null)
+  if (metadata === null && !newer && findings.length > 0)
+    findings.push('no slot can be read: the vote and the last acknowledged record of this node are lost')
+  return { metadata, findings, newer }
 }

@@ -1,6 +1,7 @@
 // Reads the whole log of a data directory: its files, its base record, and every block from the base to the end.
 
 import { join } from 'node:path'
+import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { formatLogId, type Index, type LogId, type Membership, type MembershipAt } from '../raft/types.ts'
 import { checkLevelFiles, isLevelTableName, type LevelFiles, noLevelFiles } from '../storage/leveldb/check-files.ts'
@@ -18,7 +19,7 @@ import {
   Recovery,
   readLatestMembership
 } from '../storage/log/recovery.ts'
-import { asDataFault, exists, linkDatabase } from './temporary-directory.ts'
+import { asDataFault, linkDatabase } from './temporary-directory.ts'
 
 export interface LogCheck {
   readonly files: LevelFiles

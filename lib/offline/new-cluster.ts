@@ -28,7 +28,7 @@ import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
 import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
-import { withDirectory } from './temporary-directory.ts'
+import { namingDirectory } from './temporary-directory.ts'
 
 /** A member of the new cluster. */
 export interface InitialMember {
@@ -117,7 +117,7 @@ export async function createClusterWith(
     return { directory, machine, clusterId, id, incarnation, members, index: tail.index, revision }
   } catch (error) {
     await rm(partial, { recursive: true, force: true })
-    throw withDirectory(error, dirname(target))
+    throw namingDirectory(error, dirname(target))
   }
 }
 

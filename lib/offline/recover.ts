@@ -5,18 +5,25 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
+import { readBlock } from '../protocol/block.ts'
+import type { ChainedLogId } from '../raft/types.ts'
 import { compareLogIds, formatLogId, type LogId, type NodeId } from '../raft/types.ts'
 import { memoryStateName } from '../state/application/state-file.ts'
 import type { ReplicatedMachine } from '../state/replicated-machine.ts'
+import { withLogDatabase } from '../storage/leveldb/create-database.ts'
+import { writeBase } from '../storage/log/base-record.ts'
+import { baseKey, blockBound, blocksEnd, readBlockKey } from '../storage/log/block-index.ts'
 import { OpenError } from '../storage/log/errors.ts'
-import { lastAcknowledged } from '../storage/log/integrity.ts'
+import { integrityFaults, lastAcknowledged } from '../storage/log/integrity.ts'
+import { type Level, readKeys, synced } from '../storage/log/leveldb.ts'
 import { keyBytes } from '../storage/rows/row-format.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import { type DirectoryCheck, withDirectoryCheck } from './check-directory.ts'
+import { hasUnusedBlocks, readLog } from './check-log.ts'
 import { isOfApplication } from './directory-owner.ts'
 import { describeDirectory, type MemberFacts, membersOf } from './inspect.ts'
-import { skipCorruptionBeforeState } from './log-after-state.ts'
 import {
   createClusterFromState,
   type NewCluster,
@@ -27,7 +34,7 @@ import { piecesOf, replayLog } from './replay-log.ts'
 import { forEachBlockBatch, rescueIfNeeded, type TakeBlocks } from './rewrite-log.ts'
 import { isSingleKey, type LostRange, type Salvage, type StateLosses, salvageIfNeeded } from './salvage-state.ts'
 import { stateIn, stateMachineOf } from './state-directory.ts'
-import { asDataFault, exists } from './temporary-directory.ts'
+import { asDataFault } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto recover -o json`. */
 export interface Survivor {
@@ -337,4 +344,57 @@ async function applyAll({ log, state }: DirectoryCheck, scratch: string): Promis
     await mkdir(directory)
   }
   return replayLog(stateIn(directory), take => forEachBlockBatch(log, take))
+}
+
+/**
+ * If the log has corrupt blocks, cuts the copy of the log so that it begins where the intact state ends, and returns
+ * the new check: a new cluster needs nothing before that. Otherwise returns `check`.
+ */
+async function skipCorruptionBeforeState(check: DirectoryCheck): Promise<DirectoryCheck> {
+  const { log, state, metadata } = check
+  const acknowledged = metadata.metadata?.acknowledged
+  if (log.base === null || acknowledged === undefined || state === null || !state.isSound || state.applied === null) {
+    return check
+  }
+  if ((!log.isCorruptionCovered && !hasUnusedBlocks(log)) || state.applied.index <= log.base.base.index) return check
+  const { base: record } = log
+  const { applied } = state
+  await withLogDatabase(log.copy, async level => {
+    const start = await findStart(level, record.base.index, applied, acknowledged)
+    const base = { ...record.base, ...start, membership: log.membership! }
+    await level.batch([{ type: 'put', key: baseKey(), value: writeBase({ ...record, base }) }], synced)
+  })
+  const after = { ...log, ...(await readLog(log.copy, metadata.metadata)), isCorruptionCovered: false }
+  if (after.recovered === null) return check
+  const { blockIndex } = after.recovered
+  const { tail } = blockIndex
+  // Old blocks can reappear in a corrupt database. The chain at the last acknowledged record shows that
+  // these are the right ones.
+  const isForeign = acknowledged.index <= tail.index && integrityFaults(blockIndex, acknowledged, null).length > 0
+  return isForeign ? check : { ...check, log: after }
+}
+
+/** Where the first block begins that has records after `applied`; `applied` if it cannot be read. */
+async function findStart(
+  level: Level,
+  base: number,
+  applied: LogId,
+  acknowledged: ChainedLogId
+): Promise<ChainedLogId> {
+  const next = applied.index + 1
+  const keys: Uint8Array[] = []
+  const take = (key: Uint8Array): void => {
+    const info = readBlockKey(key)
+    if (info !== null && info.first <= next && next < info.first + info.count) keys.push(key)
+  }
+  await toPromise(done => readKeys(level, { gte: blockBound(base + 1), lt: blocksEnd() }, take, done))
+  for (const key of keys) {
+    // One that LevelDB cannot read is corrupt, too.
+    const bytes = await Promise.resolve(level.get(key)).catch(() => undefined)
+    const block = bytes === undefined ? null : readBlock(bytes)
+    if (block === null || block.first !== readBlockKey(key)?.first) continue
+    const index = block.first - 1
+    return { index, term: index === applied.index ? applied.term : block.term, chain: block.previousChain }
+  }
+  return { ...applied, chain: acknowledged.index === applied.index ? acknowledged.chain : 0 }
 }

@@ -6,14 +6,15 @@
 // missing rows cannot be detected.
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { syncDirectory } from '../storage/log/directory.ts'
 import { requireDataDirectory, withDirectoryCheck } from './check-directory.ts'
 import { isUnusedLog } from './check-log.ts'
+import { withLock } from './directory-lock.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { planRepair, type RepairPlan } from './plan-repair.ts'
 import { rewriteLog } from './rewrite-log.ts'
-import { exists, withLock } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto repair -o json`. */
 export interface Repair {

@@ -2,6 +2,7 @@
 import { truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isError } from '../base/errors.ts'
+import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { type Block, lastIndexOf } from '../raft/types.ts'
 import { withLogDatabase } from '../storage/leveldb/create-database.ts'
@@ -13,7 +14,7 @@ import type { Metadata } from '../storage/log/metadata/format.ts'
 import { readBlocks, type VerifyBlocks } from '../storage/log/read-blocks.ts'
 import { checkWithLog, type DirectoryCheck } from './check-directory.ts'
 import { type LogCheck, readLog } from './check-log.ts'
-import { exists, linkDatabase } from './temporary-directory.ts'
+import { linkDatabase } from './temporary-directory.ts'
 
 const pageBytesMax = 4_194_304
 

@@ -4,6 +4,7 @@
 // keys. A lookup still finds most of them, because the table's Bloom filter shows that it holds no newer row.
 import { join } from 'node:path'
 import { StrettoError } from '../base/errors.ts'
+import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { unpack } from '../protocol/msgpack.ts'
 import { LeaseTable } from '../state/kv/leases/lease-table.ts'
@@ -42,7 +43,7 @@ import {
 import { type RowStore, storedOnce } from '../storage/rows/row-store.ts'
 import type { DirectoryCheck } from './check-directory.ts'
 import { checkRows } from './check-state.ts'
-import { asDataFault, exists } from './temporary-directory.ts'
+import { asDataFault } from './temporary-directory.ts'
 
 /** The entries of a corrupt block. Keys are latin1 text. */
 export interface LostRange {

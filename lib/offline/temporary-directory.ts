@@ -1,14 +1,13 @@
 // A temporary directory, in which the databases of a data directory can be opened without changing the directory.
 
-import { access, constants, copyFile, mkdir, open, readdir, rm, stat, symlink, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { isLostSector } from '../base/data-loss.ts'
 import { StrettoError } from '../base/errors.ts'
 import { type Handle, isLevelTableName, type LevelFiles, noLevelFiles } from '../storage/leveldb/check-files.ts'
-import { LevelDatabase } from '../storage/leveldb/level-database.ts'
 import { lostByte, readCorruptFile } from '../storage/leveldb/read-corrupt-file.ts'
-import { OpenError, toOpenError } from '../storage/log/errors.ts'
+import { OpenError } from '../storage/log/errors.ts'
 import { isTreeFile, manifestName } from '../storage/lsm/manifest.ts'
 import { removeAbandoned } from './abandoned-files.ts'
 
@@ -25,7 +24,7 @@ export async function withTemporaryDirectory<T>(use: (scratch: string) => Promis
   try {
     return await use(directory)
   } catch (error) {
-    throw withDirectory(error, tmpdir(), 'free some, or set TMPDIR to another directory')
+    throw namingDirectory(error, tmpdir(), 'free some, or set TMPDIR to another directory')
   } finally {
     await rm(directory, { recursive: true, force: true })
   }
@@ -35,7 +34,7 @@ export async function withTemporaryDirectory<T>(use: (scratch: string) => Promis
  * Rewords a full-disk error to name `directory`. The original does not say which disk, and speaks of a
  * write's unknown fate.
  */
-export function withDirectory(error: unknown, directory: string, advice = 'free some, and try again'): unknown {
+export function namingDirectory(error: unknown, directory: string, advice = 'free some, and try again'): unknown {
   const isNamed = !(error instanceof StrettoError) || error instanceof OpenError || error.code !== 'NO_SPACE'
   return isNamed ? error : new OpenError('io', `no space is left in ${directory}: ${advice}`, error)
 }
@@ -55,71 +54,9 @@ export function asDataFault(error: unknown): StrettoError {
   throw error
 }
 
-/** Holds the lock of the data directory while `use` runs, with a temporary directory. @throws OpenError `locked` */
-export function withLock<T>(directory: string, use: (scratch: string) => Promise<T>): Promise<T> {
-  return withTemporaryDirectory(async scratch => {
-    const unlock = await holdLock(directory, scratch)
-    try {
-      return await use(scratch)
-    } finally {
-      await unlock()
-    }
-  })
-}
-
-/**
- * Takes the lock of the data directory, so that no node starts meanwhile; returns the function that releases it.
- * LevelDB follows a link named LOCK: an empty database elsewhere whose LOCK links to that of the directory takes the
- * lock and touches nothing else.
- * @throws OpenError `locked` if a running process has it
- */
-async function holdLock(directory: string, scratch: string): Promise<() => Promise<void>> {
-  const lock = resolve(directory, 'log', 'LOCK')
-  if (!(await exists(lock)) || (await isOnReadOnlyDisk(lock))) return async () => {}
-  if (isWindows) return await holdOpen(directory, lock)
-  const lockDirectory = join(scratch, 'lock')
-  await mkdir(lockDirectory)
-  await symlink(lock, join(lockDirectory, 'LOCK'))
-  const level = new LevelDatabase(lockDirectory)
-  try {
-    await level.open()
-  } catch (error) {
-    const fault = toOpenError(directory, error as Error)
-    throw fault.fault === 'locked' ? lockedError(directory, error) : fault
-  }
-  return () => level.close()
-}
-
-function lockedError(directory: string, cause: unknown): OpenError {
-  return new OpenError('locked', `${directory} is in use by a live process: stop that node first`, cause)
-}
-
 /** Only administrators of Windows may create links. */
-const isWindows = process.platform === 'win32'
-
-/** On Windows, LevelDB cannot lock a file that another process has open for writing. */
-async function holdOpen(directory: string, lock: string): Promise<() => Promise<void>> {
-  try {
-    const file = await open(lock, 'r+')
-    return () => file.close()
-  } catch (error) {
-    throw lockedError(directory, error)
-  }
-}
-
 async function linkFile(from: string, to: string): Promise<void> {
-  await (isWindows ? copyFile(from, to) : symlink(from, to))
-}
-
-/** No node can write there. After an error of a disk, Linux makes its file system read-only. */
-async function isOnReadOnlyDisk(path: string): Promise<boolean> {
-  try {
-    await access(path, constants.W_OK)
-    return false
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EROFS') return true
-    throw error
-  }
+  await (process.platform === 'win32' ? copyFile(from, to) : symlink(from, to))
 }
 
 /** Copies the files of a tree to the new directory `to`. Tables, which never change, become links. */
@@ -158,22 +95,4 @@ async function copyCorruptFile(from: string, to: string, lost: readonly Handle[]
   const { bytes } = await readCorruptFile(from)
   for (const { at, size } of lost) bytes.fill(lostByte, at, at + size)
   await writeFile(to, bytes)
-}
-
-export async function exists(path: string): Promise<boolean> {
-  return (await nullIfAbsent(stat(path))) !== null
-}
-
-/**
- * The result of a file operation, or null if there is no such path.
- * Without permission it is unknown whether there is one.
- */
-export async function nullIfAbsent<T>(operation: Promise<T>): Promise<T | null> {
-  try {
-    return await operation
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT' || code === 'ENOTDIR') return null
-    throw error
-  }
 }

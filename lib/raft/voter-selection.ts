@@ -39,18 +39,18 @@ const absentLearnersMax = 3
  * A cluster of an earlier release keeps the voters that it has.
  */
 export function withWantedVoters(
-  now: Membership,
+  current: Membership,
   configured: number | null
 ): Membership & { readonly wantedVoters: number } {
-  const { voters, wantedVoters = configured ?? (voters.length > 1 ? voters.length : 0) } = now
-  return { ...now, wantedVoters }
+  const { voters, wantedVoters = configured ?? (voters.length > 1 ? voters.length : 0) } = current
+  return { ...current, wantedVoters }
 }
 
 /** The number of voters that the leader keeps. */
-export function wantedVoterCount(now: Membership, view: VoterSelectionView): number {
-  const { voters, wantedVoters = 0 } = now
+export function wantedVoterCount(current: Membership, view: VoterSelectionView): number {
+  const { voters, wantedVoters = 0 } = current
   if (wantedVoters > 0) return wantedVoters
-  const present = now.members.filter(({ key, staysLearner }) => {
+  const present = current.members.filter(({ key, staysLearner }) => {
     const silentMsMax = voters.includes(key) ? view.limits.goneMs : view.limits.awayMs
     return staysLearner !== true && view.health.silentMs(key) <= silentMsMax
   })
@@ -58,51 +58,53 @@ export function wantedVoterCount(now: Membership, view: VoterSelectionView): num
   return Math.max(followed, Math.min(voters.length, 3))
 }
 
-/** The configuration that the leader changes to now; null if the current one is right. `now` is not joint. */
-export function selectVoters(now: Membership, view: VoterSelectionView): Membership | null {
-  const voters = votersToChoose(now, view)
+/** The configuration that the leader changes to now; null if the current one is right. `current` is not joint. */
+export function selectVoters(current: Membership, view: VoterSelectionView): Membership | null {
+  const voters = votersToChoose(current, view)
   const left = new Set(voters)
   // The vote of an earlier incarnation is never needed again: its disk is lost.
-  const forgotten = forgottenMembers(now, voters, view)
-  if (voters.length === now.voters.length && now.voters.every(key => left.has(key)) && forgotten.size === 0) return null
-  const members = now.members.filter(({ key }) => !forgotten.has(key))
+  const forgotten = forgottenMembers(current, voters, view)
+  if (voters.length === current.voters.length && current.voters.every(key => left.has(key)) && forgotten.size === 0)
+    return null
+  const members = current.members.filter(({ key }) => !forgotten.has(key))
   const learners = members.map(({ key }) => key).filter(key => !left.has(key))
-  return { ...now, voters, learners, members }
+  return { ...current, voters, learners, members }
 }
 
-function votersToChoose(now: Membership, view: VoterSelectionView): MemberKey[] {
+function votersToChoose(current: Membership, view: VoterSelectionView): MemberKey[] {
   const { leader, health, limits } = view
   const isAway = (key: MemberKey): boolean => health.isStopping(key) || health.silentMs(key) > limits.awayMs
   // The voters furthest behind are demoted first, and the leader last.
-  const present = now.voters
+  const present = current.voters
     .filter(key => !isAway(key))
     .toSorted((a, b) => Number(b === leader) - Number(a === leader) || health.lacks(a) - health.lacks(b))
-  const absent = now.voters.filter(isAway).toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
-  const wanted = wantedVoterCount(now, view)
-  const chosen = spreadOverZones([...present, ...candidatesOf(now, present, absent, view)], wanted, view)
+  const absent = current.voters.filter(isAway).toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
+  const wanted = wantedVoterCount(current, view)
+  const chosen = spreadOverZones([...present, ...candidatesOf(current, present, absent, view)], wanted, view)
   const joining = chosen.filter(key => !present.includes(key))
-  const unreplaced = absent.filter(voter => !joining.some(key => sharesIdOrAddress(now, key, voter)))
+  const unreplaced = absent.filter(voter => !joining.some(key => sharesIdOrAddress(current, key, voter)))
   const staying = absentVotersToKeep(unreplaced, chosen.length, view).slice(0, wanted - chosen.length)
   const count = chosen.length + staying.length
   // An even number survives no more failures than the odd one below it, so it is no step on the way.
-  if (count > now.voters.length && count < wanted && count % 2 === 0) (staying.length > 0 ? staying : chosen).pop()
-  const remaining = now.voters.filter(key => chosen.includes(key) || staying.includes(key))
-  return [...remaining, ...joining.filter(key => chosen.includes(key))]
+  const isEvenStep = count > current.voters.length && count < wanted && count % 2 === 0
+  const voters = [...chosen, ...staying].slice(0, isEvenStep ? count - 1 : count)
+  return [...current.voters, ...joining].filter(key => voters.includes(key))
 }
 
 /** The learners that can get a vote, in the order of preference among equal zones and priorities. */
 function candidatesOf(
-  now: Membership,
+  current: Membership,
   present: readonly MemberKey[],
   absent: readonly MemberKey[],
   view: VoterSelectionView
 ): MemberKey[] {
   const replaces = (voters: readonly MemberKey[], key: MemberKey): boolean =>
-    voters.some(voter => sharesIdOrAddress(now, key, voter))
+    voters.some(voter => sharesIdOrAddress(current, key, voter))
   // Two voters cannot have one id or address.
-  const caughtUp = caughtUpLearners(now, view).filter(key => !replaces(present, key))
+  const caughtUp = caughtUpLearners(current, view).filter(key => !replaces(present, key))
   // In a deploy, the older learners are about to get the signal that the voters have got.
-  if (now.voters.some(key => view.health.isStopping(key))) caughtUp.sort((a, b) => joinedAt(now, b) - joinedAt(now, a))
+  if (current.voters.some(key => view.health.isStopping(key)))
+    caughtUp.sort((a, b) => joinedAt(current, b) - joinedAt(current, a))
   // A learner with the id or address of a voter that is away takes its place before others do.
   return [...caughtUp.filter(key => replaces(absent, key)), ...caughtUp.filter(key => !replaces(absent, key))]
 }
@@ -139,19 +141,21 @@ export function leavesForGood(key: MemberKey, { health, profileOf }: VoterSelect
 }
 
 /** Returns the learners that have caught up and have answered within an election timeout, the most up to date first. */
-export function caughtUpLearners(now: Membership, { health, limits }: VoterSelectionView): MemberKey[] {
-  return now.members
-    .filter(({ key, staysLearner }) => now.learners.includes(key) && staysLearner !== true && !health.isStopping(key))
+export function caughtUpLearners(current: Membership, { health, limits }: VoterSelectionView): MemberKey[] {
+  return current.members
+    .filter(
+      ({ key, staysLearner }) => current.learners.includes(key) && staysLearner !== true && !health.isStopping(key)
+    )
     .map(({ key }) => key)
     .filter(key => health.silentMs(key) <= limits.silentMsMax && health.lacks(key) <= limits.lacksMax)
     .toSorted((a, b) => health.lacks(a) - health.lacks(b))
 }
 
 /** Members without a vote that are gone, whose place another one has taken, or of which there are too many. */
-function forgottenMembers(now: Membership, voters: readonly MemberKey[], view: VoterSelectionView): Set<MemberKey> {
+function forgottenMembers(current: Membership, voters: readonly MemberKey[], view: VoterSelectionView): Set<MemberKey> {
   const { health, limits } = view
   const isAbsent = (key: MemberKey): boolean => !voters.includes(key) && health.silentMs(key) > limits.awayMs
-  const keys = now.members.map(({ key }) => key)
+  const keys = current.members.map(({ key }) => key)
   const kept = keys.filter(key => !isAbsent(key))
   // Among voters that have been unreachable equally long, as all are for a new leader, the last ones to join are kept.
   const absent = keys
@@ -159,7 +163,7 @@ function forgottenMembers(now: Membership, voters: readonly MemberKey[], view: V
     .toReversed()
     .toSorted((a, b) => health.silentMs(a) - health.silentMs(b))
   for (const key of absent) {
-    const isKept = health.silentMs(key) <= limits.goneMs && !kept.some(other => sharesIdOrAddress(now, other, key))
+    const isKept = health.silentMs(key) <= limits.goneMs && !kept.some(other => sharesIdOrAddress(current, other, key))
     if (isKept && kept.filter(isAbsent).length < absentLearnersMax) kept.push(key)
   }
   return new Set(keys.filter(key => !kept.includes(key)))

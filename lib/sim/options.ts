@@ -98,12 +98,18 @@ export interface SimulateOptions {
   readonly onSeed?: ((run: RunReport, done: number) => void) | undefined
 }
 
-/** Consecutive seeds and the settings that all their runs share. `seed` is the first one. */
+/**
+ * Consecutive seeds and the settings that all their runs share. `seed` is the first one.
+ * @internal
+ */
 export interface SeedRange extends Pick<RunOptions, 'seed' | 'nodes' | 'clients' | 'limits' | 'durationMs' | 'faults'> {
   readonly seeds: number
 }
 
-/** Validated options with all defaults filled in. */
+/**
+ * Validated options with all defaults filled in.
+ * @internal
+ */
 export interface SimulationPlan extends SeedRange {
   readonly schedule: readonly FaultEvent[] | null
   readonly application: Application | null
@@ -113,7 +119,10 @@ export interface SimulationPlan extends SeedRange {
   readonly shrink: boolean
 }
 
-/** A user's state machine, its clients and its checks. */
+/**
+ * A user's state machine, its clients and its checks.
+ * @internal
+ */
 export interface Application {
   readonly machine: () => MemoryMachine | TableMachine
   /** Creates the machine in memory, as the model that results are checked against. */
@@ -155,7 +164,10 @@ const names: readonly (keyof SimulateOptions)[] = [
   'onSeed'
 ]
 
-/** @throws StrettoError BAD_REQUEST */
+/**
+ * @throws StrettoError BAD_REQUEST
+ * @internal
+ */
 export function parseSimulateOptions(given: SimulateOptions): SimulationPlan {
   rejectUnknownOptions(given, names)
   const { options, shape } = withCase(given)

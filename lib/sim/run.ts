@@ -29,6 +29,7 @@ import type { Trace } from './trace/trace.ts'
 import { KvWorkload } from './workload/kv.ts'
 import type { CallListener, Workload, WorkloadParts } from './workload/workload.ts'
 
+/** @internal */
 export interface RunOptions {
   readonly seed: number
   readonly nodes: number
@@ -81,6 +82,7 @@ const settleMsMax = 5_000
 /** With small limits, the log then has a summary, and is far longer than what a snapshot brings along. */
 const agingMs = 4_000
 
+/** @internal */
 export async function runSeed(options: RunOptions): Promise<RunReport> {
   const { signal } = options
   const run = new Run(options)

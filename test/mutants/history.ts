@@ -24,7 +24,7 @@ export const history: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/state/kv/history/history-cursor.ts',
+        file: 'lib/state/kv/history/revision-cursor.ts',
         find: 'const later = revisionOfHistory(rowKey) > this.#revision',
         replace: 'const later = revisionOfHistory(rowKey) >= this.#revision'
       }

@@ -1,6 +1,6 @@
 // A node ignores a second leader of its term that is no member, unless it can be one that this log does not know yet.
 import { t } from 'tap'
-import { isOfFalseLeader } from '../../lib/node/false-leaders.ts'
+import { isOfFalseLeader } from '../../lib/node/peer-events.ts'
 import type { Status } from '../../lib/raft/interface.ts'
 import type { Append, Message } from '../../lib/raft/message.ts'
 import { memberKey } from '../../lib/raft/types.ts'

@@ -4,10 +4,9 @@ import { Queue } from '../../base/queue.ts'
 import { PendingCall } from '../core/call.ts'
 import { type AsyncItems, QueuedIterator } from '../core/queued-iterator.ts'
 import { type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
-import { LatestChanges } from './latest-changes.ts'
 import type { ReceivedChanges } from './received-changes.ts'
 import { type Mark, type Subscriber, Subscription, type SubscriptionOwner } from './subscription.ts'
-import type { Batch, WatchSettings } from './watch-options.ts'
+import type { Batch, Change, WatchSettings } from './watch-options.ts'
 
 /** Batches of changes, each of one revision. Ends with `return` (as by `break`), its signal or an error. */
 export interface Watch<V> extends AsyncItems<Batch<V>> {
@@ -135,4 +134,34 @@ export class WatchStream extends QueuedIterator implements Subscriber, AsyncItem
 
 function endedError(): StrettoError {
   return new StrettoError('STOPPED', 'the watch has ended', { fate: 'not-applied' })
+}
+
+/** Merges undelivered changes by key. */
+class LatestChanges {
+  revision = 0
+  #cost = 0
+  readonly #byKey = new Map<string, ReceivedChanges>()
+
+  /** Returns by how much their cost grows. */
+  add(changes: ReceivedChanges, namespace: Namespace, withPrevious: boolean): number {
+    const before = this.#cost
+    this.revision = changes.revision
+    for (const [key, change] of changes.byKey(namespace)) {
+      this.#cost += change.cost(withPrevious) - (this.#byKey.get(key)?.cost(withPrevious) ?? 0)
+      // The order is that of the revisions.
+      this.#byKey.delete(key)
+      this.#byKey.set(key, change)
+    }
+    return this.#cost - before
+  }
+
+  /** The credit that they use, in bytes. */
+  cost(): number {
+    return this.#cost
+  }
+
+  /** @throws UndecodableValue */
+  decode(namespace: Namespace, settings: WatchSettings): Change<unknown>[] {
+    return [...this.#byKey.values()].flatMap(changes => changes.decode(namespace, settings))
+  }
 }

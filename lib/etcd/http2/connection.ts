@@ -1,5 +1,7 @@
 // The server's end of an HTTP/2 connection (RFC 9113), limited to what gRPC needs: no server push and no priorities. An
 // error in one request ends only that request.
+
+import type { IncomingHttpHeaders } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { FrameOutput } from './frame-output.ts'
 import {
@@ -13,13 +15,13 @@ import {
   FrameSplitter,
   frameFlag,
   frameType,
+  payloadBytesMax,
   unpadded
 } from './frames.ts'
 import type { HeldBytes } from './held-bytes.ts'
+import type { HeaderField } from './hpack.ts'
 import { HpackDecoder, headerListBytesMax } from './hpack.ts'
-import { requestHeadersOf } from './request-headers.ts'
 import { defaultWindow, ResponseSender, unsentBytesMax } from './response-sender.ts'
-import { encodeSettings, initialWindowOf } from './settings.ts'
 import { Http2Stream, type StreamHandler, type StreamOwner, streamWindow } from './stream.ts'
 
 export interface Http2ConnectionOwner {
@@ -361,4 +363,68 @@ function windowOverflow(): ConnectionError {
 /** @throws ConnectionError */
 function checkLength(payload: Buffer, length: number): void {
   if (payload.length !== length) throw new ConnectionError('frameSize', 'a frame has the wrong length')
+}
+
+/** Collects the headers of a request; null if they are malformed. If a name occurs twice, its first value counts. */
+function requestHeadersOf(fields: readonly HeaderField[]): IncomingHttpHeaders | null {
+  // With a place for what clients send: else the object would grow, and be copied, several times.
+  const headers: IncomingHttpHeaders = {
+    ':method': undefined,
+    ':scheme': undefined,
+    ':path': undefined,
+    ':authority': undefined,
+    'content-type': undefined,
+    'user-agent': undefined,
+    te: undefined,
+    'grpc-timeout': undefined
+  }
+  let isRegular = false
+  for (const { name, value, kind } of fields) {
+    if (kind === 'malformed') return null
+    const isFirst = headers[name] === undefined
+    if (kind === 'regular') isRegular = true
+    else if (isRegular || !isFirst) return null
+    if (isFirst) headers[name] = value
+  }
+  const { ':method': method, ':scheme': scheme, ':path': path } = headers
+  return method === undefined || scheme === undefined || path === undefined || path === '' ? null : headers
+}
+
+const setting = {
+  enablePush: 2,
+  maxConcurrentStreams: 3,
+  initialWindowSize: 4,
+  maxFrameSize: 5,
+  maxHeaderListSize: 6
+} as const
+const settingBytes = 6
+
+/** The frame that announces the settings of this server. */
+function encodeSettings(settings: Readonly<Partial<Record<keyof typeof setting, number>>>): Buffer {
+  const payload = Object.entries(settings).map(([name, value]) => {
+    const bytes = Buffer.allocUnsafe(settingBytes)
+    bytes.writeUInt16BE(setting[name as keyof typeof setting], 0)
+    bytes.writeUInt32BE(value, 2)
+    return bytes
+  })
+  return encodeFrame(frameType.settings, 0, 0, Buffer.concat(payload))
+}
+
+/** The bytes that the client accepts on a new stream; null if it does not change them. @throws ConnectionError */
+function initialWindowOf(payload: Buffer): number | null {
+  if (payload.length % settingBytes !== 0) throw new ConnectionError('frameSize', 'the SETTINGS frame is truncated')
+  let window: number | null = null
+  for (let at = 0; at < payload.length; at += settingBytes) {
+    const value = payload.readUInt32BE(at + 2)
+    const name = payload.readUInt16BE(at)
+    if (name === setting.enablePush && value > 1)
+      throw new ConnectionError('protocol', 'ENABLE_PUSH is neither 0 nor 1')
+    if (name === setting.initialWindowSize) {
+      if (value >= 2 ** 31) throw new ConnectionError('flowControl', 'a window is too large')
+      window = value
+    }
+    if (name === setting.maxFrameSize && (value < payloadBytesMax || value >= 2 ** 24))
+      throw new ConnectionError('protocol', 'the frame size of the settings is not allowed')
+  }
+  return window
 }

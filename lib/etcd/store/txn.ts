@@ -1,6 +1,8 @@
 // Transactions of etcd's API, as transactions of the store.
 import { StrettoError } from '../../base/errors.ts'
 import { toBinaryString } from '../../client/encoding.ts'
+import type { Entry } from '../../client/results.ts'
+import type { Comparison } from '../../client/txn/comparisons.ts'
 import { type Op, type OpKind, op, type Responses } from '../../client/txn/operations.ts'
 import { EtcdError, knownError } from '../errors.ts'
 import { headerOf, keyValueOf, type NodeView } from '../node-view.ts'
@@ -18,12 +20,14 @@ import {
   type TxnRequest,
   type TxnResponse
 } from '../wire/messages.ts'
-import { branchesOf, type ChosenBranches, isDeep } from './deep-txn.ts'
 import { arrange, arrangementOf, keyRangeOf } from './key-range.ts'
 import { awaitNewForms } from './machine-version.ts'
 import { isOfPast, PastRanges } from './past-ranges.ts'
 import { settled } from './settled.ts'
 import { comparisonFrom, complete, nested, putOf, repeatable } from './store-operations.ts'
+
+/** The maximum nesting depth, including the outermost transaction. */
+const levelsMax = 8
 
 type StoreOp = Op<OpKind, Uint8Array>
 type StoreResponses = Responses<Uint8Array>
@@ -315,4 +319,62 @@ function matcherOf({ key = new Uint8Array(0), rangeEnd = new Uint8Array(0) }: Pa
   if ('key' in keys) return (written: string) => written === from
   const to = keys.to === undefined ? null : toBinaryString(keys.to)
   return (written: string) => written >= from && (to === null || written < to)
+}
+
+/** A comparison for an equal mod revision, in the enum values of etcd's protocol. */
+const isEqual = { result: 0, target: 2 } as const
+
+/** For each nested transaction, whether its comparisons hold. */
+type ChosenBranches = ReadonlyMap<Partial<TxnRequest>, boolean>
+
+/** True if the transaction is nested deeper than the store executes. Its branches are then chosen beforehand. */
+function isDeep({ success = [], failure = [] }: Partial<TxnRequest>, left = levelsMax): boolean {
+  return left === 0 || [...success, ...failure].some(({ txn }) => txn && isDeep(txn, left - 1))
+}
+
+/** `guards` hold as long as the branches stay the same. */
+async function branchesOf(
+  node: NodeView,
+  txn: Partial<TxnRequest>,
+  timeout: number
+): Promise<{ readonly branches: ChosenBranches; readonly guards: readonly Comparison<Uint8Array>[] }> {
+  const all = withNested(txn)
+  const compared = all.flatMap(({ compare = [] }) => compare)
+  const keys = compared.filter(({ rangeEnd = [] }) => rangeEnd.length === 0).map(({ key }) => key!)
+  const tests = all.map(({ compare = [] }) =>
+    nested(
+      compare.map(each => comparisonFrom(node, each)),
+      [],
+      []
+    )
+  )
+  const { responses } = await node
+    .db()
+    .txn()
+    .then(...tests, ...keys.map(key => op.get(key)))
+    .commit({ timeout })
+  const outcomes = responses.slice(0, all.length) as readonly { readonly succeeded: boolean }[]
+  const entries = responses.slice(all.length) as readonly (Entry<Uint8Array> | null)[]
+  const revisions = new Map(keys.map((key, at) => [key, entries[at]?.modRevision ?? 0]))
+  const branches = new Map(all.map((each, at) => [each, outcomes[at]!.succeeded]))
+  const guards = all.flatMap(each => {
+    const { compare = [] } = each
+    if (branches.get(each) === true) return compare
+    // No comparison says that others do not hold. They still do not while their keys stay the same.
+    return compare.map(({ key, rangeEnd = [] }) => {
+      if (rangeEnd.length > 0) throw tooDeep
+      return { ...isEqual, key: key!, modRevision: revisions.get(key!)! }
+    })
+  })
+  return { branches, guards: guards.map(each => comparisonFrom(node, each)) }
+}
+
+const tooDeep = new EtcdError(
+  'invalidArgument',
+  `transactions with comparisons of ranges can be nested ${levelsMax} levels deep`
+)
+
+function withNested(txn: Partial<TxnRequest>): Partial<TxnRequest>[] {
+  const { success = [], failure = [] } = txn
+  return [txn, ...[...success, ...failure].flatMap(({ txn: inner }) => (inner ? withNested(inner) : []))]
 }

@@ -9,25 +9,29 @@ import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { readMembership } from '../../protocol/membership.ts'
 import { leaseMsDefault } from '../../raft/config.ts'
 import type { LogStart, MembershipAt } from '../../raft/types.ts'
+import { logOrigin } from '../../raft/types.ts'
 import { foreignCommandsError } from '../../state/foreign-commands.ts'
 import { UnknownStateVersion } from '../../state/format-error.ts'
 import { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
-import { stateDirectoryName } from '../../storage/log/base-record.ts'
+import { isStateDirectoryName, stateDirectoryName } from '../../storage/log/base-record.ts'
+import { baseKey, blockBound, blocksEnd, summaryKey } from '../../storage/log/block-index.ts'
 import { createLog } from '../../storage/log/create-log.ts'
 import type { Directory } from '../../storage/log/directory.ts'
 import { corruptError, corruptFilesError, OpenError, toOpenError } from '../../storage/log/errors.ts'
 import { readFirstCommands } from '../../storage/log/first-commands.ts'
 import { isOnlyVoterId } from '../../storage/log/integrity.ts'
 import { LevelLog } from '../../storage/log/level-log.ts'
-import { type Level, toCallback } from '../../storage/log/leveldb.ts'
+import { type Level, synced, toCallback } from '../../storage/log/leveldb.ts'
 import type { OpenedLog } from '../../storage/log/log.ts'
 import { type MetadataStore, openMetadata } from '../../storage/log/metadata/metadata-store.ts'
 import type { AppliedState } from '../../storage/log/recovery.ts'
 import { readLatestMembership } from '../../storage/log/recovery.ts'
-import { eraseMember } from './erase-member.ts'
 import { clusterMismatch } from './member-addresses.ts'
 import type { NodeRuntimeParts } from './node-runtime-parts.ts'
+
+/** The keys of an old log do not fit into memory together. */
+const keysPerBatch = 16_384
 
 /** The state that a node continues from. */
 interface OpenedState {
@@ -225,5 +229,35 @@ async function canReplaceState(
 export function createEmptyState({ dataDirectory: { directory } }: NodeRuntimeParts, state: number, done: Done): void {
   directory.remove(stateDirectoryName(state), error =>
     error === null ? directory.create(stateDirectoryName(state), done) : done(error)
+  )
+}
+
+/**
+ * Turns the data directory of a member whose cluster has ended into that of a new node. The metadata goes last: until
+ * then it names the old cluster, so the next start repeats an interrupted attempt.
+ */
+async function eraseMember(
+  directory: Directory,
+  level: Level,
+  metadata: MetadataStore,
+  incarnation: string
+): Promise<void> {
+  // The base record goes first, so that nobody takes a partly erased log for a whole one.
+  let keys = [baseKey(), summaryKey()]
+  for (let gte = blockBound(0); keys.length > 0; gte = keys.at(-1) ?? gte) {
+    await level.batch(
+      keys.map(key => ({ type: 'del', key }) as const),
+      synced
+    )
+    keys = await level.keys({ gte, lt: blocksEnd(), limit: keysPerBatch, fillCache: false }).all()
+  }
+  const names = await toPromise<readonly string[]>(done => directory.list(done))
+  for (const name of names.filter(isStateDirectoryName)) await toPromise(done => directory.remove(name, done))
+  const hardState = { term: 0, vote: null }
+  await toPromise(done =>
+    metadata.save(
+      { incarnation, clusterId: null, hardState, acknowledged: { ...logOrigin, chain: 0 }, peerStarts: [] },
+      done
+    )
   )
 }

@@ -23,6 +23,7 @@ const restMs = 20
 /**
  * Returns the result of a random node, or of another one if that does not answer in time.
  * @throws StrettoError UNAVAILABLE
+ * @internal
  */
 export async function queryNode(
   cluster: SimCluster,

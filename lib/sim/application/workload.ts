@@ -74,7 +74,10 @@ interface Running {
   ended: boolean
 }
 
-/** The `Workload` that `simulate` runs for an application's own machine. */
+/**
+ * The `Workload` that `simulate` runs for an application's own machine.
+ * @internal
+ */
 export class MachineWorkload implements Workload {
   readonly mayRest = true
   readonly hosts: readonly string[]

@@ -1,21 +1,24 @@
 // The disk of one simulated node. It outlives the processes of the node and injects disk faults.
-import type { Env } from '../../base/env.ts'
+import type { Done, Env } from '../../base/env.ts'
 import type { Random } from '../../base/random.ts'
 import type { DataDirectory } from '../../node/run/data-directory.ts'
 import type { StateFile } from '../../state/application/state-file.ts'
+import type { Directory } from '../../storage/log/directory.ts'
 import type { LogLimits } from '../../storage/log/level-log.ts'
+import type { JobRunner } from '../../storage/lsm/jobs.ts'
+import { StepRunner } from '../../storage/lsm/step-runner.ts'
+import type { TableDirectory } from '../../storage/lsm/table-directory.ts'
 import { type StateLimits, stateLimits } from '../../storage/rows/limits.ts'
-import type { RowStore } from '../../storage/rows/row-store.ts'
+import { RowStore } from '../../storage/rows/row-store.ts'
 import { applyBitRot, type BitRot, type BitRotKind } from './bit-rot.ts'
 import { DirectoryImage, type FileImage } from './directory-image.ts'
 import { type DiskFaultCounts, type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from './disk-settings.ts'
 import { PowerCutView } from './durable-view.ts'
 import { SimDatabase } from './sim-database.ts'
-import { SimDirectory } from './sim-directory.ts'
 import { SimLevel } from './sim-level.ts'
 import { SimSlots, SlotImage } from './sim-slots.ts'
-import { createSimState } from './sim-state.ts'
 import { SimStateFile, type StateFileImage } from './sim-state-file.ts'
+import { SimTableDirectory, type SimTableDirectoryParts } from './sim-table-directory.ts'
 
 export interface SimDiskParts {
   /** A random stream for each part of the disk, so that they do not influence each other. */
@@ -214,5 +217,119 @@ export class SimDisk {
     this.names = new Set()
     this.view.show(this.log, this.slots)
     this.faultCounts['wiped-disk']++
+  }
+}
+
+interface SimStateParts extends Omit<SimTableDirectoryParts, 'took'> {
+  readonly limits: StateLimits
+  /** The Env of the process that uses the state. */
+  readonly env: Env
+  /** Called when the disk has rejected this many writes of a merge, which the tree repeats later. */
+  readonly mergeRejected: (writes: number) => void
+}
+
+/** The production storage engine on this simulated directory, not opened. */
+function createSimState(parts: SimStateParts): RowStore {
+  const { env, drive, limits, mergeRejected } = parts
+  /** Duration of the file operations since the last pause. */
+  let owedMs = 0
+  /** The manifest is saved for a write or for a merge. */
+  let savesMerge = false
+  const steps = (directory: TableDirectory): JobRunner => {
+    const pause = (next: () => void): void => {
+      const ms = owedMs
+      owedMs = 0
+      drive.later(env, ms, () => {
+        const [before, isMerge] = [drive.rejectedWrites, savesMerge]
+        next()
+        if (isMerge) mergeRejected(drive.rejectedWrites - before)
+      })
+    }
+    const runner = new StepRunner(directory, pause, limits)
+    return {
+      run: (job, done) => {
+        if (job.kind !== 'save') savesMerge = job.kind !== 'write'
+        runner.run(job, done)
+      },
+      close: done => runner.close(done)
+    }
+  }
+  return new RowStore({
+    env: {
+      after: (ms, wake) => env.after(ms, wake),
+      defer: turn => drive.later(env, drive.readMs, turn)
+    },
+    directory: () =>
+      new SimTableDirectory({
+        ...parts,
+        took: ms => {
+          owedMs += ms
+        }
+      }),
+    runner: steps,
+    limits
+  })
+}
+
+interface SimDirectoryParts {
+  readonly names: Set<string>
+  readonly drive: SimulatedDrive
+  readonly env: Env
+  readonly alive: () => boolean
+  /** Called after each started change, where the process may be killed. */
+  readonly issued: () => void
+  /** Called when a directory is removed with its content. */
+  readonly removed: (name: string) => void
+  /** Called when the disk has refused to remove one. The next start of the node removes it. */
+  readonly removalRejected: () => void
+}
+
+/** The simulator's implementation of `Directory`. */
+class SimDirectory implements Directory {
+  readonly #parts: SimDirectoryParts
+
+  constructor(parts: SimDirectoryParts) {
+    this.#parts = parts
+  }
+
+  list(done: Done<readonly string[]>): void {
+    const { names, drive, env } = this.#parts
+    drive.later(env, drive.readMs, () => done(null, [...names].toSorted()))
+  }
+
+  create(name: string, done: Done): void {
+    const { names, drive } = this.#parts
+    this.#change(
+      () => drive.writeError(),
+      () => names.add(name),
+      done
+    )
+  }
+
+  remove(name: string, done: Done): void {
+    const { names, drive, removed, removalRejected } = this.#parts
+    const remove = (): void => {
+      if (names.delete(name)) removed(name)
+    }
+    const errorOf = (): Error | null => {
+      const error = drive.ioError()
+      if (error !== null) removalRejected()
+      return error
+    }
+    this.#change(errorOf, remove, done)
+  }
+
+  /** The change takes effect at some time between call and callback, perhaps also if it fails. */
+  #change(errorOf: () => Error | null, change: () => void, done: Done): void {
+    const { drive, env, alive, issued } = this.#parts
+    if (!alive()) return
+    const error = errorOf()
+    const early = drive.random.chance(0.5)
+    if (early && !drive.settings.full) change()
+    drive.later(env, drive.syncMs, () => {
+      if (!early && error === null) change()
+      done(error)
+    })
+    issued()
   }
 }

@@ -3,9 +3,8 @@
 import type { HistoryOperation } from './history.ts'
 import { type OperationInterval, toIntervals } from './interval.ts'
 import { OrderSearch } from './order-search.ts'
-import { type HistoryPartition, partitionsOf } from './partitions.ts'
-import { type Preprocessed, preprocess } from './preprocess.ts'
-import type { ModelKey, SequentialModel } from './sequential-model.ts'
+import { PossibleWriters } from './possible-writers.ts'
+import type { Dependencies, ModelKey, SequentialModel } from './sequential-model.ts'
 
 export interface Verdict<S, I, O> {
   /** Null if undecided within the limit. */
@@ -128,5 +127,115 @@ class PartCheck<S, I, O> {
   #preprocess(items: readonly OperationInterval<I, O>[]): Preprocessed<I, O> {
     const { dependencies } = this.#model
     return dependencies === undefined ? { items, possibleWriters: null } : preprocess(items, dependencies, this.#keys)
+  }
+}
+
+/** The remaining operations, or one whose result is impossible in every order. */
+type Preprocessed<I, O> =
+  | { readonly items: readonly OperationInterval<I, O>[]; readonly possibleWriters: PossibleWriters<I, O> | null }
+  | { readonly impossible: OperationInterval<I, O> }
+
+/** Limit of rounds: further ones rarely narrow the intervals. */
+const roundsMax = 8
+
+/**
+ * Removes unknown operations whose writes no operation can have observed: they do not affect the result. If only one
+ * operation can have written an observed value, it took effect, and before the observation. Changes the items.
+ */
+function preprocess<S, I, O>(
+  all: readonly OperationInterval<I, O>[],
+  dependencies: Dependencies<S, I, O>,
+  keys: readonly ModelKey[]
+): Preprocessed<I, O> {
+  let items = all
+  for (let round = 0; ; round++) {
+    const possibleWriters = new PossibleWriters(items, dependencies, keys)
+    for (const item of items) item.observed = possibleWriters.isObserved(item)
+    const impossible = items.findLast(item => item.certain && !possibleWriters.isPossible(item))
+    if (impossible !== undefined) return { impossible }
+    const kept = items.filter(item => item.certain || item.observed)
+    const narrowed = narrow(items, possibleWriters)
+    if (round === roundsMax || (!narrowed && kept.length === items.length)) return { items, possibleWriters }
+    items = kept
+  }
+}
+
+/**
+ * Narrows the intervals of readers and of their only writers.
+ * From the last to the first, since each result helps with the earlier ones.
+ */
+function narrow<I, O>(items: readonly OperationInterval<I, O>[], possibleWriters: PossibleWriters<I, O>): boolean {
+  let narrowed = false
+  for (let at = items.length - 1; at >= 0; at--) {
+    const reader = items[at]!
+    if (!reader.certain) continue
+    for (const { onlyWriter } of possibleWriters.observedValuesOf(reader)) {
+      if (onlyWriter === null) continue
+      if (!onlyWriter.certain || onlyWriter.ended > reader.ended || reader.invoked < onlyWriter.invoked) narrowed = true
+      onlyWriter.certain = true
+      onlyWriter.ended = Math.min(onlyWriter.ended, reader.ended)
+      onlyWriter.hint = Math.min(onlyWriter.hint, reader.hint)
+      reader.invoked = Math.max(reader.invoked, onlyWriter.invoked)
+    }
+  }
+  return narrowed
+}
+
+interface HistoryPartition<I, O> {
+  readonly keys: readonly ModelKey[]
+  /** In the order of the calls. */
+  readonly operations: readonly HistoryOperation<I, O>[]
+}
+
+/**
+ * Splits a history into parts without a common key, which can be checked separately (Herlihy and Wing). They are in the
+ * order of their first calls.
+ */
+function partitionsOf<S, I, O>(
+  operations: readonly HistoryOperation<I, O>[],
+  model: SequentialModel<S, I, O>
+): HistoryPartition<I, O>[] {
+  if (model.keysOf === undefined) return operations.length === 0 ? [] : [{ keys: [], operations }]
+  const sets = new DisjointSets()
+  const firstKeys = operations.map(({ input }) => sets.union(model.keysOf?.(input) ?? []))
+  const parts = new Map<ModelKey, { keys: ModelKey[]; operations: HistoryOperation<I, O>[] }>()
+  operations.forEach((operation, at) => {
+    const first = firstKeys[at]
+    if (first === undefined) return
+    const name = sets.find(first)
+    const part = parts.get(name)
+    if (part === undefined) parts.set(name, { keys: [], operations: [operation] })
+    else part.operations.push(operation)
+  })
+  for (const key of sets.keys) parts.get(sets.find(key))!.keys.push(key)
+  return [...parts.values()]
+}
+
+/** A union-find structure with path halving: each set of keys is represented by one of them. */
+class DisjointSets {
+  readonly #parents = new Map<ModelKey, ModelKey>()
+
+  /** In the order of first use. */
+  get keys(): Iterable<ModelKey> {
+    return this.#parents.keys()
+  }
+
+  /** Merges the sets of these keys, and returns the first key. */
+  union(keys: readonly ModelKey[]): ModelKey | undefined {
+    const [first] = keys
+    for (const key of keys) {
+      if (!this.#parents.has(key)) this.#parents.set(key, key)
+      this.#parents.set(this.find(key), this.find(first!))
+    }
+    return first
+  }
+
+  find(key: ModelKey): ModelKey {
+    let root = key
+    for (let parent = this.#parents.get(root)!; parent !== root; parent = this.#parents.get(root)!) {
+      this.#parents.set(root, this.#parents.get(parent)!)
+      root = parent
+    }
+    return root
   }
 }

@@ -2,12 +2,9 @@
 
 import { EquivalentUnknowns } from './equivalent-unknowns.ts'
 import type { OperationInterval } from './interval.ts'
-import { PendingOperations } from './pending.ts'
 import type { PossibleWriters } from './possible-writers.ts'
 import { RequiredWrites } from './required-writes.ts'
 import type { Dependencies, SequentialModel } from './sequential-model.ts'
-import { StateCache } from './state-cache.ts'
-import { VisitedConfigurations } from './visited.ts'
 
 /**
  * One state of the search: the operations placed so far, and the model state that they lead to. The next one can be:
@@ -278,4 +275,153 @@ function ranksOf<I, O>(items: readonly OperationInterval<I, O>[]): Int32Array {
     ranks[number] = rank
   })
   return ranks
+}
+
+/** Number of used unknown operations of each kind. */
+type Used = Uint16Array
+
+/**
+ * Remembers configurations, and those that need not be searched because a better one was. A configuration consists of
+ * the placed certain operations, the state, and the number of unknown operations used.
+ */
+class VisitedConfigurations {
+  count = 0
+  readonly #seen = new Map<string, Used[] | null>()
+
+  /**
+   * Returns false if the same configuration was searched with the same unknown operations used, or fewer: using an
+   * unknown operation is never required, so that search included everything reachable from here.
+   */
+  add(placed: string, used: Used): boolean {
+    const known = this.#seen.get(placed)
+    if (known === undefined) {
+      this.#seen.set(placed, used.length === 0 ? null : [used.slice()])
+    } else {
+      if (known === null || known.some(fewer => isWithin(fewer, used))) return false
+      const rest = known.filter(more => !isWithin(used, more))
+      rest.push(used.slice())
+      this.#seen.set(placed, rest)
+    }
+    this.count++
+    return true
+  }
+}
+
+function isWithin(fewer: Used, more: Used): boolean {
+  for (let kind = 0; kind < fewer.length; kind++) if (fewer[kind]! > more[kind]!) return false
+  return true
+}
+
+interface Known<S, I, O> {
+  /** The state after an item; undefined if the item is impossible there. Other items are not computed yet. */
+  readonly after: Map<OperationInterval<I, O>, S | undefined>
+  /** Two characters that identify the state. */
+  readonly code: string
+}
+
+/** Limit of cached steps; others are computed again. */
+const stepsMax = 1_000_000
+
+/** Memoizes a sequential model, so that equal states can be compared by identity. */
+class StateCache<S, I, O> {
+  readonly #model: SequentialModel<S, I, O>
+  readonly #states = new Map<string | number, S>()
+  readonly #known = new Map<S, Known<S, I, O>>()
+  #count = 0
+
+  constructor(model: SequentialModel<S, I, O>) {
+    this.#model = model
+  }
+
+  init(): S {
+    return this.#canonical(this.#model.init())
+  }
+
+  /** The state after `item` in `state`, which must come from this cache. Equal states are the same object. */
+  after(state: S, item: OperationInterval<I, O>): S | undefined {
+    // Steps of primitive values are cheaper to compute than to cache.
+    if (typeof state !== 'object') return this.#take(state, item)
+    const { after } = this.#known.get(state)!
+    let next = after.get(item)
+    if (next !== undefined || after.has(item)) return next
+    next = this.#take(state, item)
+    if (this.#count < stepsMax) {
+      this.#count++
+      after.set(item, next)
+    }
+    return next
+  }
+
+  codeOf(state: S): string {
+    return this.#known.get(state)!.code
+  }
+
+  #take(state: S, { input, output }: OperationInterval<I, O>): S | undefined {
+    const next = this.#model.step(state, input, output)
+    return next === undefined || next === state ? next : this.#canonical(next)
+  }
+
+  #canonical(state: S): S {
+    if (this.#known.has(state)) return state
+    const key = this.#model.keyOf(state)
+    const same = this.#states.get(key)
+    if (same !== undefined) return same
+    const number = this.#states.size
+    this.#states.set(key, state)
+    this.#known.set(state, { after: new Map(), code: String.fromCharCode(number & 0xffff, number >> 16) })
+    return state
+  }
+}
+
+/**
+ * The certain operations that are not placed yet, as a linked list of the numbers from 0 to `size` - 1. Numbers are put
+ * back in the reverse order of taking.
+ */
+class PendingOperations {
+  readonly end: number
+  readonly #next: Int32Array
+  readonly #previous: Int32Array
+  /** 16 bits to a word, so that a word is one character of a key. */
+  readonly #placed: Uint16Array
+
+  constructor(size: number) {
+    this.end = size
+    // The last element links the end of the list to its beginning.
+    this.#next = Int32Array.from({ length: size + 1 }, (_, at) => (at === size ? 0 : at + 1))
+    this.#previous = Int32Array.from({ length: size + 1 }, (_, at) => (at === 0 ? size : at - 1))
+    this.#placed = new Uint16Array((size >> 4) + 1)
+  }
+
+  /** The first remaining number, or `end`. */
+  get first(): number {
+    return this.#next[this.end]!
+  }
+
+  /** The next remaining number, or `end`. Also valid for the number that was taken last. */
+  after(number: number): number {
+    return this.#next[number]!
+  }
+
+  take(number: number): void {
+    const next = this.#next[number]!
+    const previous = this.#previous[number]!
+    this.#next[previous] = next
+    this.#previous[next] = previous
+    this.#placed[number >> 4]! |= 1 << (number & 15)
+  }
+
+  /** Only in the reverse order of taking. */
+  putBack(number: number): void {
+    this.#next[this.#previous[number]!] = number
+    this.#previous[this.#next[number]!] = number
+    this.#placed[number >> 4]! &= ~(1 << (number & 15))
+  }
+
+  /** Equal exactly for equal sets of taken numbers. No number at or above `bound` may be taken. */
+  key(bound: number): string {
+    const low = this.first >> 4
+    let key = String.fromCharCode(low & 0xffff, low >> 16)
+    for (let word = low; word <= bound >> 4; word++) key += String.fromCharCode(this.#placed[word]!)
+    return key
+  }
 }

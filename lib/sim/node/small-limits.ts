@@ -20,6 +20,7 @@ interface SmallLimits {
 
 /**
  * @param ofStateOnly - The log, the turns and the flushes are as in production, which leaves more of the log to search.
+ * @internal
  */
 export function drawSmallLimits(random: Random, ofStateOnly: boolean): SmallLimits {
   /** Half of the values lie in the lowest quarter. */

@@ -62,7 +62,10 @@ const knownFields = [...caseFields, 'depth'] as const
 const eventFields = ['at', 'kind', 'node', 'ms', 'amount'] as const
 const shapeFields = ['keys', 'kinds', 'restMs'] as const
 
-/** Runs the case. The same code and case give the same report. */
+/**
+ * Runs the case. The same code and case give the same report.
+ * @internal
+ */
 export function runCase(
   { seed, nodes, clients, limits, durationMs, schedule, workload }: Case,
   { trace = null, steps = null }: Pick<RunOptions, 'trace' | 'steps'> = {}

@@ -3,11 +3,11 @@ import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/kv-client.ts'
 import { OracleStore } from '../oracle/store.ts'
 import { check } from '../oracle/violation.ts'
-import { type CallerGroup, connectCaller } from './caller-group.ts'
+import { CallerGroup, connectCaller } from './caller-group.ts'
+
 import { counters, KvCounters } from './counters.ts'
 import { EtcdCallers } from './etcd-callers.ts'
 import { HistoryReaders } from './history-reads.ts'
-import { KvLargeValues } from './large-values.ts'
 import { holdersMax, KvLeases } from './leases.ts'
 import { contendersMax, KvLocks } from './locks.ts'
 import { Observations, pairedKeys } from './observations.ts'
@@ -16,6 +16,12 @@ import { KvRegisters, registers } from './registers.ts'
 import { KvTransactions } from './transactions.ts'
 import { KvWatchers, watchersMax } from './watchers.ts'
 import { CallTracker, SimulatedCaller, type Workload, type WorkloadParts } from './workload.ts'
+
+/** One seed in this many has large values. */
+const seedsPerUse = 4
+const keysMax = 10
+const valueLength = 40_960
+const restMsMax = 200
 
 /** The calls that a process makes in a round, in percent. */
 const shares = {
@@ -84,7 +90,10 @@ interface Process {
   readonly aside: Random
 }
 
-/** The default `Workload`, which combines all the kinds of clients in this directory. */
+/**
+ * The default `Workload`, which combines all the kinds of clients in this directory.
+ * @internal
+ */
 export class KvWorkload implements Workload {
   readonly hosts: readonly string[]
   readonly #parts: WorkloadParts
@@ -265,4 +274,29 @@ function drawn<Kind extends string>(
   let left = random.below(100)
   for (const kind of kinds) if ((left -= each[kind]) < 0) return kind
   return null
+}
+
+/** Writes large values: in some seeds the state is so large that a snapshot needs several chunks. */
+class KvLargeValues {
+  readonly group: CallerGroup<Client>
+  readonly #calls: CallTracker
+  readonly #observations: Observations
+  #written = 0
+
+  constructor(parts: WorkloadParts, calls: CallTracker, observations: Observations, enabled: boolean) {
+    const isUsed = enabled && parts.cluster.world.random('large values').below(seedsPerUse) === 0
+    this.#calls = calls
+    this.#observations = observations
+    const round = (caller: SimulatedCaller, db: Client): Promise<void> => this.#put(caller, db)
+    const count = isUsed ? 1 : 0
+    this.group = new CallerGroup(parts, calls, { first: 850, count, restMsMax, connect: connectCaller, round })
+  }
+
+  /** Writes each key once, early in the run, so that most snapshots contain them. */
+  async #put({ process }: SimulatedCaller, db: Client): Promise<void> {
+    const key = `large ${this.#written++}`
+    if (this.#written === keysMax) this.group.stop()
+    const value = this.#observations.newValue(process).padEnd(valueLength, '.')
+    await this.#calls.make(process, `put ${key}`, () => db.put(key, value))
+  }
 }

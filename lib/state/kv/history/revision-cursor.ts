@@ -2,13 +2,14 @@
 // others the version from the memtables or history rows, with its value from the log.
 import type { Done, Env } from '../../../base/env.ts'
 import { inTurns } from '../../../base/in-turns.ts'
+import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import type { CursorRange } from '../../../storage/rows/merging-cursor.ts'
+import { keyText, type RowPair, revisionOfHistory } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import type { CursorRow, EntryCursor, EntryPage, EntryRows } from '../table/cursor.ts'
 import type { ReadView, StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'
-import { type HistoricalEntry, HistoryCursor } from './history-cursor.ts'
-import { lacksValue } from './history-rows.ts'
+import { historyKeyText, historyRowsBetween, lacksValue, newestUpTo, readHistory, versionFrom } from './history-rows.ts'
 import { findInMemtables, type VersionLookup } from './version-lookup.ts'
 
 /** Target size of one batch of values: the batch length adapts to it. */
@@ -149,5 +150,67 @@ export class RevisionCursor implements EntryCursor {
     for (const { length } of brought) bytes += length
     if (bytes > valueBytesWanted) this.#atOnce = Math.max(pastEntriesMin, this.#atOnce >>> 1)
     else if (brought.length > this.#atOnce >>> 1) this.#atOnce = Math.min(pastEntriesMax, this.#atOnce * 2)
+  }
+}
+
+/** A key that has history rows, with its version at the revision; null if the history has none. */
+interface HistoricalEntry {
+  readonly key: string
+  readonly version: Version | null
+}
+
+/** A cursor over the history rows, as of one revision. */
+class HistoryCursor {
+  readonly #rows: RangeCursor
+  readonly #reverse: boolean
+  readonly #revision: number
+  /** The key whose rows are being read, and the row that contains its version at the revision. */
+  #key: string | null = null
+  #versionRow: RowPair | null = null
+
+  /** Reads the rows as they are at this call. */
+  constructor(
+    store: RowStore,
+    range: { readonly from: Uint8Array; readonly to: Uint8Array | null; readonly reverse: boolean },
+    revision: number
+  ) {
+    const { from, to, reverse } = range
+    this.#reverse = reverse
+    this.#revision = revision
+    this.#rows = store.rows(historyRowsBetween(keyText(from), to === null ? null : keyText(to)), reverse)
+  }
+
+  /**
+   * Reads one row. Returns the entry of the previous key once all its rows are read, undefined while it may have more,
+   * and null at the end.
+   * @throws StrettoError CORRUPT
+   */
+  next(): HistoricalEntry | null | undefined {
+    if (!this.#rows.nextOrDeleted()) return this.#key === null ? null : this.#endKey(null)
+    if (this.#rows.deleted) return undefined
+    const rowKey = this.#rows.key
+    const key = historyKeyText(rowKey)
+    const ended = this.#key === null || this.#key === key ? undefined : this.#endKey(key)
+    this.#key = key
+    // The first row of a key that ends after the revision; in reverse order it comes last.
+    const later = revisionOfHistory(rowKey) > this.#revision
+    if (later && (this.#reverse || this.#versionRow === null)) this.#versionRow = [rowKey, this.#rows.value]
+    return ended
+  }
+
+  close(): void {
+    this.#rows.close()
+  }
+
+  #endKey(next: string | null): HistoricalEntry {
+    const key = this.#key!
+    const versionRow = this.#versionRow
+    this.#key = next
+    this.#versionRow = null
+    if (versionRow === null) return { key, version: null }
+    const fields = readHistory(versionRow[0], versionRow[1])
+    const at = newestUpTo(fields, this.#revision)
+    const version = at === -1 ? null : versionFrom(key, fields, at)
+    return { key, version: version?.version === 0 ? null : version }
   }
 }
