@@ -42,6 +42,32 @@ t.test('values of the application keep their types between servers, and toJSON h
   t.same(deployment.warnings, [])
 })
 
+t.test('fetchSockets returns the cookies and tokens of visitors, and the history does not have them', async t => {
+  const deployment = await Deployment.start(t)
+  const [a, b] = await deployment.addTwo()
+  const c = await deployment.add()
+  await untilAcquainted([a, b, c])
+  const options = { extraHeaders: { cookie: 'sid=secret-1' }, auth: { token: 'secret-2' }, query: { key: 'secret-3' } }
+  const visitor = await deployment.visit(b, '/', options)
+  visitor.socket.data = { password: 'secret-4' }
+  for (const [socket] of await Promise.all([a, c, a].map(({ io }) => io.fetchSockets()))) {
+    t.match(socket!.handshake, { headers: options.extraHeaders, auth: options.auth, query: options.query })
+    t.same(socket!.data, visitor.socket.data)
+  }
+  a.io.emit('news', 'the last message')
+  const stored: string[] = []
+  for await (const { changes } of deployment.clients.at(-1)!.sub('socket.io/', 'bytes').watch({ fromRevision: 1 })) {
+    stored.push(...changes.map(({ entry }) => Buffer.from(entry.value ?? []).toString('latin1')))
+    if (stored.at(-1)?.includes('the last message') === true) break
+  }
+  t.equal(stored.filter(text => text.includes('ciphertext')).length, 6)
+  t.same(
+    stored.filter(text => text.includes('secret-')),
+    []
+  )
+  t.same(deployment.warnings, [])
+})
+
 t.test('a custom parser decides what the clients of other instances get', async t => {
   class Encoder {
     encode = (packet: object) => [serialize(packet)]

@@ -10,6 +10,7 @@ import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import type { Store } from '../../client/client.ts'
 import { leaseTtl } from '../lease-ttl.ts'
 import type { ThrottledWarnings } from '../throttled-warnings.ts'
+import { type EncryptedResponse, encryptResponse, ResponseKey } from './encrypted-responses.ts'
 import type { MessageChannel, MessageListener } from './message-channel.ts'
 import type { PublishedMessage } from './message-parts.ts'
 import { Peers } from './peers.ts'
@@ -51,6 +52,15 @@ interface Namespace {
   readonly adapter?: unknown
 }
 
+/** The data of a request of `fetchSockets`, or of its response. Earlier releases know only the first field. */
+interface FetchData {
+  readonly requestId: string
+  /** In a request: the public key for which the response is to be encrypted. */
+  readonly responseKey?: Uint8Array
+  /** In a response: its data for the requester, which replace `sockets`. */
+  readonly encrypted?: EncryptedResponse
+}
+
 type Acknowledge = (error: unknown, responses: unknown[]) => void
 
 /** How long a new adapter gives the others to answer its first heartbeat, before it relies on knowing all of them. */
@@ -73,6 +83,7 @@ export function defineAdapter(
 ): typeof Library.Adapter {
   const inMemory = Adapter.prototype
   const { ADAPTER_CLOSE, HEARTBEAT, INITIAL_HEARTBEAT } = MessageType
+  const { FETCH_SOCKETS } = MessageType
   const { BROADCAST_ACK, BROADCAST_CLIENT_COUNT, FETCH_SOCKETS_RESPONSE, SERVER_SIDE_EMIT_RESPONSE } = MessageType
   // An application that sets the times of heartbeats gets heartbeats.
   const usesLeases = heartbeats.heartbeatInterval === undefined && heartbeats.heartbeatTimeout === undefined
@@ -83,6 +94,8 @@ export function defineAdapter(
     FETCH_SOCKETS_RESPONSE,
     SERVER_SIDE_EMIT_RESPONSE
   ])
+
+  const responseKey = new ResponseKey()
 
   return class StrettoAdapter extends ClusterAdapterWithHeartbeat implements MessageListener {
     readonly #name: string
@@ -100,6 +113,8 @@ export function defineAdapter(
     #announcedLeaseId: number | null = null
     /** This adapter may have missed the heartbeats of other instances, which send no more unless it asks. */
     #hasMissedPeers = false
+    /** The requests of `fetchSockets` that this adapter is answering, with the keys for the answers. */
+    readonly #responseKeys = new Map<string, Uint8Array>()
     #sequence = 0
     #isClosed = false
 
@@ -272,7 +287,7 @@ export function defineAdapter(
       // The base class appends the offset to the packet, so the list of recent broadcasts needs a packet of its own.
       const isKept = this.#recent !== null && isRecoverable(message.data)
       try {
-        this.onMessage(isKept ? withCopiedPacket(message) : message, this.#offset(revision))
+        this.onMessage(isKept ? withCopiedPacket(message) : this.#decrypted(message), this.#offset(revision))
       } catch (error) {
         warnings.warn('Socket.IO cannot deliver a message of another instance', error)
         return
@@ -283,6 +298,18 @@ export function defineAdapter(
     skipTo(revision: number): void {
       this.#recent?.skipTo(revision)
       this.#hasMissedPeers = true
+    }
+
+    /** Decrypts a response for this process, and notes the key for which a request is to be answered. */
+    #decrypted(message: PublishedMessage): PublishedMessage {
+      const type: Library.MessageType = message.type
+      if ((type !== FETCH_SOCKETS && type !== FETCH_SOCKETS_RESPONSE) || message.uid === this.uid) return message
+      const { requestId, responseKey: key, encrypted } = message.data as FetchData
+      if (key !== undefined) this.#responseKeys.set(requestId, key)
+      // The base class ignores the responses to the requests of others.
+      return encrypted !== undefined && responseKey.opens(encrypted)
+        ? { ...message, data: responseKey.decrypt(encrypted) }
+        : message
     }
 
     #notePeer(message: PublishedMessage): void {
@@ -336,9 +363,19 @@ export function defineAdapter(
 
     async #store(message: ClusterMessage | ClusterResponse, sequence: number, leaseId: number | null): Promise<number> {
       const uid = this.#isClosed ? anonymousUid : this.uid
-      const data = this.#portableData(message)
+      const data = this.#encrypted(message.type, this.#portableData(message))
       const options = message.type === ADAPTER_CLOSE ? { ttl: closedNamespaceTtlMs } : {}
       return channel.publish({ ...message, data, uid, origin: this.uid, sequence, leaseId }, options)
+    }
+
+    /** Adds the public key to a request of `fetchSockets`, and encrypts the response to a request that had one. */
+    #encrypted(type: Library.MessageType, data: unknown): unknown {
+      if (type === FETCH_SOCKETS) return { ...(data as FetchData), responseKey: responseKey.publicKey }
+      if (type !== FETCH_SOCKETS_RESPONSE) return data
+      const { requestId } = data as FetchData
+      const key = this.#responseKeys.get(requestId)
+      this.#responseKeys.delete(requestId)
+      return key === undefined ? data : { requestId, encrypted: encryptResponse(data, key) }
     }
 
     #portableData(message: ClusterMessage | ClusterResponse): unknown {
