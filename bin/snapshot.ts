@@ -1,10 +1,12 @@
-// `stretto snapshot save|verify|restore|list`: saves a backup file, and verifies or restores a file or
-// a continuous backup.
+// `stretto snapshot save|verify|restore|list|reencrypt`: saves a backup file, verifies or restores a file or a
+// continuous backup, and changes the key of the latter.
+import { randomFillSync } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { Argument, type Command } from 'commander'
+import { openBackupStore } from '../lib/backup/open-backup-store.ts'
 import type { RestorableRange } from '../lib/backup/restore/restorable-ranges.ts'
 import type { RestoredMoment } from '../lib/backup/restore/restore-cluster.ts'
 import { openObjectStore } from '../lib/backup/stores/open-store.ts'
@@ -17,6 +19,7 @@ import { isStoreUrl } from '../lib/options/backup-url.ts'
 import { readPath } from '../lib/options/paths.ts'
 import { locateNode } from '../lib/server/locate-node.ts'
 import { syncDirectory } from '../lib/storage/log/directory.ts'
+import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './support/backup-key-options.ts'
 import { defaultEndpoints } from './support/client-options.ts'
 import { downloadBackup } from './support/download-backup.ts'
 import { addLoginOptions, type LoginOptions, readLogin } from './support/login-options.ts'
@@ -29,7 +32,7 @@ import { restoreProgress } from './support/restore-progress.ts'
 import { printStartLine } from './support/start-line.ts'
 import { addTlsOptions, type TlsOptions } from './support/tls-options.ts'
 
-interface SnapshotOptions extends OfflineOptions, TlsOptions, LoginOptions {
+interface SnapshotOptions extends OfflineOptions, TlsOptions, LoginOptions, BackupKeyOptions {
   readonly endpoints?: string
   readonly timeout: string
   readonly id?: string
@@ -39,16 +42,13 @@ interface SnapshotOptions extends OfflineOptions, TlsOptions, LoginOptions {
   readonly at?: string
 }
 
-const actions = { save, verify, restore, list }
+const actions = { save, verify, restore, list, reencrypt }
 const standardStream = '-'
 
 export function snapshot(command: Command): void {
   command
     .addArgument(new Argument('<action>', 'what to do').choices(Object.keys(actions)))
-    .argument(
-      '<place>',
-      "the backup file, '-' for standard output or input, or the URL of --copy-to for verify, restore and list"
-    )
+    .argument('<place>', "the backup file, '-' for standard output or input, or the URL of --copy-to")
     .option('--endpoints <list>', `save: nodes to connect to, host:port,... (default: ${defaultEndpoints})`)
     .option('--timeout <duration>', 'save: longest time without data from a node', '60s')
     .option('--id <id>', 'restore: id of this member (default: n1)')
@@ -56,6 +56,7 @@ export function snapshot(command: Command): void {
     .option('--cluster <list>', 'restore: all members of the new cluster, n1=host:port,... (default: only this one)')
     .option('--at <time>', 'restore from a URL: a time such as 2026-12-23T10:15Z, or a revision (default: the newest)')
     .option('--without-users', 'restore: leave out users, roles and tokens, and allow every request')
+  addBackupKeyOption(command)
   addTlsOptions(command)
   addLoginOptions(command)
   addOutputOption(command)
@@ -78,9 +79,10 @@ The new cluster gets a new cluster id, and its revisions start far above those o
 async function save(file: string, options: SnapshotOptions): Promise<void> {
   const nodes = new NodeHttp(options, await readLogin(options))
   const timeoutMs = parseDuration(options.timeout)
-  const signal = interruption()
+  const [key = null] = backupKeysOf(options)
+  const download = { nodes, timeoutMs, key, signal: interruption() }
   if (file === standardStream) {
-    return await runOffline(() => downloadBackup({ nodes, timeoutMs, signal, createTarget: () => process.stdout }))
+    return await runOffline(() => downloadBackup({ ...download, createTarget: () => process.stdout }))
   }
   const { readBackup } = await import('../lib/offline/backup-file.ts')
   const { removeAbandoned } = await import('../lib/offline/abandoned-files.ts')
@@ -91,8 +93,8 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
   await removeAbandoned(partStart)
   try {
     const createTarget = () => createWriteStream(part, { mode: 0o600, flush: true })
-    await runOffline(() => downloadBackup({ nodes, timeoutMs, signal, createTarget }))
-    const { header, fingerprint } = await readBackup(part)
+    await runOffline(() => downloadBackup({ ...download, createTarget }))
+    const { header, fingerprint } = await readBackup(part, [key])
     await runOffline(() => publish(part, file))
     await toPromise(done => syncDirectory(dirname(file), done))
     const { clusterId, last, size } = header
@@ -154,7 +156,8 @@ async function publish(part: string, file: string): Promise<void> {
 
 async function verify(file: string, options: SnapshotOptions): Promise<void> {
   const { verifyBackup } = await import('../lib/offline/restore.ts')
-  const verified = await runOffline(() => withFile(file, verifyBackup))
+  const backupKeys = backupKeysOf(options)
+  const verified = await runOffline(() => withFile(file, copy => verifyBackup(copy, backupKeys)))
   if (outputOf(options) === 'json') return printJson({ ...verified, file })
   const { clusterId, machine, madeAt, index, term, revision, members, keys, sessions, bytes } = verified
   const made = new Date(madeAt).toISOString()
@@ -177,11 +180,12 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
   const target = { id: order.id, directory: order.dataDir, cluster: order.cluster, withoutUsers }
   if (options.at !== undefined && !isStoreUrl(file))
     throw new UsageError('--at needs the URL of a continuous backup: a backup file contains only one state')
+  const keys = backupKeysOf(options)
   const restored: NewCluster & { readonly restored?: RestoredMoment } = await runOffline(async () => {
-    if (!isStoreUrl(file)) return withFile(file, copy => restoreBackup({ file: copy, ...target }))
+    if (!isStoreUrl(file)) return withFile(file, copy => restoreBackup({ file: copy, keys, ...target }))
     const { restoreCluster } = await import('../lib/backup/restore/restore-cluster.ts')
     const limit = options.at === undefined ? {} : readMoment(options.at)
-    return restoreCluster({ store: openObjectStore(file, process.env), limit, progress: restoreProgress(), ...target })
+    return restoreCluster({ store: openBackupStore(file, keys), limit, progress: restoreProgress(), ...target })
   })
   if (outputOf(options) === 'json') return printJson(restored)
   printLine(
@@ -198,7 +202,8 @@ function momentText({ clusterId, time, index, revision }: RestoredMoment): strin
 
 async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
   const { verifyObjects } = await import('../lib/backup/restore/verify-objects.ts')
-  const verified = await runOffline(() => verifyObjects(openObjectStore(url, process.env), restoreProgress()))
+  const store = openBackupStore(url, backupKeysOf(options))
+  const verified = await runOffline(() => verifyObjects(store, restoreProgress()))
   if (outputOf(options) === 'json') return printJson(verified)
   const content =
     verified.machine === 'key-value' ? `${verified.keys} keys` : "the state of an application's own machine"
@@ -213,11 +218,22 @@ async function verifyUrl(url: string, options: SnapshotOptions): Promise<void> {
 async function list(url: string, options: SnapshotOptions): Promise<void> {
   const { listRestorableRanges } = await import('../lib/backup/restore/restorable-ranges.ts')
   const { readLineage } = await import('../lib/backup/objects/lineage.ts')
-  const store = openObjectStore(url, process.env)
+  const store = openBackupStore(url, backupKeysOf(options))
   const ranges = await runOffline(async () => listRestorableRanges(store, await readLineage(store)))
   if (outputOf(options) === 'json') return printJson(ranges)
   if (ranges.length === 0) return printLine(formatText(`${url} has no backup that can be restored`))
   await printRanges(ranges)
+}
+
+async function reencrypt(url: string, options: SnapshotOptions): Promise<void> {
+  const { reencryptObjects } = await import('../lib/backup/reencrypt.ts')
+  const keys = backupKeysOf(options)
+  if (keys.every(key => key === null))
+    throw new UsageError('reencrypt needs the keys of the nodes: add --backup-key-file, or set STRETTO_BACKUP_KEY')
+  const store = openObjectStore(url, process.env)
+  const result = await runOffline(() => reencryptObjects(store, keys, randomFillSync, restoreProgress()))
+  if (outputOf(options) === 'json') return printJson(result)
+  printLine(formatText(`${url} needs only the first key now: ${result.rewritten} objects were written again`))
 }
 
 async function printRanges(ranges: readonly RestorableRange[]): Promise<void> {

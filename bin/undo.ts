@@ -10,6 +10,7 @@ import { endOfPrefix, type Key } from '../lib/client/encoding.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import type { KeyRange } from '../lib/protocol/kv/fields.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
+import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './support/backup-key-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
@@ -19,7 +20,7 @@ import { formatBytes, outputOf, printJson, printLine, printValue } from './suppo
 import { type Outcome, putBack } from './support/put-back.ts'
 import { restoreProgress } from './support/restore-progress.ts'
 
-interface UndoOptions extends ClientOptions, RangeOptions {
+interface UndoOptions extends ClientOptions, RangeOptions, BackupKeyOptions {
   readonly revision?: string
   readonly at?: string
   readonly from?: string
@@ -38,6 +39,7 @@ export function undo(command: Command): void {
     .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
     .option('--ttl <duration>', 'ttl for keys whose original ttl is not in the history (default: skip them)')
     .option('--yes', 'write the keys (default: only show what would be written)')
+  addBackupKeyOption(command)
   addRangeOptions(command)
   addClientOptions(command, '1m')
   command.addHelpText('after', '\nExisting keys are never changed, so it is safe to run the command again.')
@@ -54,9 +56,9 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
     const run = (read: ReadEarlierEntries, revision: number) =>
       putRangeBack(db, read(range), { ...options, ttlMs, revision })
     if (from === undefined) return run(historyOf(db, limit.revision!), limit.revision!)
-    const { openObjectStore } = await import('../lib/backup/stores/open-store.ts')
+    const { openBackupStore } = await import('../lib/backup/open-backup-store.ts')
     const { withPastEntries } = await import('../lib/backup/restore/past-entries.ts')
-    const store = openObjectStore(from, process.env)
+    const store = openBackupStore(from, backupKeysOf(options))
     await runOffline(() =>
       withPastEntries(store, limit, restoreProgress(), (read, { revision }) => run(read, revision))
     )

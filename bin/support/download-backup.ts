@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Writable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { errorText } from '../../lib/base/usage-error.ts'
-import { checkBackup } from '../../lib/offline/backup-file.ts'
+import { checkBackup, encryptBackup } from '../../lib/offline/backup-file.ts'
 import { CommandError, exitCode } from './exit-code.ts'
 import type { NodeHttp } from './node-http.ts'
 
@@ -12,12 +12,14 @@ export interface DownloadOptions {
   /** Longest time without data. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
+  /** Encrypts what the target gets; null for no encryption. */
+  readonly key: Uint8Array | null
   /** Called for each attempt. */
   readonly createTarget: () => Writable
 }
 
 /** @throws StrettoError CORRUPT if the backup is corrupt */
-export async function downloadBackup({ nodes, timeoutMs, signal, createTarget }: DownloadOptions): Promise<void> {
+export async function downloadBackup({ nodes, timeoutMs, signal, key, createTarget }: DownloadOptions): Promise<void> {
   const faults: string[] = []
   for (const endpoint of nodes.endpoints) {
     const answer = await nodes
@@ -31,7 +33,10 @@ export async function downloadBackup({ nodes, timeoutMs, signal, createTarget }:
     const target = createTarget()
     const isStandardOutput = target === process.stdout
     try {
-      await pipeline(answer, checkBackup, target, { signal, end: !isStandardOutput })
+      await pipeline(answer, checkBackup, pieces => encryptBackup(pieces, key), target, {
+        signal,
+        end: !isStandardOutput
+      })
       return
     } catch (error) {
       signal.throwIfAborted()

@@ -5,6 +5,7 @@
 import { Command, type Option } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { environmentNameOf, ownVariables, refuseMisspeltVariables } from '../../lib/options/environment.ts'
+import { secretOptions } from '../../lib/options/option-texts.ts'
 import { readSwitch } from '../../lib/options/switches.ts'
 import { addClientOptions } from './client-options.ts'
 import { replacedLogin } from './login-options.ts'
@@ -19,11 +20,11 @@ const readsAll: ReadonlyMap<string, readonly string[]> = new Map([
 ])
 /**
  * Variables that nearly name an option of a command that does not read them: those of `cluster` and `bench`, also
- * inherited by the processes that these start, STRETTO_PEERS, the directory of the load generators of other stores, and
- * one that applications use.
+ * inherited by the processes that these start, STRETTO_PEERS, the directory of the load generators of other stores, one
+ * that applications use, and the secrets that have no flag.
  */
 const variablesElsewhere: ReadonlySet<string> = new Set(
-  ['no-etcd-api', 'peer', 'peers', 'limit'].map(environmentNameOf)
+  ['no-etcd-api', 'peer', 'peers', 'limit', ...secretOptions].map(environmentNameOf)
 )
 /** They have a variable, and no flag. */
 const secrets = ['password', 'token']
@@ -110,6 +111,7 @@ function variableOptions(command: Command): readonly Option[] {
   addClientOptions(shared)
   const names = shared.options.map(option => option.name())
   if (command.name() === 'snapshot') names.push(...restoreOptions)
+  names.push('backup-key-file')
   return command.options.filter(option => names.includes(option.name()))
 }
 

@@ -7,12 +7,12 @@ import type { ServerOptions } from '../options/options.ts'
 import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
 import { OwnerWatch } from './lease/owner-watch.ts'
+import { openBackupStore } from './open-backup-store.ts'
 import { usualPace } from './pace.ts'
 import { ColdStart, type ColdStartParts } from './start/cold-start.ts'
 import { SurvivalWatch } from './start/survival-watch.ts'
 import type { ObjectStore } from './stores/object-store.ts'
 import type { OpenRequests } from './stores/open-requests.ts'
-import { openObjectStore } from './stores/open-store.ts'
 import { BackupUploader, type BackupUploaderParts } from './upload/uploader.ts'
 
 /** What the life cycle of an ephemeral node asks its backup. */
@@ -50,9 +50,11 @@ export function openContinuousBackup(
   parts: NodeAccess & { readonly options: ServerOptions; readonly lastBackup: Pick<LastBackup, 'completed'> },
   requests: OpenRequests
 ): ContinuousBackup | null {
-  const { copyTo } = parts.options
+  const { copyTo, backupKeys } = parts.options
   if (copyTo === null) return null
-  const open = (signal: AbortSignal): ObjectStore => requests.watch(openObjectStore(copyTo, process.env, signal))
+  if (backupKeys.includes(null) && backupKeys.some(key => key !== null))
+    parts.warn(`${copyTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
+  const open = (signal: AbortSignal): ObjectStore => requests.watch(openBackupStore(copyTo, backupKeys, signal))
   return assembleContinuousBackup({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
 }
 

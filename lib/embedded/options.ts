@@ -59,6 +59,13 @@ export interface EmbeddedOptions {
    */
   readonly copyTo?: string | undefined
   /**
+   * Encrypts the continuous backup with this key, which `openssl rand -hex 32` makes. With a list, the backup is
+   * written with the first key and read with all; `none` stands for no encryption.
+   */
+  readonly backupKey?: string | readonly string[] | undefined
+  /** A file with the keys, instead of `backupKey`. */
+  readonly backupKeyFile?: string | undefined
+  /**
    * With `copyTo`, how far back the cluster can be restored, such as `30d`.
    * @defaultValue 7 days
    */

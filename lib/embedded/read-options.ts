@@ -9,7 +9,7 @@ import { embeddedLog, type NodeLog, silentLog } from '../node/run/log.ts'
 import { closestName } from '../options/closest-name.ts'
 import { isInDns } from '../options/dns-cluster.ts'
 import { ownVariables } from '../options/environment.ts'
-import { serverOptionTexts } from '../options/option-texts.ts'
+import { secretOptions, serverOptionTexts } from '../options/option-texts.ts'
 import { type ServerOptions } from '../options/options.ts'
 import { locateNode } from '../server/locate-node.ts'
 import type { EmbeddedOptions } from './options.ts'
@@ -21,9 +21,11 @@ const processOptions: ReadonlySet<string> = new Set(['config', 'log-level', 'log
 /** Such as `process.env.DATA_DIR` without that variable: the default would be another node with an empty state. */
 const required: ReadonlySet<string> = new Set(['id', 'dataDir'])
 
+const optionNames = [...serverOptionTexts.map(({ name }) => name), ...secretOptions]
+
 /** Option as in JavaScript -> as on the command line. */
 const names: ReadonlyMap<string, string> = new Map(
-  serverOptionTexts.filter(({ name }) => !processOptions.has(name)).map(({ name }) => [camelCase(name), name])
+  optionNames.filter(name => !processOptions.has(name)).map(name => [camelCase(name), name])
 )
 
 /**
@@ -70,7 +72,7 @@ function warnOfVariables(
 ): void {
   const logins = ['user', 'password', 'token'].filter(name => others.includes(name))
   const hasLogin = logins.some(name => name in options)
-  const known = [...serverOptionTexts.map(({ name }) => name), ...(hasLogin ? [] : logins)]
+  const known = [...optionNames, ...(hasLogin ? [] : logins)]
   for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
     if (option === null || isEmpty || flags[option] !== undefined) continue
     warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))

@@ -1,18 +1,19 @@
-// Reads and checks a backup file: its header, its completeness, and the snapshot in it.
-import { createHash } from 'node:crypto'
+// Reads and checks a backup file: its encryption, its header, its completeness, and the snapshot in it.
+import { createHash, randomFillSync } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
 import { crc32 } from 'node:zlib'
 import { concatBytes, readU32 } from '../base/bytes.ts'
 import { StrettoError } from '../base/errors.ts'
-import { checkWholeBackup } from '../storage/backup/backup-check.ts'
+import { type BackupSource, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { type BackupHeader, backupTrailerBytes } from '../storage/backup/backup-format.ts'
+import { BackupCipher, type BackupKeys, decryptBackup, noBackupKeys } from '../storage/backup/encryption.ts'
 
 const pieceBytes = 1_048_576
 
 export interface CheckedBackupFile {
   readonly file: string
   readonly header: BackupHeader
-  /** SHA-256 of the file, in hexadecimal digits. */
+  /** SHA-256 of the file without its encryption, in hexadecimal digits. */
   readonly fingerprint: string
   /** The snapshot, in pieces. */
   readonly snapshot: () => AsyncGenerator<Uint8Array>
@@ -20,17 +21,17 @@ export interface CheckedBackupFile {
 
 /**
  * Reads the whole file once.
- * @throws StrettoError CORRUPT if it is truncated or altered, BAD_REQUEST if a newer release has written it
+ * @throws StrettoError CORRUPT if it is truncated or altered, BAD_REQUEST if a newer release has written it;
+ *   UsageError if it needs another key
  */
-export async function readBackup(file: string): Promise<CheckedBackupFile> {
+export async function readBackup(file: string, keys: BackupKeys = noBackupKeys): Promise<CheckedBackupFile> {
   const handle = await open(file, 'r')
   try {
-    const { size } = await handle.stat()
     const digest = createHash('sha256')
-    const source = { size, read: (from: number, to: number) => readAt(handle, from, to - from) }
+    const source = await plaintextOf(handle, keys)
     const { header, headerBytes } = await checkWholeBackup(source, piece => digest.update(piece))
     const fingerprint = digest.digest('hex')
-    return { file, header, fingerprint, snapshot: () => snapshotIn(file, headerBytes, header) }
+    return { file, header, fingerprint, snapshot: () => snapshotIn(file, keys, headerBytes, header) }
   } finally {
     await handle.close()
   }
@@ -50,17 +51,39 @@ export async function* checkBackup(source: AsyncIterable<Uint8Array>): AsyncGene
   if (last.length < backupTrailerBytes || readU32(last, 0) !== crc) throw corrupt('the backup was corrupted in transit')
 }
 
-async function* snapshotIn(file: string, from: number, { size }: BackupHeader): AsyncGenerator<Uint8Array> {
+/** Encrypts a backup file; passes it on as it is if the key is null. */
+export async function* encryptBackup(
+  source: AsyncIterable<Uint8Array>,
+  key: Uint8Array | null
+): AsyncGenerator<Uint8Array> {
+  if (key === null) return yield* source
+  const cipher = new BackupCipher(key, '', randomFillSync)
+  yield cipher.header
+  for await (const piece of source) yield* cipher.update(piece)
+  yield* cipher.end()
+}
+
+async function plaintextOf(handle: FileHandle, keys: BackupKeys): Promise<BackupSource> {
+  const { size } = await handle.stat()
+  return decryptBackup({ size, read: (from, to) => readAt(handle, from, to - from) }, keys, '', 'the backup')
+}
+
+async function* snapshotIn(
+  file: string,
+  keys: BackupKeys,
+  from: number,
+  { size }: BackupHeader
+): AsyncGenerator<Uint8Array> {
   const handle = await open(file, 'r')
   try {
-    yield* pieces(handle, from, from + size)
+    yield* pieces(await plaintextOf(handle, keys), from, from + size)
   } finally {
     await handle.close()
   }
 }
 
-async function* pieces(handle: FileHandle, from: number, to: number): AsyncGenerator<Uint8Array> {
-  for (let at = from; at < to; at += pieceBytes) yield await readAt(handle, at, Math.min(pieceBytes, to - at))
+async function* pieces(source: BackupSource, from: number, to: number): AsyncGenerator<Uint8Array> {
+  for (let at = from; at < to; at += pieceBytes) yield await source.read(at, Math.min(at + pieceBytes, to))
 }
 
 async function readAt(handle: FileHandle, from: number, length: number): Promise<Uint8Array> {

@@ -8,6 +8,7 @@ import { toPromise } from '../base/process/to-promise.ts'
 import type { CommandOwner } from '../protocol/record.ts'
 import type { NodeId } from '../raft/types.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import type { BackupKeys } from '../storage/backup/encryption.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import { readBackup } from './backup-file.ts'
 import { checkState } from './check-state.ts'
@@ -33,13 +34,13 @@ export interface VerifiedBackup {
   /** Number of rows in the tables of an application; 0 for a state in memory. */
   readonly keys: number
   readonly bytes: number
-  /** SHA-256 of the file. */
+  /** SHA-256 of the file without its encryption. */
   readonly fingerprint: string
 }
 
 /** @throws StrettoError CORRUPT if the backup is truncated or altered, or if the restored state differs from it */
-export async function verifyBackup(file: string): Promise<VerifiedBackup> {
-  const { header, fingerprint, snapshot } = await readBackup(file)
+export async function verifyBackup(file: string, keys?: BackupKeys): Promise<VerifiedBackup> {
+  const { header, fingerprint, snapshot } = await readBackup(file, keys)
   return withTemporaryDirectory(async scratch => {
     const name = 'state'
     const restored = join(scratch, 'restored')
@@ -88,6 +89,7 @@ async function measure(machine: StateMachine): Promise<{ readonly size: number; 
 
 export interface RestoreOptions {
   readonly file: string
+  readonly keys?: BackupKeys
   readonly id: NodeId
   readonly directory: string
   /** Node id -> `host:port`: all members of the new cluster. */
@@ -103,13 +105,14 @@ export interface RestoreOptions {
  */
 export async function restoreBackup({
   file,
+  keys,
   id,
   directory,
   cluster,
   withoutUsers = false
 }: RestoreOptions): Promise<NewCluster> {
   await requireEmptyDirectory(directory)
-  const { header, fingerprint, snapshot } = await readBackup(file)
+  const { header, fingerprint, snapshot } = await readBackup(file, keys)
   return createClusterFromState({
     directory,
     id,

@@ -8,6 +8,12 @@ export interface ServerOptionText {
   readonly summary: string
 }
 
+/**
+ * Secrets as values: `STRETTO_...` variables, and options of `startStore` and `startNode`. They have no flag, because
+ * all users of a machine can read the arguments of a process.
+ */
+export const secretOptions: readonly string[] = ['backup-key']
+
 /** The options of `stretto start`: flags, `STRETTO_...` variables and keys of the config file (all except `config`). */
 export const serverOptionTexts: readonly ServerOptionText[] = [
   { name: 'id', placeholder: 'ID', summary: 'id of this node (default: n1)' },
@@ -54,6 +60,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
     name: 'copy-to',
     placeholder: 'URL',
     summary: 'target of the continuous backup: s3://BUCKET/PREFIX or file:///mnt/backup; set it on all nodes'
+  },
+  {
+    name: 'backup-key-file',
+    placeholder: 'FILE',
+    summary: 'file with the keys that encrypt the continuous backup; or set STRETTO_BACKUP_KEY'
   },
   { name: 'keep', placeholder: 'DURATION', summary: 'with --copy-to: how long to keep restore points (default: 7d)' },
   {

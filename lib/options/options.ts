@@ -12,12 +12,13 @@ import { usageError } from '../base/usage-error.ts'
 import { nodeLimits } from '../node/limits.ts'
 import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
+import { readBackupKeys } from './backup-keys.ts'
 import { readBackupUrl } from './backup-url.ts'
 import { parseCluster, readAdvertise, readId, readJoin, refuseExposure } from './cluster-options.ts'
 import { readConfig } from './config-file.ts'
 import { type DnsCluster, takeDnsCluster } from './dns-cluster.ts'
 import { environmentNameOf } from './environment.ts'
-import { serverOptionTexts } from './option-texts.ts'
+import { secretOptions, serverOptionTexts } from './option-texts.ts'
 import { listOf, parseOption } from './option-value.ts'
 import { readPath } from './paths.ts'
 import { readPeerSecrets } from './peer-secret.ts'
@@ -61,6 +62,8 @@ export interface ServerOptions {
   readonly logBytesMax: number
   /** Where the cluster keeps a copy of itself, as a URL; null for nowhere. */
   readonly copyTo: string | null
+  /** The continuous backup is written with the first key, and read with all. Null stands for no encryption. */
+  readonly backupKeys: readonly (Uint8Array | null)[]
   /** Any time since then can be restored from the copy. */
   readonly keepMs: number
   /** A new cluster begins with what the copy has. */
@@ -185,6 +188,7 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
     memoryBytes: readMemory(values.get('memory')),
     logBytesMax: readLogMax(values.get('log-max')),
     ...readBackupOptions(values),
+    backupKeys: readBackupKeys(values, directory),
     history: readHistory(values.get('history')),
     ballastBytes: readBallast(values.get('ballast')),
     priority: readPriority(values.get('priority')),
@@ -222,7 +226,7 @@ async function gatherValues({ flags, env, directory, isReload = false }: OptionS
   const file = given('config')
   const config = file === undefined ? undefined : await readConfig(resolve(directory, file))
   for (const [name, value] of config ?? []) values.set(name, check(`'${name}' in the config file ${file}`, name, value))
-  for (const { name } of serverOptionTexts) {
+  for (const name of [...serverOptionTexts.map(option => option.name), ...secretOptions]) {
     const value = given(name)
     if (value !== undefined) values.set(name, value)
     // An empty path would be the current directory.

@@ -32,7 +32,7 @@ function readMarkedSecret(file: string): Uint8Array | null {
  * A secret in UTF-16, or with a byte order mark, as the bytes of its characters.
  * Any other secret is bytes, not text: returns `bytes`.
  */
-function withoutEncoding(bytes: Buffer): Buffer {
+export function withoutEncoding(bytes: Buffer): Buffer {
   let text: string
   try {
     text = textOf(bytes)
@@ -56,17 +56,18 @@ function trimmed(bytes: Buffer, file: string): Uint8Array {
   return Uint8Array.from(secret)
 }
 
-function readSmallFile(file: string): Buffer {
+/** The content of a file with a secret, which `what` names. @throws UsageError */
+export function readSmallFile(file: string, what = 'the peer secret'): Buffer {
   try {
     const { mode, size } = statSync(file)
-    if (size > secretBytesMax) throw new UsageError(`the peer secret in ${file} is larger than ${secretBytesMax} bytes`)
+    if (size > secretBytesMax) throw new UsageError(`${what} in ${file} is larger than ${secretBytesMax} bytes`)
     if (process.platform !== 'win32' && (mode & 0o007) !== 0 && !isMountedSecret(file, mode)) {
-      throw new UsageError(`the peer secret in ${file} is readable by all users: run chmod 600 ${file}`)
+      throw new UsageError(`${what} in ${file} is readable by all users: run chmod 600 ${file}`)
     }
     return readFileSync(file)
   } catch (error) {
     if (error instanceof UsageError) throw error
-    throw new UsageError(`cannot read the peer secret: ${errorText(error)}`)
+    throw new UsageError(`cannot read ${what}: ${errorText(error)}`)
   }
 }
 

@@ -25,6 +25,7 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   memoryBytes: 'memory',
   logBytesMax: 'log-max',
   copyTo: 'copy-to',
+  backupKeys: 'backup-key-file',
   keepMs: 'keep',
   restoreFromCopy: 'restore-from-copy',
   waitForCopy: 'wait-for-copy',

@@ -6,12 +6,14 @@ import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
 const usage = `npm run backups -- [options]
   --seeds N   how many (100)
   --seed N    the first one (1)
+  --keys      two of the three episodes concern encryption
   --log       prints the log of a seed that fails`
 
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '100' },
     seed: { type: 'string', default: '1' },
+    keys: { type: 'boolean', default: false },
     log: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false }
   }
@@ -20,7 +22,7 @@ const { values } = parseArgs({
 async function run(first: number, seeds: number): Promise<void> {
   let [violations, clusters, moments] = [0, 0, 0]
   for (let seed = first; seed < first + seeds; seed++) {
-    const { history, names } = drawHistory(seed)
+    const { history, names } = drawHistory(seed, values.keys)
     try {
       await playEpisodes(history, names)
     } catch (error) {

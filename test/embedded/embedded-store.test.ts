@@ -249,6 +249,8 @@ t.test('the type of the options has all that a node takes', async t => {
     memory: true,
     logMax: true,
     copyTo: true,
+    backupKey: true,
+    backupKeyFile: true,
     keep: true,
     restoreFromCopy: true,
     waitForCopy: true,

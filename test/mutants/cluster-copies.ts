@@ -19,6 +19,11 @@ function acrossClusters(name: string, ...patches: readonly Patch[]): Mutant {
   return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'lost-clusters-keep-their-backup' } }
 }
 
+/** A bug that shows when a key changes, or when somebody alters the bucket. */
+function inEncryption(name: string, ...patches: readonly Patch[]): Mutant {
+  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'encrypted-backups-refuse-forgeries' } }
+}
+
 export const clusterCopies: readonly Mutant[] = [
   inOneCluster('copies-records-before-they-are-committed', {
     file: leader,
@@ -149,5 +154,20 @@ export const clusterCopies: readonly Mutant[] = [
     file: 'lib/offline/new-cluster.ts',
     find: 'earlier?.membership ?? cluster.membership',
     replace: 'cluster.membership'
+  }),
+  inEncryption('accepts-plain-objects-beside-a-key', {
+    file: 'lib/storage/backup/encryption.ts',
+    find: 'keys.find(each =>',
+    replace: '[...keys, null].find(each =>'
+  }),
+  inEncryption('creates-records-of-lineage-in-plain-text', {
+    file: 'lib/backup/objects/encrypted-store.ts',
+    find: 'store.create(name, encrypt(name, bytes))',
+    replace: 'store.create(name, bytes)'
+  }),
+  inEncryption('leaves-the-records-with-the-earlier-key', {
+    file: 'lib/backup/reencrypt.ts',
+    find: 'for (const names of groups)',
+    replace: 'for (const names of groups.slice(0, 1))'
   })
 ]

@@ -64,6 +64,7 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     memoryBytes: 268_435_456,
     logBytesMax: 1_073_741_824,
     copyTo: null,
+    backupKeys: [null],
     keepMs: 604_800_000,
     restoreFromCopy: false,
     waitForCopy: false,

@@ -61,6 +61,7 @@ class Home {
       memoryBytes: 33_554_432,
       logBytesMax: 1_073_741_824,
       copyTo: null,
+      backupKeys: [null],
       keepMs: 604_800_000,
       restoreFromCopy: false,
       waitForCopy: false,

@@ -19,6 +19,8 @@ export const ownerDirectory = 'owner'
 /** The number of a recent generation, so that a listing of the records can begin there. No data depend on it. */
 export const newestName = 'newest'
 export const restoreMarkName = 'restoring'
+/** The objects on which no data depend. */
+export const hintNames: readonly string[] = [newestName, restoreMarkName]
 
 /** Where the objects of a generation are. */
 export interface GenerationId {
@@ -74,6 +76,11 @@ export function readGenerationNumber(name: string): number | null {
 
 export function isClusterId(name: unknown): name is string {
   return typeof name === 'string' && /^[0-9a-f]{32}$/.test(name)
+}
+
+/** Whether the name is that of a record of lineage, or of an object of a generation in either layout. */
+export function isObjectName(name: string): boolean {
+  return /^(?:owner\/\d{16}$|[0-9a-f]{32}\/(?:origin$|(?:state|log|\d{16})\/))/.test(name)
 }
 
 export function ownerName(number: number): string {

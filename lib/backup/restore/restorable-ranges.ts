@@ -9,7 +9,7 @@ import {
   readBackupHead,
   unlessCorrupt
 } from '../objects/lineage.ts'
-import type { LogObject, StateObject } from '../objects/object-names.ts'
+import type { LogObject, ObjectPosition, StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 /** What can be restored without a gap. Field names are a contract: `stretto snapshot list -o json`. */
@@ -31,6 +31,8 @@ export interface GenerationContent {
   readonly states: readonly StateObject[]
   /** The log after the first of `states`. */
   readonly logs: readonly LogObject[]
+  /** No record follows these positions until their times, as the head and the next generation say. */
+  readonly idleUntil: readonly Pick<ObjectPosition, 'index' | 'time'>[]
   readonly ranges: readonly RestorableRange[]
 }
 
@@ -52,16 +54,18 @@ export async function listGeneration(
   const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
   const next = lineage[lineage.indexOf(generation) + 1]
   const branch = next?.parent != null && generationOf(lineage, next.parent) === generation ? next.parent : null
-  // No record follows these positions until their times. Only a closed head proves that for the time until the next
-  // generation: an owner that was lost may have acknowledged writes after its last upload.
+  // Only a closed head proves that nothing happened until the next generation: an owner that was lost may have
+  // acknowledged writes after its last upload.
   const isWhole =
     branch !== null && (head === null ? generation.hasFirstLayout : head.isClosed && head.promised <= branch.index)
-  const idleUntil = [head?.restorable, isWhole ? { index: branch.index, time: next!.time } : null]
+  const idleUntil = [head?.restorable, isWhole ? { index: branch.index, time: next!.time } : null].filter(
+    end => end != null
+  )
   const ranges = rangesOf(generation, states, logs).map(range => {
-    const times = idleUntil.map(end => (end?.index === range.lastIndex ? end.time : 0))
+    const times = idleUntil.map(end => (end.index === range.lastIndex ? end.time : 0))
     return { ...range, to: Math.max(range.to, ...times) }
   })
-  return { generation, head, states, logs, ranges }
+  return { generation, head, states, logs, idleUntil, ranges }
 }
 
 /** The ranges after which records were uploaded that no range reaches. */

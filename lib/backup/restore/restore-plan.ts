@@ -8,7 +8,7 @@ import { revisionOffset } from '../../offline/adopt-state.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
-import { followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
+import { followLog, listLogs, listStates, readLogObject, readObject } from '../objects/catalog.ts'
 import {
   type Branch,
   findParent,
@@ -213,7 +213,11 @@ async function cutAtTime(
   const logs = followLog(content.logs, state)
   const at = logs.findIndex(log => log.time > time)
   const log = logs[at]
-  if (log === undefined) return { generation, state, logs, index: (logs.at(-1) ?? state).index }
+  if (log === undefined) {
+    const end = logs.at(-1) ?? state
+    await confirmIdle(store, content, end, time)
+    return { generation, state, logs, index: end.index }
+  }
   let { index, time: before } = logs[at - 1] ?? state
   const blocks = await readLogObject(store, log)
   const offset = log.time - clusterTimeOf(blocks.at(-1)!)
@@ -230,6 +234,24 @@ async function cutAtTime(
     before = latest
   }
   return { generation, state, logs: logs.slice(0, at + 1), index }
+}
+
+/**
+ * Makes sure that no record follows `end` until `time`. If only the name of another object says so, that object is
+ * read, because in an encrypted backup nothing else authenticates a name.
+ */
+async function confirmIdle(
+  store: ObjectStore,
+  { idleUntil, states, logs }: GenerationContent,
+  end: ObjectPosition,
+  time: number
+): Promise<void> {
+  if ([end, ...idleUntil].some(each => each.index === end.index && each.time >= time)) return
+  const name =
+    states.find(each => each.index <= end.index && each.time >= time)?.parts[0] ??
+    logs.find(each => each.index === end.index && each.time >= time)?.name
+  if (name === undefined) throw noSuchMoment(store, time, [end.time])
+  await readObject(store, name)
 }
 
 function noSuchMoment({ url }: ObjectStore, time: number, nearest: readonly (number | undefined)[]): UsageError {

@@ -14,7 +14,7 @@
 //   56  16 B cluster id
 //   72       membership, as in its record
 //
-// Then the snapshot, and a u32 CRC-32 of all bytes before.
+// Then the snapshot, and a u32 CRC-32 of all bytes before. Format 2 is such a file, encrypted (`encryption.ts`).
 import { crc32 } from 'node:zlib'
 import {
   concatBytes,
@@ -32,6 +32,7 @@ import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { LogId, Membership } from '../../raft/types.ts'
 
 const format = 1
+export const encryptedFormat = 2
 const magic = 'STRETTOB'
 const headerOffset = {
   format: 8,
@@ -67,8 +68,6 @@ export interface BackupHeader {
 
 export function writeBackupHeader(header: BackupHeader): Uint8Array {
   const head = new Uint8Array(headerOffset.membership)
-  for (let offset = 0; offset < magic.length; offset++) head[offset] = magic.charCodeAt(offset)
-  writeU16(head, headerOffset.format, format)
   writeU64(head, headerOffset.made, header.madeAt)
   writeU64(head, headerOffset.index, header.last.index)
   writeU32(head, headerOffset.term, header.last.term)
@@ -77,9 +76,23 @@ export function writeBackupHeader(header: BackupHeader): Uint8Array {
   writeU32(head, headerOffset.hash, header.hash)
   head.set(fromHex(header.clusterId)!, headerOffset.cluster)
   const bytes = concatBytes([head, writeMembership(header.membership)])
-  writeU32(bytes, headerOffset.length, bytes.length)
-  writeU32(bytes, headerOffset.crc, crc32(bytes.subarray(headerOffset.made)))
+  writeBackupPrefix(bytes, format, crc32(bytes.subarray(headerOffset.made)))
   return bytes
+}
+
+/** Fills in the fields that the headers of all formats have. */
+export function writeBackupPrefix(header: Uint8Array, version: number, crc: number): void {
+  for (let offset = 0; offset < magic.length; offset++) header[offset] = magic.charCodeAt(offset)
+  writeU16(header, headerOffset.format, version)
+  writeU32(header, headerOffset.length, header.length)
+  writeU32(header, headerOffset.crc, crc)
+}
+
+/** Null unless the bytes begin like a backup. */
+export function formatOfBackup(bytes: Uint8Array): number | null {
+  const isBackup =
+    bytes.length >= headerOffset.made && String.fromCharCode(...bytes.subarray(0, magic.length)) === magic
+  return isBackup ? readU16(bytes, headerOffset.format) : null
 }
 
 /** The first bytes of compressed files, and the programs that read them. */
@@ -94,16 +107,22 @@ const unpackers = [
 
 /**
  * Returns the length of the header. `bytes`: its first `backupPrefixBytes` bytes.
- * @throws StrettoError CORRUPT if it is not a backup, BAD_REQUEST if it was written by a newer release
+ * @throws StrettoError CORRUPT if it is not a backup, BAD_REQUEST if it is encrypted or of a newer release
  */
 export function backupHeaderLength(bytes: Uint8Array): number {
-  const begin = String.fromCharCode(...bytes.subarray(0, magic.length))
-  if (bytes.length < headerOffset.made || begin !== magic) {
+  const version = formatOfBackup(bytes)
+  if (version === null) {
+    const begin = String.fromCharCode(...bytes.subarray(0, magic.length))
     const unpacker = unpackers.find(([signature]) => begin.startsWith(signature))?.[1]
     const remedy = unpacker === undefined ? '' : `, but a compressed file: unpack it with ${unpacker}`
     throw new StrettoError('CORRUPT', `this file is not a stretto backup${remedy}`)
   }
-  if (readU16(bytes, headerOffset.format) !== format) {
+  if (version === encryptedFormat)
+    throw new StrettoError(
+      'BAD_REQUEST',
+      "the backup is encrypted: check it with 'stretto snapshot verify' and its key"
+    )
+  if (version !== format) {
     throw new StrettoError('BAD_REQUEST', 'the backup was written by a newer version of stretto: use that version')
   }
   const length = readU32(bytes, headerOffset.length)

@@ -28,6 +28,8 @@ export class BackedUpCluster {
   readonly acknowledged: AcknowledgedWrite[] = []
   /** The furthest that a node has reported as restorable; null before the first report. */
   reported: { readonly index: Index; readonly time: number } | null = null
+  /** The error with which a node may end. */
+  expectedFailure: RegExp | null = null
   readonly #shared: BackupWorld
   #serial = 0
 

@@ -1,5 +1,6 @@
 // A simulated node with a continuous backup: the production life cycle, uploader and restore on a simulated disk.
 
+import { withEncryption } from '../../../../lib/backup/objects/encrypted-store.ts'
 import type { BackupPace } from '../../../../lib/backup/pace.ts'
 import { ColdStart } from '../../../../lib/backup/start/cold-start.ts'
 import { BackupUploader } from '../../../../lib/backup/upload/uploader.ts'
@@ -21,6 +22,7 @@ import { keyValueMachines, type SimMachine } from '../../../../lib/sim/node/mach
 import { usualNodeOptions } from '../../../../lib/sim/node/sim-node.ts'
 import { ProcessRun, type Scheduler } from '../../../../lib/sim/world/scheduler.ts'
 import type { ScanPage } from '../../../../lib/state/state-machine.ts'
+import type { BackupKeys, FillRandom } from '../../../../lib/storage/backup/encryption.ts'
 import { Tally } from '../../machine/counting-machine.ts'
 import { memoryMachines } from '../memory-machines.ts'
 import type { SimBucket } from '../object-store.ts'
@@ -33,6 +35,9 @@ export interface BackupWorld {
   readonly machine: CommandOwner
   readonly pace: BackupPace
   readonly keepMs: number
+  /** What a node gets when it starts. */
+  keys: BackupKeys
+  readonly fillRandom: FillRandom
   readonly wallTime: () => number
   readonly log: (line: string) => void
 }
@@ -80,13 +85,13 @@ export class BackedUpNode {
 
   start(): void {
     if (this.#process !== null) return
-    const { world, bucket, pace, keepMs, wallTime } = this.#shared
+    const { world, bucket, pace, keepMs, wallTime, keys, fillRandom } = this.#shared
     this.#process = new ProcessRun(this.parts.host)
     const env = world.env(this.#process, world.random(`${this.parts.host} ${++this.#starts}`))
     const requests = new AbortController()
     this.uploader = new BackupUploader({
       env,
-      store: bucket.connect(env, requests.signal),
+      store: withEncryption(bucket.connect(env, requests.signal), keys, fillRandom),
       requests,
       pace,
       wallTime,
@@ -163,11 +168,11 @@ export class BackedUpNode {
       },
       ended: failed
     })
-    const { bucket, pace, wallTime } = this.#shared
+    const { bucket, pace, wallTime, keys, fillRandom } = this.#shared
     const halt = new AbortController().signal
     const origin: ColdStart = new ColdStart({
       env,
-      store: bucket.connect(env, halt),
+      store: withEncryption(bucket.connect(env, halt), keys, fillRandom),
       options: { id, restoreFromCopy: true },
       pace,
       wallTime,

@@ -1,10 +1,12 @@
 // Clusters that follow each other on one unreliable bucket, and the checks of what their backup promises (ID8).
 
+import { withEncryption } from '../../../../lib/backup/objects/encrypted-store.ts'
 import { readLineage } from '../../../../lib/backup/objects/lineage.ts'
 import { listRestorableRanges } from '../../../../lib/backup/restore/restorable-ranges.ts'
 import { prepareRestore, type RestoredMoment } from '../../../../lib/backup/restore/restore-cluster.ts'
 import type { RestoreLimit } from '../../../../lib/backup/restore/restore-plan.ts'
 import type { ObjectStore } from '../../../../lib/backup/stores/object-store.ts'
+import type { Env } from '../../../../lib/base/env.ts'
 import type { Random } from '../../../../lib/base/random.ts'
 import { UsageError } from '../../../../lib/base/usage-error.ts'
 import { MemoryNetwork } from '../../../../lib/network/memory-net.ts'
@@ -37,14 +39,16 @@ export interface HistoryOptions {
   readonly nodes: number
   readonly keepMs: number
   readonly faultChance: number
+  /** The first cluster has a backup key. */
+  readonly isEncrypted?: boolean
 }
 
 export class BackupHistory {
   readonly shared: BackupWorld
   readonly options: HistoryOptions
   readonly random: Random
-  /** The bucket without its faults. */
-  readonly reader: ObjectStore
+  /** The bucket without its faults and without encryption. */
+  readonly rawReader: ObjectStore
   readonly lines: string[] = []
   /** Those that have served, oldest first. */
   readonly clusters: BackedUpCluster[] = []
@@ -72,8 +76,35 @@ export class BackupHistory {
       pageKeys: 5 + this.random.below(50)
     })
     const log = (line: string): void => void this.lines.push(`${Math.round(world.now)} ${line}`)
-    this.shared = { ...options, world, network, bucket, pace, wallTime: () => epoch + Math.floor(world.now), log }
-    this.reader = bucket.reader(world.env(this.#operator, this.random))
+    const bytes = world.random('encryption')
+    const fillRandom = (target: Uint8Array): void => target.set(target.map(() => bytes.below(256)))
+    const wallTime = (): number => epoch + Math.floor(world.now)
+    this.shared = { ...options, world, network, bucket, pace, wallTime, log, keys: [null], fillRandom }
+    if (options.isEncrypted === true) this.shared.keys = [this.newKey()]
+    this.rawReader = bucket.reader(world.env(this.#operator, this.random))
+  }
+
+  /** The bucket without its faults. */
+  get reader(): ObjectStore {
+    return withEncryption(this.rawReader, this.shared.keys, this.shared.fillRandom)
+  }
+
+  /** The bucket as it is now. The cluster goes on meanwhile, and may remove objects. */
+  frozenReader(env: Env): ObjectStore {
+    const { bucket, keys, fillRandom } = this.shared
+    return withEncryption(bucket.frozen().reader(env), keys, fillRandom)
+  }
+
+  /** The bucket with its faults, and without encryption. */
+  connectOperator(): ObjectStore {
+    const { bucket, world } = this.shared
+    return bucket.connect(world.env(this.#operator, this.random), new AbortController().signal)
+  }
+
+  newKey(): Uint8Array {
+    const key = new Uint8Array(32)
+    this.shared.fillRandom(key)
+    return key
   }
 
   get current(): BackedUpCluster {
@@ -198,13 +229,11 @@ export class BackupHistory {
 
   /** Null if the restore refuses the moment. */
   async #restoreMoment(limit: RestoreLimit): Promise<RestoredMoment | null> {
-    const { world, bucket } = this.shared
+    const { world } = this.shared
     const env = world.env(this.#operator, this.random)
     const disk = stateDiskOf(newDisk(this.shared, `operator ${world.now}`).mount(env), env)
-    // The cluster goes on meanwhile, and may remove objects.
-    const still = bucket.frozen()
     try {
-      const { moment } = await this.finish(prepareRestore(still.reader(env), limit, disk, () => {}))
+      const { moment } = await this.finish(prepareRestore(this.frozenReader(env), limit, disk, () => {}))
       this.momentsChecked++
       return moment
     } catch (error) {
@@ -238,7 +267,8 @@ export class BackupHistory {
   #noteReports(): void {
     for (const cluster of this.#observed) {
       const { failure } = cluster.nodes.find(node => node.failure !== null) ?? {}
-      check(failure == null, invariant, () => `a node has ended: ${failure!.message}`)
+      const isExpected = failure == null || cluster.expectedFailure?.test(failure.message) === true
+      check(isExpected, invariant, () => `a node has ended: ${failure!.message}`)
       cluster.noteReports()
       if (cluster.reported === null) continue
       for (const name of cluster.inherited) this.required.add(name)

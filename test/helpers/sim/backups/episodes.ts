@@ -13,6 +13,7 @@ import type { SnapshotSource } from '../../../../lib/storage/snapshot.ts'
 import type { BackedUpCluster } from './backed-up-cluster.ts'
 import { type BackedUpNode, newDisk } from './backed-up-node.ts'
 import { BackupHistory, type HistoryOptions, invariant } from './backup-history.ts'
+import { allForgeries, changeKey, type Forgery, startAfterForgery, startWithWrongKey } from './key-episodes.ts'
 
 export type Episode = keyof typeof episodes
 
@@ -194,10 +195,9 @@ const episodes = {
 
   /** The same with a cluster that an operator has restored for a trial. */
   async trialRestore(history) {
-    const { bucket } = history.shared
     await history.awaitRestorable()
     const trial = history.create(1, disk => async (cluster, level) => {
-      const content = await prepareRestore(bucket.frozen().reader(disk.state('').env), {}, disk, () => {})
+      const content = await prepareRestore(history.frozenReader(disk.state('').env), {}, disk, () => {})
       return (await fillMember(disk, level, cluster, content)).tail
     })
     await history.until('the trial is refused', () => trial.leader?.uploader!.status.refused === true)
@@ -260,8 +260,32 @@ const episodes = {
     history.momentsFrom = shared.wallTime()
     history.lose()
     return await restoreByItself(history)
-  }
+  },
+
+  /** The backup gets its first key, or another one. All disks may be lost in the middle of a deploy. */
+  changeOfKey: history =>
+    changeKey(history, () => {
+      history.lose()
+      return restoreByItself(history)
+    }),
+
+  async wrongKey(history) {
+    await startWithWrongKey(history)
+    return await restoreByItself(history)
+  },
+
+  alteredObject: history => forge(history, allForgeries[history.random.below(allForgeries.length)]!),
+  plainHead: history => forge(history, 'plainHead')
 } satisfies Record<string, Play>
+
+/** The next cluster has everything, or it waits until the forgery is undone. */
+async function forge(history: BackupHistory, forgery: Forgery): Promise<boolean> {
+  if (history.shared.keys.includes(null)) return true
+  const next = await startAfterForgery(history, forgery)
+  if (next === null) return await restoreByItself(history)
+  await history.admit(next)
+  return true
+}
 
 /** All nodes stop in order, right after a write. Nothing is lost. */
 async function stopInOrder(
@@ -398,6 +422,7 @@ async function removeAndHeal(history: BackupHistory, isRemoved: (name: string) =
 }
 
 export const allEpisodes = Object.keys(episodes) as readonly Episode[]
+const keyEpisodes: readonly Episode[] = ['changeOfKey', 'wrongKey', 'alteredObject', 'alteredObject']
 
 /** @throws Violation */
 export async function playEpisodes(history: BackupHistory, names: readonly Episode[]): Promise<void> {
@@ -415,7 +440,10 @@ export async function playEpisodes(history: BackupHistory, names: readonly Episo
 }
 
 /** The options and episodes of a seed. */
-export function drawHistory(seed: number): { readonly history: BackupHistory; readonly names: readonly Episode[] } {
+export function drawHistory(
+  seed: number,
+  isAboutKeys = false
+): { readonly history: BackupHistory; readonly names: readonly Episode[] } {
   const random = new Random(seed, 'episodes')
   const options: HistoryOptions = {
     machine: random.chance(0.7) ? 'key-value' : 'application',
@@ -423,6 +451,10 @@ export function drawHistory(seed: number): { readonly history: BackupHistory; re
     keepMs: random.chance(0.5) ? 4_000 : 3_600_000,
     faultChance: random.chance(0.2) ? 0 : 0.1
   }
-  const names = Array.from({ length: 3 }, () => allEpisodes[random.below(allEpisodes.length)]!)
-  return { history: new BackupHistory(seed, options), names }
+  const choices = [isAboutKeys ? keyEpisodes : allEpisodes, allEpisodes, isAboutKeys ? keyEpisodes : allEpisodes]
+  const names = choices.map(each => each[random.below(each.length)]!)
+  return {
+    history: new BackupHistory(seed, { ...options, isEncrypted: random.chance(isAboutKeys ? 0.8 : 0.5) }),
+    names
+  }
 }

@@ -1,0 +1,48 @@
+// The keys of encrypted backups: a list in a value or in a file. No message repeats any part of it.
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { optionNamed, type TextPart } from '../base/option-text.ts'
+import { usageError } from '../base/usage-error.ts'
+import { readSmallFile, withoutEncoding } from './peer-secret.ts'
+
+/** The first key is written with. Null stands for no encryption. */
+type Keys = readonly (Uint8Array | null)[]
+
+/** The keys of a node. @throws UsageError */
+export function readBackupKeys(values: ReadonlyMap<string, string>, directory: string): Keys {
+  const [value, file] = [values.get('backup-key'), values.get('backup-key-file')]
+  if (file === undefined) return value === undefined ? [null] : readBackupKeyValue('the backup key', value)
+  if (value === undefined) return readBackupKeyFile(file, directory)
+  throw usageError`${optionNamed('backup-key-file')} is set, and a backup key is also given as a value: use one`
+}
+
+/** @throws UsageError */
+export function readBackupKeyFile(file: string, directory = '.'): Keys {
+  const path = resolve(directory, file)
+  if (!existsSync(path) && entriesOf(file).some(entry => keyOf(entry) !== undefined))
+    throw usageError`--backup-key-file names no file, and looks like the key itself`
+  return readBackupKeyValue(
+    `the backup key in ${path}`,
+    withoutEncoding(readSmallFile(path, 'the backup key')).toString()
+  )
+}
+
+/** `source` names where the text comes from. @throws UsageError */
+export function readBackupKeyValue(source: TextPart, text: string): Keys {
+  return entriesOf(text).map(entry => {
+    const key = entry === 'none' ? null : keyOf(entry)
+    if (key !== undefined) return key
+    throw usageError`${source} must be 32 bytes in hexadecimal or Base64, or a list of such keys and 'none': make one with 'openssl rand -hex 32'`
+  })
+}
+
+/** An empty entry stays, because it is more likely an unset variable than the wish to write with the next key. */
+function entriesOf(text: string): string[] {
+  return text.trim().split(/\s*,\s*|\s+/)
+}
+
+/** A password is no key, since whoever has an object could guess it at leisure. */
+function keyOf(entry: string): Uint8Array | undefined {
+  if (/^[\da-f]{64}$/i.test(entry)) return Uint8Array.from(Buffer.from(entry, 'hex'))
+  return /^[\w+/-]{43}=$/.test(entry) ? Uint8Array.from(Buffer.from(entry, 'base64')) : undefined
+}
