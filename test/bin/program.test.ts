@@ -543,7 +543,7 @@ t.test('a port in use and data of another cluster size are reported before any n
   t.match(single, { code: 2, err: /contains data of 'stretto start', not of a cluster/ })
   const three = await run('cluster', '--nodes', '5', '--data-dir', at('three'))
   t.match(three, { code: 2, err: /contains a cluster of 3 nodes from port 7101: omit --nodes and --base-port/ })
-  for (const name of ['damaged', 'missing']) {
+  for (const name of ['corrupt', 'missing']) {
     const options = ['cluster', '--data-dir', at(name), '--base-port', String(port)]
     const error =
       /cluster\.json is missing or corrupt: start the cluster once with --nodes 2 and the original --base-port/
