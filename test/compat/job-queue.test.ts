@@ -62,7 +62,7 @@ t.test('a worker of either release takes over from one of the other', async t =>
     sim.die(dying)
     await sim.end(Promise.all([createDying(producer.db, 'mail').add(1), createLiving(producer.db, 'mail').add(2)]))
     await sim.rest(1000)
-    t.same(done, [1, 2])
+    t.same(new Set(done), new Set([1, 2]))
   }
 })
 

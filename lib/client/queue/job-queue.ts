@@ -1,35 +1,62 @@
 // The public interface of a job queue.
 //
-// A queue consists of ordinary keys, transactions, locks and watches; nodes know nothing about it. `job-record.ts` has
+// A queue consists of ordinary keys, transactions, locks and watches; nodes know nothing about it. `queue-keys.ts` has
 // its format, `job-table.ts` its atomic steps, and `worker.ts` and `dispatcher.ts` run the jobs.
 import { refuseInput } from '../../base/errors.ts'
-import type { Codec, Namespace } from '../encoding.ts'
-import { type CallOptions, knownOptions, rejectUnknownOptions, type WriteOptions } from '../options.ts'
+import { type Codec, encodeText, type Namespace } from '../encoding.ts'
+import {
+  type CallOptions,
+  checkList,
+  knownOptions,
+  parseCount,
+  parseMs,
+  rejectUnknownOptions,
+  type WriteOptions
+} from '../options.ts'
 import { reservedPrefix } from '../reserved-keys.ts'
+import type { Entry } from '../results.ts'
 import type { StandardSchema } from '../schema.ts'
 import type { Store } from '../store.ts'
+import { cmp } from '../txn/comparisons.ts'
+import { op } from '../txn/operations.ts'
 import type { TransactionAttempt } from '../txn/transaction-attempt.ts'
 import {
-  dueFrom,
-  isDue,
+  countJobs,
+  findPosition,
+  jobStates,
+  oldestWaitingMs,
+  type QueueStats,
+  readPauseState,
+  readPositions,
+  stateAt
+} from './job-listing.ts'
+import { addingMove, leaving, operationsOf, when, withWrites } from './job-moves.ts'
+import {
+  decodeTerms,
+  emptyValue,
+  infoOf,
+  isMalformed,
   type JobCounts,
   type JobInfo,
-  type JobRecord,
   type JobState,
-  jobKey,
-  parseDueKey
+  recordOf
 } from './job-record.ts'
+import { awaitResult, type JobEnd } from './job-result.ts'
 import type { JobHandler } from './job-run.ts'
-import { type Claim, JobTable, recordOf } from './job-table.ts'
+import { JobTable } from './job-table.ts'
+import { idOfPosition, jobKey, lanes, pausedKey, rankOf } from './queue-keys.ts'
 import {
   type AddOptions,
   addOptionNames,
   checkJobId,
-  type DeadJobsOptions,
+  type JobPageOptions,
   parseAddOptions,
   parseWorkerOptions,
+  type RemoveOptions,
+  type ResultOptions,
   type WorkerOptions
 } from './queue-options.ts'
+import { StagedJobs } from './staged-jobs.ts'
 import { type QueueWorker, RunningWorker } from './worker.ts'
 import { WorkerContext } from './worker-context.ts'
 
@@ -70,14 +97,27 @@ export interface QueueTransaction<In> {
    * tx.in(mails).add(mail, { delay: '10m' })
    */
   add(data: In, options?: AddOptions): string
+  /**
+   * Removes a job when the transaction commits, as `queue.remove` does. A later `add` may use its id. It does not see
+   * the jobs that this transaction adds.
+   *
+   * @example
+   * await tx.in(mails).remove('reminder/42')
+   */
+  remove(id: string, options?: RemoveOptions): Promise<boolean>
 }
 
-/** The result of `dead`. */
-export interface DeadJobs<V> {
+/** The result of `list` and `dead`. */
+export interface JobPage<V> {
   readonly jobs: JobInfo<V>[]
-  /** Pass it to `dead` for the next jobs; null if there are no more. */
+  /** Pass it to the same call for the next jobs; null if there are no more. */
   readonly cursor: string | null
 }
+
+/** `retryAll` and `empty` change this many jobs at a time. */
+const batchSize = 200
+/** Workers watch only for new keys. This ticket is valid for no group, so the first one that sees it deletes it. */
+const resumeNotice = lanes.ticket.from + rankOf(0, { time: 0, order: 0 })
 
 /**
  * A job queue. Create it with `createQueue`. `V` is the type of the data that handlers get, `In` the
@@ -114,20 +154,26 @@ export class JobQueue<V = unknown, In = V> {
   ): Promise<{ readonly id: string; readonly added: boolean }> {
     rejectUnknownOptions(options, [...addOptionNames, ...knownOptions.write])
     const { timeout, signal, notAfter } = options
-    const { id, addition } = this.#addition(data, options)
+    const { id, move } = this.#addition(data, options)
+    const addition = when([cmp(jobKey(id)).absent()], operationsOf(move, this.#jobs.stamp()))
     const { responses } = await this.#jobs.store.txn().then(addition).commit({ timeout, signal, notAfter })
     return { id, added: responses[0]!.succeeded }
   }
 
   /** Called by `tx.in`. */
   joinTransaction(attempt: TransactionAttempt): QueueTransaction<In> {
-    attempt.checkClient(this.#jobs.session)
+    const staged = new StagedJobs(this.#jobs, attempt)
     return {
       add: (data, options = {}) => {
         rejectUnknownOptions(options, addOptionNames)
-        const { id, addition } = this.#addition(data, options)
-        attempt.include(this.#jobs.namespace, jobKey(id), addition)
+        const { id, move } = this.#addition(data, options)
+        staged.add(id, move)
         return id
+      },
+      remove: async (id, options = {}) => {
+        checkJobId(id)
+        rejectUnknownOptions(options, ['force'])
+        return await staged.remove(id, options.force === true)
       }
     }
   }
@@ -139,12 +185,11 @@ export class JobQueue<V = unknown, In = V> {
    * @example
    * const worker = mails.work(job => send(job.data), { concurrency: 8 })
    */
-  work(handler: JobHandler<V>, options: WorkerOptions = {}): QueueWorker {
+  work(handler: JobHandler<V>, options: WorkerOptions<V> = {}): QueueWorker {
     const jobs = this.#jobs
     jobs.session.refuseIfClosed()
-    const settings = parseWorkerOptions(options, this.name, below => jobs.env.random(below))
-    const decode = ({ record }: Claim): V => this.#values.codec.decode(record.data) as V
-    return new RunningWorker(new WorkerContext(jobs, settings), handler, decode)
+    const settings = parseWorkerOptions(options as WorkerOptions, this.name, below => jobs.env.random(below))
+    return new RunningWorker(new WorkerContext(jobs, settings, this.#decode), handler as JobHandler<unknown>)
   }
 
   /**
@@ -159,9 +204,23 @@ export class JobQueue<V = unknown, In = V> {
     return await this.#jobs.store.transact(async tx => {
       const record = recordOf(await tx.get(jobKey(id)))
       if (record === null) return null
-      const isActive = (await tx.get(record.position)) === null
-      return this.#info(id, record, isActive ? 'active' : this.#stateAt(record.position))
+      const position = await (isMalformed(record) ? findPosition(this.#jobs, id, true) : tx.get(record.position))
+      return infoOf(id, record, position === null ? 'active' : stateAt(position.key, this.#jobs.now()), this.#decode)
     }, options)
+  }
+
+  /**
+   * Waits until a job that was added with `keepResult` is completed or dead. Null if there is neither such a job nor a
+   * result: the job was removed, or has kept no result, or the result has expired. Rejects with TIMED_OUT after `wait`.
+   *
+   * @example
+   * const result = await mails.result(jobId, { wait: '30s' })
+   */
+  async result(id: string, options: ResultOptions = {}): Promise<JobEnd | null> {
+    checkJobId(id)
+    rejectUnknownOptions(options, ['wait', 'signal'])
+    const { wait, signal } = options
+    return await awaitResult(this.#jobs, id, wait === undefined ? Infinity : parseMs(wait, 'wait'), signal)
   }
 
   /**
@@ -172,36 +231,58 @@ export class JobQueue<V = unknown, In = V> {
    */
   async counts(options: CallOptions = {}): Promise<JobCounts> {
     rejectUnknownOptions(options, knownOptions.call)
-    const { store } = this.#jobs
-    const { revision } = await store.read('due/', options)
-    // A store that was never written has the revision 0, which no read can name.
-    const terms = revision === 0 ? options : { ...options, atRevision: revision }
-    const later = dueFrom(this.#jobs.now() + 1)
-    const [waiting, delayed, active, dead] = await Promise.all([
-      store.count({ from: 'due/', to: later, ...terms }),
-      store.count({ from: later, to: 'due0', ...terms }),
-      store.count({ prefix: 'active/', ...terms }),
-      store.count({ prefix: 'dead/', ...terms })
-    ])
-    return { waiting, delayed, active, dead }
+    return await countJobs(this.#jobs, (await readPauseState(this.#jobs, options)).snapshot)
   }
 
   /**
-   * Reads a page of the dead jobs, in the order of their ids.
+   * Reads the counts, the age of the oldest waiting job, and whether the queue is paused, at one revision.
+   *
+   * @example
+   * const { waiting, oldestWaitingMs, paused } = await mails.stats()
+   */
+  async stats(options: CallOptions = {}): Promise<QueueStats> {
+    rejectUnknownOptions(options, knownOptions.call)
+    const { snapshot, paused } = await readPauseState(this.#jobs, options)
+    const [counts, ms] = await Promise.all([countJobs(this.#jobs, snapshot), oldestWaitingMs(this.#jobs, snapshot)])
+    return { ...counts, oldestWaitingMs: ms, paused }
+  }
+
+  /**
+   * Reads a page of the jobs in a state. Dead jobs are in the order of their ids. Other jobs without a priority or a
+   * group are roughly in the order in which they start.
+   *
+   * @example
+   * const { jobs, cursor } = await mails.list('delayed', { limit: 20 })
+   */
+  async list(state: JobState, options: JobPageOptions = {}): Promise<JobPage<V>> {
+    checkState(state, jobStates)
+    rejectUnknownOptions(options, [...knownOptions.call, 'limit', 'cursor'])
+    const { limit = 100, cursor, ...terms } = options
+    parseCount(limit, 'limit', 1)
+    const after = keyOfCursor(cursor ?? '')
+    const { snapshot } = await readPauseState(this.#jobs, terms)
+    // One more position shows whether another page follows.
+    const positions = await readPositions(this.#jobs, state, after, limit + 1, snapshot)
+    const hasMore = positions.splice(limit).length > 0
+    const jobs = positions.map(async ({ key }) => {
+      const id = idOfPosition(key)
+      const record = recordOf(await this.#jobs.store.get(jobKey(id), snapshot))
+      return record === null ? [] : infoOf(id, record, state, this.#decode)
+    })
+    return {
+      jobs: (await Promise.all(jobs)).flat(),
+      cursor: hasMore ? encodeURIComponent(positions.at(-1)!.key) : null
+    }
+  }
+
+  /**
+   * Reads a page of the dead jobs, as `list('dead')` does.
    *
    * @example
    * const { jobs, cursor } = await mails.dead()
    */
-  async dead(options: DeadJobsOptions = {}): Promise<DeadJobs<V>> {
-    rejectUnknownOptions(options, [...knownOptions.call, 'limit', 'cursor'])
-    const { limit = 100, cursor, ...terms } = options
-    const { store } = this.#jobs
-    const page = await store.namespace('dead/').page({ limit, cursor, keysOnly: true, ...terms })
-    const jobs = page.entries.map(async ({ key: id }) => {
-      const record = recordOf(await store.get(jobKey(id), { ...terms, atRevision: page.revision }))
-      return record === null ? [] : this.#info(id, record, 'dead')
-    })
-    return { jobs: (await Promise.all(jobs)).flat(), cursor: page.cursor }
+  dead(options: JobPageOptions = {}): Promise<JobPage<V>> {
+    return this.list('dead', options)
   }
 
   /**
@@ -213,39 +294,137 @@ export class JobQueue<V = unknown, In = V> {
   async retry(id: string, options: CallOptions = {}): Promise<boolean> {
     checkJobId(id)
     rejectUnknownOptions(options, knownOptions.call)
-    return await this.#jobs.retry(id, options)
+    return await StagedJobs.transact(this.#jobs, staged => staged.retry(id), options)
   }
 
   /**
-   * Deletes a waiting, delayed or dead job, and frees its id. False if the job is active, completed or unknown.
+   * Retries the jobs that are dead at the time of the call, and returns their number. It takes several transactions,
+   * to each of which `timeout` applies.
+   *
+   * @example
+   * const retried = await mails.retryAll()
+   */
+  async retryAll(options: CallOptions = {}): Promise<number> {
+    rejectUnknownOptions(options, knownOptions.call)
+    return await this.#changeAll(['dead'], options, positions =>
+      Promise.all(
+        positions.map(({ key }) => StagedJobs.transact(this.#jobs, staged => staged.retry(idOfPosition(key)), options))
+      )
+    )
+  }
+
+  /**
+   * Makes a delayed job due now, also one that waits for its retry. False if no delayed job has this id.
+   *
+   * @example
+   * await mails.runNow(jobId)
+   */
+  async runNow(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkJobId(id)
+    rejectUnknownOptions(options, knownOptions.call)
+    return await StagedJobs.transact(this.#jobs, staged => staged.runNow(id), options)
+  }
+
+  /**
+   * Deletes a job and frees its id. False if the job is completed or unknown, or active without `force`.
    *
    * @example
    * await mails.remove(jobId)
    */
-  async remove(id: string, options: CallOptions = {}): Promise<boolean> {
+  async remove(id: string, options: RemoveOptions & CallOptions = {}): Promise<boolean> {
     checkJobId(id)
+    rejectUnknownOptions(options, [...knownOptions.call, 'force'])
+    const { force, ...terms } = options
+    return await StagedJobs.transact(this.#jobs, staged => staged.remove(id, force === true), terms)
+  }
+
+  /**
+   * Removes the jobs that are in these states at the time of the call and have not moved since, and returns their
+   * number. It takes several transactions, to each of which `timeout` applies.
+   *
+   * @param states - By default `waiting` and `delayed`.
+   * @example
+   * const removed = await mails.empty(['dead'])
+   */
+  async empty(
+    states: readonly Exclude<JobState, 'active'>[] = ['waiting', 'delayed'],
+    options: CallOptions = {}
+  ): Promise<number> {
+    checkList(states, 'states')
+    for (const state of states) checkState(state, ['waiting', 'delayed', 'dead'])
     rejectUnknownOptions(options, knownOptions.call)
-    return await this.#jobs.remove(id, options)
+    // Delayed jobs become waiting ones as time passes, so they go first.
+    const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
+    return await this.#changeAll(ordered, options, async positions => {
+      const steps = positions.map(({ key, value, modRevision }) => {
+        const move = withWrites(leaving(key, decodeTerms(value)), [{ key: jobKey(idOfPosition(key)), value: null }])
+        return when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, this.#jobs.stamp()))
+      })
+      // A transaction may delete only a few large records, and commits of one tick share a log entry anyway.
+      const answers = await Promise.all(steps.map(step => this.#jobs.commit([step], options)))
+      return answers.map(([answer]) => answer!.succeeded)
+    })
+  }
+
+  /**
+   * Lets no worker start a job until `resume`. Active jobs go on, and jobs can still be added.
+   *
+   * @example
+   * await mails.pause()
+   */
+  async pause(options: CallOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, knownOptions.call)
+    // The value keeps the room that `resume` needs within a quota.
+    await this.#jobs.store.put(pausedKey, encodeText(resumeNotice), options)
+  }
+
+  /**
+   * Ends a `pause`.
+   *
+   * @example
+   * await mails.resume()
+   */
+  async resume(options: CallOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, knownOptions.call)
+    const writes = [op.delete(pausedKey), op.put(resumeNotice, emptyValue)]
+    await this.#jobs.commit([when([cmp(pausedKey).exists()], writes)], options)
   }
 
   #addition(data: In, options: AddOptions) {
-    const settings = parseAddOptions(options, this.#jobs.now())
-    const id = settings.id ?? this.#jobs.newId()
-    return { id, addition: this.#jobs.addition(id, this.#values.value(data), settings) }
+    const stamp = this.#jobs.stamp()
+    const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
+    return { id, move: addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time) }
   }
 
-  #stateAt(position: string): JobState {
-    if (position.startsWith('dead/')) return 'dead'
-    return isDue(parseDueKey(position), this.#jobs.now()) ? 'waiting' : 'delayed'
-  }
-
-  #info(id: string, { data, failures, error, time }: JobRecord, state: JobState): JobInfo<V> {
-    const info = { id, state, failures, error, time }
-    try {
-      return { ...info, data: this.#values.codec.decode(data) as V }
-    } catch {
-      // Such data are a common reason for a dead job, so they must not hide the list.
-      return { ...info, data: undefined }
+  /** Passes the positions that are older than the call to `change`, and counts those that it has changed. */
+  async #changeAll(
+    states: readonly JobState[],
+    options: CallOptions,
+    change: (positions: readonly Entry<Uint8Array>[]) => Promise<readonly boolean[]>
+  ): Promise<number> {
+    const { revision } = await readPauseState(this.#jobs, options)
+    let count = 0
+    for (const state of states) {
+      for (let after: string | undefined = ''; after !== undefined; ) {
+        const positions: Entry<Uint8Array>[] = await readPositions(this.#jobs, state, after, batchSize, options)
+        count += (await change(positions.filter(({ modRevision }) => modRevision <= revision))).filter(Boolean).length
+        after = positions[batchSize - 1]?.key
+      }
     }
+    return count
   }
+
+  readonly #decode = (data: Uint8Array): V => this.#values.codec.decode(data) as V
+}
+
+function checkState(state: JobState, allowed: readonly JobState[]): void {
+  if (!allowed.includes(state)) refuseInput(`the state must be one of ${allowed.join(', ')}`)
+}
+
+function keyOfCursor(cursor: string): string {
+  try {
+    const key = decodeURIComponent(cursor)
+    if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key)) return key
+  } catch {}
+  refuseInput('cursor must be that of a page of jobs')
 }

@@ -1,10 +1,16 @@
 // One attempt at a job: calls the handler, and then completes or releases the claim.
-import { StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import { LazySignal } from '../lock/lazy-signal.ts'
-import { type CallOptions, checkFunction, knownOptions, rejectUnknownOptions } from '../options.ts'
-import type { Transaction } from '../txn/optimistic-txn.ts'
-import type { Claim, Registration, Release } from './job-table.ts'
+import { type CallOptions, checkFunction, type Duration, knownOptions, rejectUnknownOptions } from '../options.ts'
+import { hasCode } from './error-text.ts'
+import { completingMove, type KeyWrite } from './job-moves.ts'
+import { isMalformed } from './job-record.ts'
+import { resultWrites } from './job-result.ts'
+import type { JobClaim, Registration } from './job-table.ts'
+import { type JobTransaction, parseDelay } from './queue-options.ts'
+import { type AttemptOutcome, decideRelease, type Release, storeRelease } from './release.ts'
+import { StagedJobs } from './staged-jobs.ts'
 import { claimLostError, type WorkerContext } from './worker-context.ts'
 
 /** A job, as its handler gets it. */
@@ -15,71 +21,95 @@ export interface ActiveJob<V> {
   readonly data: V
   /** 1 for the first attempt. */
   readonly attempt: number
-  /** Aborts when the attempt should end: the worker may have lost the job, `timeout` has passed, or `stop` gives up. */
+  /**
+   * Aborts when the attempt should end: the worker may have lost the job, `timeout` has passed, `stop` gives up, or the
+   * job is removed.
+   */
   readonly signal: AbortSignal
   /**
    * Completes the job and commits the writes of `body` in one transaction, exactly once over all attempts. `body` may
    * run several times, as in `transact`. Rejects with FENCED if the job has returned to the queue. If it rejects, the
-   * attempt fails even if the handler catches the error.
+   * attempt fails even if the handler catches the error. With `keepResult`, the result is what `body` returns.
    *
    * @example
    * await job.complete(tx => tx.in(sent).put(job.id, true))
    */
-  complete<T>(body: (tx: Pick<Transaction<never>, 'in'>) => Promise<T> | T, options?: CallOptions): Promise<T>
+  complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options?: CallOptions): Promise<T>
+  /**
+   * When the handler returns, the job is not completed but due again after `delay`, and no attempt is used up. Throws a
+   * StrettoError BAD_REQUEST for an invalid delay, or after `complete`.
+   *
+   * @example
+   * job.postpone('1m')
+   */
+  postpone(delay: Duration): void
 }
 
 /** Runs a job. The job is completed when the handler returns, and the attempt fails if it throws. */
 export type JobHandler<V> = (job: ActiveJob<V>) => unknown
 
+/** The handler has returned. */
+interface Success {
+  readonly kind: 'completed'
+  readonly result: readonly KeyWrite[]
+}
+
 /** One claimed job, from the call of its handler to its outcome in the store. */
 export class JobRun {
   readonly registration: Registration
+  readonly claim: JobClaim
   readonly #context: WorkerContext
-  readonly #claim: Claim
   readonly #signal = new LazySignal()
   /** The last call of `job.complete`. */
   #completion: Promise<unknown> | null = null
-  #isCompleted = false
-  /** Ends the wait for the handler; null after that wait. A handler that returns gives null as its outcome. */
-  #decide: ((outcome: Release | null) => void) | null = null
+  /** The claim is known to have ended. */
+  #isSettled = false
+  /** The time that `job.postpone` has asked for. */
+  #postponedTo: number | null = null
+  /** Ends the wait for the handler; null after that wait. */
+  #decide: ((outcome: AttemptOutcome | Success) => void) | null = null
 
-  constructor(context: WorkerContext, registration: Registration, claim: Claim) {
+  constructor(context: WorkerContext, registration: Registration, claim: JobClaim) {
     this.#context = context
     this.registration = registration
-    this.#claim = claim
+    this.claim = claim
   }
 
-  /**
-   * Never rejects. `decode` throws for data that the queue no longer accepts, which fails the attempt. `handled` is
-   * called when the outcome is known, before it is stored.
-   */
-  async run<V>(handler: JobHandler<V>, decode: (claim: Claim) => V, handled: () => void): Promise<void> {
+  /** Never rejects. `handled` is called when the outcome is known, before it is stored. */
+  async run(handler: JobHandler<unknown>, handled: () => void): Promise<void> {
     const { timeoutMs } = this.#context.settings
-    const outcome = new Promise<Release | null>(resolve => {
+    const decided = new Promise<AttemptOutcome | Success>(resolve => {
       this.#decide = resolve
     })
     const cancel = timeoutMs === null ? null : this.#context.jobs.env.after(timeoutMs, () => this.#timeOut(timeoutMs))
-    this.#handle(handler, decode).then(
-      () => this.#end(() => null),
+    this.#handle(handler).then(
+      outcome => this.#end(outcome),
       (error: unknown) => this.#fail(error)
     )
-    const release = await outcome
+    const outcome = await decided
     cancel?.()
+    if (outcome.kind === 'completed') this.#context.left.succeeded()
     handled()
-    if (!this.#isCompleted) await this.#settle(release)
+    if (!this.#isSettled) await this.#settle(outcome)
   }
 
   /** The registration may have expired. The handler can still complete the job until another worker releases it. */
   warn(): void {
     this.#signal.abort(() =>
-      claimLostError(`the registration of its worker has ended (${textOfThrown(this.registration.lock.signal.reason)})`)
+      claimLostError(`the registration of its worker has ended (${textOfThrown(this.registration.signal.reason)})`)
     )
   }
 
   /** Stops waiting for the handler, and returns the job to the queue without counting a failure. */
   handBack(): void {
-    this.#end(() => ({ error: null, delayMs: 0 }))
+    this.#end({ kind: 'handed back' })
     this.#signal.abort(() => new StrettoError('STOPPED', 'the worker has stopped', { fate: 'unknown' }))
+  }
+
+  /** Stops waiting for the handler of a job that was removed. */
+  cancel(): void {
+    this.#end({ kind: 'handed back' })
+    this.#signal.abort(() => claimLostError('the job was removed'))
   }
 
   #timeOut(ms: number): void {
@@ -89,25 +119,31 @@ export class JobRun {
   }
 
   #fail(error: unknown): void {
-    this.#end(() => {
-      this.#context.reportAttempt(this.#claim, error)
-      return this.#context.releaseAfter(this.#claim, error)
-    })
+    if (this.#end({ kind: 'failed', error })) this.#context.reportAttempt(this.claim, error)
   }
 
   /** Only the first outcome counts. */
-  #end(outcome: () => Release | null): void {
+  #end(outcome: AttemptOutcome | Success): boolean {
     const decide = this.#decide
     this.#decide = null
-    decide?.(outcome())
+    decide?.(outcome)
+    return decide !== null
   }
 
-  async #handle<V>(handler: JobHandler<V>, decode: (claim: Claim) => V): Promise<void> {
+  async #handle(handler: JobHandler<unknown>): Promise<AttemptOutcome | Success> {
+    const { id, record } = this.claim
+    if (isMalformed(record)) throw new StrettoError('BAD_REQUEST', record.error!)
+    let data: unknown
+    try {
+      data = this.#context.decode(record.data)
+    } catch (error) {
+      return { kind: 'undecodable', error }
+    }
     const signal = this.#signal
-    await handler({
-      id: this.#claim.id,
-      data: decode(this.#claim),
-      attempt: this.#claim.record.failures + 1,
+    const result = await handler({
+      id,
+      data,
+      attempt: record.failures + 1,
       get signal() {
         return signal.signal
       },
@@ -117,29 +153,40 @@ export class JobRun {
         completion.catch(() => {})
         this.#completion = completion
         return completion
+      },
+      postpone: delay => {
+        if (this.#completion !== null) refuseInput('a job cannot be postponed after `complete`')
+        this.#postponedTo = this.#context.jobs.now() + parseDelay(delay, 'delay')
       }
     })
     // Completing the job after this has failed would lose the writes of the handler.
     await this.#completion
+    if (this.#postponedTo !== null) return { kind: 'postponed', time: this.#postponedTo }
+    return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result) }
   }
 
-  async #complete<T>(body: (tx: Transaction<Uint8Array>) => Promise<T> | T, options: CallOptions): Promise<T> {
+  async #complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options: CallOptions): Promise<T> {
     checkFunction(body, 'body')
     rejectUnknownOptions(options, knownOptions.call)
+    if (this.#postponedTo !== null) refuseInput('a job cannot be completed after `postpone`')
+    const { jobs } = this.#context
+    const { claim } = this
     // `body` may be fenced out of a lock of its own, which says nothing about the job.
     let hasReturned = false
-    const run = async (tx: Transaction<Uint8Array>): Promise<T> => {
+    const run = async (staged: StagedJobs): Promise<T> => {
       hasReturned = false
-      const result = await body(tx)
+      const result = await body(staged.tx)
       hasReturned = true
+      staged.apply({ writes: resultWrites(claim, result) })
       return result
     }
     try {
-      const result = await this.#context.jobs.completeWith(this.#claim, run, options)
-      this.#isCompleted = true
+      const move = completingMove(claim.id, claim.record, jobs.stamp())
+      const result = await StagedJobs.endClaim(jobs, claim, move, run, options)
+      this.#isSettled = true
       return result
     } catch (error) {
-      if (!(hasReturned && error instanceof StrettoError && error.code === 'FENCED')) throw error
+      if (!(hasReturned && hasCode(error, 'FENCED'))) throw error
       throw new StrettoError('FENCED', 'not applied: the job is completed, or has returned to the queue', {
         cause: error
       })
@@ -147,14 +194,17 @@ export class JobRun {
   }
 
   /** If this fails until the registration ends, another worker releases the claim. */
-  async #settle(release: Release | null): Promise<void> {
-    const { jobs } = this.#context
-    const claim = this.#claim
-    await this.#context.persist(async isRetry => {
-      if (release !== null) await jobs.release(claim, release)
-      else if (!(await jobs.complete(claim)) && !isRetry) {
-        this.#context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
+  async #settle(outcome: AttemptOutcome | Success): Promise<void> {
+    const context = this.#context
+    const { claim, registration } = this
+    let release: Release | undefined
+    await context.persist(async isRetry => {
+      if (outcome.kind !== 'completed') {
+        release ??= await decideRelease(context, claim, outcome, registration.name)
+        await storeRelease(context, claim, release)
+      } else if (!(await context.jobs.complete(claim, outcome.result)) && !isRetry) {
+        context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
       }
-    }, this.registration.lock.signal)
+    }, registration.signal)
   }
 }

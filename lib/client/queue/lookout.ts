@@ -8,12 +8,13 @@
 // after a job has become due, they look whether it is still there. If it is, they take it and remove the holder.
 //
 // The lock only saves work. Two holders, or none, cause a collision or a delay, but cannot lose or repeat a job. So
-// workers of 0.2.0, which line up for the lock `idle` with a short ttl, can serve the same queue.
-import { StrettoError } from '../../base/errors.ts'
+// workers of 0.2.0, which line up for the lock `idle` with a short ttl, can serve the same queue, and a worker watches
+// without the lock if a quota has no room for it.
 import { letExpire } from '../lock/lease.ts'
 import type { Lock } from '../lock/lock.ts'
-import { type DueJob, isDue, parseDueKey } from './job-record.ts'
-import type { QueueHead } from './job-table.ts'
+import { hasCode } from './error-text.ts'
+import { type QueueHead, readQueueHead } from './queue-head.ts'
+import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from './queue-keys.ts'
 import { Wakeup } from './wakeup.ts'
 import type { WorkerContext } from './worker-context.ts'
 
@@ -30,7 +31,7 @@ export interface HeadReader {
 const lockName = 'lookout'
 /** The holder has between one and two times this long to take a job. The random part spreads the other workers. */
 const patienceMs = 1000
-/** Jobs that are due immediately can stand behind delayed ones, if the clock of their producer is ahead. */
+/** Immediate jobs of 0.2.0 can stand behind delayed ones, if the clock of their producer is ahead. */
 const checkedJobs = 8
 /** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
 export const clockCheckMs = 10_000
@@ -63,6 +64,13 @@ export class Lookout {
     this.#inLine = null
   }
 
+  /** Lets the next idle worker watch, and lines up behind the others. */
+  stepBack(): void {
+    if (!this.isWatching || this.#inLine === null) return
+    this.leave()
+    this.enter()
+  }
+
   async #repeat(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !this.#context.jobs.session.isClosing) await this.#context.persist(step, signal)
   }
@@ -75,9 +83,9 @@ export class Lookout {
     inLine.addEventListener('abort', release)
     try {
       if (inLine.aborted) return
-      for await (const keys of this.#context.jobs.changes('due/', 'put', lock.signal)) {
+      for await (const keys of this.#context.jobs.changes(duePrefix, 'put', lock.signal)) {
         this.isWatching = true
-        const isEarlier = keys.map(parseDueKey).some(job => isDue(job, this.#reader.nextAt - 1))
+        const isEarlier = keys.map(parseWaiting).some(job => isDue(job, this.#reader.nextAt - 1))
         if (keys.length === 0 || isEarlier) this.#reader.headChanged()
       }
     } catch (error) {
@@ -91,7 +99,7 @@ export class Lookout {
   }
 
   /** Null if the worker has lost its place in the line. */
-  async #awaitLock(inLine: AbortSignal): Promise<Lock | null> {
+  async #awaitLock(inLine: AbortSignal): Promise<Pick<Lock, 'signal' | 'release'> | null> {
     const { jobs, settings } = this.#context
     const waiting = new AbortController()
     let head = this.#reader.idleHead
@@ -102,7 +110,8 @@ export class Lookout {
     try {
       return await jobs.store.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
     } catch (error) {
-      if (error instanceof StrettoError && error.code === 'LOCK_LOST') return null
+      if (hasCode(error, 'LOCK_LOST')) return null
+      if (hasCode(error, 'QUOTA_EXCEEDED')) return { signal: inLine, release: () => Promise.resolve() }
       throw error
     } finally {
       waiting.abort()
@@ -116,10 +125,10 @@ export class Lookout {
   async #checkHolder(head: QueueHead, signal: AbortSignal): Promise<QueueHead> {
     const { jobs } = this.#context
     const known = await this.#awaitJobs(head, signal)
-    const expected = new Set(known.filter(job => isDue(job, jobs.now())).map(nameOf))
+    const expected = new Set(known.filter(job => isDue(job, jobs.now())).map(attemptName))
     await new Wakeup(jobs.env).wait(signal, patienceMs + jobs.env.random(patienceMs))
-    const next = await jobs.head(checkedJobs, { signal })
-    if (next.jobs.some(job => expected.has(nameOf(job)))) {
+    const next = await readQueueHead(jobs, checkedJobs, { signal })
+    if (next.entries.some(job => expected.has(attemptName(job)))) {
       this.#reader.headChanged()
       await this.#removeHolder(signal)
     }
@@ -127,13 +136,13 @@ export class Lookout {
   }
 
   /** Returns the jobs of `head` when one of them is due, or else the first jobs that are added after it. */
-  async #awaitJobs(head: QueueHead, signal: AbortSignal): Promise<readonly DueJob[]> {
+  async #awaitJobs(head: QueueHead, signal: AbortSignal): Promise<readonly Waiting[]> {
     const { jobs } = this.#context
-    const waitMs = (): number => Math.min(...head.jobs.map(job => (job.isImmediate ? 0 : job.time - jobs.now())))
-    if (waitMs() <= 0) return head.jobs
+    const waitMs = (): number => Math.min(...head.entries.map(job => (job.isImmediate ? 0 : job.time - jobs.now())))
+    if (waitMs() <= 0) return head.entries
     const changed = new Wakeup(jobs.env)
     const watching = new AbortController()
-    const added = jobs.firstAdded(head.revision, watching.signal).finally(changed.set)
+    const added = this.#firstAdded(head.revision, watching.signal).finally(changed.set)
     // The error of the watch matters only if the watch is what ends the wait.
     added.catch(() => {})
     try {
@@ -142,10 +151,17 @@ export class Lookout {
         signal.throwIfAborted()
         return await added
       }
-      return head.jobs
+      return head.entries
     } finally {
       watching.abort()
     }
+  }
+
+  /** Waits for the first keys that enter the lanes after a revision. None if the history no longer has them. */
+  async #firstAdded(revision: number, signal: AbortSignal): Promise<Waiting[]> {
+    for await (const keys of this.#context.jobs.changesAfter(revision, duePrefix, 'put', signal))
+      return keys.map(parseWaiting)
+    return []
   }
 
   /** A holder that is alive notices at its next renewal, and lines up again. */
@@ -155,9 +171,4 @@ export class Lookout {
     if (holder === undefined || store.leases.isKept(holder.leaseId)) return
     await letExpire(store.leases.revoke(holder.leaseId, { signal }).then(() => {}))
   }
-}
-
-/** A job that was taken and has returned to the queue has another time. */
-function nameOf({ time, id }: DueJob): string {
-  return `${time} ${id}`
 }

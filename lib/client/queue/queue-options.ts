@@ -1,7 +1,9 @@
 // The options of queues and workers, and their validation.
+import { millisecondsOf } from '../../base/duration.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { callGuarded, catchRejection, printFailureOf } from '../../base/process/guard.ts'
+import { ttlMsMin } from '../../protocol/kv/commands.ts'
 import {
   type CallOptions,
   checkFunction,
@@ -11,7 +13,29 @@ import {
   rejectUnknownOptions
 } from '../options.ts'
 import { ttlOf } from '../request-options.ts'
-import { idLengthMax, timeMax } from './job-record.ts'
+import type { Transaction } from '../txn/optimistic-txn.ts'
+import { idLengthMax, type JobHeader, type JobInfo } from './job-record.ts'
+import { timeMax } from './queue-keys.ts'
+
+/** The transaction in which a job is completed or dies. `tx.in` gives it a namespace or a queue. */
+export type JobTransaction = Pick<Transaction<never>, 'in'>
+
+/** The group of a job, and the limits under which the job starts. They hold across all workers. */
+export interface JobGroup {
+  /** Identifies the group within its queue, for example a customer. */
+  readonly name: string
+  /**
+   * The job starts only while fewer jobs of the group are active; at most 1,000. With 1 the group is ordered: it also
+   * waits for the retries of a job.
+   * @defaultValue no limit
+   */
+  readonly concurrency?: number | undefined
+  /**
+   * The job starts only if fewer than `max` attempts of the group have started in the last `per`.
+   * @defaultValue no limit
+   */
+  readonly rate?: { readonly max: number; readonly per: Duration } | undefined
+}
 
 /** Options of `add`. */
 export interface AddOptions {
@@ -26,10 +50,38 @@ export interface AddOptions {
    * @defaultValue a day
    */
   readonly remember?: Duration | undefined
+  /**
+   * From 0 to 100. Among due jobs, those with a higher priority start first.
+   * @defaultValue 0
+   */
+  readonly priority?: number | undefined
+  /** The name of a group, or the name with limits. Groups take turns, and each has its own order. */
+  readonly group?: string | JobGroup | undefined
+  /** Stores what the handler returns as JSON for this long, so that `result` can return it. */
+  readonly keepResult?: Duration | undefined
+  /** Repeats the job at this interval from its first due time, until it is removed. It requires `id`. */
+  readonly every?: Duration | undefined
 }
 
-/** Options of `dead`. */
-export interface DeadJobsOptions extends CallOptions {
+/** Options of `remove`. */
+export interface RemoveOptions {
+  /** Also removes an active job. Its signal aborts, and it can no longer be completed. */
+  readonly force?: boolean | undefined
+}
+
+/** Options of `result`. */
+export interface ResultOptions {
+  /**
+   * How long to wait for the end of the job.
+   * @defaultValue no limit
+   */
+  readonly wait?: Duration | undefined
+  /** Ends the wait. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of `list` and `dead`. */
+export interface JobPageOptions extends CallOptions {
   /**
    * The maximum number of jobs.
    * @defaultValue 100
@@ -39,8 +91,8 @@ export interface DeadJobsOptions extends CallOptions {
   readonly cursor?: string | null | undefined
 }
 
-/** Options of `work`. */
-export interface WorkerOptions {
+/** Options of `work`. `V` is the type of the data of the jobs. */
+export interface WorkerOptions<V = unknown> {
   /**
    * How many jobs this worker runs concurrently; at most 1,000.
    * @defaultValue 1
@@ -51,6 +103,11 @@ export interface WorkerOptions {
    * @defaultValue 10
    */
   readonly attempts?: number | undefined
+  /**
+   * A job is dead when this many of its attempts in a row have lost their worker. After the first loss it runs alone.
+   * @defaultValue 2
+   */
+  readonly losses?: number | undefined
   /**
    * The delay after the first failure. It doubles with each failure up to an hour, and up to a quarter is added at
    * random. A function instead returns the exact delay, or null to make the job dead immediately.
@@ -74,6 +131,11 @@ export interface WorkerOptions {
   readonly onError?:
     | ((error: unknown, job: { readonly id: string; readonly attempt: number } | null) => void)
     | undefined
+  /**
+   * Runs in the transaction in which a job dies, for whatever reason, so its writes are applied exactly once. It may
+   * run several times, as in `transact`. If it fails, the job dies without its writes.
+   */
+  readonly onDead?: ((tx: JobTransaction, job: JobInfo<V>) => unknown) | undefined
 }
 
 /** Options of `stop`. */
@@ -83,27 +145,42 @@ export interface WorkerStopOptions {
    * @defaultValue 30 s
    */
   readonly timeout?: Duration | undefined
+  /**
+   * Within `timeout`, also waits for the jobs that other workers are running. Use it in an instance that is a node, so
+   * that the cluster keeps its majority for them when all instances stop together.
+   */
+  readonly awaitOthers?: boolean | undefined
 }
 
 export interface AddSettings {
   readonly id: string | undefined
   /** Unix milliseconds; null for immediately. */
   readonly time: number | null
-  readonly rememberMs: number
+  readonly header: JobHeader
 }
 
 export interface WorkerSettings {
   readonly concurrency: number
   readonly ttlMs: number
   readonly timeoutMs: number | null
-  /** The delay before the next attempt; null if there is none. Throws if the function of the user does. */
-  readonly retryDelayMs: (failures: number, error: unknown) => number | null
+  /**
+   * The delay before the next attempt; null if there is none. `losses` is 0 unless this attempt has lost its worker.
+   * Throws if the function of the user does.
+   */
+  readonly retryDelayMs: (failures: number, losses: number, error: unknown) => number | null
+  readonly onDead: WorkerOptions['onDead']
   /** Never throws. */
   readonly report: NonNullable<WorkerOptions['onError']>
 }
 
-export const addOptionNames = ['id', 'delay', 'at', 'remember']
-const concurrencyMax = 1000
+export const addOptionNames = ['id', 'delay', 'at', 'remember', 'priority', 'group', 'keepResult', 'every']
+export const concurrencyMax = 1000
+const priorityMax = 100
+const groupLengthMax = 128
+/** The id of a dead run has an `@` and a revision more. */
+const repeatingIdLengthMax = idLengthMax - 17
+/** As seconds since 1970, these numbers are the years 2001 to 5138. As milliseconds they end in 1973. */
+const secondsRange = { from: 1e9, to: 1e11 }
 const backoffMsMax = 3_600_000
 
 /** @throws StrettoError BAD_REQUEST */
@@ -112,23 +189,78 @@ export function checkJobId(id: string): void {
   refuseInput(`the id of a job must be a string of 1 to ${idLengthMax} characters`)
 }
 
-/** A duration that may be 0. @throws StrettoError BAD_REQUEST */
+/** A computed delay may have just passed, which means now. @throws StrettoError BAD_REQUEST */
 export function parseDelay(delay: Duration, name: string): number {
-  return delay === 0 ? 0 : Math.ceil(parseMs(delay, name, timeMax))
+  const ms = typeof delay === 'string' ? millisecondsOf(delay) : delay
+  if (typeof ms === 'number' && !Number.isNaN(ms)) return Math.ceil(Math.min(Math.max(ms, 0), timeMax))
+  refuseInput(`${name} must be a number of milliseconds, or a string such as '10s'`)
 }
 
 /**
  * @param now - Unix milliseconds.
  * @throws StrettoError BAD_REQUEST
  */
-export function parseAddOptions({ id, delay, at, remember }: AddOptions, now: number): AddSettings {
+export function parseAddOptions(options: AddOptions, now: number): AddSettings {
+  const { id, delay, at, remember, priority = 0, group, keepResult, every } = options
   if (id !== undefined) checkJobId(id)
   else if (remember !== undefined) refuseInput('`remember` requires `id`')
   if (delay !== undefined && at !== undefined) refuseInput('`delay` and `at` cannot be combined')
-  const rememberMs = id === undefined || remember === 0 ? 0 : ttlOf(remember ?? '1d')
-  const time = at === undefined ? now + parseDelay(delay ?? 0, 'delay') : typeof at === 'number' ? at : at?.getTime?.()
+  if (parseCount(priority, 'priority', 0) > priorityMax) refuseInput(`priority must be at most ${priorityMax}`)
+  const time = Math.ceil(at === undefined ? now + parseDelay(delay ?? 0, 'delay') : parseTime(at, now))
   if (!(time >= 0 && time <= timeMax)) refuseInput('a job must be due at a valid time between the years 1970 and 10000')
-  return { id, time: time > now ? Math.ceil(time) : null, rememberMs }
+  const isForgotten = id === undefined || parseDelay(remember ?? 1, 'remember') === 0
+  const header = {
+    position: '',
+    time,
+    failures: 0,
+    error: null,
+    rememberMs: isForgotten ? 0 : parseRetention(remember ?? '1d', 'remember'),
+    priority: priority === 0 ? undefined : priority,
+    resultMs: keepResult === undefined ? undefined : parseRetention(keepResult, 'keepResult'),
+    ...(every !== undefined && { everyMs: parseEvery(every, options), plannedAt: time, group: '' }),
+    ...(group !== undefined && parseGroup(typeof group === 'object' && group !== null ? group : { name: group }))
+  }
+  return { id, time: time > now ? time : null, header }
+}
+
+function parseTime(at: NonNullable<AddOptions['at']>, now: number): number {
+  if (typeof at !== 'number') {
+    if (typeof at?.getTime === 'function') return at.getTime()
+    refuseInput('`at` must be a date object or Unix milliseconds; parse a string first')
+  }
+  if (at < now && at >= secondsRange.from && at < secondsRange.to)
+    refuseInput(`\`at\` takes milliseconds since 1970, and ${at} looks like seconds; multiply it by 1000`)
+  return at
+}
+
+function parseRetention(duration: Duration, name: string): number {
+  if (parseDelay(duration, name) >= ttlMsMin) return ttlOf(duration)
+  refuseInput(`${name} must be at least ${ttlMsMin} ms, or a string such as '10s' or '30d'`)
+}
+
+function parseEvery(every: Duration, { id, keepResult, remember }: AddOptions): number {
+  if (id === undefined || id.length > repeatingIdLengthMax)
+    refuseInput(`\`every\` requires an \`id\` of at most ${repeatingIdLengthMax} characters`)
+  if (keepResult !== undefined || remember !== undefined)
+    refuseInput('a job with `every` does not end, so it takes neither `keepResult` nor `remember`')
+  return Math.ceil(parseMs(every, 'every', timeMax))
+}
+
+function parseGroup(group: JobGroup): Partial<JobHeader> {
+  const { name, concurrency, rate } = group
+  if (typeof name !== 'string' || name === '' || name.length > groupLengthMax || name.includes('\0'))
+    refuseInput(`the name of a group must be a string of 1 to ${groupLengthMax} characters, without the character 0`)
+  rejectUnknownOptions(group, ['name', 'concurrency', 'rate'])
+  if (concurrency !== undefined) checkConcurrency(concurrency, 'the concurrency of a group')
+  if (rate === undefined) return { group: name, concurrency }
+  if (typeof rate !== 'object' || rate === null) refuseInput("rate must be an object such as { max: 10, per: '1s' }")
+  rejectUnknownOptions(rate, ['max', 'per'])
+  const rateMax = parseCount(rate.max, 'rate.max', 1)
+  return { group: name, concurrency, rateMax, ratePerMs: Math.ceil(parseMs(rate.per, 'rate.per', timeMax)) }
+}
+
+function checkConcurrency(concurrency: number, name: string): void {
+  if (parseCount(concurrency, name, 1) > concurrencyMax) refuseInput(`${name} must be at most ${concurrencyMax}`)
 }
 
 /** @throws StrettoError BAD_REQUEST */
@@ -137,23 +269,29 @@ export function parseWorkerOptions(
   queue: string,
   random: (below: number) => number
 ): WorkerSettings {
-  rejectUnknownOptions(options, ['concurrency', 'attempts', 'backoff', 'timeout', 'ttl', 'onError'])
+  rejectUnknownOptions(options, ['concurrency', 'attempts', 'losses', 'backoff', 'timeout', 'ttl', 'onError', 'onDead'])
   const name = `queue ${quote(queue)}`
   const print: WorkerSettings['report'] = (error, job) => {
     console.error('%s', `${name}${job === null ? '' : `, job ${quote(job.id)}, attempt ${job.attempt}`}:`, error)
   }
   const { concurrency = 1, attempts = 10, backoff = 1000, timeout, ttl = 30_000, onError = print } = options
-  if (parseCount(concurrency, 'concurrency', 1) > concurrencyMax)
-    refuseInput(`concurrency must be at most ${concurrencyMax}`)
+  const { losses: lossesMax = 2, onDead } = options
+  checkConcurrency(concurrency, 'concurrency')
   parseCount(attempts, 'attempts', 1)
+  parseCount(lossesMax, 'losses', 1)
+  if (onDead !== undefined) checkFunction(onDead, 'onDead')
   checkFunction(onError, 'onError')
   const delayOf = typeof backoff === 'function' ? backoff : doubling(parseDelay(backoff, 'backoff'), random)
   return {
     concurrency,
     ttlMs: ttlOf(ttl),
     timeoutMs: timeout === undefined ? null : parseMs(timeout, 'timeout'),
-    retryDelayMs(failures, error) {
-      const delay = failures < attempts ? delayOf(failures, error) : null
+    onDead,
+    retryDelayMs(failures, losses, error) {
+      // One loss may be the fault of another job, so it does not end the last attempt. The second bound holds where
+      // losses are not recorded: under a full quota, and by workers of 0.2.0.
+      const mayRetry = losses === 0 ? failures < attempts : losses < lossesMax && failures < attempts + lossesMax
+      const delay = mayRetry ? delayOf(failures, error) : null
       catchRejection(delay, printFailureOf(`\`backoff\` of the ${name}`))
       return delay === null ? null : parseDelay(delay, 'the result of backoff')
     },

@@ -1,21 +1,25 @@
 // What the parts of a worker share: its queue, its settings, and how it deals with errors of the cluster.
 import { StrettoError } from '../../base/errors.ts'
-import { stringOfThrown } from '../../base/message-text.ts'
-import type { Claim, JobTable, Release } from './job-table.ts'
+import type { JobClaim, JobTable } from './job-table.ts'
+import { LeftJobs } from './left-jobs.ts'
 import type { WorkerSettings } from './queue-options.ts'
 import { Wakeup } from './wakeup.ts'
 
 /** The client retries automatically until a timeout, so this pause matters only for refusals, such as a full disk. */
-const pauseMs = 1000
+export const pauseMs = 1000
 
 /** The queue and the settings of one worker, and its retry loop. */
 export class WorkerContext {
   readonly jobs: JobTable
   readonly settings: WorkerSettings
+  /** Throws for data that the queue of this worker does not accept. */
+  readonly decode: (data: Uint8Array) => unknown
+  readonly left = new LeftJobs()
 
-  constructor(jobs: JobTable, settings: WorkerSettings) {
+  constructor(jobs: JobTable, settings: WorkerSettings, decode: (data: Uint8Array) => unknown) {
     this.jobs = jobs
     this.settings = settings
+    this.decode = decode
   }
 
   /**
@@ -35,19 +39,8 @@ export class WorkerContext {
     }
   }
 
-  reportAttempt({ id, record }: Claim, error: unknown): void {
+  reportAttempt({ id, record }: JobClaim, error: unknown): void {
     this.settings.report(error, { id, attempt: record.failures + 1 })
-  }
-
-  /** Decides what becomes of a job whose attempt has failed. */
-  releaseAfter(claim: Claim, error: unknown): Release {
-    try {
-      return { error: stringOfThrown(error), delayMs: this.settings.retryDelayMs(claim.record.failures + 1, error) }
-    } catch (fault) {
-      // A dead job is kept, and can be retried once the function is corrected.
-      this.reportAttempt(claim, fault)
-      return { error: `${stringOfThrown(error)}; then backoff failed: ${stringOfThrown(fault)}`, delayMs: null }
-    }
   }
 }
 

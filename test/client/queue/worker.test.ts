@@ -1,10 +1,10 @@
 // Job queues, in virtual time with real state machines.
 import t from 'tap'
 import * as v from 'valibot'
-import type { Client } from '../../lib/client/kv-client.ts'
-import { listQueues } from '../../lib/client/queue/queue-names.ts'
-import { type ActiveJob, createQueue, type WorkerOptions } from '../../lib/client/queue.ts'
-import { SimClients } from '../helpers/sim/sim-clients.ts'
+import type { Client } from '../../../lib/client/kv-client.ts'
+import { listQueues } from '../../../lib/client/queue/queue-names.ts'
+import { type ActiveJob, createQueue, type WorkerOptions } from '../../../lib/client/queue.ts'
+import { SimClients } from '../../helpers/sim/sim-clients.ts'
 
 const sim = await new SimClients(9).awaitBootstrap()
 const { db } = sim.client()
@@ -343,12 +343,12 @@ void t.test('invalid arguments are refused', async t => {
   const adds = [
     { id: '' },
     { id: 5 },
-    { delay: -1 },
+    { delay: Number.NaN },
     { at: new Date(Number.NaN) },
     { at: 'noon' },
     { at: 1, delay: 1 },
     { remember: '1h' },
-    { priority: 1 }
+    { urgent: true }
   ]
   for (const options of adds) t.match(await sim.rejection(queue.add(1, options as never)), { code: 'BAD_REQUEST' })
   t.match(await sim.rejection(queue.add('x'.repeat(1_045_000))), { code: 'TOO_LARGE' })

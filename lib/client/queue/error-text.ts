@@ -1,0 +1,45 @@
+// Describes what a handler has thrown, for the record of its job.
+import { type ErrorCode, isError, StrettoError } from '../../base/errors.ts'
+import { stringOfThrown } from '../../base/message-text.ts'
+import { errorLengthMax, type JobHeader } from './job-record.ts'
+
+const causesMax = 5
+const stackLengthMax = 2000
+
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof StrettoError && codes.includes(error.code)
+}
+
+/** Never throws, although a handler can throw anything, such as an object whose getters throw. */
+export function describeFailure(thrown: unknown): Pick<JobHeader, 'stack'> & { readonly error: string } {
+  try {
+    const chain = new Set([thrown])
+    for (const each of chain) {
+      // A failed connection to a name with several addresses has its reasons in `errors`.
+      const { cause, errors } = Object(each) as { cause?: unknown; errors?: unknown }
+      const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined)
+      if (next !== undefined && chain.size <= causesMax) chain.add(next)
+    }
+    // A long message must not displace its causes.
+    const texts = Array.from(chain, each => textOf(each).slice(0, errorLengthMax / chain.size))
+    const { stack } = Object(thrown) as { stack?: unknown }
+    return {
+      error: texts.join('; caused by '),
+      stack: typeof stack === 'string' ? stack.slice(0, stackLengthMax) : undefined
+    }
+  } catch {
+    return { error: stringOfThrown(thrown), stack: undefined }
+  }
+}
+
+function textOf(thrown: unknown): string {
+  const text = stringOfThrown(thrown)
+  if (isError(thrown) || !text.startsWith('[object ')) return text
+  const { message } = thrown as { message?: unknown }
+  try {
+    const json = JSON.stringify(thrown)
+    return typeof message === 'string' ? `${message} ${json}` : json
+  } catch {
+    return typeof message === 'string' ? message : text
+  }
+}

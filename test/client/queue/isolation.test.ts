@@ -1,0 +1,200 @@
+// One bad worker, job, record, clock or quota harms only itself. In virtual time.
+import t from 'tap'
+import * as v from 'valibot'
+import { JobTable } from '../../../lib/client/queue/job-table.ts'
+import { readQueueHead } from '../../../lib/client/queue/queue-head.ts'
+import { register } from '../../../lib/client/queue/registration.ts'
+import { createQueue } from '../../../lib/client/queue.ts'
+import { never, noJobs, SimQueue } from '../../helpers/sim/sim-queues.ts'
+
+const fail = (): Promise<never> => Promise.reject(new Error('no'))
+const placements = [{}, { priority: 3 }, { group: 'g' }, { group: { name: 'g', concurrency: 1 } }]
+
+void t.test('the retries of a worker that fails fast go to another one, even if that is busy', async t => {
+  for (const options of placements) {
+    const q = await SimQueue.start(t)
+    q.work(fail, { concurrency: 8, backoff: 5, attempts: 3 })
+    await q.sim.rest(300)
+    let done = 0
+    q.work((_, { sleep }) => sleep(500).then(() => done++))
+    await q.sim.rest(300)
+    await q.sim.end(Promise.all(Array.from({ length: 12 }, (_, at) => q.queue.add(at, options))))
+    await q.sim.rest(9000)
+    t.same([done, await q.sim.end(q.queue.counts())], [12, noJobs], JSON.stringify(options))
+  }
+})
+
+void t.test('a retry starts at another idle worker at its time, and at its own if the other stays busy', async t => {
+  const q = await SimQueue.start(t)
+  for (const _ of [1, 2]) q.work(({ data }) => (data === 'long' ? never : fail()), { attempts: 4, backoff: () => 100 })
+  await q.sim.rest(300)
+  await q.sim.end(q.queue.add('x'))
+  await q.untilStarted(4, 1000)
+  const [a, b] = q.runs.map(({ worker }) => worker)
+  t.same([a === b, q.runs.map(({ worker }) => worker)], [false, [a, b, a, b]])
+  await q.sim.end(q.queue.add('long'))
+  await q.untilStarted(5)
+  await q.sim.end(q.queue.add('y'))
+  await q.untilStarted(7, 15_000)
+})
+
+void t.test('data that a worker cannot decode cost no attempt while another worker may', async t => {
+  for (const options of placements) {
+    const q = await SimQueue.start(t)
+    for (const schema of [v.number(), v.number(), v.string()]) {
+      q.work((_, { sleep }) => sleep(300), { attempts: 1 }, schema)
+      await q.sim.rest(300)
+    }
+    await q.sim.end(Promise.all(['a', 'b', 'c'].map(data => q.queue.add(data, options))))
+    await q.untilStarted(3, 5000)
+    t.same([q.runs.map(({ job }) => job.attempt), q.errors], [[1, 1, 1], []])
+    await q.sim.end(q.queue.add(true, options))
+    await q.sim.rest(5000)
+    t.match((await q.sim.end(q.queue.dead())).jobs, [{ failures: 1, error: /match its schema/ }])
+  }
+})
+
+void t.test('a job that crashes its process dies at the second crash, and its neighbours do not', async t => {
+  for (const options of [{}, { priority: 3 }, { group: 'g' }]) {
+    const q = await SimQueue.start(t)
+    await q.sim.end(Promise.all(Array.from({ length: 8 }, (_, at) => q.queue.add(at, options))))
+    const done = new Set<unknown>()
+    let crashes = 0
+    const start = (): unknown =>
+      q.work(
+        async ({ data }, { sleep, crash }) => {
+          await sleep(data === 3 ? 100 : 300)
+          if (data !== 3) return done.add(data)
+          crashes++
+          start()
+          return await crash()
+        },
+        { concurrency: 8, attempts: 1, ttl: '1s', backoff: 0 }
+      )
+    start()
+    await q.sim.rest(10_000)
+    t.same([crashes, done.size], [2, 7])
+    t.match((await q.sim.end(q.queue.dead())).jobs, [{ data: 3, error: /its worker died/ }])
+  }
+})
+
+void t.test('suspects of different queues do not run together, and wait only so long for an endless job', async t => {
+  const q = await SimQueue.start(t)
+  const names = ['a', 'b']
+  const first = q.sim.client()
+  for (const name of names) {
+    await q.sim.end(createQueue(q.db, name).add('suspect'))
+    createQueue(first.db, name).work(() => never, { ttl: '1s' })
+  }
+  await q.sim.rest(500)
+  q.sim.die(first)
+  const { db, sleep } = q.work()
+  const events: string[] = []
+  for (const name of names) {
+    await q.sim.end(createQueue(q.db, name).add('endless'))
+    const handler = ({ data }: { data: unknown }) =>
+      data === 'endless' ? never : (events.push('start'), sleep(1500).then(() => events.push('end')))
+    createQueue(db, name).work(handler, { concurrency: 2, ttl: '4s', backoff: 0, onError() {} })
+  }
+  await q.sim.rest(4000)
+  t.same(events, [])
+  await q.sim.rest(8000)
+  t.same(events, ['start', 'end', 'start', 'end'])
+})
+
+void t.test('a malformed record becomes a dead job, and a missing one or a stray key stops nothing', async t => {
+  for (const options of [...placements, { group: 'g', delay: 500 }]) {
+    const q = await SimQueue.start(t)
+    const { sim, queue } = q
+    const raw = q.db.namespace('\0jobqueue\0jobs\0')
+    await sim.end(Promise.all('a b c d e f'.split(' ').map(id => queue.add(id, { id, remember: 0, ...options }))))
+    const edits = { 'job/a': 'edited', 'job/b': '{"position":5}\n1', 'job/c': 'null\n', 'due/stray': '[', 'due+': '' }
+    await sim.end(Promise.all([...Object.entries(edits).map(([key, text]) => raw.put(key, text)), raw.delete('job/d')]))
+    t.match(await sim.end(queue.get('c')), { state: /waiting|delayed/, error: /malformed/ })
+    t.equal(await sim.end(queue.remove('c')), true)
+    q.work()
+    await sim.rest(2000)
+    t.same(q.started, ['e', 'f'])
+    t.match((await sim.end(queue.dead())).jobs, [{ id: 'a', error: /malformed/ }, { id: 'b' }])
+    t.same(await q.keys(), ['dead/a', 'dead/b', 'job/a', 'job/b'])
+  }
+})
+
+void t.test('the clock of a producer neither hides its jobs behind delayed ones nor reorders a group', async t => {
+  const q = await SimQueue.start(t)
+  const ahead = q.producer(3_600_000)
+  await q.sim.end(Promise.all(Array.from({ length: 100 }, () => q.queue.add('later', { delay: '10m' }))))
+  await q.sim.end(ahead.add('now'))
+  for (const at of [0, 1, 2, 3])
+    await q.sim.end((at % 2 === 0 ? ahead : q.queue).add(at, { group: { name: 'g', concurrency: 1 } }))
+  q.work()
+  await q.untilStarted(5, 1000)
+  t.same(
+    q.started.filter(data => data !== 'now'),
+    [0, 1, 2, 3]
+  )
+})
+
+void t.test('a queue that has filled its quota drains, although its worker starts later and jobs fail', async t => {
+  const loads = [{}, { delay: 2000 }, { group: { name: 'g', concurrency: 1 } }]
+  for (const [limits, options] of [{ maxKeys: 10 }, { maxBytes: 100 }].flatMap(each =>
+    loads.map(load => [each, load] as const)
+  )) {
+    const q = await SimQueue.start(t)
+    await q.sim.end(Promise.all(Array.from({ length: 12 }, (_, at) => q.queue.add(at, { id: String(at), ...options }))))
+    // Far below the use, so that no completion makes room.
+    await q.sim.end(q.db.quotas.set('', limits))
+    await q.sim.rest(500)
+    const fails = !('group' in options)
+    q.work(({ attempt, data }) => (fails && (attempt === 1 || data === 0) ? fail() : null), {
+      backoff: 10,
+      attempts: 2
+    })
+    await q.sim.rest(6000)
+    t.same(await q.sim.end(q.queue.counts()), { ...noJobs, dead: fails ? 1 : 0 }, JSON.stringify([limits, options]))
+  }
+})
+
+void t.test('the claims of a worker without room to register last as long as it lives, and no longer', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('x'))
+  await q.sim.end(q.db.quotas.set('', { maxKeys: 2 }))
+  await q.sim.rest(500)
+  const first = q.work(() => never, { ttl: '2s' })
+  await q.untilStarted(1)
+  await q.sim.end(q.db.quotas.delete(''))
+  q.work(undefined, { backoff: 0 })
+  await q.sim.rest(8000)
+  t.equal(q.runs.length, 1)
+  void first.crash()
+  await q.untilStarted(2, 5000)
+})
+
+void t.test('a claim that arrives after the end of its registration is refused', async t => {
+  const { sim, queue, db } = await SimQueue.start(t)
+  const jobs = new JobTable(db.namespace('\0jobqueue\0jobs\0').internals.raw)
+  await sim.end(queue.add('x'))
+  const registration = await sim.end(register(jobs, 5000, new AbortController().signal))
+  const { entries } = await sim.end(readQueueHead(jobs, 1, {}))
+  // The other workers look for the claims of this one now, and never again.
+  await sim.end(registration.release())
+  t.match(await sim.rejection(jobs.claim([{ jobs: entries }], registration, false)), { code: 'FENCED' })
+  t.same(await sim.end(queue.counts()), { ...noJobs, waiting: 1 })
+})
+
+void t.test(
+  'with awaitOthers, stop waits for the jobs that other workers are running, and for no later one',
+  async t => {
+    const q = await SimQueue.start(t)
+    await q.sim.end(Promise.all([1, 2, 3].map(data => q.queue.add(data))))
+    q.work((_, { sleep }) => sleep(3000))
+    await q.untilStarted(1)
+    const { worker } = q.work(undefined, { concurrency: 1 }, v.never())
+    await q.sim.end(worker.stop({ awaitOthers: true }))
+    const waited = q.sim.now - q.runs[0]!.at
+    t.ok(waited >= 3000 && waited < 3500, `${waited} ms`)
+    const begun = q.sim.now
+    await q.sim.end(worker.stop({ awaitOthers: true, timeout: 500 }))
+    t.ok(q.sim.now - begun <= 600)
+  }
+)
