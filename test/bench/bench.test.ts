@@ -1,5 +1,7 @@
 // The benchmark program: its measurements, its plan and its HTML report.
-import { t } from 'tap'
+import { syncBuiltinESMExports } from 'node:module'
+import timers from 'node:timers/promises'
+import { type Test, t } from 'tap'
 import { ageColumns, measureAge, rowsOfAgeResults } from '../../bench/age.ts'
 import { FailoverProbe } from '../../bench/failover-probe.ts'
 import { reportPage } from '../../bench/html-report.ts'
@@ -14,8 +16,23 @@ import { atEqualRate } from '../../bench/scenarios/watch.ts'
 import { WatcherGroup } from '../../bench/watchers.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { median } from '../helpers/cluster/real-cluster.ts'
+import { hurried } from '../helpers/time/auto-advancing-time.ts'
+import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 const store = { keys: 2_000, valueBytes: 16 }
+
+/** Gives the load a virtual clock until the end of the test, so that its figures do not depend on the machine. */
+function useVirtualTime(t: Test): void {
+  const env = hurried(new VirtualTime(), 'load')
+  t.intercept(performance, 'now', { value: () => env.now() })
+  const { setTimeout } = timers
+  const install = (sleep: unknown): void => {
+    Object.assign(timers, { setTimeout: sleep })
+    syncBuiltinESMExports()
+  }
+  install((ms: number) => new Promise<void>(resolve => env.after(ms, resolve)))
+  t.teardown(() => install(setTimeout))
+}
 
 /** A store that answers after a while, a client of it, and how many of its calls were open at once. */
 function played(answerMs: () => number, fails: (call: number) => boolean = () => false) {
@@ -23,7 +40,7 @@ function played(answerMs: () => number, fails: (call: number) => boolean = () =>
   const call = async (): Promise<object> => {
     const number = ++seen.calls
     seen.openMax = Math.max(seen.openMax, ++seen.open)
-    await new Promise(resolve => setTimeout(resolve, answerMs())) // the time of the answer, which is measured
+    await timers.setTimeout(answerMs()) // the time of the answer, which is measured
     seen.open--
     if (fails(number)) {
       seen.failed++
@@ -35,8 +52,9 @@ function played(answerMs: () => number, fails: (call: number) => boolean = () =>
   return { seen, db: { put: call, get: call } as unknown as Client<Uint8Array> }
 }
 
+/** The half millisecond keeps answers from arriving exactly when the measured time begins or ends. */
 function job(rest: Partial<LoadJob>): LoadJob {
-  return { ...store, workload: 'put', pace: { inFlight: 4 }, warmUpMs: 20, durationMs: 200, seed: 1, ...rest }
+  return { ...store, workload: 'put', pace: { inFlight: 4 }, warmUpMs: 20.5, durationMs: 200, seed: 1, ...rest }
 }
 
 /** Runs the load, and counts the successes and failures that these stores have returned within the measured time. */
@@ -59,6 +77,7 @@ async function runCounted(stores: readonly ReturnType<typeof played>[], rest: Pa
 }
 
 t.test('a closed loop keeps its number of calls in flight and counts responses within the measured time', async t => {
+  useVirtualTime(t)
   const [one, two] = [played(() => 5), played(() => 5)]
   const { result, marks, counted } = await runCounted([one, two], { pace: { inFlight: 7 } })
   t.same(marks, ['begin', 'end'])
@@ -71,6 +90,7 @@ t.test('a closed loop keeps its number of calls in flight and counts responses w
 })
 
 t.test('an open loop does not wait: a stall increases the latency of all calls that were due meanwhile', async t => {
+  useVirtualTime(t)
   let begun = Number.NEGATIVE_INFINITY
   // For a tenth of a second nothing is answered.
   const { seen, db } = played(() => Math.max(1, begun + 100 - performance.now()))
@@ -83,6 +103,7 @@ t.test('an open loop does not wait: a stall increases the latency of all calls t
 })
 
 t.test('errors are counted separately', async t => {
+  useVirtualTime(t)
   const store = played(
     () => 2,
     call => call % 2 === 0
@@ -98,6 +119,7 @@ t.test('errors are counted separately', async t => {
 })
 
 t.test('each entry of a range counts as an operation', async t => {
+  useVirtualTime(t)
   const ranged = (count: number, order: 1 | -1) => {
     const keys = Array.from({ length: count }, (_, at) => ({ key: `k${5_000 + order * at}` }))
     return { range: () => keys } as unknown as Client<Uint8Array>
@@ -110,6 +132,7 @@ t.test('each entry of a range counts as an operation', async t => {
 })
 
 t.test('the latency of a lock is the time from its release to the next holder', async t => {
+  useVirtualTime(t)
   let free = Promise.resolve()
   let fencingToken = 0
   const waitsMs: number[] = []
@@ -121,7 +144,7 @@ t.test('the latency of a lock is the time from its release to the next holder', 
       release = resolve
     })
     await before
-    await new Promise(resolve => setTimeout(resolve, 4)) // the latency that is measured
+    await timers.setTimeout(4) // the latency that is measured
     waitsMs.push(performance.now() - calledAt)
     return { fencingToken: ++fencingToken, release: async () => release() }
   }

@@ -1,4 +1,5 @@
 // An idle client: its own pings are enough to notice a silent node, so the WebSocket below sends none.
+import { createHook } from 'node:async_hooks'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -12,6 +13,7 @@ import {
   writeControlFrame,
   writeWelcome
 } from '../../lib/protocol/client.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 t.test('an idle client sends a ping at most once a second, and its WebSocket none', async t => {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', handleProtocols: () => clientSubprotocol })
@@ -35,8 +37,13 @@ t.test('an idle client sends a ping at most once a second, and its WebSocket non
       socket.send(writeControlFrame(clientFrameKind.pong, 1))
     })
   })
-  const timers = (): number => process.getActiveResourcesInfo().filter(name => name === 'Timeout').length
-  const before = timers()
+  const timers = new Map<number, NodeJS.Timeout>()
+  const fired = new Set<number>()
+  const hook = createHook({
+    init: (id, type, _trigger, timer) => void (type === 'Timeout' && timers.set(id, timer as NodeJS.Timeout)),
+    before: id => void fired.add(id)
+  }).enable()
+  t.teardown(() => void hook.disable())
   const db = connect([`127.0.0.1:${(server.address() as AddressInfo).port}`])
   await db.ready()
   // By then the WebSocket has looked for silence, which it does every 2.5 s.
@@ -46,7 +53,11 @@ t.test('an idle client sends a ping at most once a second, and its WebSocket non
   t.equal(webSocketPings, 0)
   await db.close()
   await new Promise(resolve => server.close(resolve))
-  const closed = performance.now()
-  while (timers() > before) await sleep(5)
-  t.ok(performance.now() - closed < 1_500, 'no timer keeps the process from ending')
+  fired.clear()
+  const long = [...timers].filter(([, timer]) => timer.hasRef() && Reflect.get(timer, '_idleTimeout') > 1_500)
+  await until('the end of the timers', () => long.every(([, timer]) => Reflect.get(timer, '_destroyed')))
+  t.notOk(
+    long.some(([id]) => fired.has(id)),
+    'no long timer keeps the process from ending'
+  )
 })

@@ -53,12 +53,15 @@ t.test('a cancelled timer never fires', async t => {
 })
 
 t.test('while the computer sleeps only the wall clock advances', async t => {
+  let [wall, now] = [Date.now(), 1_000]
+  t.intercept(Date, 'now', { value: () => wall })
+  t.intercept(performance, 'now', { value: () => now })
   const env = realEnv()
-  const now = Date.now
-  t.teardown(() => (Date.now = now))
-  t.equal(env.sleptMs!(), 0)
-  Date.now = () => now() + 5_000
-  t.ok(Math.abs(env.sleptMs!() - 5_000) < 50)
-  Date.now = () => now() - 5_000
-  t.ok(Math.abs(env.sleptMs!() - 5_000) < 50, 'a clock that is set back takes nothing away')
+  wall += 60_000
+  now += 59_950
+  t.equal(env.sleptMs!(), 0, 'a small difference is inaccuracy')
+  wall += 5_000
+  t.equal(env.sleptMs!(), 5_000)
+  wall -= 10_000
+  t.equal(env.sleptMs!(), 5_000, 'a clock that is set back takes nothing away')
 })

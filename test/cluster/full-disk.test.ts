@@ -90,7 +90,7 @@ t.test('a node with a full disk waits for space and catches up, while the others
   const cluster = await RealCluster.startInProcess(t, { dataDirs: { n3: join(small.path, 'n3') }, args })
   const ballast = join(small.path, 'n3', 'ballast')
   const isWhole = (): boolean => existsSync(ballast) && statSync(ballast).size === 4 * mebibyte
-  t.ok(await eventually(isWhole, 30_000), 'the ballast is there')
+  t.ok(await eventually(isWhole), 'the ballast is there')
 
   const load = new Load(cluster.client(), 16)
   await load.more(200)
@@ -120,7 +120,7 @@ t.test('a node with a full disk waits for space and catches up, while the others
   )
   await cluster.node('n1').stop()
   t.strictSame(await load.audit(cluster.client()), { lost: 0, miscounted: [] }, 'nothing is missing without n1')
-  t.ok(await eventually(isWhole, 30_000), 'the ballast is back')
+  t.ok(await eventually(isWhole), 'the ballast is back')
 })
 
 t.test('a node that starts on a full disk waits for space', async t => {

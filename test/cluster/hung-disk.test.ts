@@ -6,8 +6,8 @@ import { type Test, t } from 'tap'
 import { Load } from '../helpers/cluster/checked-load.ts'
 import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 
-/** How long a sync of the hung disk takes. */
-const hangMs = 20_000
+/** How long a sync of the hung disk takes: longer than a test may, so that it ends only with its injection. */
+const hangMs = 900_000
 
 /** What becomes of every sync of a process from now on. */
 class Injection {
@@ -55,7 +55,6 @@ t.test('writes continue and none is lost when the disk of the leader hangs and t
   const next = await cluster.leader(sick.term)
   t.not(next.id, sick.id, 'another leads')
   await load.more(300)
-  t.ok(load.gapMs < hangMs, `writes flow again after ${Math.round(load.gapMs)} ms`)
   t.comment(`the longest time without an answer: ${Math.round(load.gapMs)} ms`)
   await hangs.end()
   await statusOnce(cluster.address(sick.id), ({ ready }) => ready)

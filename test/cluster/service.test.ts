@@ -15,7 +15,7 @@ t.test('systemd is notified when the node has opened its data', async t => {
   const node = new Running(args, environment)
   t.teardown(() => node.child.kill('SIGKILL'))
   // The shell creates the file before it writes.
-  t.ok(await eventually(() => existsSync(told) && readFileSync(told, 'utf8').endsWith('\n'), 60_000))
+  t.ok(await eventually(() => existsSync(told) && readFileSync(told, 'utf8').endsWith('\n')))
   t.match(readFileSync(told, 'utf8'), /^--ready --status=n1 at 127\.0\.0\.1:\d+\n$/)
   await node.stop()
 })
@@ -36,7 +36,7 @@ t.test('SIGUSR2 continues the log in a new file, and the first line of each file
   ])
   t.teardown(() => node.child.kill('SIGKILL'))
   const holds = (path: string, text: string): boolean => existsSync(path) && readFileSync(path, 'utf8').includes(text)
-  t.ok(await eventually(() => holds(file, '"event":"ready"'), 60_000))
+  t.ok(await eventually(() => holds(file, '"event":"ready"')))
   t.match(JSON.parse(readFileSync(file, 'utf8').split('\n')[0]!), { event: 'start', id: 'n1', dataDir })
   renameSync(file, `${file}.1`)
   node.child.kill('SIGUSR2')

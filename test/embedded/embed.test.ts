@@ -146,17 +146,16 @@ t.test('a question keeps its timeout when the run ends meanwhile', async t => {
   t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const [listen] = await freeAddresses(1)
   const node = await startNode({ id: 'n1', listen: listen!, dataDir: directory, machine: new Counter() })
-  let reads = 0
+  const timeouts: number[] = []
   t.intercept(Node.prototype, 'read', {
-    value(_: unknown, done: Parameters<Node['read']>[1]) {
-      // Nothing answers the second one.
-      if (++reads === 1) setTimeout(() => done(stoppedError, null), 1_000)
+    value(...[{ timeoutMs }, done]: Parameters<Node['read']>) {
+      if (timeouts.push(timeoutMs) === 1) setTimeout(() => done(stoppedError, null), 200)
+      else setImmediate(() => done(new StrettoError('BAD_REQUEST', 'the second read'), null))
     }
   })
-  const askedAt = performance.now()
-  await t.rejects(node.query('', { timeout: 1_500 }), { code: 'TIMED_OUT' })
-  t.equal(reads, 2)
-  t.ok(performance.now() - askedAt < 2_300)
+  await t.rejects(node.query('', { timeout: 300_000 }), { message: /the second read/ })
+  t.equal(timeouts[0], 300_000)
+  t.ok(timeouts[1]! > 0 && timeouts[1]! < 299_900, `the second read has the rest: ${timeouts[1]} ms`)
   await node.stop()
 })
 
@@ -171,11 +170,11 @@ t.test('a running follower keeps its state until a snapshot of the leader replac
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   await nodes[0]!.propose(Buffer.from('5'))
   t.equal(text(await nodes[2]!.query(new Uint8Array(0))), '5')
-  t.ok(await eventually(() => existsSync(join(directory, 'n3', 'state-1', 'machine')), 30_000), 'the state is saved')
+  t.ok(await eventually(() => existsSync(join(directory, 'n3', 'state-1', 'machine'))), 'the state is saved')
   await nodes[2]!.stop()
   const { lastIndex } = nodes[0]!.status()
   for (let number = 0; number < 12; number++) await nodes[0]!.propose(Buffer.from('1'.padStart(262_144)))
-  t.ok(await eventually(() => nodes.slice(0, 2).every(node => node.status().firstIndex > lastIndex + 1), 30_000))
+  t.ok(await eventually(() => nodes.slice(0, 2).every(node => node.status().firstIndex > lastIndex + 1)))
 
   const sums: string[] = []
   class Observed extends Counter {
@@ -187,7 +186,7 @@ t.test('a running follower keeps its state until a snapshot of the leader replac
   const late = await startOne('n3', new Observed())
   nodes[2] = late
   const { appliedIndex } = nodes[0]!.status()
-  t.ok(await eventually(() => late.status().appliedIndex >= appliedIndex, 20_000))
+  t.ok(await eventually(() => late.status().appliedIndex >= appliedIndex))
   t.equal(text(await late.query(new Uint8Array(0))), '17')
   t.equal(sums[0], '5', 'its own state')
   t.notOk(sums.includes('0'), 'never the initial state')
@@ -419,7 +418,7 @@ class Tasks implements JsonMachine {
 t.test('calls have the types of the machine, and its events reach each process in order and once', async t => {
   const options = { id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: join(t.testdir({}), 'n1') }
   let node = await startNode({ ...options, machine: jsonMachine(new Tasks()) })
-  t.ok(await eventually(() => node.status().machineVersion === 2, 20_000))
+  t.ok(await eventually(() => node.status().machineVersion === 2))
   const connection = connectMachine([node.address], { timeout: '30s' })
   const tasks = jsonClient<Tasks>(connection)
   const [here, there] = [jsonClient<Tasks>(node).events(), tasks.events()]

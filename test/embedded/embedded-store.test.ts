@@ -59,7 +59,7 @@ t.test('a member that was removed answers nothing any more, and its client goes 
   const ofEtcd = createConnection(ports[1]!, '127.0.0.1').on('error', () => {})
   ofEtcd.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
   const refused = new Promise(resolve => ofEtcd.on('close', resolve))
-  await awaited('the end of a connection for the API of etcd', refused, 10_000)
+  await awaited('the end of a connection for the API of etcd', refused)
   await Promise.all([first.stop(), second.stop()])
 })
 

@@ -89,7 +89,7 @@ t.test('a follower without its state, and with a damaged one, gets that of the l
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   const value = 'x'.repeat(200_000)
   for (let number = 0; number < 20; number++) await nodes[0]!.propose(command('put', `key/${number % 5}`, value))
-  t.ok(await eventually(() => nodes.every(node => node.status().firstIndex > 10), 30_000), 'the log is compacted')
+  t.ok(await eventually(() => nodes.every(node => node.status().firstIndex > 10)), 'the log is compacted')
   const expected = Buffer.from(await nodes[0]!.query(''))
 
   const statesOf = (id: string): readonly string[] =>
@@ -105,7 +105,7 @@ t.test('a follower without its state, and with a damaged one, gets that of the l
     for (const name of statesOf('n3')) corruption(join(directory, 'n3', name))
     nodes[2] = await start('n3')
     const { appliedIndex } = nodes[0]!.status()
-    t.ok(await eventually(() => nodes[2]!.status().appliedIndex >= appliedIndex, 30_000), title)
+    t.ok(await eventually(() => nodes[2]!.status().appliedIndex >= appliedIndex), title)
     t.ok(Buffer.from(await nodes[2].query('', { consistency: 'stale' })).equals(expected), title)
     t.ok(statesOf('n3').every(name => existsSync(join(directory, 'n3', name, 'MANIFEST'))))
   }

@@ -33,6 +33,7 @@ import {
   watchRequest,
   watchResponse
 } from '../../lib/etcd/wire/messages.ts'
+import { awaited } from '../helpers/time/awaited.ts'
 import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 import { startWithoutLeader } from './etcd-node.ts'
 
@@ -408,11 +409,12 @@ t.test('without a leader, reads over HTTP and of etcd name the reason long befor
       if (response.status === 504 && error.includes('knows no leader')) throw new Error('etcdserver: no leader')
     }
   }
-  // The first ones wait for an election, the others no more.
+  // The first ones wait for an election. The others fail although the clock of the node stands still.
   await Promise.all(Object.entries(reads).map(([name, read]) => t.rejects(read(), /no leader/, name)))
-  const before = performance.now()
-  await Promise.all(Object.entries(reads).map(([name, read]) => t.rejects(read(), /no leader/, name)))
-  t.ok(performance.now() - before < 1_500, `${performance.now() - before} ms`)
+  const now = performance.now()
+  const clock = t.intercept(performance, 'now', { value: () => now })
+  await Promise.all(Object.entries(reads).map(([name, read]) => t.rejects(awaited(name, read()), /no leader/, name)))
+  clock.restore()
   const local = await client.call('KV/Range', [rangeRequest, rangeResponse], {
     key: Buffer.from('a'),
     serializable: true

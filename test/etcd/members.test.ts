@@ -7,6 +7,7 @@ import { Etcd3 } from 'etcd3'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 const rounds = 20
 
@@ -87,8 +88,7 @@ t.test('three members of one cluster', async t => {
         await change('b', '2')
         await change('a', null)
         await change('b', '3')
-        for (const end = Date.now() + 5_000; events.some(({ length }) => length < 3) && Date.now() < end; )
-          await new Promise(resolve => setTimeout(resolve, 5))
+        await until('the events of both watches', () => events.every(({ length }) => length >= 3))
         for (const seen of events) t.strictSame(seen, ['b=2', 'a deleted', 'b=3'], `n${at + 1}, round ${round}`)
         await Promise.all([listed.cancel(), fresh.cancel()])
       }

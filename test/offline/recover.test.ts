@@ -119,7 +119,7 @@ t.test('nodes with empty directories join the new cluster and get all data', asy
     const joins = await locateNode({ flags, env: {}, directory: '/' })
     const server = await startServer(joins, pino({ level: 'silent' }))
     const isLevel = (): boolean => server.readiness().ready && server.status().appliedIndex > index
-    t.ok(await eventually(isLevel, 30_000))
+    t.ok(await eventually(isLevel))
     t.equal(server.status().members.length, 2)
     t.equal(server.status().clusterId, clusterId)
     const other = connectOnly(joins.advertise)
@@ -254,7 +254,7 @@ t.test('a damaged row from the state of an older version costs its own entry', a
   await runNode(options, async (client, server) => {
     for (let part = 0; part < 3; part++)
       await Promise.all(Array.from({ length: 100 }, (_, number) => client.put(`key/${part}/${number}`, value)))
-    t.ok(await eventually(() => server.status().firstIndex > 1, 30_000), 'only the state has the first entries')
+    t.ok(await eventually(() => server.status().firstIndex > 1), 'only the state has the first entries')
   })
   await toOldState(directory)
   const level = createStateDatabase(join(directory, 'state-1'))

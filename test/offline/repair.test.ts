@@ -162,7 +162,7 @@ t.test('a damaged block that the state contains stays, and the node compacts the
   t.strictSame(pictureOf(directory), picture)
   await runNode({ ...options, dataDir: directory }, async (client, server) => {
     await client.put('again', 'written')
-    t.ok(await eventually(() => server.status().firstIndex > 1, 30_000))
+    t.ok(await eventually(() => server.status().firstIndex > 1))
   })
   t.match(await inspectDirectory(directory), { sound: true, trusted: true })
 })

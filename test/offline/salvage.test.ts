@@ -55,7 +55,7 @@ const filled = (async () => {
       await Promise.all(keys.map(key => client.put(key, value, key === shortLived ? { ttl: '1h' } : {})))
     }
     await client.quotas.set('key/', { maxKeys: 10_000 })
-    t.ok(await eventually(() => server.status().firstIndex > 1, 30_000))
+    t.ok(await eventually(() => server.status().firstIndex > 1))
   })
   await runNode(options, client => Promise.all(rewritten.map(key => client.put(key, `new ${value}`))))
   return options
@@ -173,7 +173,7 @@ t.test('a member with lost blocks keeps its state, because the running node repa
       join: options.advertise
     }
     const server = await startServer(await locateNode({ flags, env: {}, directory: '/' }), pino({ level: 'silent' }))
-    t.ok(await eventually(() => server.readiness().ready, 30_000))
+    t.ok(await eventually(() => server.readiness().ready))
     await server.stop()
   })
   corruption(directory, oldKey)

@@ -113,7 +113,7 @@ t.test(
     const before = await startAll()
     await client.put('first', 'value')
     for (let part = 0; part < 6; part++) await client.put(`large/${part}`, 'x'.repeat(500_000))
-    t.ok(await eventually(() => before.every(server => server.status().firstIndex > 2), 60_000))
+    t.ok(await eventually(() => before.every(server => server.status().firstIndex > 2)))
     await stopAll(before)
     for (const [id] of addresses) await toOldState(join(home, id))
     const freeDisk = fillDisk(t)

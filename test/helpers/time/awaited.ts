@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 
 /** Milliseconds; long, because a busy machine is slow but not wrong. */
-const lateMs = 240_000
+export const lateMs = 240_000
 const lookAgainMs = 20
 
 /** Settles as `promise` does, or rejects late. `event` completes 'waited in vain for ...'. */

@@ -1,10 +1,11 @@
 // Embedded nodes with TLS: they authenticate by certificate, and the files are one option.
 import { once } from 'node:events'
-import { connect as connectSocket } from 'node:net'
+import { connect as connectSocket, Socket } from 'node:net'
 import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { connect } from '../../../lib/client/client.ts'
 import { type EmbeddedStore, startStore } from '../../../lib/embedded/embed.ts'
+import { awaited } from '../../helpers/time/awaited.ts'
 import { CertificateDirectory, TestAuthority } from '../../helpers/tls/certificates.ts'
 
 const directory = new CertificateDirectory()
@@ -16,13 +17,13 @@ t.test('a cluster without a peer secret', async t => {
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
   const start = async (id: string): Promise<EmbeddedStore> => {
     const tls = directory.write(id, await authority.node(id))
-    return await startStore({ id, cluster, dataDir: directory.file(id), ballast: '0', tls })
+    return await startStore({ id, cluster, dataDir: directory.file(id), ballast: '0', tls, timeout: '3m' })
   }
   const nodes = await Promise.all(Object.keys(cluster).map(start))
   t.teardown(() => Promise.all(nodes.map(node => node.stop())))
   await nodes[0]!.db.put('key', 'value')
   t.equal((await nodes[1]!.db.get('key'))?.value, 'value')
-  const db = connect(Object.values(cluster), { tls: { ca: authority.ca } })
+  const db = connect(Object.values(cluster), { tls: { ca: authority.ca }, timeout: '3m' })
   t.teardown(() => db.close())
   t.equal((await db.get('key'))?.value, 'value')
 })
@@ -42,12 +43,12 @@ t.test('a connection that sends nothing does not delay the end', async t => {
   const tls = directory.write('n1', await authority.node('n1'))
   const options = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: directory.file('silent'), ballast: '0' }
   const node = await startStore({ ...options, tls, etcdApi: true })
+  // Only the end of the node can close the connection now.
+  t.intercept(Socket.prototype, 'setTimeout', { value: () => {} })
   const silent = connectSocket(port!, '127.0.0.1')
   silent.on('error', () => {})
   await once(silent, 'connect')
-  const begun = performance.now()
-  await node.stop()
-  t.ok(performance.now() - begun < 4_000)
+  await t.resolves(awaited('the end of the node', node.stop()))
   silent.destroy()
 })
 
