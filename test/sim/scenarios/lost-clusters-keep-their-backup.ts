@@ -14,7 +14,8 @@ const runs: readonly (readonly [Partial<HistoryOptions>, readonly Episode[]])[] 
   [{ nodes: 3 }, ['stopLeaderLast', 'interruptedRestore']],
   [{ keepMs: 4_000 }, ['fullBucket', 'loss', 'cutListings']],
   [{}, ['restoreByOneNode', 'lossOfTheRestoringNode', 'lossBeforeTheSnapshot']],
-  [{ machine: 'application' }, ['lossAfterTheSnapshot', 'lossAfterTheSnapshot', 'lossAfterTheSnapshot']]
+  [{ machine: 'application' }, ['lossAfterTheSnapshot', 'lossAfterTheSnapshot', 'lossAfterTheSnapshot']],
+  [{}, ['loss', 'restoreOfTheOldestCluster']]
 ]
 
 export async function scenario(): Promise<void> {

@@ -15,14 +15,16 @@ export async function scenario(): Promise<void> {
     const scene = new Scenario({ seed, nodes: 3, machine: upgradableTallies, versionMax: 1 })
     const { nodes } = scene.cluster
     await scene.elect()
+    // For half of the seeds the state on disk contains the version entry, otherwise only the log does.
+    const isFlushed = seed % 2 === 1
     for (const node of nodes) {
+      if (!isFlushed) node.limits.flushAfterMs = node.limits.flushTimeRecordsAfterMs = Number.POSITIVE_INFINITY
       node.crash('killed')
       node.versionMax = 2
       node.start()
     }
     await scene.until('IU1', 'the version rises', () => nodes.every(node => node.replicated?.version === 2))
-    // For half of the seeds the state on disk contains the version entry, otherwise only the log does.
-    if (seed % 2 === 1) await scene.pass(30_000)
+    if (isFlushed) await scene.pass(30_000)
     const leader = await scene.elect()
     const [old, other] = scene.others(leader) as [SimNode, SimNode]
     old.crash('killed')

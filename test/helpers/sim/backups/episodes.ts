@@ -238,6 +238,15 @@ const episodes = {
     await restoreByHand(history, ranges[history.random.below(ranges.length)]!.to)
   },
 
+  /** The operator goes back to the oldest cluster, whose revisions are below those of all later ones. */
+  async restoreOfTheOldestCluster(history) {
+    await history.awaitRestorable()
+    history.lose()
+    await history.pass(1_000)
+    const [oldest] = await listRestorableRanges(history.reader, await readLineage(history.reader))
+    await restoreByHand(history, oldest!.to)
+  },
+
   /** A sole node continues from an earlier snapshot of its disk. */
   async diskSnapshot(history) {
     const { current, shared, random } = history
