@@ -10,7 +10,8 @@ const folder = mkdtempSync(join(tmpdir(), 'stretto-package-'))
 const run = (command, args, cwd) => execFileSync(command, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 
 try {
-  run('npm', ['pack', '--silent', '--pack-destination', folder], process.cwd())
+  // Without scripts: they would build dist/ again, which other tests use meanwhile.
+  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], process.cwd())
   const { version } = JSON.parse(run('node', ['-p', 'JSON.stringify(require("./package.json"))'], process.cwd()))
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'stranger', private: true, type: 'module' }))
   run('npm', ['install', '--silent', '--no-audit', '--no-fund', `stretto-${version}.tgz`], folder)

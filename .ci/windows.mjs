@@ -13,8 +13,8 @@ try {
   user.run('wine', ['--version'])
   user.run('micromamba', ['create', '-y', '-q', '-p', programs, '-c', 'conda-forge', '--platform', 'win-64', 'nodejs=20'])
 } catch (error) {
-  console.log(`skipped: it needs Wine, and Node for Windows from conda-forge (${error.message.split('\n', 1)[0]})`)
-  process.exit(0)
+  console.log(`it needs Wine, and Node for Windows from conda-forge (${error.message.split('\n', 1)[0]})`)
+  process.exit(77) // the test runner lists it as skipped
 }
 const endAll = () => spawnSync('wineserver', ['-k'], { env })
 process.on('exit', endAll)

@@ -1,28 +1,87 @@
+# Runs all that `.ci/run --all` runs, with all planted bugs and all earlier releases, in parallel jobs.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  # Simulations have other seeds each day.
   schedule:
-    - cron: '17 3 * * 0'
+    - cron: '17 3 * * *'
 
 permissions:
   contents: read
 
 jobs:
-  ci:
+  sources:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
-    # .ci/run installs Debian packages if it runs as root.
+    timeout-minutes: 15
     container:
       image: node:20-bookworm
       options: --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm ci --no-audit --no-fund
+      - run: npm run check
+      - run: npm run lint
+      - run: .ci/documents
+
+  tests:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4]
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    # As root, .ci/programs installs Debian packages. Tests mount small disks and create network namespaces.
+    container:
+      image: node:20-bookworm
+      options: --init --privileged
     steps:
       - uses: actions/checkout@v4
         with:
           # The tests of compatibility build earlier releases from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # The weekly run includes the suites that otherwise take turns.
-      - run: .ci/run ${{ github.event_name == 'schedule' && '--all' || '' }}
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      # npm 10 builds dist/ again for `npm pack --ignore-scripts`, while other tests use it.
+      - run: npm install --global npm@11
+      - run: .ci/programs /tmp/programs && echo /tmp/programs/bin >> "$GITHUB_PATH"
+      - run: npm ci --no-audit --no-fund
+      - run: npx tsx test/compat/build-releases.ts
+      - run: npm run test:all -- --commands --part ${{ matrix.part }}/4
+
+  releases:
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: node:20-bookworm
+      options: --init
+    env:
+      RELEASES: all
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm ci --no-audit --no-fund
+      - run: npx tsx test/compat/build-releases.ts
+      - run: npm test -- test/compat
+
+  mutants:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2]
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    container:
+      image: node:20-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm ci --no-audit --no-fund
+      - run: npm run mutants -- --part ${{ matrix.part }}/2

@@ -62,7 +62,7 @@ t.test('every example runs and cleans up', async t => {
   const files = readdirSync(join(root, 'examples')).filter(name => name.endsWith('.ts'))
   t.same(files.toSorted(), Object.keys(said))
   const endpoints = (await RealCluster.startInProcess(t)).endpoints.join()
-  const programs = await compile(files.map(file => `examples/${file}`))
+  const { directory: programs } = await compile(files.map(file => `examples/${file}`))
   for (const file of files) {
     const program = join(programs, 'examples', file.replace(/ts$/, 'js'))
     const { code, out } = await run(program, endpoints, await freeBasePort())

@@ -7,7 +7,7 @@ import { printLine } from '../../bin/support/print.ts'
 import type { FaultClass } from '../../lib/sim/faults/schedule.ts'
 import type { CoreStep } from '../../lib/sim/trace/core-steps.ts'
 import { planted } from '../mutants/all.ts'
-import { Overlay } from '../mutants/overlay.ts'
+import { withMutant } from '../mutants/compile-mutant.ts'
 import { explore } from './explore.ts'
 import { RunFollower } from './follow-run.ts'
 import { formatStep } from './rules.ts'
@@ -63,24 +63,20 @@ function checkBehaviours(seconds: number): void {
   process.exitCode = rejectedCode
 }
 
-/** Runs this program in a copy of the sources with the planted bug. */
-function runPlanted(name: string): void {
+/** Runs this program with the planted bug. */
+async function runPlanted(name: string): Promise<void> {
   const mutant = planted.find(each => each.name.startsWith(name))
   if (mutant === undefined) throw new Error(`there is no planted bug '${name}'`)
-  const overlay = new Overlay(mutant.patches)
-  try {
-    const args = ['--seed', values.seed, '--seeds', values.seeds ?? '10', '--faults', values.faults]
-    const program = ['--import', 'tsx', 'test/model/run.ts', ...args]
-    const { status } = spawnSync(process.execPath, program, { cwd: overlay.directory, stdio: 'inherit' })
-    printLine(`${mutant.name} ${status === rejectedCode ? 'is' : 'is not'} noticed`)
-    process.exitCode = status === rejectedCode ? 0 : 1
-  } finally {
-    overlay.remove()
-  }
+  const args = ['--seed', values.seed, '--seeds', values.seeds ?? '10', '--faults', values.faults]
+  const { status } = await withMutant(['test/model/run.ts'], mutant.patches, program =>
+    spawnSync(process.execPath, [program, ...args], { stdio: 'inherit' })
+  )
+  printLine(`${mutant.name} ${status === rejectedCode ? 'is' : 'is not'} noticed`)
+  process.exitCode = status === rejectedCode ? 0 : 1
 }
 
 if (values.help) printLine(usage)
-else if (values.planted !== undefined) runPlanted(values.planted)
+else if (values.planted !== undefined) await runPlanted(values.planted)
 else if (positionals.length > 0) for (const file of positionals) checkFile(file)
 else {
   await checkSimulatedRuns(Number(values.seconds) / 2)

@@ -1,17 +1,15 @@
-// Runs seeds or one scenario in a copy of the sources until a violation or a timeout.
-
+// Reads tasks as JSON, and prints the first violation of each, or null.
+import { json } from 'node:stream/consumers'
+import { pathToFileURL } from 'node:url'
 import { Violation } from '../../lib/sim/oracle/violation.ts'
 import { runSeed } from '../../lib/sim/run.ts'
 import type { Scenario, SeededRuns } from './mutant.ts'
 
 export interface Task {
   readonly by: SeededRuns | Scenario
-  /** Runs the seeds from 1 to this one. */
-  readonly seeds: number
-  /** Processor time in milliseconds. */
-  readonly budgetMs: number
-  /** Runs all seeds, also after a violation and beyond the budget. */
-  readonly control: boolean
+  /** The first and the last seed. A scenario needs none. */
+  readonly first: number
+  readonly last: number
 }
 
 export interface Finding {
@@ -21,34 +19,13 @@ export interface Finding {
   readonly seed: number | null
 }
 
-export interface Report {
-  readonly findings: readonly Finding[]
-  /** Number of seeds that were run; 1 for a scenario. */
-  readonly runs: number
-}
-
-async function detect({ by, seeds, budgetMs, control }: Task): Promise<Report> {
-  if ('scenario' in by) {
-    const finding = await violationOf(() => runScenario(by.scenario), null)
-    return { findings: finding === null ? [] : [finding], runs: 1 }
-  }
-  const end = control ? Number.POSITIVE_INFINITY : budgetMs
-  const findings: Finding[] = []
-  let seed = 0
-  while (seed < seeds && processorMs() < end) {
-    seed++
+async function detect({ by, first, last }: Task): Promise<Finding | null> {
+  if ('scenario' in by) return await violationOf(() => runScenario(by.scenario), null)
+  for (let seed = first; seed <= last; seed++) {
     const finding = await violationOf(() => runWithFaults(by, seed), seed)
-    if (finding === null) continue
-    findings.push(finding)
-    if (!control) break
+    if (finding !== null) return finding
   }
-  return { findings, runs: seed }
-}
-
-/** Processor time of this process. Unlike the clock, it does not depend on other processes. */
-function processorMs(): number {
-  const { user, system } = process.cpuUsage()
-  return (user + system) / 1000
+  return null
 }
 
 async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
@@ -65,7 +42,9 @@ async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
 }
 
 async function runScenario(name: string): Promise<void> {
-  const { scenario } = (await import(`../sim/scenarios/${name}.ts`)) as { scenario: () => void | Promise<void> }
+  // Only the scenarios of the tasks are compiled, beside this program.
+  const file = new URL(`../sim/scenarios/${name}.js`, pathToFileURL(process.argv[1]!))
+  const { scenario } = (await import(file.href)) as { scenario: () => void | Promise<void> }
   await scenario()
 }
 
@@ -81,5 +60,6 @@ async function violationOf(run: () => Promise<void>, seed: number | null): Promi
   }
 }
 
-const report = await detect(JSON.parse(process.argv[2]!) as Task)
-process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit(0))
+const findings: (Finding | null)[] = []
+for (const task of (await json(process.stdin)) as Task[]) findings.push(await detect(task))
+process.stdout.write(`${JSON.stringify(findings)}\n`, () => process.exit(0))

@@ -1,19 +1,19 @@
 // Compiles all test files at once: each then starts in half of the time that compiling its own imports takes.
 import { join } from 'node:path'
 import type { Plugin } from 'esbuild'
-import { compile, root } from './compile.ts'
+import { compile, type Imports, root } from './compile.ts'
 
 const currentFile = join(root, 'test/runner/current-file.ts')
 
 /**
  * Compiles the test files, given relative to the root, and returns the program that runs some of them in one process.
  */
-export async function bundle(files: readonly string[]): Promise<string> {
+export async function bundle(
+  files: readonly string[]
+): Promise<{ readonly program: string; readonly imports: Imports }> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
-  return join(
-    await compile(['test/runner/test-process.ts', ...files], { plugins: [ownTest] }),
-    'test/runner/test-process.js'
-  )
+  const { directory, imports } = await compile(['test/runner/test-process.ts', ...files], { plugins: [ownTest] })
+  return { program: join(directory, 'test/runner/test-process.js'), imports }
 }
 
 /** Gives each test file a `t` of its own, because several files run in one process. */

@@ -6,29 +6,39 @@ import { build, type Plugin } from 'esbuild'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
+const directories: string[] = []
+// A report of coverage reads the files later.
+if (process.env['NODE_V8_COVERAGE'] === undefined) {
+  process.on('exit', () => {
+    for (const directory of directories) rmSync(directory, { recursive: true, force: true })
+  })
+}
+
 /** The text to compile in place of that of a source. `file` is relative to the root. */
 type Edit = (text: string, file: string) => string
 
 interface CompileSettings {
   readonly plugins?: readonly Plugin[]
   readonly edit?: Edit
+  readonly sourcemap?: boolean
 }
 
+/** For each source, the sources that it imports. All are relative to the root. */
+export type Imports = ReadonlyMap<string, readonly string[]>
+
 /**
- * Compiles these sources, given relative to the root. Returns the folder of the programs, which has the folders of the
- * sources. It is removed when this process ends.
+ * Compiles these sources, given relative to the root. `directory` has the programs at the paths of their sources. It is
+ * removed when this process ends.
  */
 export async function compile(
   files: readonly string[],
-  { plugins = [], edit = text => text }: CompileSettings = {}
-): Promise<string> {
+  { plugins = [], edit = text => text, sourcemap = true }: CompileSettings = {}
+): Promise<{ readonly directory: string; readonly imports: Imports }> {
   // Within the clone, so that packages are found from there.
   mkdirSync(join(root, '.tap'), { recursive: true })
   const directory = mkdtempSync(join(root, '.tap/compiled-'))
-  // A report of coverage reads the files later.
-  if (process.env['NODE_V8_COVERAGE'] === undefined)
-    process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
-  await build({
+  directories.push(directory)
+  const { metafile } = await build({
     absWorkingDir: root,
     entryPoints: [...files],
     outdir: directory,
@@ -41,17 +51,20 @@ export async function compile(
     packages: 'external',
     // All modules are loaded, also those that package.json calls free of side effects.
     ignoreAnnotations: true,
-    sourcemap: true,
+    sourcemap,
     sourcesContent: false,
+    metafile: true,
     logLevel: 'warning',
     plugins: [...plugins, sources(edit)]
   })
-  return directory
+  const inputs = Object.entries(metafile.inputs)
+  return { directory, imports: new Map(inputs.map(([file, { imports }]) => [file, imports.map(({ path }) => path)])) }
 }
 
 /** Compiles one program, and returns its path. */
 export async function compileProgram(file: string, edit?: Edit): Promise<string> {
-  return join(await compile([file], edit === undefined ? {} : { edit }), file.replace(/ts$/, 'js'))
+  const { directory } = await compile([file], edit === undefined ? {} : { edit })
+  return join(directory, file.replace(/ts$/, 'js'))
 }
 
 /** Modules find files relative to their sources. */

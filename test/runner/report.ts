@@ -8,9 +8,14 @@ const slowMs = 5_000
 /** The names of these tests are the guarantees and interfaces that they try: each is printed. */
 const guarantees = 'test/guarantees/'
 
+/** `skipped`: none of the tests of the job has run. */
+type Outcome = 'passed' | 'failed' | 'skipped'
+
 export class Report {
   readonly #failures: string[] = []
-  readonly #files = new Map<string, boolean>()
+  readonly #outcomes = new Map<string, Outcome>()
+  /** The jobs in which an assertion has passed. */
+  readonly #tried = new Set<string>()
   readonly #showsTimes: boolean
   #passed = 0
   #failed = 0
@@ -21,9 +26,9 @@ export class Report {
     this.#showsTimes = showsTimes
   }
 
-  /** Whether each file that has ended passed. */
-  get files(): ReadonlyMap<string, boolean> {
-    return this.#files
+  /** The outcome of each job that has ended. */
+  get outcomes(): ReadonlyMap<string, Outcome> {
+    return this.#outcomes
   }
 
   get ok(): boolean {
@@ -45,7 +50,7 @@ export class Report {
   fail(name: string, why: string): void {
     this.#failures.push(`${name}\n${why.replace(/^/gm, '    ')}`)
     this.#failed++
-    if (name !== '') this.#files.set(name, false)
+    if (name !== '') this.#outcomes.set(name, 'failed')
   }
 
   /** Notes a test or a file that has not run, and so has not passed. */
@@ -53,8 +58,9 @@ export class Report {
     this.#skipped.push(`${name}: ${why}`)
   }
 
-  print(): void {
+  print(day: number): void {
     for (const failure of this.#failures) console.log(`\nFAIL ${failure}`)
+    if (!this.ok) console.log(`\nDAY=${day} repeats the seeds of this run`)
     if (this.#showsTimes) console.log(`\n${processorSeconds().toFixed(1)} s of processor time in all`)
     if (this.#skipped.length > 0) console.log(`\n${this.#skipped.length} skipped:\n  ${this.#skipped.join('\n  ')}`)
     console.log(`\n${this.#passed} passed, ${this.#failed} failed`)
@@ -80,7 +86,10 @@ export class Report {
         if (path.length > 0) this.skip([...path, result.name].join(' > '), why)
         return
       }
-      if (result.ok) return
+      if (result.ok) {
+        if (path.length > 0 && !suite) this.#tried.add(path[0]!)
+        return
+      }
       found++
       // The closing line of a suite repeats what has failed inside it.
       if (suite && suite.fail > 0) return
@@ -92,19 +101,20 @@ export class Report {
         const ok = found === 0 && results.ok
         if (ok) this.#passed++
         else this.#failed++
-        if (path[0]!.startsWith(guarantees)) print(ok, path.at(-1)!)
+        if (path[0]!.startsWith(guarantees)) print(ok ? 'passed' : 'failed', path.at(-1)!)
       }
     })
   }
 
   #endFile({ name, ok, time }: Result): void {
-    this.#files.set(name, ok)
-    print(ok, name + ((time ?? 0) > slowMs ? ` (${Math.round(time! / 1000)} s)` : ''))
+    const outcome = ok ? (this.#tried.has(name) ? 'passed' : 'skipped') : 'failed'
+    this.#outcomes.set(name, outcome)
+    print(outcome, name + ((time ?? 0) > slowMs ? ` (${Math.round(time! / 1000)} s)` : ''))
   }
 }
 
-function print(ok: boolean, what: string): void {
-  console.log(`${ok ? 'ok  ' : 'FAIL'} ${what}`)
+function print(outcome: Outcome, what: string): void {
+  console.log(`${{ passed: 'ok  ', failed: 'FAIL', skipped: 'skip' }[outcome]} ${what}`)
 }
 
 function describe(result: Result): string {

@@ -1,81 +1,113 @@
-// Runs test files, one after the other in a process for each processor: it loads and compiles the code once.
-import { spawn } from 'node:child_process'
+// Runs test files and commands from one queue, in a few processes.
 import { availableParallelism } from 'node:os'
-import { dirname } from 'node:path'
+import { relative } from 'node:path'
+import { parseArgs } from 'node:util'
+import { day } from '../helpers/daily.ts'
 import { bundle } from './bundle.ts'
+import { changedFiles, distancesOf } from './changes.ts'
 import { root } from './compile.ts'
+import { type Duration, durationOf, measuredFile, readDurations, recordedFile, writeDurations } from './durations.ts'
+import { JobProcess } from './job-process.ts'
 import { Report } from './report.ts'
-import { chooseFiles, isQuick, takesTurns } from './suites.ts'
+import { JobQueue, partOf, plan } from './schedule.ts'
+import { commands, isCommand, isQuick, rotation, testFiles } from './suites.ts'
 
-/** Files that one process runs. Their modules stay in its memory. */
-const filesOfProcess = 50
-/** Milliseconds in which a process must print something; longer than a file may take. */
-const silenceMsMax = 700_000
-/** Each processor has a process of tests to run: further threads that collect garbage take its time. */
-const oneCollector = '--single-threaded-gc'
+const usage = `npm test -- [PATH...] [options]
+  PATH             the test files whose paths begin like this (the quick ones)
+  --all            all test files
+  --commands       also the commands of test/runner/suites.ts; some of them need the registry
+  --part K/N       the K-th of N parts of about the same duration
+  --until SECONDS  long jobs take turns: those that are not due run only if they can end by this Unix time
+  --plan           prints the queue and runs nothing
+  --only           only the tests that are marked t.only
+  --times          prints the CPU time of each job and of all jobs`
+
+const flag = { type: 'boolean', default: false } as const
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    all: flag,
+    commands: flag,
+    part: { type: 'string', default: '1/1' },
+    until: { type: 'string' },
+    plan: flag,
+    only: flag,
+    times: flag,
+    help: flag
+  }
+})
+const durations = readDurations(recordedFile)
+
+function refuse(text: string): never {
+  console.error(text)
+  process.exit(2)
+}
+
+function chooseJobs(): string[] {
+  const paths = positionals.map(path => relative(root, path))
+  const files = testFiles().filter(file =>
+    paths.length > 0 ? paths.some(path => file.startsWith(path)) : values.all || isQuick(file)
+  )
+  const unknown = paths.find(path => !files.some(file => file.startsWith(path)))
+  if (unknown !== undefined) refuse(`no test file begins with ${unknown}`)
+  const [part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(values.part)?.slice(1).map(Number) ?? []
+  if (part < 1 || part > parts) refuse(`--part must be K/N with K from 1 to N, not '${values.part}'`)
+  return partOf([...files, ...(values.commands ? commands : [])], part - 1, parts, durations)
+}
+
+/** Runs jobs until the queue has no more, and returns their durations. */
+async function runQueue(queue: JobQueue, until: number, start: () => JobProcess): Promise<Map<string, Duration>> {
+  const measured = new Map<string, Duration>()
+  const running = new Map<string, Promise<void>>()
+  const idle: JobProcess[] = []
+  const run = async (job: string, worker: JobProcess): Promise<void> => {
+    const duration = await worker.run(job)
+    if (duration !== null) measured.set(job, duration)
+    if (worker.takesMore) idle.push(worker)
+    else await worker.end()
+    running.delete(job)
+  }
+  for (;;) {
+    const job = queue.take([...running.keys()], until - Date.now() / 1_000)
+    if (job !== undefined) running.set(job, run(job, idle.pop() ?? start()))
+    else if (running.size > 0) await Promise.race(running.values())
+    else break
+  }
+  await Promise.all(idle.map(worker => worker.end()))
+  return measured
+}
+
+async function runAll(): Promise<boolean> {
+  if (!/^\d+$/.test(values.until ?? '0')) refuse(`--until must be a Unix time in seconds, not '${values.until}'`)
+  const jobs = chooseJobs()
+  if (!values.plan) await import('./build-if-changed.ts')
+  const { program, imports } = await bundle(jobs.filter(job => !isCommand(job)))
+  const { due, spare } = plan({
+    jobs,
+    rotation: values.until === undefined ? [] : rotation.filter(job => jobs.includes(job)),
+    durations,
+    distances: distancesOf(jobs, changedFiles(root), imports),
+    day
+  })
+  if (values.plan) {
+    const lineOf = (job: string): string => `${durationOf(job, durations).seconds.toFixed(1).padStart(6)} s  ${job}`
+    console.log([...due.map(lineOf), ...spare.map(job => `${lineOf(job)} (if there is time)`)].join('\n'))
+    return true
+  }
+
+  // All jobs have the same day, also after midnight.
+  Object.assign(process.env, { DAY: String(day), TAP_ONLY: values.only ? '1' : '0' })
+  const report = new Report(values.times)
+  const queue = new JobQueue({ due, spare }, durations, availableParallelism())
+  const measured = await runQueue(queue, Number(values.until), () => new JobProcess(program, report))
+  for (const job of queue.left) report.skip(job, 'its turn is on another day, and no time was left')
+  // A job that has failed or was skipped says nothing about its usual duration.
+  const usual = [...measured].filter(([job]) => !values.only && report.outcomes.get(job) === 'passed')
+  writeDurations(measuredFile, new Map([...readDurations(measuredFile), ...usual]))
+  report.print(day)
+  return report.ok
+}
 
 process.chdir(root)
-const args = process.argv.slice(2)
-const files = chooseFiles(args)
-if (files.length === 0) throw new Error(`no test file begins with ${args.join(' or ')}`)
-await import('./build-if-changed.ts')
-const program = await bundle(files)
-const report = new Report(args.includes('--times'))
-// The long ones first, so that no processor has nothing to do at the end.
-const queue = [...files.filter(file => !isQuick(file)), ...files.filter(isQuick)]
-// `--until=SECONDS`, in Unix time: the files that take turns come last, and begin only before that time.
-const until = Number(args.map(arg => /^--until=(\d+)$/.exec(arg)?.[1]).find(Boolean) ?? Number.NaN) * 1_000
-const fillers = Number.isNaN(until) ? [] : queue.filter(takesTurns)
-for (const file of fillers) queue.splice(queue.indexOf(file), 1)
-const begunDirectories = new Set<string>()
-await Promise.all(
-  Array.from({ length: availableParallelism() }, async () => {
-    for (let first; (first = nextFile()) !== undefined; ) await runSome(first)
-  })
-)
-for (const file of fillers) report.skip(file, 'no time was left for its turn')
-report.print()
-process.exitCode = report.ok ? 0 : 1
-
-/**
- * The next file in the folder of `last`, or in a folder that no process has begun, or any. So a folder is left to one
- * process while there are others: those of `test/cluster` need both processors, and those of `test/compat` build the
- * released program once.
- */
-function nextFile(last?: string): string | undefined {
-  const isNext = [
-    (file: string): boolean => last !== undefined && dirname(file) === dirname(last),
-    (file: string): boolean => !begunDirectories.has(dirname(file)),
-    (): boolean => true
-  ].find(test => queue.some(test))
-  if (isNext === undefined) return Date.now() < until ? fillers.shift() : undefined
-  const [file] = queue.splice(queue.findIndex(isNext), 1)
-  begunDirectories.add(dirname(file!))
-  return file
-}
-
-/** Runs files of the queue in one process, which asks for the next file whenever it has ended one. */
-async function runSome(first: string): Promise<void> {
-  const own = [first]
-  const child = spawn(process.execPath, ['--enable-source-maps', oneCollector, program, ...own], {
-    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
-    env: { ...process.env, TAP: '1', TAP_ONLY: args.includes('--only') ? '1' : '0' }
-  })
-  child.on('message', message => {
-    if (message !== 'next') return // tap sends messages of its own
-    const next = own.length < filesOfProcess ? nextFile(own.at(-1)) : undefined
-    if (next !== undefined) own.push(next)
-    child.send(next ?? '')
-  })
-  const silence = setTimeout(() => child.kill('SIGKILL'), silenceMsMax)
-  child.stdout!.on('data', () => silence.refresh())
-  child.stdout!.pipe(report.parser())
-  const [code, signal] = await new Promise<[number | null, string | null]>(resolve =>
-    child.on('close', (code, signal) => resolve([code, signal]))
-  )
-  clearTimeout(silence)
-  const end = `its process ended with ${signal ?? code}`
-  const unfinished = own.filter(file => !report.files.has(file))
-  for (const file of unfinished) report.fail(file, `${end} before`)
-  if (code !== 0 && own.every(file => report.files.get(file))) report.fail(own.join(' '), end)
-}
+if (values.help) console.log(usage)
+else process.exitCode = (await runAll()) ? 0 : 1

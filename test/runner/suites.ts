@@ -1,7 +1,5 @@
-// Decides which test files a command runs: the quick ones, all, or those whose turn it is in continuous integration.
+// Lists the jobs that the runner knows. A job is a test file, or a command for bash that checks something else.
 import { readdirSync } from 'node:fs'
-import { relative } from 'node:path'
-import { root } from './compile.ts'
 
 /**
  * What `npm test` runs: each guarantee and interface with real processes, and the tests of all parts below the store.
@@ -10,35 +8,59 @@ const quick = 'guarantees adapters base client raft protocol network storage sta
 /** Their directories that `npm test` leaves out. */
 const slow = ['test/state/kv/', 'test/state/application/', 'test/node/run/']
 
-/** Long files that take turns in `.ci/run`, one group each day. Each group takes about three minutes. */
-const turns = [
-  'cluster/overload cluster/abort cluster/history offline/salvage deploy/prometheus sim/simulate cluster/browser',
-  'offline/repair cluster/cli bin/sim cluster/full-disk server/conversion-space node/run/vanished-data cluster/malformed-traffic',
-  'cluster/lost-disks offline/recover cluster/faults deploy/kubernetes bin/process-end cluster/console etcd/import'
-].map(group => group.split(' ').map(name => `test/${name}.test.ts`))
+/** A command that cannot run here ends with this code, and prints the reason as its last line. */
+export const skipCode = 77
 
-export function takesTurns(file: string): boolean {
-  return turns.some(group => group.includes(file))
+const coreMutants = [
+  'counts-pre-votes-as-votes',
+  'acknowledges-entries-before-they-are-durable',
+  'writes-the-log-without-a-sync',
+  'applies-beyond-the-commit-index',
+  'executes-duplicate-commands'
+]
+
+/** `$DAY` is the day of `test/helpers/daily.ts`. */
+const dailyCommands = [
+  `npm run mutants -- --children 1 ${coreMutants.join(' ')}`,
+  'npm run mutants -- --children 1 --part $((DAY % 32 + 1))/32',
+  'npm run model -- --seconds 20 --seed $((DAY * 1000))',
+  'node .ci/determinism.mjs',
+  'node .ci/package.mjs',
+  'npx tap --reporter=terse test/check/test-directories.test.ts'
+]
+
+const rotatingCommands = [
+  ...'next socket.io fastify bullmq sveltekit node-versions surroundings'
+    .split(' ')
+    .map(name => `node .ci/${name}.mjs`),
+  '.ci/debian wine; node .ci/windows.mjs',
+  'node .ci/package.mjs --git',
+  'npm run chaos -- --minutes 1 --seed $DAY'
+]
+
+const rotatingFiles = [
+  'bin/process-end bin/sim deploy/kube-apiserver deploy/kubernetes deploy/prometheus etcd/import node/run/vanished-data',
+  'cluster/abort cluster/browser cluster/cli cluster/console cluster/faults cluster/full-disk cluster/history',
+  'cluster/lost-disks cluster/malformed-traffic cluster/overload offline/recover offline/repair offline/salvage',
+  'server/conversion-space sim/simulate'
+].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
+
+export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]
+
+/** The long jobs, which take turns in `.ci/run`. */
+export const rotation: readonly string[] = [...rotatingFiles, ...rotatingCommands]
+
+export function isCommand(job: string): boolean {
+  return job.includes(' ')
+}
+
+export function testFiles(): string[] {
+  return readdirSync(new URL('..', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .filter(name => name.endsWith('.test.ts'))
+    .map(name => `test/${name}`)
+    .toSorted()
 }
 
 export function isQuick(file: string): boolean {
   return quick.includes(file.split('/')[1]!) && !slow.some(directory => file.startsWith(directory))
-}
-
-/**
- * Paths select the files that begin with one of them, `--all` all files, and `--rest` those that are not quick. Without
- * any of these, the quick files run. `--day=N` leaves out the long files whose turn is on another day.
- */
-export function chooseFiles(args: readonly string[]): string[] {
-  const all = readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter(name => name.endsWith('.test.ts'))
-    .map(name => `test/${name}`)
-    .toSorted()
-  const paths = args.filter(arg => !arg.startsWith('-')).map(path => relative(root, path))
-  if (paths.length > 0) return all.filter(file => paths.some(path => file.startsWith(path)))
-  const day = args.map(arg => /^--day=(\d+)$/.exec(arg)?.[1]).find(Boolean)
-  const postponed = day === undefined ? [] : turns.toSpliced(Number(day) % turns.length, 1).flat()
-  const due = all.filter(file => !postponed.includes(file))
-  if (args.includes('--rest')) return due.filter(file => !isQuick(file))
-  return args.includes('--all') ? due : due.filter(isQuick)
 }

@@ -1,0 +1,101 @@
+// Decides which jobs run, in which order, and how many at a time. It reads no clock and no file.
+import { type Duration, type Durations, durationOf } from './durations.ts'
+
+/** Each job of the rotation is due once in this many days. */
+export const turns = 5
+/** The recorded seconds of rotating jobs that a change makes due. So a hundred commits take no longer than one. */
+export const affectedSecondsMax = 90
+/** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
+const longSeconds = 5
+
+export interface PlanInput {
+  readonly jobs: readonly string[]
+  /** Those of the jobs that take turns. */
+  readonly rotation: readonly string[]
+  readonly durations: Durations
+  /** For the jobs that the last commits can affect, how many imports they are from a change. */
+  readonly distances: ReadonlyMap<string, number>
+  readonly day: number
+}
+
+export interface Plan {
+  /** These run in any case, in this order. */
+  readonly due: readonly string[]
+  /** These follow, if there is time. */
+  readonly spare: readonly string[]
+}
+
+export function plan({ jobs, rotation, durations, distances, day }: PlanInput): Plan {
+  // The jobs whose turn is next have waited longest.
+  const laterDays = Array.from({ length: turns - 1 }, (_, at) => day + at + 1)
+  const distance = (job: string): number => distances.get(job) ?? Number.MAX_SAFE_INTEGER
+  const waiting = laterDays
+    .flatMap(later => partOf(rotation, later % turns, turns, durations))
+    .toSorted((a, b) => distance(a) - distance(b))
+  let secondsLeft = affectedSecondsMax
+  const spare = waiting.filter(job => {
+    const { seconds } = durationOf(job, durations)
+    if (!distances.has(job) || seconds > secondsLeft) return true
+    secondsLeft -= seconds
+    return false
+  })
+  const weight = (job: string): number => {
+    const { seconds } = durationOf(job, durations)
+    return seconds < longSeconds ? 0 : seconds
+  }
+  const due = jobs
+    .filter(job => !spare.includes(job))
+    .toSorted((a, b) => Number(distances.has(b)) - Number(distances.has(a)) || weight(b) - weight(a))
+  return { due, spare }
+}
+
+/** Divides the jobs into `parts` of about the same duration, and returns one of them, counted from 0. */
+export function partOf(jobs: readonly string[], part: number, parts: number, durations: Durations): string[] {
+  const all = Array.from({ length: parts }, () => ({ seconds: 0, jobs: new Set<string>() }))
+  for (const job of jobs.toSorted((a, b) => durationOf(b, durations).seconds - durationOf(a, durations).seconds)) {
+    const shortest = all.reduce((one, other) => (other.seconds < one.seconds ? other : one))
+    shortest.seconds += durationOf(job, durations).seconds
+    shortest.jobs.add(job)
+  }
+  return jobs.filter(job => all[part]!.jobs.has(job))
+}
+
+/** The jobs of a plan that have not begun. */
+export class JobQueue {
+  readonly #due: string[]
+  readonly #spare: string[]
+  readonly #durations: Durations
+  readonly #cpus: number
+
+  constructor({ due, spare }: Plan, durations: Durations, cpus: number) {
+    this.#due = [...due]
+    this.#spare = [...spare]
+    this.#durations = durations
+    this.#cpus = cpus
+  }
+
+  get left(): readonly string[] {
+    return [...this.#due, ...this.#spare]
+  }
+
+  /** The job to begin beside those that run, if any. A spare one must be expected to end within `secondsLeft`. */
+  take(running: readonly string[], secondsLeft: number): string | undefined {
+    if (!this.#hasRoom(running)) return undefined
+    if (this.#due.length > 0) return this.#due.shift()
+    const at = this.#spare.findIndex(job => durationOf(job, this.#durations).seconds <= secondsLeft)
+    return at < 0 ? undefined : this.#spare.splice(at, 1)[0]
+  }
+
+  /** Each CPU gets a job. Many jobs mostly wait for timers, so another one begins while half a CPU is idle. */
+  #hasRoom(running: readonly string[]): boolean {
+    const busyCpus = running.reduce((sum, job) => sum + cpusOf(durationOf(job, this.#durations)), 0)
+    return running.length < this.#cpus || (running.length < 2 * this.#cpus && busyCpus <= this.#cpus - 0.5)
+  }
+}
+
+/** A job that computes half of the time counts as a whole CPU: it may have waited for one when it was recorded. */
+function cpusOf({ seconds, cpuSeconds }: Duration): number {
+  if (seconds < longSeconds) return 1
+  const share = cpuSeconds / seconds
+  return share < 0.5 ? share : Math.max(1, share)
+}

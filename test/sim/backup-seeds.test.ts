@@ -1,0 +1,11 @@
+// Losses, restores and recoveries of clusters on an unreliable bucket, with other seeds each day.
+import { t } from 'tap'
+import { dailySeeds } from '../helpers/daily.ts'
+import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
+
+for (const seed of dailySeeds(20)) {
+  t.test(`npm run backups -- --seeds 1 --seed ${seed}`, async t => {
+    const { history, names } = drawHistory(seed)
+    await t.resolves(playEpisodes(history, names), names.join(', '))
+  })
+}
