@@ -78,7 +78,8 @@ export class EmbeddedServer implements AsyncDisposable {
 
   /**
    * While the node waits, the client uses the other nodes, and stays with their cluster. If that ends and the node
-   * enters the next one, this instance would report ready while all its calls fail.
+   * enters the next one, this instance would report ready while all its calls fail. The node's life cycle cannot decide
+   * this: it may run in another thread than the client.
    */
   #checkOneCluster(): void {
     const used = this.#client.clusterId

@@ -1,5 +1,7 @@
 // Starts a node in the process of an application, which may have just replaced another one or
 // evaluate its modules twice.
+//
+// The retries are no events of the node's life cycle: a node whose port or directory is in use has never begun one.
 
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'

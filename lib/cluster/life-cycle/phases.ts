@@ -85,8 +85,8 @@ export interface Life<Run> {
 export type Transition<Run> = readonly [Life<Run>, ...LifeAction<Run>[]]
 
 /** The node ends after this many faults within `faultWindowMs`. A full disk does not count. */
-export const faultsMax = 3
-export const faultWindowMs = 60_000
+const faultsMax = 3
+const faultWindowMs = 60_000
 /** The pause before the next attempt if the disk still fails when the data is opened again. */
 const reopenMs = 1_000
 /** DNS is read again while the node searches, since a machine may be replaced before the cluster exists. */
@@ -360,10 +360,16 @@ function afterFault<Run>(life: Life<Run>, error: Error, now: number, afterMs: nu
   const log = { kind: 'log-fault', error } as const
   if (isDiskFull(error))
     return enter(life, { name: 'restarting', next: { kind: 'await-space' } }, log, { kind: 'close' })
-  const faultTimes = [...life.faultTimes.filter(at => now - at < faultWindowMs), now]
+  const { faultTimes, isTooMany } = countFault(life.faultTimes, now)
   const isFinal = error instanceof AssertionError || (error instanceof StrettoError && error.code === 'BAD_REQUEST')
-  if (isFinal || faultTimes.length >= faultsMax) return end(life, error, log)
+  if (isFinal || isTooMany) return end(life, error, log)
   return enter({ ...life, faultTimes }, { name: 'restarting', next: { kind: 'open', afterMs } }, log, { kind: 'close' })
+}
+
+/** Adds a fault to the recent ones. */
+export function countFault(earlier: readonly number[], now: number): { faultTimes: number[]; isTooMany: boolean } {
+  const faultTimes = [...earlier.filter(at => now - at < faultWindowMs), now]
+  return { faultTimes, isTooMany: faultTimes.length >= faultsMax }
 }
 
 /** No new run begins now. A run that fails is kept until `close`, because its departure ends with it. */

@@ -102,7 +102,7 @@ export class Supervisor {
   /** The counters of all runs in this process. */
   readonly counters = new Counters()
   #endDeparture = (): void => {}
-  /** Resolves when the node has departed, after `stop`. */
+  /** Resolves when the node has departed. */
   readonly departed = new Promise<void>(resolve => (this.#endDeparture = resolve))
   readonly #parts: SupervisorParts
   /** The options of the host, except that the node may have chosen another id. */
@@ -223,15 +223,16 @@ export class Supervisor {
     this.#dispatch({ kind: 'restart', run, cause })
   }
 
-  /**
-   * Hands over vote and leadership, awaits `beforeClose` while the log is still open, and closes the data directory.
-   */
-  async stop(beforeClose: () => Promise<void> = () => Promise.resolve()): Promise<void> {
+  /** Hands over vote and leadership. The log stays open until `close`. */
+  depart(): Promise<void> {
     this.#dispatch({ kind: 'stop', isInstallingState: this.runtime?.node.stateSources.isInstalling === true })
-    await this.departed
-    await beforeClose()
+    return this.departed
+  }
+
+  /** Closes the data directory, after `depart`. */
+  close(): Promise<void> {
     this.#dispatch({ kind: 'close' })
-    await this.#closed
+    return this.#closed
   }
 
   #dispatch(event: LifeEvent<NodeRuntime>): void {

@@ -1,14 +1,15 @@
 // The node of `startStore` in a worker thread, with the methods that the application and its client need of a node.
 //
 // A thread that fails is replaced by a new one on the same data directory and address, as a supervisor would restart a
-// crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile.
+// crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile. The
+// node's life cycle cannot decide this restart, because it has died with the thread. Both use one limit of faults.
 import { EventEmitter } from 'node:events'
 import { MessageChannel } from 'node:worker_threads'
 import { StrettoError } from '../../base/errors.ts'
 import { createGuard, type Guard } from '../../base/process/guard.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { errorText } from '../../base/usage-error.ts'
-import { faultsMax, faultWindowMs } from '../../cluster/life-cycle/phases.ts'
+import { countFault } from '../../cluster/life-cycle/phases.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
 import { nodeDialOptions } from '../../network/tls/dial.ts'
 import type { NodeLog } from '../../node/run/log.ts'
@@ -185,11 +186,11 @@ export class ThreadedServer implements OwnLinks {
   async #restart(cause: Error): Promise<void> {
     const text = `the thread of the node has failed: ${errorText(cause)}`
     const error = new StrettoError('STOPPED', text, { cause, fate: 'unknown' })
-    const now = this.#env.now()
-    this.#faultTimes = [...this.#faultTimes.filter(at => now - at < faultWindowMs), now]
+    const { faultTimes, isTooMany } = countFault(this.#faultTimes, this.#env.now())
+    this.#faultTimes = faultTimes
     this.#log.error({ event: 'fault', err: error }, error.message)
     this.#setLeader(null)
-    if (this.#faultTimes.length >= faultsMax) return this.#end(error)
+    if (isTooMany) return this.#end(error)
     try {
       const notify = (notice: NodeNotice): void => this.#receive(notice)
       const thread = new NodeThread({ code: this.#code, options: this.#options, log: this.#log, notify })

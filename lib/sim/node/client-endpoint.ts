@@ -1,6 +1,5 @@
 // The client endpoint of a simulated node: the production service on memory connections.
 import type { Env } from '../../base/env.ts'
-import { MemoryNet, type MemoryNetwork } from '../../network/memory-net.ts'
 import type { Node } from '../../node/node.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeId } from '../../raft/types.ts'
@@ -14,7 +13,6 @@ import type { ExecutionRecorder } from './execution-recorder.ts'
 /** The process that owns the endpoint, with its running node. */
 interface ClientEndpointOwner {
   readonly id: NodeId
-  readonly host: string
   readonly node: Node | null
   readonly supervisor: { readonly phase: { readonly name: string } } | null
   readonly runtime: NodeRuntime | null
@@ -22,16 +20,14 @@ interface ClientEndpointOwner {
   readonly replicated: ReplicatedMachine | null
 }
 
-/** Listens at this address until the process dies. */
-export function openClientEndpoint(
+/** The service of one process, which does not listen yet. */
+export function createClientService(
   owner: ClientEndpointOwner,
   env: Env,
-  network: MemoryNetwork,
-  address: string,
   reportCorruption: (line: string) => void,
   admission: Pick<ClientServiceParts, 'isProvenJoin' | 'needsProofOfMoves'> = {}
 ): ClientService {
-  const service = new ClientService({
+  return new ClientService({
     ...admission,
     env,
     runtime: () => {
@@ -47,10 +43,4 @@ export function openClientEndpoint(
     revision: () => owner.machine?.revision() ?? 0,
     users: () => owner.machine?.users() ?? null
   })
-  new MemoryNet(network, env, owner.host).listen(
-    `${address}/v1`,
-    link => service.accept(link),
-    () => {}
-  )
-  return service
 }

@@ -1,0 +1,45 @@
+// The order in which a process starts and stops its parts around the supervisor. The server and the simulator both
+// run it, each with its own port and backup.
+import type { Supervisor } from './supervisor.ts'
+
+/** What the process around a node does at its start and its stop. */
+export interface ProcessSteps {
+  /** Opens the port for other nodes and for health checks. */
+  readonly listen: () => Promise<void>
+  readonly acceptClients: () => Promise<void>
+  /** Ends the background work, and whatever waits for the backup or for other nodes. */
+  readonly halt: () => void
+  /** Accepts no further connections. */
+  readonly closePort: () => Promise<void>
+  /** Makes the last upload. Resolves with an error if acknowledged writes are lost. */
+  readonly finishBackup: () => Promise<Error | null>
+  readonly disconnectClients: () => Promise<void>
+}
+
+/** `throwIfHalted` ends a start that a stop has overtaken. */
+export async function startProcess(
+  supervisor: Supervisor,
+  steps: ProcessSteps,
+  throwIfHalted: () => void
+): Promise<void> {
+  // The port listens before the data directory is opened, because founders need it to find each other.
+  for (const step of [steps.listen, () => supervisor.start(), steps.acceptClients]) {
+    throwIfHalted()
+    await step()
+  }
+  throwIfHalted()
+}
+
+/** Resolves when the data directory is closed, with the result of `finishBackup`. */
+export async function stopProcess(supervisor: Supervisor, steps: ProcessSteps): Promise<Error | null> {
+  steps.halt()
+  await supervisor.depart()
+  // Not earlier: an instance that is to take over the vote may have to connect first.
+  await steps.closePort()
+  // The last upload reads the log, which is still open.
+  const loss = await steps.finishBackup()
+  // Clients that are disconnected before the databases close switch to another node, and see no error.
+  await steps.disconnectClients()
+  await supervisor.close()
+  return loss
+}
