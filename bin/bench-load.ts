@@ -6,9 +6,12 @@ import type { LoadReply, LoadRequest } from '../bench/load-process.ts'
 import { WatcherGroup } from '../bench/watchers.ts'
 import { fillStore } from '../bench/workloads.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
-import { type Client, connect } from '../lib/client/client.ts'
+import type { Client } from '../lib/client/client.ts'
+import { connectInNode } from '../lib/client/node-connect.ts'
 import { inheritedLogin } from './support/login-options.ts'
 import { readTlsOptions, tlsOptionsIn } from './support/tls-options.ts'
+
+const connect = connectInNode({ verifiesNode: false, warn: () => {} })
 
 export function benchLoad(command: Command): void {
   command.action(serveLoads)

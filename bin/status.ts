@@ -103,13 +103,16 @@ async function textOf(reports: readonly NodeStatusReport[], output: Output): Pro
   ])
   const clusters = [...new Set(reports.flatMap(({ status }) => (status === null ? [] : [status.clusterId])))]
   const insecure = reports.some(({ status }) => status?.insecure) ? '\ntraffic is not encrypted (--insecure)' : ''
+  const open = reports.flatMap(({ status }) => (status?.openToNetwork === true ? [formatText(status.id)] : []))
+  const openLine =
+    open.length === 0 ? '' : `\nopen to any machine that reaches it: ${open.join(', ')} (no --require-auth)`
   const leader = reports.find(({ status }) => status?.role === 'leader')?.status
   // Nodes of earlier releases do not report silent voters.
   const voters =
     leader?.silentVoters === undefined ? '' : `: ${redundancyText(leader.members, leader.silentVoters, leader)}`
   const backup = (leader ?? reports.find(({ status }) => status !== null)?.status)?.backup
   const backupLine = backup == null ? '' : `\nbackup: ${formatText(backupText(backup))}`
-  return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${backupLine}${insecure}`
+  return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${backupLine}${insecure}${openLine}`
 }
 
 /** Whether a node is ready or why not, and what is left of a disk that fills up. */

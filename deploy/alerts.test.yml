@@ -21,6 +21,7 @@ tests:
       - { series: 'stretto_space_level{job="stretto",instance="n1"}', values: '0x180' }
       - { series: 'stretto_diverged{job="stretto",instance="n1"}', values: '0x180' }
       - { series: 'stretto_certificate_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '0x180' }
+      - { series: 'stretto_token_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '0x180' }
       # Long ago: there was none since the cluster was created.
       - { series: 'stretto_last_backup_timestamp_seconds{job="stretto",instance="n1"}', values: '-1000000000x180' }
       - { series: 'stretto_divergences_total{job="stretto",instance="n1"}', values: '0x180' }
@@ -50,6 +51,7 @@ tests:
       - { series: 'stretto_diverged{job="stretto",instance="n1"}', values: '1x180' }
       - { series: 'stretto_other_clusters{job="stretto",instance="n1"}', values: '1x180' }
       - { series: 'stretto_certificate_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '300000x180' }
+      - { series: 'stretto_token_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '300000x180' }
       - { series: 'stretto_quota_used_bytes{job="stretto",instance="n1",prefix="a/"}', values: '95x180' }
       - { series: 'stretto_quota_limit_bytes{job="stretto",instance="n1",prefix="a/"}', values: '100x180' }
     promql_expr_test:
@@ -71,6 +73,7 @@ tests:
           - { labels: '{alertname="StrettoStatesDiffer"}', value: 1 }
           - { labels: '{alertname="StrettoTwoClusters"}', value: 1 }
           - { labels: '{alertname="StrettoCertificateExpires"}', value: 1 }
+          - { labels: '{alertname="StrettoTokenExpires"}', value: 1 }
           - { labels: '{alertname="StrettoQuotaNearlyUsed"}', value: 1 }
   - name: damage that the start of n1 has found, and n2 long ago
     interval: 1m

@@ -108,6 +108,13 @@ groups:
         annotations:
           summary: 'The certificate of {{ $labels.instance }} expires within two weeks'
           runbook: docs/guides/troubleshooting.md#strettocertificateexpires
+      - alert: StrettoTokenExpires
+        expr: stretto_token_expiry_timestamp_seconds > 0 and stretto_token_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'A token that clients use at {{ $labels.instance }} expires within a week'
+          runbook: docs/guides/troubleshooting.md#strettotokenexpires
       - alert: StrettoNoBackup
         # The node that served the last backup may be down by now. A new cluster has two days for its first backup.
         expr: >-

@@ -52,7 +52,9 @@ export async function useClient(options: ClientOptions, run: (db: Client<Uint8Ar
   const timeout = parseDuration(options.timeout)
   const tls = readTlsOptions(options)
   const login = await readLogin(options)
-  const { connect } = await import('../../lib/client/client.ts')
+  const { connectInNode } = await import('../../lib/client/node-connect.ts')
+  // The secret is often in the environment anyway, and a command has to work with nodes of earlier releases.
+  const connect = connectInNode({ verifiesNode: false, warn: text => process.stderr.write(`${text}\n`) })
   const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...login })
   try {
     await run(db)

@@ -61,8 +61,7 @@ function ask(nodes: NodeHttp, endpoint: string, timeoutMs: number, signal: Abort
       response.on('error', reject)
       response.on('end', () => reject(nodes.errorOf(response, reasonIn(text))))
     }
-    const request = nodes.get(endpoint, '/snapshot', respond, reject)
-    request.setTimeout(timeoutMs, () => request.destroy(new Error('no response in time')))
+    const request = nodes.get(endpoint, '/snapshot', respond, reject, { timeoutMs })
     signal.addEventListener('abort', () => request.destroy(), { once: true })
   })
 }

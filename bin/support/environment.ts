@@ -2,6 +2,7 @@
 //
 // An application may have STRETTO_PREFIX for a purpose of its own: `stretto del KEY` must not delete a
 // range because of it.
+
 import { Command, type Option } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { environmentNameOf, ownVariables, refuseMisspeltVariables } from '../../lib/options/environment.ts'
@@ -24,7 +25,7 @@ const readsAll: ReadonlyMap<string, readonly string[]> = new Map([
  * that applications use, and the secrets that have no flag.
  */
 const variablesElsewhere: ReadonlySet<string> = new Set(
-  ['no-etcd-api', 'peer', 'peers', 'limit', ...secretOptions].map(environmentNameOf)
+  ['no-etcd-api', 'peer', 'peers', 'limit', 'old-peer-secret-file', ...secretOptions].map(environmentNameOf)
 )
 /** They have a variable, and no flag. */
 const secrets = ['password', 'token']

@@ -51,6 +51,7 @@ const ignoredVariables = {
   STRETTO_JOIN: undefined,
   STRETTO_LEARNER: undefined,
   STRETTO_ADVERTISE: undefined,
+  STRETTO_PEER_SECRET: undefined,
   STRETTO_TLS_CA: undefined,
   STRETTO_TLS_CERT: undefined,
   STRETTO_TLS_KEY: undefined

@@ -1,8 +1,9 @@
-// The login of the commands that connect to a cluster: a user with its password, or a token.
-// Neither is ever an argument.
+// The login of the commands that connect to a cluster: a user with its password or a token, and the peer secret.
+// None of these secrets is ever an argument.
 import type { Command } from 'commander'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
+import { readPeerSecret, readSecretValue } from '../../lib/options/peer-secret.ts'
 import { CommandError, errorLine, exitCodeOf } from './exit-code.ts'
 import { askSecret, readSecretFile, secretInEnvironment } from './read-secret.ts'
 
@@ -10,6 +11,7 @@ export interface LoginOptions {
   readonly user?: string
   readonly passwordFile?: string
   readonly tokenFile?: string
+  readonly peerSecretFile?: string
 }
 
 /** The login options of the client; none of them for no login. */
@@ -17,6 +19,7 @@ export interface Login {
   readonly user?: string
   readonly password?: string
   readonly token?: string
+  readonly peerSecret?: Uint8Array
 }
 
 export function addLoginOptions(command: Command): void {
@@ -27,6 +30,10 @@ export function addLoginOptions(command: Command): void {
     )
     .option('--password-file <file>', 'file with the password of the user')
     .option('--token-file <file>', 'file with a token to log in with; or set STRETTO_TOKEN')
+    .option(
+      '--peer-secret-file <file>',
+      'file with the peer secret, for nodes with --require-auth; or set STRETTO_PEER_SECRET'
+    )
 }
 
 /**
@@ -41,7 +48,26 @@ export function replacedLogin({ user }: LoginOptions, isFlag: (name: string) => 
 }
 
 /** @throws UsageError */
-export async function readLogin({ user, passwordFile, tokenFile }: LoginOptions): Promise<Login> {
+export async function readLogin(options: LoginOptions): Promise<Login> {
+  const peerSecret = peerSecretOf(options)
+  return { ...(await readUser(options)), ...(peerSecret && { peerSecret }) }
+}
+
+/** @throws UsageError */
+function peerSecretOf({ peerSecretFile: file }: LoginOptions): Uint8Array | null {
+  const { STRETTO_PEER_SECRET: value = '', STRETTO_PEER_SECRET_FILE: fileOfNode } = process.env
+  if (file === undefined) return value === '' ? null : readSecretValue('STRETTO_PEER_SECRET', value)
+  try {
+    return readPeerSecret(file)
+  } catch (error) {
+    if (file !== fileOfNode) throw error
+    // The variable may be meant for a node that runs as another user, and the command may not need the secret.
+    process.stderr.write(`STRETTO_PEER_SECRET_FILE is ignored: ${errorLine(error)}\n`)
+    return null
+  }
+}
+
+async function readUser({ user, passwordFile, tokenFile }: LoginOptions): Promise<Login> {
   if (user === undefined) {
     if (passwordFile !== undefined) throw new UsageError('--password-file requires --user')
     if (tokenFile !== undefined) return { token: readSecretFile('--token-file', tokenFile).trim() }
@@ -69,8 +95,9 @@ export function explainLogin({ user = '', password = '' }: Login, error: unknown
 }
 
 /** Hands the login to the processes that this one starts, by the environment: they call `inheritedLogin`. */
-export function passLogin({ user, password, token }: Login): void {
-  for (const [name, value] of Object.entries({ USER: user, PASSWORD: password, TOKEN: token })) {
+export function passLogin({ user, password, token, peerSecret }: Login): void {
+  const secret = peerSecret && Buffer.from(peerSecret).toString('hex')
+  for (const [name, value] of Object.entries({ USER: user, PASSWORD: password, TOKEN: token, SECRET_HEX: secret })) {
     if (value === undefined) delete process.env[`STRETTO_${name}`]
     else process.env[`STRETTO_${name}`] = value
   }
@@ -78,8 +105,10 @@ export function passLogin({ user, password, token }: Login): void {
 
 export function inheritedLogin(): Login {
   const { STRETTO_USER: user = '', STRETTO_PASSWORD: password = '', STRETTO_TOKEN: token = '' } = process.env
-  if (user !== '') return password === '' ? {} : { user, password }
-  return token === '' ? {} : { token }
+  const { STRETTO_SECRET_HEX: secret = '' } = process.env
+  const proof = secret === '' ? {} : { peerSecret: Buffer.from(secret, 'hex') }
+  if (user !== '') return password === '' ? proof : { user, password, ...proof }
+  return token === '' ? proof : { token, ...proof }
 }
 
 /** The Authorization header for plain HTTP; undefined for no login. */

@@ -1,9 +1,12 @@
 // Sends requests without a body to the HTTP port of nodes, with TLS where a client would use it.
-import { type ClientRequest, get, type IncomingMessage } from 'node:http'
-import { get as getSecurely } from 'node:https'
+
+import { Agent, type ClientRequest, get, type IncomingMessage, type RequestOptions } from 'node:http'
+import { get as getSecurely, Agent as SecureAgent } from 'node:https'
 import type { ConnectionOptions } from 'node:tls'
 import { type ErrorCode, StrettoError } from '../../lib/base/errors.ts'
+import { clientEnv } from '../../lib/base/process/client-env.ts'
 import { parseEndpoint } from '../../lib/client/connection/endpoints.ts'
+import { challengeHeader, createProof, proofHeader } from '../../lib/network/secret-proof.ts'
 import { clientDialOptions } from '../../lib/network/tls/dial.ts'
 import { dialFault } from '../../lib/network/tls/fault-text.ts'
 import { parseAddress } from '../../lib/options/address.ts'
@@ -17,6 +20,17 @@ const loginErrors: ReadonlyMap<number, ErrorCode> = new Map([
   [403, 'PERMISSION_DENIED']
 ])
 
+/** A request that has been sent. */
+export interface SentRequest {
+  destroy(error?: Error): void
+}
+
+interface RequestTerms {
+  readonly method?: 'POST' | undefined
+  /** Longest time without data. */
+  readonly timeoutMs?: number
+}
+
 /** The HTTP client of the commands, with their login and TLS options. */
 export class NodeHttp {
   /** `host:port` of each node that was given. */
@@ -28,6 +42,7 @@ export class NodeHttp {
   readonly #undecided: ReadonlySet<string>
   readonly #tls: ConnectionOptions
   readonly #headers: Readonly<Record<string, string>>
+  readonly #peerSecret: Uint8Array | undefined
   /** Why a node cannot be asked before an option changes; null if none was found that refuses. */
   refusal: StrettoError | null = null
 
@@ -35,6 +50,7 @@ export class NodeHttp {
   constructor(options: TlsOptions & { readonly endpoints?: string }, login: Login = {}) {
     const authorization = authorizationOf(login)
     this.#headers = authorization === undefined ? {} : { authorization }
+    this.#peerSecret = login.peerSecret
     const tls = readTlsOptions(options)
     const texts = readEndpoints(options.endpoints)
     const given = texts.map(text => parseEndpoint(text, true, tls && 'wss'))
@@ -68,7 +84,39 @@ export class NodeHttp {
     path: string,
     respond: (response: IncomingMessage) => void,
     fail: (error: Error) => void,
-    method = 'GET'
+    { method, timeoutMs }: RequestTerms = {}
+  ): SentRequest {
+    const secret = this.#peerSecret
+    const terms = { agent: false, headers: this.#headers, method, timeout: timeoutMs }
+    if (secret === undefined) return this.#send(endpoint, path, terms, respond, fail)
+    // A challenge is valid only on the connection that has asked for it.
+    const agent = new (this.#isSecure(endpoint) ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 })
+    const address = `${this.#isSecure(endpoint) ? 'wss' : 'ws'}://${endpoint}`
+    const prove = (response: IncomingMessage): void => {
+      const challenge = response.headers[challengeHeader]
+      const proof =
+        typeof challenge === 'string' ? { [proofHeader]: createProof(clientEnv(), [secret], challenge, address) } : {}
+      const headers = { ...this.#headers, ...proof, connection: 'close' }
+      response.on('error', () => {}).resume()
+      request = this.#send(endpoint, path, { ...terms, agent, headers }, respond, fail)
+    }
+    const asking = { agent, headers: { [challengeHeader]: 'new' }, timeout: timeoutMs }
+    let request = this.#send(endpoint, '/livez', asking, prove, fail)
+    return {
+      destroy: error => {
+        if (error !== undefined) fail(error)
+        request.destroy(error)
+        agent.destroy()
+      }
+    }
+  }
+
+  #send(
+    endpoint: string,
+    path: string,
+    terms: RequestOptions,
+    respond: (response: IncomingMessage) => void,
+    fail: (error: Error) => void
   ): ClientRequest {
     const isSecure = this.#isSecure(endpoint)
     const answered = (response: IncomingMessage): void => {
@@ -76,10 +124,10 @@ export class NodeHttp {
       response.destroy()
       fail(this.#refused(`${endpoint} speaks TLS: write wss://${endpoint}`))
     }
-    const terms = { agent: false, headers: this.#headers, method } as const
     const request = isSecure
       ? getSecurely(`https://${endpoint}${path}`, { ...terms, ...this.#tls }, answered)
       : get(`http://${endpoint}${path}`, terms, answered)
+    request.on('timeout', () => request.destroy(new Error('no response in time')))
     request.on('error', error => {
       const fault = isSecure ? dialFault(error, endpoint) : null
       if (
@@ -115,7 +163,8 @@ export class NodeHttp {
   }
 
   #getJson(endpoint: string, path: string, timeoutMs: number, method?: 'POST'): Promise<unknown> {
-    return new Promise((resolve, reject) => {
+    let deadline: NodeJS.Timeout | undefined
+    const answered = new Promise((resolve, reject) => {
       const respond = (response: IncomingMessage): void => {
         const parts: Buffer[] = []
         let length = 0
@@ -136,9 +185,9 @@ export class NodeHttp {
           }
         })
       }
-      const request = this.get(endpoint, path, respond, reject, method)
-      const deadline = setTimeout(() => request.destroy(new Error('no response in time')), timeoutMs)
-      request.on('close', () => clearTimeout(deadline))
+      const request = this.get(endpoint, path, respond, reject, { method })
+      deadline = setTimeout(() => request.destroy(new Error('no response in time')), timeoutMs)
     })
+    return answered.finally(() => clearTimeout(deadline))
   }
 }

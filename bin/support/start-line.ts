@@ -18,7 +18,7 @@ export function printStartLine({ machine, id, directory, members }: CreatedMembe
   if (machine === 'application')
     return printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
   const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
-  const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt`
+  const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt --require-auth`
   printLine(formatText(`start it with: stretto start --id ${id} --data-dir ${directory} --cluster ${list}${tls}`))
   printLine(formatText(`or in an application: startStore({ ${options}, ... })`))
   if (isLocal) return

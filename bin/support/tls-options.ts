@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
 import { errorText, UsageError } from '../../lib/base/usage-error.ts'
 import type { ClientTls } from '../../lib/network/tls/client-tls.ts'
-import { pemOf } from '../../lib/network/tls/pem.ts'
+import { isPem, pemInValue, pemOf } from '../../lib/network/tls/pem.ts'
 
 export interface TlsOptions {
   readonly tlsCa?: string
@@ -49,12 +49,13 @@ export function readTlsOptions({ tlsCa, tlsCert, tlsKey }: TlsOptions): ClientTl
 /** `option` names the file for errors. @throws UsageError */
 export function readPemFile(option: string, file: string | undefined): string | undefined {
   if (file === undefined) return undefined
+  if (isPem(file)) return pemInValue(file)
   let text: string
   try {
     text = pemOf(readFileSync(file))
   } catch (error) {
     throw new UsageError(`cannot read the file of ${option}: ${errorText(error)}`)
   }
-  if (text.includes('-----BEGIN ')) return text
+  if (isPem(text)) return text
   throw new UsageError(`the file of ${option}, ${file}, is not in PEM format`)
 }

@@ -2,6 +2,7 @@
 # The container user must be able to read the secret, so keep it in a directory that only you can open.
 # Clients on the host use 127.0.0.1:7001, 7002 and 7003.
 # Clients in containers use ws://n1:7001, ws://n2:7001 and ws://n3:7001.
+# All need the secret or a login: stretto status --peer-secret-file peer-secret
 x-node: &node
   # n1 builds the image for all nodes. To update another node alone, run docker compose build first.
   image: stretto
@@ -12,6 +13,9 @@ x-node: &node
     STRETTO_CLUSTER: n1=n1:7001,n2=n2:7001,n3=n3:7001
     STRETTO_DATA_DIR: /data/node
     STRETTO_PEER_SECRET_FILE: /run/secrets/peer-secret
+    STRETTO_REQUIRE_AUTH: 'true'
+    # The published ports.
+    STRETTO_ALLOW_HOST: 127.0.0.1
     # The network of the containers is private to this machine.
     STRETTO_INSECURE: 'true'
   user: node

@@ -3,7 +3,8 @@
 # Pods are replaced as fast as they become ready. If all are lost at once, so are the data: keep backups. The new pods then begin an
 # empty cluster. To decide that yourself, add --wait-for-init to the args, and run kubectl exec deploy/stretto -- stretto init once.
 # The Deployment may be scaled down to one pod, and with --copy-to to none.
-# Clients in the cluster use ws://stretto-client:7001. Set the image, and the namespace in --cluster and --allow-host.
+# Clients need the label stretto-client: 'true', and the secret or a login: see docs/guides/security.md.
+# They use ws://stretto-client:7001. Set the image, and the namespace in --cluster and --allow-host.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,6 +27,26 @@ spec:
   selector: { app: stretto }
   ports:
     - { name: stretto, port: 7001, targetPort: stretto }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: stretto
+spec:
+  podSelector:
+    matchLabels: { app: stretto }
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - { port: 7001 }
+      from:
+        - podSelector:
+            matchLabels: { app: stretto }
+        - podSelector:
+            matchLabels: { stretto-client: 'true' }
+        # Set the namespace of Prometheus.
+        - namespaceSelector:
+            matchLabels: { kubernetes.io/metadata.name: monitoring }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -86,12 +107,16 @@ spec:
             - --cluster=dns:stretto.default.svc.cluster.local./3
             - --data-dir=/data/node
             - --ephemeral
-            - --peer-secret-file=/secrets/secret
+            - --require-auth
+            # Prometheus needs no login. The network policy decides who reaches the port.
+            - --open-metrics
             - --allow-host=stretto-client,stretto-client.default,stretto-client.default.svc,stretto-client.default.svc.cluster.local
             # The network between the pods is trusted here. For TLS see docs/guides/tls.md. Without --insecure, the three probes
             # need `scheme: HTTPS` beside their path.
             - --insecure
           env:
+            # Commands in the pod read it too.
+            - { name: STRETTO_PEER_SECRET_FILE, value: /secrets/secret }
             # Since Kubernetes 1.35 a pod has the zone label of its node. Without the label, the node has no zone.
             - name: STRETTO_ZONE
               valueFrom:

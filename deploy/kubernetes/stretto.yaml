@@ -1,5 +1,6 @@
 # Three nodes. First create the secret: kubectl create secret generic stretto-peer --from-literal=secret=$(openssl rand -hex 32)
-# Clients in the cluster use ws://stretto-client:7001. Set the image, the namespace in the names of --advertise, --cluster and
+# Clients need the label stretto-client: 'true', and the secret or a login: see docs/guides/security.md.
+# They use ws://stretto-client:7001. Set the image, the namespace in the names of --advertise, --cluster and
 # --allow-host, and the size of the volumes. For more or fewer pods see "Scale on Kubernetes" in docs/guides/operating.md.
 apiVersion: v1
 kind: Service
@@ -23,6 +24,26 @@ spec:
   selector: { app: stretto }
   ports:
     - { name: stretto, port: 7001, targetPort: stretto }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: stretto
+spec:
+  podSelector:
+    matchLabels: { app: stretto }
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - { port: 7001 }
+      from:
+        - podSelector:
+            matchLabels: { app: stretto }
+        - podSelector:
+            matchLabels: { stretto-client: 'true' }
+        # Set the namespace of Prometheus.
+        - namespaceSelector:
+            matchLabels: { kubernetes.io/metadata.name: monitoring }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -83,12 +104,16 @@ spec:
             - --advertise=$(POD_NAME).stretto.default.svc.cluster.local:7001
             - --cluster=dns:_stretto._tcp.stretto.default.svc.cluster.local/3
             - --data-dir=/data/node
-            - --peer-secret-file=/secrets/secret
+            - --require-auth
+            # Prometheus needs no login. The network policy decides who reaches the port.
+            - --open-metrics
             - --allow-host=stretto-client,stretto-client.default,stretto-client.default.svc,stretto-client.default.svc.cluster.local
             # The network between the pods is trusted here. For TLS see docs/guides/tls.md. Without --insecure, the three probes
             # need `scheme: HTTPS` beside their path.
             - --insecure
           env:
+            # Commands in the pod read it too.
+            - { name: STRETTO_PEER_SECRET_FILE, value: /secrets/secret }
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             # Since Kubernetes 1.35 a pod has the zone label of its node. Without the label, the node has no zone.

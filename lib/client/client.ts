@@ -1,8 +1,7 @@
 // Entry point of the client in Node: `connect`, and the public types.
 
-import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
-import { createNet, thisProcess } from './node-net.ts'
-import { warnOfClientVariables } from './unread-variables.ts'
+import type { Connect, ConnectMachine } from './connect.ts'
+import { connectInNode, connectMachineInNode } from './node-connect.ts'
 
 export { type ErrorCode, type Fate, StrettoError } from '../base/errors.ts'
 export type { ClientTls } from '../network/tls/client-tls.ts'
@@ -99,7 +98,7 @@ export type { UpdateOptions, UpdateResult } from './write/update.ts'
  * @example
  * const db = connect(['10.0.0.1:7001'], { valueEncoding: 'json' })
  */
-export const connect: Connect = connectOver(thisProcess(), createNet, warnOfClientVariables)
+export const connect: Connect = connectInNode()
 
 /**
  * Creates a client of nodes that were started with `startNode`.
@@ -109,6 +108,4 @@ export const connect: Connect = connectOver(thisProcess(), createNet, warnOfClie
  * @example
  * const orders = connectMachine(['10.0.0.1:7101'])
  */
-export const connectMachine: ConnectMachine = connectMachineOver(createNet, options =>
-  warnOfClientVariables(options, ['token', 'tls'])
-)
+export const connectMachine: ConnectMachine = connectMachineInNode()

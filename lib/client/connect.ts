@@ -25,20 +25,15 @@ export interface Connect {
   <V>(endpoints: readonly string[], options: ClientOptions<V>): Client<V>
 }
 
-/** Sees the options of each client that has been created. */
-type OnCreated = (options: object) => void
-
-export function connectOver(origin: ClientPlace, netOf: CreateNet, created?: OnCreated): Connect {
+export function connectOver(origin: ClientPlace, netOf: CreateNet): Connect {
   return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}): Client<V> => {
     const env = clientEnv()
-    const client = new Client<V>({ env, net: netOf(env, options.tls, endpoints), origin }, endpoints, options)
-    created?.(options)
-    return client
+    return new Client<V>({ env, net: netOf(env, options.tls, endpoints), origin }, endpoints, options)
   }
 }
 
 /** Options of `connectMachine`. */
-export type MachineOptions = Pick<ClientOptions<never>, 'timeout' | 'name' | 'tls' | 'token'>
+export type MachineOptions = Pick<ClientOptions<never>, 'timeout' | 'name' | 'tls' | 'token' | 'peerSecret'>
 
 /** A client of a cluster with an application's own state machine. End it with `close`. */
 export type MachineConnection = Pick<
@@ -51,12 +46,10 @@ export type MachineConnection = Pick<
 export type ConnectMachine = (endpoints: readonly string[], options?: MachineOptions) => MachineConnection
 
 /** For the nodes of `startNode`, in any other process or web page. */
-export function connectMachineOver(netOf: CreateNet, created?: OnCreated): ConnectMachine {
+export function connectMachineOver(netOf: CreateNet): ConnectMachine {
   return (endpoints, options = {}) => {
     rejectUnknownOptions(options, ['timeout', 'name', 'tls', 'token'])
     const env = clientEnv()
-    const client = new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)
-    created?.(options)
-    return client
+    return new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)
   }
 }

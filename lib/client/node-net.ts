@@ -2,18 +2,38 @@
 
 import { hostname } from 'node:os'
 import type { Env } from '../base/env.ts'
+import type { ClientNet } from '../network/net.ts'
+import { proofSubprotocol, provingNet, type SecretTerms } from '../network/secret-proof.ts'
 import type { ClientTls } from '../network/tls/client-tls.ts'
 import { clientDialOptions } from '../network/tls/dial.ts'
-import { WsNet } from '../network/ws-net.ts'
+import { WsNet, type WsNetOptions } from '../network/ws-net.ts'
 import { clientKeepAlive, clientResponseBytesMax, clientSubprotocol } from '../protocol/client.ts'
 import { traceCall } from './call-tracing.ts'
 import type { ClientPlace } from './session-client.ts'
 
-export function createNet(env: Env, tls: ClientTls | undefined, endpoints: readonly string[]): WsNet {
-  const settings = { env, messageBytesMax: clientResponseBytesMax, subprotocol: clientSubprotocol, ...clientKeepAlive }
-  if (tls === undefined) return new WsNet(settings)
+export function createNet(
+  env: Env,
+  tls: ClientTls | undefined,
+  endpoints: readonly string[],
+  terms: SecretTerms | null = null
+): ClientNet {
+  if (tls === undefined) return createClientNet({ env }, terms)
   const options = clientDialOptions(tls, hostsOf(endpoints))
-  return new WsNet({ ...settings, tls: () => options })
+  return createClientNet({ env, tls: () => options }, terms)
+}
+
+/** The network on which a client dials nodes. With `terms`, it proves the peer secret to them. */
+export function createClientNet(
+  dialling: Pick<WsNetOptions, 'env' | 'guard' | 'scheme' | 'tls'>,
+  terms: SecretTerms | null
+): ClientNet {
+  const protocol = { messageBytesMax: clientResponseBytesMax, subprotocol: clientSubprotocol, ...clientKeepAlive }
+  if (terms === null) return new WsNet({ ...protocol, ...dialling })
+  return provingNet(
+    dialling.env,
+    new WsNet({ ...protocol, preferredSubprotocol: proofSubprotocol, ...dialling }),
+    terms
+  )
 }
 
 /** Invalid endpoints have none: the client refuses them. */

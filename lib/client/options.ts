@@ -195,6 +195,11 @@ export interface ClientOptions<V = string> {
   /** Logs in with a token from `db.auth.createToken`, instead of `user` and `password`. */
   readonly token?: string | undefined
   /**
+   * The peer secret of the cluster, which admits the client to nodes with `requireAuth`. It is never sent: client and
+   * node prove to each other that they know it. This works only in Node.
+   */
+  readonly peerSecret?: string | Uint8Array | undefined
+  /**
    * `{ ca, cert, key, serverName }`, with certificates and key as PEM strings. Endpoints without a scheme are then
    * dialled with TLS. This works only in Node, because a browser uses its own certificates.
    */

@@ -14,6 +14,7 @@
 import type { Env } from '../base/env.ts'
 import type { StrettoError } from '../base/errors.ts'
 import type { ClientNet } from '../network/net.ts'
+import type { HelloFields } from '../protocol/client.ts'
 import { loginOf } from './auth/login.ts'
 import { Cluster, ClusterRequest, type SendClusterRequest } from './cluster/cluster.ts'
 import { Connections } from './connection/connections.ts'
@@ -92,6 +93,8 @@ export class SessionClient implements AsyncDisposable {
   readonly name: string
   /** The timeout of calls that set none. */
   readonly timeoutMs: number
+  /** What each new connection begins with. */
+  protected readonly hello: HelloFields
   readonly #observe: ClientPlace['observe']
   readonly #connections: Connections
   readonly #writes: WriteQueue
@@ -121,8 +124,8 @@ export class SessionClient implements AsyncDisposable {
     const wheel = new TimerWheel(env)
     const requests = new Requests(() => this.#scheduleTurn())
     this.name = options.name ?? 'stretto-js'
-    const hello = { flags, name: this.name, ...loginOf(options) }
-    const parts = { env, net, wheel, requests, hello }
+    this.hello = { flags, name: this.name, ...loginOf(options) }
+    const parts = { env, net, wheel, requests, hello: this.hello }
     this.#connections = new Connections(
       parts,
       new Endpoints(endpoints, options.tls === undefined ? undefined : 'wss', learnsMembers),

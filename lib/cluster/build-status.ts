@@ -33,6 +33,8 @@ export interface StatusParts {
   readonly uptimeMs: number
   readonly version: string
   readonly certificateExpiresAt: number | null
+  readonly openToNetwork?: boolean
+  readonly tokenExpiresAt?: number | null
   readonly backup: NodeStatus['backup']
 }
 
@@ -60,6 +62,9 @@ export function buildStatus(parts: StatusParts): NodeStatus {
     priority: options.priority,
     insecure: options.insecure,
     certificateExpiresAt: parts.certificateExpiresAt,
+    requireAuth: options.requireAuth,
+    openToNetwork: parts.openToNetwork ?? false,
+    tokenExpiresAt: parts.tokenExpiresAt ?? null,
     backup: parts.backup,
     clusterId: metadataStore?.metadata.clusterId ?? '',
     incarnation: metadataStore?.metadata.incarnation ?? '',

@@ -40,17 +40,26 @@ export interface EmbeddedOptions {
   readonly zone?: string | undefined
   /** With `join`, or a `cluster` in DNS: replicate without voting. */
   readonly learner?: boolean | undefined
-  /** A file with the secret that all nodes share. */
+  /** The secret that all nodes share, such as `process.env.STRETTO_PEER_SECRET`. It is never sent or printed. */
+  readonly peerSecret?: string | undefined
+  /** While the secret is being rotated, the previous one, or `none`. */
+  readonly oldPeerSecret?: string | undefined
+  /** A file with the secret, instead of `peerSecret`. */
   readonly peerSecretFile?: string | undefined
-  /** While the secret is being rotated, the file of the previous one, or `none`. */
+  /** A file with the previous secret, instead of `oldPeerSecret`. */
   readonly oldPeerSecretFile?: string | undefined
   /**
    * `{ cert: 'n1.crt', key: 'n1.key', ca: 'ca.crt' }`: PEM files of this node, as `stretto certs` makes them. The node
-   * notices changed files.
+   * notices changed files. Each value can also be the PEM text itself.
    */
   readonly tls?: { readonly cert: string; readonly key: string; readonly ca: string } | undefined
-  /** Allows addresses that other machines can reach without TLS: for trusted networks, with `peerSecretFile`. */
+  /** Allows addresses that other machines can reach without TLS: for trusted networks, with a peer secret. */
   readonly insecure?: boolean | undefined
+  /**
+   * Refuses clients that show no certificate of the CA, peer secret or login. Set it on all nodes that other machines
+   * can reach. The node's own client needs nothing further.
+   */
+  readonly requireAuth?: boolean | undefined
   /** The size at which the log is compacted, such as `1GiB`. */
   readonly logMax?: string | undefined
   /**

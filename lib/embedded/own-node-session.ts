@@ -1,5 +1,6 @@
 // The client in a node's own process reads entries from the local state. The node asks the leader only for the read
 // index, and not even for that if the consistency is `session`.
+import { loginOf } from '../client/auth/login.ts'
 import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../client/connection/seen-state.ts'
 import { KvSessionClient } from '../client/kv-session-client.ts'
 import type { PendingRead, ReadRequirements } from '../client/read/read-queue.ts'
@@ -34,6 +35,15 @@ export class OwnNodeSession extends KvSessionClient {
   constructor(parts: OwnClientParts, endpoints: readonly string[], options: SessionOptions) {
     super(parts, endpoints, options)
     this.#connection = parts.ownConnection
+  }
+
+  /** Logs in with another token from now on. Pending calls continue on the new connections. */
+  setToken(token: string): void {
+    Object.assign(this.hello, loginOf({ token }))
+    const { connections } = this.context
+    const { active } = connections
+    const warm = active === null ? null : connections.alternativeTo(active, Number.POSITIVE_INFINITY)
+    for (const connection of [warm, active]) connection?.close('the client has a new token')
   }
 
   override get isIdle(): boolean {

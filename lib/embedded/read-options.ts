@@ -46,6 +46,7 @@ export async function readEmbeddedOptions(
     if (value === null || (value === undefined && required.has(key)))
       throw new UsageError(`\`${key}\` is ${value}: give it a value`)
     const name = names.get(key)
+    if (ArrayBuffer.isView(value) && name !== undefined) throw new UsageError(`\`${key}\` must be a string`)
     if (name !== undefined) flags[name] = textOf(value)
     else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
   }

@@ -1,8 +1,8 @@
 // `startStore`: a node of a key-value cluster in the process of an application, with a client of the cluster.
+import { refuseInput } from '../base/errors.ts'
 import { type Codec, isCodec } from '../client/encoding.ts'
 import { Client } from '../client/kv-client.ts'
 import type { ClientOptions } from '../client/options.ts'
-import type { SessionClient } from '../client/session-client.ts'
 import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
 import { logOrDefault } from './default-log.ts'
 import { type ControlledServer, EmbeddedServer, startEmbedded } from './embedded-server.ts'
@@ -129,8 +129,8 @@ class StoreClient<V> extends Client<V> {
     super(parts, endpoints, options, new OwnNodeSession(parts, endpoints, options))
   }
 
-  get session(): SessionClient {
-    return this.sessionClient
+  get session(): OwnNodeSession {
+    return this.sessionClient as OwnNodeSession
   }
 }
 
@@ -141,13 +141,27 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
    * one restarts or ends.
    */
   readonly db: Client<V>
+  readonly #session: OwnNodeSession
   readonly #codec: LatestCodec<V> | null
 
   /** @internal */
   constructor(server: ControlledServer, client: StoreClient<V>, wait: WaitReport, codec: LatestCodec<V> | null) {
     super(server, client.session, wait)
     this.db = client
+    this.#session = client.session
     this.#codec = codec
+  }
+
+  /**
+   * Lets `db` log in with another token from now on. Its calls, watches and locks continue.
+   *
+   * @throws StrettoError BAD_REQUEST if the token is no string
+   * @example
+   * store.setToken(await store.db.auth.createToken('shop-2', { ttl: '90d' }))
+   */
+  setToken(token: string): void {
+    if (typeof token !== 'string' || token === '') refuseInput('the token must be a string that is not empty')
+    this.#session.setToken(token)
   }
 
   /**

@@ -15,7 +15,7 @@ import { type Guard, unguarded } from '../base/process/guard.ts'
 import type { RequestMemory } from '../base/request-memory.ts'
 import { type EtcdMethods, type Router, requestBytesMax } from './endpoint.ts'
 import { unimplemented } from './errors.ts'
-import type { EtcdHost, NodeView } from './node-view.ts'
+import type { CallNeed, EtcdHost, NodeView } from './node-view.ts'
 import { EarlyConnections } from './ports/early-connections.ts'
 import type { GrpcServer } from './ports/grpc-server.ts'
 import { answersPath, serveJson } from './ports/json-gateway.ts'
@@ -33,7 +33,7 @@ import { SharedEvents } from './store/shared-events.ts'
 /** Creates the methods of one service. With `hasLogin`, the permissions of a user apply. */
 type Service = (node: NodeView, latest: SharedEvents, hasLogin: boolean) => EtcdMethods
 
-const services: Readonly<Record<string, Service>> = {
+export const services: Readonly<Record<string, Service>> = {
   KV: kvService,
   Lease: leaseService,
   Watch: watchService,
@@ -45,9 +45,14 @@ const services: Readonly<Record<string, Service>> = {
   Health: healthService
 }
 
-const withoutLogin = /^(Health\/|Auth\/AuthStatus$)/
+const probes = /^Health\//
 /** Calls about the cluster, where the store has no keys to check: they need a role that grants administration. */
 const forAdmins = /^(Cluster\/Member(?!List)|Maintenance\/(?!Alarm|Status))/
+
+function needOf(name: string): CallNeed {
+  if (name === 'Auth/AuthStatus') return 'admission'
+  return forAdmins.test(name) ? 'administration' : 'login'
+}
 
 /** How long a response may stay unread. A large one counts against the memory limit until it ends. */
 const unreadMsMax = 60_000
@@ -144,7 +149,7 @@ export class EtcdApi {
     if (name === 'Auth/Authenticate') return authenticate((user, password) => this.#host.logIn(user, password, request))
     const open = Object.hasOwn(this.#open, name) ? this.#open[name] : undefined
     if (open === undefined) throw unimplemented(name)
-    const entering = withoutLogin.test(name) ? null : this.#host.enter(request, forAdmins.test(name))
+    const entering = probes.test(name) ? null : this.#host.enter(request, needOf(name))
     if (entering === null) return open
     return entering.then(node => {
       // Creating the methods takes 0.5 µs, less than it would cost to cache them for each login.

@@ -70,14 +70,17 @@ export interface RequestOrigin {
 }
 
 /** The server around this API: it knows the users of the cluster. */
+/** What a call needs: only that the node admits its caller, a login if users are enabled, or a role besides. */
+export type CallNeed = 'admission' | 'login' | 'administration'
+
 export interface EtcdHost {
   /** The node as anybody sees it while no logins are needed. */
   readonly node: NodeView
   /**
    * The node as the user of the request may use it; null if no login is needed. Rejects without a valid one, and with
-   * PERMISSION_DENIED where the call `needsAdmin` and its user has no role for that.
+   * PERMISSION_DENIED where the call needs administration and its user has no role for that.
    */
-  enter(request: RequestOrigin, needsAdmin: boolean): Promise<NodeView> | null
+  enter(request: RequestOrigin, need: CallNeed): Promise<NodeView> | null
   /** Verifies a password. Resolves with null if no login is needed, and rejects with UNAUTHENTICATED. */
   logIn(user: string, password: string, request: RequestOrigin): Promise<UserView | null>
 }

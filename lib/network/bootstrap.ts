@@ -37,7 +37,7 @@ import {
   listDifference,
   probeWaitMs
 } from './bootstrap-plan.ts'
-import { Handshake, type Identity } from './handshake.ts'
+import { dialledInText, Handshake, type Identity } from './handshake.ts'
 import type { Link, LinkHandler, Listener, Net } from './net.ts'
 import { peerPath } from './peer-transport.ts'
 
@@ -51,6 +51,8 @@ export interface BootstrapOptions
   readonly incarnation: string
   /** Called with the port as soon as the node listens. */
   readonly listening?: (port: number) => void
+  /** Gets a line for each party that has not proved to be a node. */
+  readonly log?: ((line: string) => void) | undefined
   /** Called whenever the survey has changed. */
   readonly surveyed: (survey: BootstrapSurvey) => void
 }
@@ -67,6 +69,8 @@ export interface BootstrappedCluster {
 const reportEveryMs = 500
 /** Before this protocol version, only founders send and expect reports. */
 const reportsOfAllVersion = 4
+
+const strangers: ReadonlySet<LinkRefusal['code']> = new Set(['wrong-secret', 'refused', 'bad-frame'])
 
 /** The first 32 hexadecimal digits of the SHA-256 of the bootstrap membership. */
 export function clusterIdOf(membership: Membership): string {
@@ -183,7 +187,9 @@ export class Bootstrap {
         return noMember
       },
       proven: (proven, hello) => this.#add(proven, hello, null),
-      failed: () => {}
+      failed: (_reason, refusal) => {
+        if (refusal !== null && strangers.has(refusal.code)) this.#options.log?.(dialledInText(link, refusal))
+      }
     })
   }
 

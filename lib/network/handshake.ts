@@ -239,6 +239,11 @@ export class Handshake implements LinkHandler {
   }
 }
 
+/** The line for the log of a listener. It has no port, so that the attempts of one machine count as one line. */
+export function dialledInText({ remote }: Link, { text }: LinkRefusal): string {
+  return `a node that dialled in${remote === undefined ? '' : ` from ${remote.replace(/:\d+$/, '')}`}: ${text}`
+}
+
 function nonce(env: Env): Uint8Array {
   const bytes = new Uint8Array(nonceBytes)
   for (let at = 0; at < nonceBytes; at += 4) writeU32(bytes, at, env.random(0x1_0000_0000))

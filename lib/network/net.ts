@@ -39,6 +39,10 @@ export interface ClientLinkHandler extends Pick<LinkHandler, 'message' | 'closed
 export interface Link {
   /** `address:port` of the other side, if known; only for accepted links. */
   readonly remote?: string
+  /** `address:port` of this side, if known. */
+  readonly local?: string
+  /** The subprotocol that both sides have agreed on, if the network has any. */
+  readonly subprotocol?: string
   /**
    * With TLS: who the certificate of the other side was issued to, which has been verified; null if it has none.
    * Undefined without TLS.

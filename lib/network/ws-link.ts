@@ -24,6 +24,7 @@ export interface WsLinkOptions {
 /** The part of a WebSocket that a link uses. */
 interface WebSocketLike {
   readonly bufferedAmount: number
+  readonly protocol: string
   on(event: 'open', listener: () => void): unknown
   on(event: 'upgrade', listener: (response: { readonly socket: Socket }) => void): unknown
   on(event: 'unexpected-response', listener: (request: unknown, response: IncomingMessage) => void): unknown
@@ -43,6 +44,12 @@ const normalClosure = 1000
 const binaryOnly = 1003
 const refusalBytesMax = 4_096
 const refusalTextMax = 300
+
+/** One end of a socket as `address:port`. */
+export function socketAddress(address = '', port = 0): string {
+  const host = address.replace(/^::ffff:/, '')
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`
+}
 
 /** The `Link` of `WsNet`, for both dialled and accepted connections. */
 export class WsLink implements Link {
@@ -130,9 +137,15 @@ export class WsLink implements Link {
   }
 
   get remote(): string {
-    const { remoteAddress = '', remotePort = 0 } = this.#raw ?? {}
-    const host = remoteAddress.replace(/^::ffff:/, '')
-    return `${host.includes(':') ? `[${host}]` : host}:${remotePort}`
+    return socketAddress(this.#raw?.remoteAddress, this.#raw?.remotePort)
+  }
+
+  get local(): string {
+    return socketAddress(this.#raw?.localAddress, this.#raw?.localPort)
+  }
+
+  get subprotocol(): string {
+    return this.#socket?.protocol ?? ''
   }
 
   get certificate(): CertifiedIdentity | null | undefined {

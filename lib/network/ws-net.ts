@@ -19,6 +19,8 @@ export interface WsNetOptions {
   readonly messageBytesMax: number
   /** Subprotocol of all links. Dialling fails if the other side does not support it. */
   readonly subprotocol: string
+  /** Used instead if both sides support it. */
+  readonly preferredSubprotocol?: string | undefined
   /** An HTTP server to listen on, which its owner starts and stops. Default: each `listen` starts one. */
   readonly server?: http.Server
   /** Limit of accepted links; more are refused with 503. */
@@ -103,7 +105,7 @@ export class WsNet implements Net {
     let socket: WebSocket
     try {
       if (url.startsWith('wss:')) Object.assign(options, this.#options.tls?.())
-      socket = new WebSocket(url, [this.#options.subprotocol], options)
+      socket = new WebSocket(url, this.#subprotocols, options)
     } catch (error) {
       const link = new WsLink(this.#linkOptions, null)
       link.fail(handler, String(error))
@@ -114,6 +116,12 @@ export class WsNet implements Net {
     const dialled = either ? this.#learnScheme(address, handler) : handler
     link.dialling(dialled, this.#options.handshakeMs ?? 5000, url.replace(/^wss?:\/\/|\/.*$/g, ''))
     return link
+  }
+
+  /** The plain one is first, because some servers choose the first one unseen. */
+  get #subprotocols(): string[] {
+    const { subprotocol, preferredSubprotocol } = this.#options
+    return preferredSubprotocol === undefined ? [subprotocol] : [subprotocol, preferredSubprotocol]
   }
 
   #urlOf(address: string): string {
@@ -174,12 +182,12 @@ export class WsNet implements Net {
   }
 
   #route(server: http.Server, path: string, accepted: Set<WsLink>, accept: (link: Link) => LinkHandler): boolean {
-    const { subprotocol, linksMax = 1024, origins = [], admits = anybody } = this.#options
+    const { linksMax = 1024, origins = [], admits = anybody } = this.#options
     const sockets = new WebSocketServer({
       ...this.#limits,
       noServer: true,
       clientTracking: false,
-      handleProtocols: offered => (offered.has(subprotocol) ? subprotocol : false)
+      handleProtocols: offered => this.#subprotocols.findLast(each => offered.has(each)) ?? false
     })
     return HttpUpgrades.of(server).add(path, {
       guard: this.#linkOptions.guard,

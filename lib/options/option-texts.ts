@@ -12,7 +12,7 @@ export interface ServerOptionText {
  * Secrets as values: `STRETTO_...` variables, and options of `startStore` and `startNode`. They have no flag, because
  * all users of a machine can read the arguments of a process.
  */
-export const secretOptions: readonly string[] = ['backup-key']
+export const secretOptions: readonly string[] = ['peer-secret', 'old-peer-secret', 'backup-key']
 
 /** The options of `stretto start`: flags, `STRETTO_...` variables and keys of the config file (all except `config`). */
 export const serverOptionTexts: readonly ServerOptionText[] = [
@@ -54,6 +54,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   },
   ...tlsOptionTexts,
   { name: 'insecure', placeholder: null, summary: 'accept plaintext from other machines, with or without TLS' },
+  {
+    name: 'require-auth',
+    placeholder: null,
+    summary: 'refuse clients that show no certificate of the CA, peer secret or login'
+  },
   { name: 'memory', placeholder: 'SIZE', summary: 'memory for recent writes and cached values (default: 256MiB)' },
   { name: 'log-max', placeholder: 'SIZE', summary: 'log size that starts compaction (default: 1GiB)' },
   {

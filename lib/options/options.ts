@@ -3,12 +3,14 @@
 // The options are a function of these sources and of the files that they name. What a node learns about itself from its
 // data directory, its machine or DNS is an input too: `server/locate-node.ts` finds it.
 
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { domainToASCII } from 'node:url'
 import { parseDuration } from '../base/duration-text.ts'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
 import { parseSize } from '../base/size-text.ts'
 import { usageError } from '../base/usage-error.ts'
+import { isPem } from '../network/tls/pem.ts'
 import { nodeLimits } from '../node/limits.ts'
 import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
@@ -21,7 +23,7 @@ import { environmentNameOf } from './environment.ts'
 import { secretOptions, serverOptionTexts } from './option-texts.ts'
 import { listOf, parseOption } from './option-value.ts'
 import { readPath } from './paths.ts'
-import { readPeerSecrets } from './peer-secret.ts'
+import { readPeerSecrets, refuseUnprovenPeers } from './peer-secret.ts'
 import { readSwitch } from './switches.ts'
 import { readTls, type ServerTls } from './tls-options.ts'
 import { readPriority, readZone } from './voter-options.ts'
@@ -56,6 +58,8 @@ export interface ServerOptions {
   /** Null: this node does not serve TLS. With `insecure`, it serves plaintext besides TLS. */
   readonly tls: ServerTls | null
   readonly insecure: boolean
+  /** Every client has to prove itself: by a certificate of the CA, by the peer secret or by a login. */
+  readonly requireAuth: boolean
   /** Bounds the memtable and the cache of the state machine. */
   readonly memoryBytes: number
   /** Size of the log on disk that starts its compaction. */
@@ -167,6 +171,8 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
   const tls = await readTls(values, directory, own.isPlaceholder === true ? null : id)
   const insecure = isOn('insecure', values)
   if (!insecure && tls === null) refuseExposure([formatAddress(listen), advertise, ...nodes.values(), ...join])
+  const requireAuth = isOn('require-auth', values)
+  if (requireAuth) refuseUnprovenPeers(secrets, tls !== null && !insecure)
   const logFile = values.get('log-file')
   const logLevel = values.get('log-level') ?? 'info'
   if (!isLogLevel(logLevel)) throw usageError`invalid --log-level '${logLevel}': use one of ${logLevels.join(', ')}`
@@ -185,6 +191,7 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
     ...secrets,
     tls,
     insecure,
+    requireAuth,
     memoryBytes: readMemory(values.get('memory')),
     logBytesMax: readLogMax(values.get('log-max')),
     ...readBackupOptions(values),
@@ -212,10 +219,22 @@ const paths: ReadonlySet<string> = new Set(
   serverOptionTexts.filter(({ placeholder }) => placeholder === 'DIR' || placeholder === 'FILE').map(({ name }) => name)
 )
 
+/** Hexadecimal or Base64, as secrets are written. */
+const secretLike = /^(?:[\da-f]{32,}|[\w+/]{40,}={1,2}|LS0tLS1CRUdJT.*)$/is
+
+/** The options of TLS take PEM itself, too. A secret in the place of its file is not repeated in the error. */
+function readPathOrPem(source: TextPart, name: string, value: string, directory: string): string {
+  if (name.startsWith('tls-') && isPem(value)) return value
+  const isForSecret = /secret|key/.test(name)
+  if (isForSecret && (isPem(value) || secretLike.test(value.trim())) && !existsSync(resolve(directory, value)))
+    throw usageError`${source} names no file, and looks like the secret itself`
+  return readPath(source, value, directory)
+}
+
 async function gatherValues({ flags, env, directory, isReload = false }: OptionSources): Promise<Map<string, string>> {
   const values = new Map<string, string>()
   const check = (source: TextPart, name: string, value: string): string =>
-    paths.has(name) ? readPath(source, value, directory) : value
+    paths.has(name) ? readPathOrPem(source, name, value, directory) : value
   const given = (name: string) => {
     const flag = flags[name]
     if (flag !== undefined) return check(optionNamed(name), name, String(flag))

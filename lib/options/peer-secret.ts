@@ -1,12 +1,15 @@
-// The shared secret with which the nodes of a cluster authenticate each other: a file that only its owner can read.
+// The shared secret with which the nodes of a cluster authenticate each other: a value, or a file that only
+// its owner can read.
+
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { optionNamed, type TextPart } from '../base/option-text.ts'
 import { textOf } from '../base/text.ts'
 import { errorText, systemErrorCode, UsageError, usageError } from '../base/usage-error.ts'
+import { secretBytesMax, secretOf } from '../network/secret-value.ts'
+import { checkEncoding, checkPassword } from './pasted-value.ts'
 
-const secretBytesMin = 16
-const secretBytesMax = 4_096
 /** `TMPFS_MAGIC` of Linux. */
 const tmpfsType = 0x0102_1994
 
@@ -47,13 +50,12 @@ export function withoutEncoding(bytes: Buffer): Buffer {
 }
 
 function trimmed(bytes: Buffer, file: string): Uint8Array {
-  const secret = Buffer.from(bytes.toString('latin1').trim(), 'latin1')
-  if (secret.length < secretBytesMin) {
-    throw new UsageError(
-      `the peer secret in ${file} is shorter than ${secretBytesMin} bytes: make one with 'openssl rand -hex 32'`
-    )
-  }
-  return Uint8Array.from(secret)
+  return secretOf(bytes, `the peer secret in ${file}`)
+}
+
+/** A secret from a variable or an option. `source` names that. @throws UsageError */
+export function readSecretValue(source: TextPart, text: string): Uint8Array {
+  return secretOf(checkPassword(source, checkEncoding(source, text.trim())), source)
 }
 
 /** The content of a file with a secret, which `what` names. @throws UsageError */
@@ -79,27 +81,48 @@ function isMountedSecret(file: string, mode: number): boolean {
   return (mode & 0o222) === 0 || ((mode & 0o002) === 0 && statfsSync(file).type === tmpfsType)
 }
 
+interface PeerSecrets {
+  readonly peerSecret: Uint8Array | null
+  readonly oldPeerSecret: Uint8Array | null
+}
+
 /**
- * The secrets of `--peer-secret-file` and `--old-peer-secret-file`, of which the latter may be `none`.
+ * The secret and the previous one, each from its value or its file. The previous one may be `none`.
  * @throws UsageError
  */
-export function readPeerSecrets(
-  values: ReadonlyMap<string, string>,
-  directory: string
-): { readonly peerSecret: Uint8Array | null; readonly oldPeerSecret: Uint8Array | null } {
-  const [file, oldFile] = [values.get('peer-secret-file'), values.get('old-peer-secret-file')]
-  const read = (name: string): Uint8Array => readPeerSecret(resolve(directory, name))
-  if (file === undefined && oldFile !== undefined) {
-    throw usageError`--old-peer-secret-file requires --peer-secret-file: the new secret`
+export function readPeerSecrets(values: ReadonlyMap<string, string>, directory: string): PeerSecrets {
+  const read = (name: string): Uint8Array | null => {
+    const [value, file] = [values.get(name), values.get(`${name}-file`)]
+    if (value !== undefined && file !== undefined)
+      throw usageError`${optionNamed(`${name}-file`)} is set, and the same secret is also given as a value: use one`
+    if (name === 'old-peer-secret' && (value ?? file) === 'none') return new Uint8Array(0)
+    if (value !== undefined) return readSecretValue(`the ${name.replaceAll('-', ' ')}`, value)
+    return file === undefined ? null : readPeerSecret(resolve(directory, file))
   }
-  const readOldSecret = (): Uint8Array | null => {
-    if (oldFile !== undefined) return oldFile === 'none' ? new Uint8Array(0) : read(oldFile)
-    return file === undefined ? null : readMarkedSecret(resolve(directory, file))
-  }
+  const [peerSecret, oldPeerSecret] = [read('peer-secret'), read('old-peer-secret')]
+  if (peerSecret === null && oldPeerSecret !== null)
+    throw usageError`--old-peer-secret-file requires --peer-secret-file: the new secret, or both as values`
+  const file = values.get('peer-secret-file')
   return {
-    peerSecret: file === undefined ? null : read(file),
-    oldPeerSecret: readOldSecret()
+    peerSecret,
+    oldPeerSecret: oldPeerSecret ?? (file === undefined ? null : readMarkedSecret(resolve(directory, file)))
   }
+}
+
+/** The secrets with which a node or a client can prove something, the current one first. */
+export function acceptedSecrets({ peerSecret, oldPeerSecret }: PeerSecrets): Uint8Array[] {
+  return [peerSecret, oldPeerSecret].filter((secret): secret is Uint8Array => secret !== null && secret.length > 0)
+}
+
+/**
+ * Refuses `--require-auth` where anybody could still join as a node.
+ * @throws UsageError
+ */
+export function refuseUnprovenPeers({ peerSecret, oldPeerSecret }: PeerSecrets, hasOnlyTls: boolean): void {
+  if (hasOnlyTls) return
+  if (peerSecret === null) throw usageError`--require-auth needs a peer secret, or TLS without --insecure`
+  if (oldPeerSecret?.length === 0)
+    throw usageError`--require-auth has no effect while the old peer secret is 'none': first give all nodes the secret`
 }
 
 /** Creates the file with a random secret and mode 0600, unless it exists. */

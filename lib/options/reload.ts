@@ -22,6 +22,7 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   oldPeerSecret: 'old-peer-secret-file',
   tls: 'tls-cert',
   insecure: 'insecure',
+  requireAuth: 'require-auth',
   memoryBytes: 'memory',
   logBytesMax: 'log-max',
   copyTo: 'copy-to',

@@ -6,9 +6,10 @@ import { optionNamed, optionText } from '../base/option-text.ts'
 import { UsageError, usageError } from '../base/usage-error.ts'
 import { readTlsFiles, type TlsCredentials } from '../network/tls/credentials.ts'
 import type { TlsFiles } from '../network/tls/files.ts'
+import { isPem } from '../network/tls/pem.ts'
 
 export interface ServerTls {
-  /** Absolute. They are read again when they change. */
+  /** Absolute paths, which are read again when they change, or PEM that was given as a value. */
   readonly files: TlsFiles
   readonly credentials: TlsCredentials
 }
@@ -34,7 +35,8 @@ export async function readTls(
     const missing = tlsOptionTexts.filter(({ name }) => !values.has(name)).map(({ name }) => optionNamed(name))
     throw usageError`TLS needs --tls-cert, --tls-key and --tls-ca: add ${missing.reduce((a, b) => optionText`${a} and ${b}`)}`
   }
-  const files = { cert: resolve(directory, cert), key: resolve(directory, key), ca: resolve(directory, ca) }
+  const sourceOf = (value: string): string => (isPem(value) ? value : resolve(directory, value))
+  const files = { cert: sourceOf(cert), key: sourceOf(key), ca: sourceOf(ca) }
   try {
     return { files, credentials: await readTlsFiles(files, id) }
   } catch (error) {

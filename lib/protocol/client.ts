@@ -24,7 +24,8 @@
 //   70    admin      in `protocol/admin.ts`
 //   71    watch      in `protocol/watch.ts`
 // From the node
-//   80    welcome    8: msgpack [protocol, cluster id, node id, cluster time, leader | null, [[id, address], ...],
+//   80    welcome    flags: 1 = the cluster has no users, and ignores the login of this client
+//                    8: msgpack [protocol, cluster id, node id, cluster time, leader | null, [[id, address], ...],
 //                    request bytes max]; sent again whenever leader or members change
 //   81    applied    flags: 1 = outcomes follow · 8 u32 number · 12 u32 term · 16 u64 index · 24 u64 first revision
 //                    32: msgpack, per command null or [status, revision, answer | null], and 1 at the end if the answer
@@ -204,6 +205,9 @@ export interface Welcome {
   readonly members: readonly { readonly id: string; readonly address: string }[]
   readonly requestBytesMax: number
 }
+
+/** Flag of a welcome: the client has sent a login, and the cluster has no users. */
+export const ignoredLoginFlag = 1
 
 export function writeWelcome(welcome: Welcome): Uint8Array {
   const members = welcome.members.map(member => [member.id, member.address])

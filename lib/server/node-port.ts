@@ -1,10 +1,11 @@
 // The port of a node: HTTP, and WebSockets of clients and of other nodes, with TLS where it is configured.
+
 import type { Server as HttpServer, IncomingMessage } from 'node:http'
 import type { Server as Listener, Socket } from 'node:net'
 import type { Env } from '../base/env.ts'
 import { createGuard, type Guard } from '../base/process/guard.ts'
 import { toPromise } from '../base/process/to-promise.ts'
-import type { Link, LinkHandler } from '../network/net.ts'
+import type { ClientNet } from '../network/net.ts'
 import { WsNet } from '../network/ws-net.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import { formatAddress, isWildcard } from '../options/address.ts'
@@ -12,6 +13,7 @@ import type { ServerOptions } from '../options/options.ts'
 import { clientKeepAlive, clientMessageBytesMax, clientSubprotocol } from '../protocol/client.ts'
 import { peerMessageBytesMax } from '../protocol/peer.ts'
 import { peerSubprotocol } from '../protocol/protocol-version.ts'
+import type { AcceptClient } from './auth/client-proofs.ts'
 import { createDialNet } from './clients/own-node-net.ts'
 import { logRequests } from './debug-log.ts'
 import { createHttpServer, type HttpBackend } from './http/http-server.ts'
@@ -26,7 +28,7 @@ const lastBytesMs = 1_000
 
 export interface NodePortParts {
   readonly env: Env
-  readonly options: Pick<ServerOptions, 'listen' | 'advertise'>
+  readonly options: Pick<ServerOptions, 'listen' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'requireAuth'>
   readonly log: NodeLog
   readonly tls: NodeTls
   readonly backend: HttpBackend
@@ -68,6 +70,7 @@ export class NodePort {
       server: this.#http,
       messageBytesMax: clientMessageBytesMax,
       subprotocol: clientSubprotocol,
+      preferredSubprotocol: backend.access.proofs.subprotocol,
       ...clientKeepAlive,
       linksMax: 4096,
       origins: null,
@@ -103,9 +106,9 @@ export class NodePort {
   }
 
   /** For clients in this process: dials the nodes of the cluster as a node, with TLS where they have it. */
-  dialNet(): WsNet {
-    const { env, tls } = this.#parts
-    return createDialNet(env, this.guard, tls.dialling)
+  dialNet(): ClientNet {
+    const { env, tls, options } = this.#parts
+    return createDialNet(env, this.guard, tls.dialling, options)
   }
 
   /** Rejects with a system error if the address cannot be used. */
@@ -118,8 +121,15 @@ export class NodePort {
     if (finding !== null) log.warn({ event: 'finding' }, finding)
   }
 
-  acceptClients(accept: (link: Link) => LinkHandler): Promise<void> {
-    return toPromise(done => this.#clientNet.listen(this.address + clientPath, accept, error => done(error)))
+  acceptClients(accept: AcceptClient): Promise<void> {
+    const { proofs } = this.#parts.backend.access
+    return toPromise(done =>
+      this.#clientNet.listen(
+        this.address + clientPath,
+        link => proofs.accept(link, accept),
+        error => done(error)
+      )
+    )
   }
 
   /** Accepts no further connections. */

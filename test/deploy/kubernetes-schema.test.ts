@@ -19,7 +19,9 @@ interface Manifest {
 async function errorsIn(manifests: readonly Manifest[], directory: string): Promise<string> {
   const file = join(directory, 'manifests.ts')
   const lines = manifests.map((manifest, at) => {
-    const group = manifest.apiVersion.includes('/') ? manifest.apiVersion : `core/${manifest.apiVersion}`
+    const group = manifest.apiVersion.includes('/')
+      ? manifest.apiVersion.replace('.k8s.io', '')
+      : `core/${manifest.apiVersion}`
     return `export const ${manifest.kind}${at}: import('kubernetes-types/${group}').${manifest.kind} = ${JSON.stringify(manifest)}`
   })
   writeFileSync(file, lines.join('\n'))
@@ -38,8 +40,8 @@ t.test('each manifest has only known fields, of the right types', async t => {
   const manifests = read('stretto.yaml')
   const withoutVolumes = read('deployment.yaml')
   const kinds = (all: readonly Manifest[]): Set<string> => new Set(all.map(({ kind }) => kind))
-  t.strictSame(kinds(manifests), new Set(['Service', 'PodDisruptionBudget', 'StatefulSet']))
-  t.strictSame(kinds(withoutVolumes), new Set(['Service', 'PodDisruptionBudget', 'Deployment']))
+  t.strictSame(kinds(manifests), new Set(['Service', 'NetworkPolicy', 'PodDisruptionBudget', 'StatefulSet']))
+  t.strictSame(kinds(withoutVolumes), new Set(['Service', 'NetworkPolicy', 'PodDisruptionBudget', 'Deployment']))
   t.equal(await errorsIn([...manifests, ...withoutVolumes], t.testdir({})), '')
   const misspelt = { ...manifests[0]!, spec: { clusterIp: 'None' } }
   t.match(await errorsIn([misspelt], t.testdir({})), /'"?clusterIp"?' does not exist in type 'ServiceSpec'/)

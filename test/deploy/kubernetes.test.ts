@@ -19,6 +19,7 @@ interface PodsSpec {
       readonly containers: readonly [
         {
           readonly args: readonly string[]
+          readonly env: readonly { readonly name: string; readonly value?: string }[]
           readonly readinessProbe: { readonly httpGet: { readonly path: string } }
           readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[]
         }
@@ -49,13 +50,18 @@ class Pods {
   readonly #network: ContainerNetwork
   readonly #directory: string
   readonly #args: readonly string[]
+  readonly #environment: Readonly<Record<string, string>>
   readonly #addresses: Record<string, string> = {}
   #starts = 0
 
   private constructor(t: Test, { template }: PodsSpec) {
     this.#network = new ContainerNetwork(t, readImage(join(deploy, 'Dockerfile')))
     this.#directory = t.testdir({})
-    this.#args = template.spec.containers[0].args
+    const { args, env } = template.spec.containers[0]
+    this.#args = args
+    this.#environment = Object.fromEntries(
+      env.flatMap(({ name, value }) => (value === undefined ? [] : [[name, value]]))
+    )
     this.#publish()
   }
 
@@ -81,7 +87,7 @@ class Pods {
       '/etc/resolv.conf': 'nameserver 127.0.0.1',
       '/secrets/secret': '0123456789abcdef0123456789abcdef'
     }
-    this.pods.set(pod, await this.#network.start({ name: pod, command, files, volume }))
+    this.pods.set(pod, await this.#network.start({ name: pod, command, environment: this.#environment, files, volume }))
     this.#addresses[pod] = address
     this.#publish()
   }

@@ -61,6 +61,7 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     oldPeerSecret: null,
     tls: null,
     insecure: false,
+    requireAuth: false,
     memoryBytes: 268_435_456,
     logBytesMax: 1_073_741_824,
     copyTo: null,

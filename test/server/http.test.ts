@@ -18,6 +18,7 @@ import { silentLog } from '../../lib/node/run/log.ts'
 import { type NodeStatus, redundancyText } from '../../lib/node/status.ts'
 import { valueBytesMax } from '../../lib/protocol/kv/fields.ts'
 import { Audit, type AuditLine } from '../../lib/server/auth/audit.ts'
+import { ClientProofs } from '../../lib/server/auth/client-proofs.ts'
 import { Logins } from '../../lib/server/auth/logins.ts'
 import { hashToken } from '../../lib/server/auth/secrets.ts'
 import { HttpAccess } from '../../lib/server/http/http-access.ts'
@@ -26,6 +27,7 @@ import type { HttpKv, WriteCondition } from '../../lib/server/http/kv-http.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
 import { callerRules, checkCaller } from '../../lib/server/http/origin-check.ts'
 import { createFaultLog } from '../../lib/server/http/reply.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
 import { AuthTable } from '../../lib/state/kv/auth/auth-table.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -66,6 +68,9 @@ const status: NodeStatus = {
   uptimeMs: 1_234,
   version: '0.1.0',
   insecure: false,
+  requireAuth: false,
+  openToNetwork: false,
+  tokenExpiresAt: null,
   certificateExpiresAt: null,
   backup: null
 }
@@ -130,10 +135,16 @@ const noMetrics = {
   usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
 }
 /** That of a cluster without users. */
+const proofs = new ClientProofs({
+  env: realEnv(),
+  options: await locateNode({ flags: {}, env: {}, directory: '/' }),
+  audit: { refused: () => {} }
+})
 const openAccess = new HttpAccess(
   new Logins({ env: realEnv(), users: () => null, runtime: () => null }),
   false,
-  new Audit({ env: realEnv(), writes: false, nameOf: () => '', log: () => {} })
+  new Audit({ env: realEnv(), writes: false, nameOf: () => '', log: () => {} }),
+  proofs
 )
 const view: HttpBackend = {
   memory: new RequestMemory(realEnv()),
@@ -536,7 +547,7 @@ t.test('a client that leaves while its login is verified holds no place', async 
   const requests: IncomingMessage[] = []
   let enter = (): void => {}
   const entered = new Promise<null>(resolve => (enter = () => resolve(null)))
-  const access = { isOpen: () => false, authorize: () => entered } as unknown as HttpAccess
+  const access = { proofs, isOpen: () => false, authorize: () => entered } as unknown as HttpAccess
   const guarded = createHttpServer({ ...view, access }, noFault)
   guarded.on('request', asked => requests.push(asked))
   guarded.listen(0, '127.0.0.1')
@@ -668,7 +679,8 @@ t.test('a request that was taken for an anonymous one logs in when it is refused
       asked.push(path)
       if (headers.authorization === undefined) throw anonymous.failure
       return root
-    }
+    },
+    proofs
   } as unknown as HttpAccess
   const lagging = createHttpServer({ ...view, access, kv: caller => (caller === root ? kv : anonymous) }, noFault)
   lagging.listen(0, '127.0.0.1')
@@ -819,7 +831,7 @@ for (const [api, path, method, status] of [
     const logins = new Logins({ env: realEnv(), users: () => users, runtime: () => ({ node }) as never })
     const audited: AuditLine[] = []
     const audit = new Audit({ env: realEnv(), writes: false, nameOf: () => 'root', log: line => audited.push(line) })
-    const access = new HttpAccess(logins, false, audit)
+    const access = new HttpAccess(logins, false, audit, proofs)
     let [opened, closed] = [0, 0]
     const backup = async (): Promise<OpenBackup> => {
       opened++

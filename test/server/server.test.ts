@@ -58,6 +58,7 @@ class Home {
       oldPeerSecret: null,
       tls: null,
       insecure: false,
+      requireAuth: false,
       memoryBytes: 33_554_432,
       logBytesMax: 1_073_741_824,
       copyTo: null,

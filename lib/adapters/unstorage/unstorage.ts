@@ -7,7 +7,7 @@ import { ttlOption } from '../lease-ttl.ts'
 import { isKindKey, UnstorageItems } from './items.ts'
 
 /** Options of the client that the driver connects to `endpoints`. */
-type ConnectOptions = Pick<ClientOptions, 'user' | 'password' | 'token' | 'tls' | 'timeout'>
+type ConnectOptions = Pick<ClientOptions, 'user' | 'password' | 'token' | 'peerSecret' | 'tls' | 'timeout'>
 
 /** Options of the driver: `db` or `endpoints`. */
 export interface DriverOptions extends ConnectOptions {
@@ -92,8 +92,8 @@ export function strettoDriver(options: DriverOptions) {
 export default strettoDriver
 
 /** @throws StrettoError BAD_REQUEST */
-function connectTo({ endpoints, user, password, token, tls, timeout }: DriverOptions): Client {
-  if (endpoints !== undefined) return connect(endpoints, { user, password, token, tls, timeout })
+function connectTo({ endpoints, user, password, token, peerSecret, tls, timeout }: DriverOptions): Client {
+  if (endpoints !== undefined) return connect(endpoints, { user, password, token, peerSecret, tls, timeout })
   throw new StrettoError('BAD_REQUEST', 'the unstorage driver needs a client, `db`, or `endpoints` to connect to')
 }
 

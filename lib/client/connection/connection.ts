@@ -2,13 +2,14 @@
 import { alignedDelay } from '../../base/aligned-delay.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { StrettoError } from '../../base/errors.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet, Closed } from '../../network/net.ts'
 import {
   clientFrameKind,
   clientProtocol,
   framesOf,
   type HelloFields,
+  malformed,
   readWelcome,
   type Welcome,
   writeControlFrame,
@@ -62,6 +63,8 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   readyAt = 0
   /** The node refuses this client, or the client the node, until a configuration changes. */
   isRefused = false
+  /** The node serves only clients that authenticate, and this one has not. */
+  isStranger = false
   /** The node has its largest number of connections. */
   isExcess = false
   /** Until this time, in milliseconds of the Env's clock, reads that any node can answer go to other nodes. */
@@ -141,7 +144,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     this.#receivedSinceCheck = true
     const frames = framesOf(bytes)
     try {
-      if (frames === null) refuseInput('the frame lengths do not match the message length')
+      if (frames === null) throw malformed('packed')
       for (const frame of frames) if (!this.#closed) this.#take(frame)
     } catch (error) {
       if (!(error instanceof StrettoError)) throw error
@@ -197,10 +200,8 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   }
 
   #handleWelcome(welcome: Welcome): void {
-    const { protocol } = welcome
-    if (protocol < clientProtocol.min || protocol > clientProtocol.max) {
-      refuseInput(`this client does not support protocol ${protocol}`)
-    }
+    // The hello has named the versions that a node may choose from.
+    if (welcome.protocol < clientProtocol.min || welcome.protocol > clientProtocol.max) throw malformed('welcome')
     const first = this.welcome === null
     this.welcome = welcome
     this.welcomeAt = this.#parts.env.now()

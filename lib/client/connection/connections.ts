@@ -206,7 +206,7 @@ export class Connections implements ConnectionOwner {
   welcomed(connection: Connection, first: boolean): void {
     const welcome = connection.welcome!
     if (welcome.clusterId === '') {
-      connection.close('the node has not joined a cluster yet, or is not serving requests')
+      connection.close('the node has not joined a cluster yet')
       return
     }
     this.#clusterId ??= welcome.clusterId
@@ -247,7 +247,7 @@ export class Connections implements ConnectionOwner {
     const { all } = this.#endpoints
     const refusal = all.find(endpoint => endpoint.refusal !== null)?.refusal ?? null
     if (refusal === null || all.some(({ failures }) => failures === 0)) return
-    this.#refusal = new StrettoError('BAD_REQUEST', refusal)
+    this.#refusal = refusal
     this.#owner.refused()
     this.#refusal = null
   }
@@ -313,7 +313,8 @@ export class Connections implements ConnectionOwner {
     // Once a cluster has served this client, a refusal before the welcome is no reason to give up on the other nodes.
     // The exception is the node in this process, which refuses the client only after it has ended.
     const isFinal = connection.isRefused && (welcome !== null || this.#clusterId === null || connection.isLocal)
-    endpoint.refusal = isFinal ? reason : null
+    endpoint.refusal = isFinal ? new StrettoError('BAD_REQUEST', reason) : null
+    if (connection.isStranger) endpoint.refusal = new StrettoError('UNAUTHENTICATED', reason)
     if (reason !== endpoint.waitReason) endpoint.waitReason = null
     endpoint.isSilent = welcome === null && reason !== notNeeded
     this.#wasExcess = connection.isExcess

@@ -1,6 +1,6 @@
 // The endpoints of nodes: those that the caller gave and those that the cluster reports, each with its own back-off.
 import type { Env } from '../../base/env.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput, type StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import type { Welcome } from '../../protocol/client.ts'
 
@@ -24,8 +24,8 @@ export interface Endpoint {
   failures: number
   /** A node has welcomed this client there. */
   hasServed: boolean
-  /** Why the last dial failed, if no further one can succeed before a configuration changes: one sentence. */
-  refusal: string | null
+  /** Why the last dial failed, if no further one can succeed before a configuration changes. */
+  refusal: StrettoError | null
   /** The last dial got no answer. */
   isSilent: boolean
   /** What the node there waits for before it serves requests. */

@@ -126,6 +126,8 @@ export class Requests implements ResponseReceiver {
     if (kind === clientFrameKind.refused) {
       const refused = readErrorReply(frame)
       if (refused.number === 0) {
+        from.isStranger = refused.code === 'UNAUTHENTICATED'
+        if (from.isStranger) return from.close(refused.text)
         if (refused.code !== 'UNAVAILABLE' || from.welcome !== null) refuseInput(refused.text)
         // The node does not serve yet. Its welcome follows as soon as it does.
         from.endpoint.waitReason = refused.text
@@ -135,8 +137,7 @@ export class Requests implements ResponseReceiver {
       return
     }
     if (this.handleSharedFrame(frame, from)) return
-    if (!responseKinds.has(kind)) refuseInput('unknown frame kind')
-    if (frame.length < 12) refuseInput('a response without a request number')
+    if (!responseKinds.has(kind) || frame.length < 12) throw unexpectedReply()
     const request = this.get(readU32(frame, 8))
     if (kind !== clientFrameKind.explained) request?.answered(frame, from)
     else if (request?.connection === from) request.stageTimings = readStageTimings(frame)

@@ -35,6 +35,7 @@ export interface SearchTasksParts {
   readonly mayStandBy: boolean
   /** Throws if this node must not take part in the creation of a cluster. */
   readonly checkFounder: () => void
+  readonly warn?: (line: string) => void
   readonly report: (event: LifeEvent<never>) => void
   /** Lets the opening of the data directory continue, or fail. */
   readonly settle: (outcome: Promise<void>) => void
@@ -92,7 +93,14 @@ export class SearchTasks {
     const identity = { env, id, incarnation, boot, machine: [1, 1], secret: peerSecret ?? noSecret, oldSecret } as const
     const traits = standing.staysLearner ? ({ staysLearner: true } as const) : {}
     this.#bootstrap = new Bootstrap(
-      { ...identity, traits, net, listen, surveyed: survey => this.#report({ kind: 'surveyed', survey }) },
+      {
+        ...identity,
+        traits,
+        net,
+        listen,
+        log: this.#parts.warn,
+        surveyed: survey => this.#report({ kind: 'surveyed', survey })
+      },
       plan
     )
     this.#bootstrap.start((error, cluster) =>

@@ -14,7 +14,7 @@ import type { EphemeralBackup } from '../../backup/continuous-backup.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import type { Net } from '../../network/net.ts'
+import type { ClientNet } from '../../network/net.ts'
 import { Counters } from '../../node/counters.ts'
 import { depart } from '../../node/run/departure.ts'
 import type { NodeLog } from '../../node/run/log.ts'
@@ -64,7 +64,7 @@ export interface SupervisorParts {
   readonly log: NodeLog
   readonly warn: (line: string) => void
   /** For the connections of this node as a client of the others. */
-  readonly clientNet: () => Net
+  readonly clientNet: () => ClientNet
   /** `host:port` at which this process reaches its own server. */
   readonly ownAddress: () => string
   /** The DNS resolver; by default that of the system. */
@@ -344,6 +344,7 @@ export class Supervisor {
               entry,
               mayStandBy: options.mayStandBy === true,
               checkFounder,
+              warn,
               report,
               settle
             })

@@ -2,7 +2,7 @@
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { MachineClient } from '../../client/machine-client.ts'
-import type { Net } from '../../network/net.ts'
+import type { ClientNet } from '../../network/net.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { JoinResult, ProvenNode } from '../../protocol/admin.ts'
 import { proveJoin, requestOfNode } from './join-proof.ts'
@@ -20,14 +20,14 @@ export const nodeRequestTimeoutMs = 3_000
 /** Opens client connections to other nodes on behalf of this one. */
 export class ClusterAccess {
   readonly #env: Env
-  readonly #net: () => Net
+  readonly #net: () => ClientNet
   readonly #options: ClusterAccessOptions
   /**
    * While the secret is changed, the leader may know only one of the two: a refusal makes the next proof use the other.
    */
   #usesOldSecret = false
 
-  constructor(env: Env, net: () => Net, options: ClusterAccessOptions) {
+  constructor(env: Env, net: () => ClientNet, options: ClusterAccessOptions) {
     this.#env = env
     this.#net = net
     this.#options = options

@@ -7,6 +7,7 @@ import { optionError, optionText } from '../../base/option-text.ts'
 import { isIssuedTo } from '../../network/tls/identity.ts'
 import { isLoopback, parseAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'
+import { acceptedSecrets } from '../../options/peer-secret.ts'
 import type { JoinProof, JoinRequest, ProvenNode } from '../../protocol/admin.ts'
 
 type JoinOptions = Pick<
@@ -48,13 +49,12 @@ export function isProvenJoin(
   proof: JoinProof | null
 ): boolean {
   if (isIssuedTo(certifiedNode, request.id)) return true
-  const { peerSecret, oldPeerSecret, tls } = options
-  const secrets = [peerSecret, oldPeerSecret].filter(secret => secret !== null && secret.length > 0)
+  const secrets = acceptedSecrets(options)
   // Only this machine reaches such a node, and nothing was set up by which another one could prove anything.
-  if (secrets.length === 0 && tls === null) return !isExposed(options)
+  if (secrets.length === 0 && options.tls === null) return !isExposed(options)
   if (proof === null || Math.abs(clusterTime - proof.clusterTime) > proofMsMax) return false
   return secrets.some(secret => {
-    const expected = macOf(secret!, clusterId, proof.clusterTime, request)
+    const expected = macOf(secret, clusterId, proof.clusterTime, request)
     return proof.mac.length === expected.length && timingSafeEqual(proof.mac, expected)
   })
 }
@@ -86,7 +86,8 @@ export function isOpen(options: JoinOptions): boolean {
   return options.peerSecret === null && servesPlaintext && isExposed(options)
 }
 
-function isExposed({ listen, advertise, cluster }: JoinOptions): boolean {
+/** Whether other machines may reach this node. */
+export function isExposed({ listen, advertise, cluster }: JoinOptions): boolean {
   const hosts = [advertise, ...cluster.values()].map(address => parseAddress(address).host)
   return [listen.host, ...hosts].some(host => !isLoopback(host))
 }

@@ -74,6 +74,7 @@ export function ClusterView({ session }: ViewProps) {
 function Summary({ cluster }: { readonly cluster: ClusterState }) {
   const { leader, redundancy, backup } = cluster
   const { level, text } = resilienceOf(cluster)
+  const open = cluster.members.filter(({ status }) => status?.openToNetwork === true).map(({ member }) => member.id)
   return (
     <section class={`card summary ${level}`} role="status">
       <strong>{text}</strong>
@@ -81,6 +82,9 @@ function Summary({ cluster }: { readonly cluster: ClusterState }) {
         {redundancy ?? `Your browser cannot reach the leader: the console of ${leader} shows all members`}
       </span>
       {backup !== null && <span class="quiet">Backup: {backup}</span>}
+      {open.length > 0 && (
+        <span class="badge warn">Open to any machine that reaches {open.join(', ')}: set --require-auth</span>
+      )}
     </section>
   )
 }

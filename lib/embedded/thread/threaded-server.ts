@@ -125,7 +125,7 @@ export class ThreadedServer implements OwnLinks {
 
   dialNet(): ClientNet {
     const current = () => (this.#dialOptions ??= nodeDialOptions(this.#options.tls!.credentials))
-    return createDialNet(this.#env, this.#guard, tlsDialling(this.#options, current))
+    return createDialNet(this.#env, this.#guard, tlsDialling(this.#options, current), this.#options)
   }
 
   async #startIn(thread: NodeThread): Promise<void> {

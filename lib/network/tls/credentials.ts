@@ -7,7 +7,7 @@ import { isError, StrettoError } from '../../base/errors.ts'
 import { certificateFault } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
 import { identityOf, isIssuedTo } from './identity.ts'
-import { pemOf } from './pem.ts'
+import { isPem, pemInValue, pemOf } from './pem.ts'
 
 /** The contents of the files, which have been checked. */
 export interface TlsCredentials extends TlsFiles {
@@ -38,12 +38,13 @@ export async function readTlsTexts(files: TlsFiles): Promise<TlsFiles> {
   return { cert, key, ca }
 }
 
-/** Checks the contents of `files`. @throws StrettoError BAD_REQUEST */
+/** Checks the contents of `sources`. @throws StrettoError BAD_REQUEST */
 export async function checkTlsTexts(
   { cert, key, ca }: TlsFiles,
-  files: TlsFiles,
+  sources: TlsFiles,
   id: string | null
 ): Promise<TlsCredentials> {
+  const files = { cert: nameOf(sources, 'cert'), key: nameOf(sources, 'key'), ca: nameOf(sources, 'ca') }
   const certificate = parseCertificate(cert, files.cert)
   parseCertificate(ca, files.ca)
   if (!certificate.checkPrivateKey(parseKey(key, files.key))) {
@@ -55,6 +56,11 @@ export async function checkTlsTexts(
   const refusal = await refusalAmongNodes({ cert, key, ca })
   if (refusal !== null) throw fault(`the certificate in ${files.cert} ${refusalText(refusal, certificate, files)}`)
   return { cert, key, ca, expiresAt: Date.parse(certificate.validTo) }
+}
+
+/** No message repeats what was given as a value, since it may contain a private key. */
+function nameOf(sources: TlsFiles, part: keyof TlsFiles): string {
+  return isPem(sources[part]) ? `the value of tls-${part}` : sources[part]
 }
 
 function refusalText(code: string, certificate: X509Certificate, { ca }: TlsFiles): string {
@@ -69,6 +75,7 @@ function refusalText(code: string, certificate: X509Certificate, { ca }: TlsFile
 }
 
 async function readText(file: string, what: string): Promise<string> {
+  if (isPem(file)) return pemInValue(file)
   try {
     return pemOf(await readFile(file))
   } catch (error) {

@@ -88,11 +88,11 @@ export class OperatorWarnings {
     this.#log = log
   }
 
-  warn(line: string): void {
+  warn(line: string, facts = { event: 'finding' }): void {
     const now = this.#env.now()
     if (now - (this.#loggedAt.get(line) ?? Number.NEGATIVE_INFINITY) < repeatIntervalMs) return
     if (this.#loggedAt.size >= linesMax) this.#loggedAt.clear()
     this.#loggedAt.set(line, now)
-    this.#log.warn({ event: 'finding' }, line)
+    this.#log.warn(facts, line)
   }
 }

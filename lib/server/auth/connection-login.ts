@@ -29,9 +29,19 @@ export class ConnectionLogin {
   #error: StrettoError | null = null
   #expiry: Cancel | null = null
   #isClosed = false
+  /** The refusal that the client is due unless it logs in; null if it needs no login to be admitted. */
+  readonly #unproven: StrettoError | null
+  #isAnonymous = true
+  #hasEnded = false
 
   /** @param guard - Runs the work that follows a login or a permission check. */
-  constructor(env: Env, logins: Logins, guard: (handle: () => unknown) => void = unguarded) {
+  constructor(
+    env: Env,
+    logins: Logins,
+    guard: (handle: () => unknown) => void = unguarded,
+    unproven: StrettoError | null = null
+  ) {
+    this.#unproven = unproven
     this.#guard = guard
     this.#env = env
     this.#logins = logins
@@ -45,12 +55,13 @@ export class ConnectionLogin {
     const { user, password, token } = hello
     const logins = this.#logins
     const isAnonymous = user === null && token === null
+    this.#isAnonymous = isAnonymous
     this.#certificate = isAnonymous ? userOf(link.certificate ?? null) : null
     this.#hasCredentials = !isAnonymous || this.#certificate !== null
     this.#revision = logins.revision ?? 0
     this.#isUnverified = this.#hasCredentials && this.#revision === 0
     if (this.#certificate !== null) this.caller = logins.userNamed(this.#certificate)
-    if (isAnonymous || this.#isUnverified) return logins.begin()
+    if (isAnonymous || (this.#isUnverified && this.#unproven === null)) return logins.begin()
     const address = (link.remote ?? '').replace(/:\d+$/, '')
     return this.#verify({ user, password, token, certificate: null }, address, expired)
   }
@@ -64,12 +75,25 @@ export class ConnectionLogin {
       if (!(error instanceof StrettoError)) throw error
       this.#error = error
     }
+    this.#hasEnded = true
     const remainingMs = this.caller === null ? null : logins.remainingMs(this.caller)
     if (remainingMs === null || this.#isClosed) return
     this.#expiry = this.#env.after(remainingMs, () => {
       logins.expirePass(credentials.token)
       expired()
     })
+  }
+
+  /** Why the client must not be served at all, as long as or as soon as only a login could admit it; else null. */
+  get exclusion(): StrettoError | null {
+    if (this.#unproven === null || (this.caller !== null && this.#logins.isValid(this.caller))) return null
+    if (!this.#hasEnded) return this.#unproven
+    return this.#error ?? (this.caller === null ? noUsers : outdatedLogin)
+  }
+
+  /** Whether the client has sent a password or a token, and the cluster is known to have no users. */
+  async isIgnored(): Promise<boolean> {
+    return !this.#isAnonymous && (await this.#logins.isWithoutUsers().catch(() => false))
   }
 
   /** True if another login might have another result: users have changed, or this one could not be verified. */
@@ -151,6 +175,12 @@ export class ConnectionLogin {
 }
 
 const loginNeeded = new StrettoError('UNAUTHENTICATED', `not applied: ${loginNeededText}`)
+
+export const noUsers = new StrettoError(
+  'UNAUTHENTICATED',
+  'this node requires authentication, and its cluster has no users: show a client certificate or the peer secret',
+  { fate: 'not-applied' }
+)
 
 /** The client connects again, and logs in as it does. */
 const outdatedLogin = new StrettoError('UNAVAILABLE', 'the users of the cluster have changed: log in again', {

@@ -10,6 +10,7 @@ import { adminRefusal, loginNeededText, refusalError } from '../../state/kv/auth
 import { GuessLimit } from './guess-limit.ts'
 import { createToken, type DeriveKey, hashToken, Secrets } from './secrets.ts'
 import { sharedUser } from './shared-token.ts'
+import { TokenExpiry } from './token-expiry.ts'
 import { mayEnableUsers, type ReadableLog } from './unapplied-log.ts'
 
 export interface PresentedCredentials {
@@ -31,6 +32,10 @@ export interface LoginParts {
     readonly log?: ReadableLog
   } | null
   readonly derive?: DeriveKey
+  /** A login admits a client to this node, so it is verified also while users are not enabled. */
+  readonly requireAuth?: boolean | undefined
+  /** Gets lines for the operator. */
+  readonly warn?: ((line: string) => void) | undefined
 }
 
 interface Pass {
@@ -41,6 +46,7 @@ interface Pass {
 /** Verifies credentials against the replicated users. */
 export class Logins {
   readonly secrets: Secrets
+  readonly tokenExpiry: TokenExpiry
   readonly #parts: LoginParts
   readonly #limit: GuessLimit
   readonly #passes = new Map<string, Pass>()
@@ -55,6 +61,12 @@ export class Logins {
     this.#parts = parts
     this.#limit = new GuessLimit(parts.env)
     this.secrets = new Secrets(parts.derive)
+    this.tokenExpiry = new TokenExpiry({
+      env: parts.env,
+      clusterTime: () => this.#time,
+      exists: ({ name, id }) => parts.users()?.tokens.get(name)?.id === id,
+      warn: line => parts.warn?.(line)
+    })
   }
 
   /** Users are enabled: requests need a login. While the node restarts and until it has caught up, what held before. */
@@ -155,11 +167,25 @@ export class Logins {
   }
 
   /** Milliseconds until the token of this login ends; null if it has none. */
-  remainingMs({ credential }: Caller): number | null {
-    for (const token of this.#parts.users()?.tokens.values() ?? []) {
-      if (token.id === credential) return Math.max(0, token.expiresAt - this.#time)
-    }
-    return null
+  remainingMs(caller: Caller): number | null {
+    const token = this.#parts.users()?.tokenOf(caller)
+    return token === undefined ? null : Math.max(0, token.expiresAt - this.#time)
+  }
+
+  /** A connection with this login is still open. */
+  stillUsed(caller: Caller): void {
+    const token = this.#parts.users()?.tokenOf(caller)
+    if (token !== undefined) this.tokenExpiry.used(token)
+  }
+
+  /**
+   * Whether the cluster has no users at all, which is also so after the loss of all disks.
+   * @throws StrettoError UNAVAILABLE
+   */
+  async isWithoutUsers(): Promise<boolean> {
+    const hasNone = (): boolean => (this.#parts.users()?.users.size ?? 0) === 0
+    if (hasNone()) await this.catchUp()
+    return hasNone()
   }
 
   /**
@@ -229,7 +255,7 @@ export class Logins {
     const first = this.#parts.users()?.users.get(name)
     const caller = await this.#verify(name, password, first)
     if (caller !== null) return caller
-    if (!this.required) throw wrongLogin
+    if (!this.#isDecisive) throw wrongLogin
     // The password may have been set at another node a moment ago.
     await this.catchUp()
     const newer = this.#parts.users()?.users.get(name)
@@ -251,10 +277,15 @@ export class Logins {
     const found = look()
     if (found !== null) return found
     if (!required && !this.required) return null
-    if (this.required) await this.catchUp()
+    if (this.#isDecisive) await this.catchUp()
     const later = look()
     if (later === null && required) throw wrongLogin
     return later
+  }
+
+  /** A failed login keeps its client out. */
+  get #isDecisive(): boolean {
+    return this.required || this.#parts.requireAuth === true
   }
 
   get #hasUsers(): boolean {
@@ -287,6 +318,7 @@ export class Logins {
     const found = users?.tokenWith(hashToken(token))
     const user = found === undefined ? undefined : users?.users.get(found.user)
     if (found === undefined || user === undefined || found.expiresAt < this.#time) return null
+    this.tokenExpiry.used(found)
     return { user: user.id, credential: found.id }
   }
 

@@ -13,6 +13,7 @@ import {
   clientFrameKind,
   clientProtocol,
   framesOf,
+  ignoredLoginFlag,
   needsKeysFlag,
   type QueryReply,
   readControlFrame,
@@ -35,6 +36,9 @@ import { Outbox } from './outbox.ts'
 import { ConnectionObserver } from './request-observers.ts'
 import { Scans } from './scans.ts'
 import { ClientConnectionWatches, type WatchConnection } from './watches.ts'
+
+export const ignoredLoginText =
+  'a client logs in, but the cluster has no users and checks no logins: if it had some, they were lost with its data'
 
 const noKeysText = 'this node has no keys: it runs the state machine of an application, for clients of connectMachine'
 const noKeys = new StrettoError('BAD_REQUEST', noKeysText, { fate: 'not-applied' })
@@ -64,6 +68,10 @@ export class ClientConnection implements LinkHandler {
   #closed = false
   readonly #outbox: Outbox
   readonly #login: ConnectionLogin
+  readonly #logins: Logins
+  #isToldOfIgnoredLogin = false
+  /** The client has been sent away. Frames that were already on their way are dropped. */
+  #isExcluded = false
   /** Frames that wait for the end of the login; null: it has ended, or there was none. */
   #held: Uint8Array[] | null = null
   #timer: Cancel | null
@@ -72,7 +80,12 @@ export class ClientConnection implements LinkHandler {
   /** Frees the memory of the message that is being handled. */
   #freeMemory: (() => void) | null = null
 
-  constructor(link: Link, { parts, limits, admin, load, logins }: SharedByConnections, gone: () => void) {
+  constructor(
+    link: Link,
+    { parts, limits, admin, load, logins }: SharedByConnections,
+    gone: () => void,
+    unproven: StrettoError | null = null
+  ) {
     this.#link = link
     this.#parts = parts
     this.#admin = admin
@@ -80,7 +93,8 @@ export class ClientConnection implements LinkHandler {
     this.#observer = new ConnectionObserver(parts.env, link.remote ?? '', parts.observers ?? null)
     this.#load = new ConnectionLoad(load, link)
     this.#guard = link.guard?.bind(link) ?? unguarded
-    this.#login = new ConnectionLogin(parts.env, logins, this.#guard)
+    this.#login = new ConnectionLogin(parts.env, logins, this.#guard, unproven)
+    this.#logins = logins
     this.#outbox = new Outbox(parts.env, link, limits, {
       first: () => this.#observer.takeTimingFrames(),
       sent: bytes => this.#observer.transferred(bytes),
@@ -154,7 +168,7 @@ export class ClientConnection implements LinkHandler {
   }
 
   sendWelcome(): void {
-    if (this.#helloReceived) this.#greet()
+    if (this.#helloReceived && this.#held === null) this.#greet()
   }
 
   close(): void {
@@ -167,6 +181,7 @@ export class ClientConnection implements LinkHandler {
     if (!this.#helloReceived && kind !== clientFrameKind.hello)
       throw new StrettoError('BAD_REQUEST', 'the first frame must be a hello')
     if (this.#held !== null) return void this.#held.push(frame)
+    if (this.#helloReceived && this.#excludes()) return
     switch (kind) {
       case clientFrameKind.command:
       case clientFrameKind.resolve:
@@ -229,9 +244,40 @@ export class ClientConnection implements LinkHandler {
    * client learns what the node waits for.
    */
   #greet(): void {
-    if (this.#parts.runtime() !== null) this.#outbox.add(writeWelcome(this.#parts.welcome()))
+    if (this.#excludes()) return
+    if (this.#parts.runtime() !== null) this.#welcome()
     else if (this.#parts.isStandingBy?.() === true) this.close()
     else if (this.#parts.waitReasons !== undefined) this.#refuse(0, this.#notServing())
+  }
+
+  #welcome(): void {
+    const { welcome, warn } = this.#parts
+    this.#outbox.add(writeWelcome(welcome()))
+    if (this.#login.caller !== null) return this.#logins.stillUsed(this.#login.caller)
+    if (warn === undefined || this.#isToldOfIgnoredLogin) return
+    this.#guard(async () => {
+      if (!(await this.#login.isIgnored()) || this.#closed || this.#isToldOfIgnoredLogin) return
+      this.#isToldOfIgnoredLogin = true
+      warn(ignoredLoginText)
+      const frame = writeWelcome(welcome())
+      frame[5] = ignoredLoginFlag
+      // Clients look for the flag at the start of a message.
+      this.#outbox.flush()
+      this.#outbox.add(frame)
+    })
+  }
+
+  /** Ends the connection of a client that is not admitted, or no longer. It learns nothing of the cluster. */
+  #excludes(): boolean {
+    const error = this.#isExcluded ? null : this.#login.exclusion
+    if (error !== null) {
+      this.#isExcluded = true
+      const { code, message: text } = error
+      this.#observer.refused(null, error)
+      this.#outbox.add(writeErrorReply({ number: 0, code, fate: 'not-applied', text, retryAfterMs: null }))
+      this.close()
+    }
+    return this.#isExcluded
   }
 
   #notServing(): StrettoError {
@@ -347,6 +393,7 @@ export class ClientConnection implements LinkHandler {
   }
 
   #refuseLink(reason: string): void {
+    if (this.#excludes()) return
     this.#outbox.add(
       writeErrorReply({ number: 0, code: 'BAD_REQUEST', fate: 'unknown', text: reason, retryAfterMs: null })
     )

@@ -1,5 +1,6 @@
 // The client connections of a node: creates them, and shares its capacity among them.
 import type { Cancel } from '../../base/env.ts'
+import type { StrettoError } from '../../base/errors.ts'
 import { MembershipService } from '../../cluster/membership/membership-service.ts'
 import type { Link } from '../../network/net.ts'
 import { Logins } from '../auth/logins.ts'
@@ -22,12 +23,12 @@ export class ClientService {
   constructor(parts: ClientServiceParts, limits: ClientServiceLimits = clientServiceLimits) {
     this.#parts = parts
     this.#limits = limits
-    const { env, memory, runtime, isProvenJoin, needsProofOfMoves } = parts
+    const { env, memory, runtime, isProvenJoin, needsProofOfMoves, requireAuth, warn } = parts
     const clusterId = (): string => parts.welcome().clusterId
     this.#admin = new MembershipService({ env, runtime, clusterId, isProvenJoin, needsProofOfMoves })
     const hasLeader = (): boolean => (runtime()?.node.raft.status.leader ?? null) !== null
     this.#load = new NodeLoad({ env, memory, limits, hasLeader })
-    this.logins = new Logins({ env, runtime, users: parts.users ?? (() => null) })
+    this.logins = new Logins({ env, runtime, users: parts.users ?? (() => null), requireAuth, warn })
   }
 
   get count(): number {
@@ -43,10 +44,11 @@ export class ClientService {
     })
   }
 
-  accept(link: Link): ClientConnection {
+  /** @param unproven - The refusal that the client is due unless it logs in; null if it is admitted without a login. */
+  accept(link: Link, unproven: StrettoError | null = null): ClientConnection {
     const { logins } = this
     const shared = { parts: this.#parts, limits: this.#limits, admin: this.#admin, load: this.#load, logins }
-    const connection = new ClientConnection(link, shared, () => this.#connections.delete(connection))
+    const connection = new ClientConnection(link, shared, () => this.#connections.delete(connection), unproven)
     this.#connections.add(connection)
     this.#repeatWelcome()
     return connection

@@ -4,14 +4,15 @@
 import type { Done, Env } from '../../base/env.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { realEnv } from '../../base/process/real-env.ts'
-import { thisProcess } from '../../client/node-net.ts'
+import { createClientNet, thisProcess } from '../../client/node-net.ts'
 import type { ClientParts, SessionClient } from '../../client/session-client.ts'
 import { MemoryNet, MemoryNetwork } from '../../network/memory-net.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet, Closed, Link } from '../../network/net.ts'
-import { WsNet, type WsNetOptions } from '../../network/ws-net.ts'
+import type { WsNetOptions } from '../../network/ws-net.ts'
 import type { DnsCluster } from '../../options/dns-cluster.ts'
 import type { ServerOptions } from '../../options/options.ts'
-import { clientKeepAlive, clientResponseBytesMax, clientSubprotocol, type QueryReply } from '../../protocol/client.ts'
+import { acceptedSecrets } from '../../options/peer-secret.ts'
+import type { QueryReply } from '../../protocol/client.ts'
 import type { ClientConnection } from './client-connection.ts'
 
 const memoryAddress = 'own:1'
@@ -107,11 +108,18 @@ export function failedLink(env: Env, handler: ClientLinkHandler, closed: Closed)
 }
 
 /**
- * The network on which a client in the process of a node dials the nodes of the cluster, with that node's certificate.
+ * The network on which a client in the process of a node dials the nodes of the cluster, with that node's certificate
+ * and peer secret. An open node does not insist on the proofs of others, which may run an earlier release.
  */
-export function createDialNet(env: Env, guard: Guard, dialling: Pick<WsNetOptions, 'scheme' | 'tls'>): WsNet {
-  const protocol = { messageBytesMax: clientResponseBytesMax, subprotocol: clientSubprotocol, ...clientKeepAlive }
-  return new WsNet({ env, guard, ...protocol, ...dialling })
+export function createDialNet(
+  env: Env,
+  guard: Guard,
+  dialling: Pick<WsNetOptions, 'scheme' | 'tls'>,
+  options: Pick<ServerOptions, 'peerSecret' | 'oldPeerSecret' | 'requireAuth'>
+): ClientNet {
+  const secrets = acceptedSecrets(options)
+  const terms = secrets.length === 0 ? null : { secrets, verifiesNode: options.requireAuth }
+  return createClientNet({ env, guard, ...dialling }, terms)
 }
 
 /** Endpoints of the other nodes: they serve the client while its own node waits, joins them or has ended. */

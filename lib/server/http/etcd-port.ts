@@ -49,10 +49,13 @@ interface LoggedIn {
 
 /** The beginning of the HTTP/2 preface, which no method of HTTP/1.1 shares. */
 const preface = 'PRI'
-/** Backups need the same permission in both APIs. */
-const backupPath = '/snapshot'
 /** Clients that know a password log in after this answer. */
 const loginMissing = knownError('invalidArgument', 'user name is empty')
+
+/** Calls have their own way to log in, and `/health` is a probe. That leaves `/version`. */
+export function needOfEtcdPath(path: string): 'nothing' | 'admission' {
+  return path === '/version' ? 'admission' : 'nothing'
+}
 
 export function createEtcdApi(
   { access, backup }: EtcdSurroundings,
@@ -71,7 +74,7 @@ export function createEtcdApi(
         if (user === null || login !== null || leader === id) return view.db().cluster
         // Only its owner can show a certificate to the leader: there, a token of the user stands for it.
         const authorization = await view.token(timeout)
-        const tokenView = await host.enter({ headers: { authorization }, socket: user.asked.socket }, true)
+        const tokenView = await host.enter({ headers: { authorization }, socket: user.asked.socket }, 'administration')
         return (tokenView ?? host.node).cluster(timeout)
       },
       token: timeout => tokens.of(`${user?.caller.user} ${user?.caller.credential}`, view, timeout),
@@ -86,7 +89,7 @@ export function createEtcdApi(
         try {
           // Only now has this node applied all changes of users that the backup contains.
           if (user !== null) await access.authorizeBackup(user.asked)
-          else if (!access.isOpen(backupPath)) throw loginMissing
+          else if (access.needsLogin) throw loginMissing
           return opened
         } catch (error) {
           opened.close()
@@ -98,10 +101,10 @@ export function createEtcdApi(
   }
   const host: EtcdHost = {
     node: viewOf(null),
-    enter: (request, needsAdmin) => {
-      if (access.isOpen('/v3/')) return null
+    enter: (request, need) => {
+      if (access.isOpen(request, '/v3/', need)) return null
       const asked = withToken(request)
-      return access.authorize(asked, '/v3/', needsAdmin ? 'administration' : 'login').then(
+      return access.authorize(asked, '/v3/', need).then(
         caller => (caller === null ? host.node : viewOf({ caller, asked }, clusterLoginOf(asked))),
         (error: unknown) => {
           const isMissing = error instanceof StrettoError && error.code === 'UNAUTHENTICATED'
@@ -109,8 +112,9 @@ export function createEtcdApi(
         }
       )
     },
-    logIn: async (user, password, { socket }) => {
-      if (access.isOpen('/v3/')) return null
+    logIn: async (user, password, request) => {
+      if (access.isOpen(request, '/v3/')) return null
+      const { socket } = request
       const authorization = `Basic ${Buffer.from(`${user}:${password}`).toString('base64')}`
       const asked = { headers: { authorization }, socket }
       const caller = await access.authorize(asked, '/v3/')

@@ -6,16 +6,21 @@ import { identityOf, userOf } from '../../network/tls/identity.ts'
 import { textOfBytes } from '../../node/json-entry.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { Audit } from '../auth/audit.ts'
+import type { ClientProofs } from '../auth/client-proofs.ts'
+import { noUsers } from '../auth/connection-login.ts'
 import type { Logins, PresentedCredentials } from '../auth/logins.ts'
 import { kvPath, prefixInPath } from './kv-http.ts'
 
-/** What each path of plain HTTP needs once users are enabled. Any other path needs a login. */
+/**
+ * What each path of plain HTTP needs once users are enabled. Any other path needs a login. With `--require-auth`, all
+ * that need more than nothing refuse a client that is not admitted, also without users.
+ */
 export const httpPaths = {
   '/livez': 'nothing',
   '/readyz': 'nothing',
   // Both only answer that they need a WebSocket.
-  '/v1': 'nothing',
-  '/peer': 'nothing',
+  '/v1': 'admission',
+  '/peer': 'admission',
   '/metrics': 'login',
   '/status': 'login',
   '/init': 'login',
@@ -37,20 +42,27 @@ type HttpRequest = Pick<IncomingMessage, 'headers' | 'socket'>
 
 /** Authenticates and authorizes HTTP requests. */
 export class HttpAccess {
+  readonly proofs: ClientProofs
   readonly #logins: Logins
   readonly #metricsAreOpen: boolean
   readonly #audit: Audit
 
-  constructor(logins: Logins, metricsAreOpen: boolean, audit: Audit) {
+  constructor(logins: Logins, metricsAreOpen: boolean, audit: Audit, proofs: ClientProofs) {
+    this.proofs = proofs
     this.#logins = logins
     this.#audit = audit
     this.#metricsAreOpen = metricsAreOpen
   }
 
-  /** Whether anybody may call the path. */
-  isOpen(path: string): boolean {
-    if (!this.#logins.required || (path === '/metrics' && this.#metricsAreOpen)) return true
-    return needOf(path) === 'nothing'
+  /** Whether users are enabled. */
+  get needsLogin(): boolean {
+    return this.#logins.required
+  }
+
+  /** Whether the request may call the path without a login. */
+  isOpen(request: HttpRequest, path: string, need: HttpNeed = needOf(path)): boolean {
+    if (need === 'nothing' || (path === '/metrics' && this.#metricsAreOpen)) return true
+    return (need === 'admission' || !this.#logins.required) && this.proofs.unproven(request) === null
   }
 
   /**
@@ -62,7 +74,10 @@ export class HttpAccess {
     const address = request.socket.remoteAddress ?? ''
     let caller: Caller | null = null
     try {
+      const unproven = this.proofs.unproven(request)
+      if (unproven !== null && request.headers.authorization === undefined) throw unproven
       caller = await this.#logins.login(credentialsOf(request), address)
+      if (unproven !== null && caller === null) throw noUsers
       // Without a leader the answer is the same as to all without a login, so that browsers ask for one.
       if (caller === null && !(await this.#logins.isStillRequired(confirmMsMax).catch(() => true))) return null
       if (caller === null) throw new StrettoError('UNAUTHENTICATED', 'the cluster requires a login: Basic or Bearer')
@@ -82,7 +97,7 @@ export class HttpAccess {
    * @throws StrettoError as `authorize`
    */
   async authorizeBackup(request: HttpRequest): Promise<void> {
-    const caller = this.isOpen('/snapshot') ? null : await this.authorize(request, '/snapshot')
+    const caller = this.isOpen(request, '/snapshot') ? null : await this.authorize(request, '/snapshot')
     if (caller !== null) this.#audit.done({ caller, address: request.socket.remoteAddress ?? '' }, 'snapshot')
   }
 

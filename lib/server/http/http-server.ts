@@ -13,7 +13,7 @@ import type { Caller } from '../../protocol/record.ts'
 import type { HotKeys } from '../clients/hot-keys.ts'
 import type { TrafficHistory } from '../clients/traffic-history.ts'
 import { type BackupOpener, createBackupHttp } from './backup-http.ts'
-import { createEtcdApi, type EtcdSource, serveHttp2, serveWebSockets } from './etcd-port.ts'
+import { createEtcdApi, type EtcdSource, needOfEtcdPath, serveHttp2, serveWebSockets } from './etcd-port.ts'
 import type { HttpAccess, HttpPath } from './http-access.ts'
 import { createKvHttp, type HttpKv, kvPath } from './kv-http.ts'
 import type { NodeReport } from './node-report.ts'
@@ -189,8 +189,9 @@ function createHttpHandler(
       if (refusal !== null) return reply(request, response, { status: 403, body: { error: refusal } })
       if (allowOrigin(request, response)) return response.end()
       const { access } = view
-      // The API of etcd has its own way to log in.
-      if (access.isOpen(path) || etcd?.serves(path) === true) return serve(request, response, path, null)
+      access.proofs.offerChallenge(request, response)
+      if (access.isOpen(request, path, etcd?.serves(path) === true ? needOfEtcdPath(path) : undefined))
+        return serve(request, response, path, null)
       return access
         .authorize(request, path)
         .then(caller => serve(request, response, path, caller))

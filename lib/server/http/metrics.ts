@@ -169,6 +169,12 @@ const statusGauges: readonly GaugeOf<NodeStatus>[] = [
   ['ready', '1 if this node can serve linearizable reads.', status => (status.ready ? 1 : 0)],
   ['trusted', '0 if the log is corrupt and is missing acknowledged records.', status => (status.trusted ? 1 : 0)],
   ['insecure', '1 if --insecure allows unencrypted traffic.', status => (status.insecure ? 1 : 0)],
+  ['open_to_network', '1 if any client on another machine has full access.', status => (status.openToNetwork ? 1 : 0)],
+  [
+    'token_expiry_timestamp_seconds',
+    'When the first token that clients use at this node expires, in seconds since 1970; 0 if they use none.',
+    status => (status.tokenExpiresAt ?? 0) / 1_000
+  ],
   [
     'certificate_expiry_timestamp_seconds',
     'When the TLS certificate of this node expires, in seconds since 1970; 0 without TLS.',

@@ -11,6 +11,7 @@ import type { ServerMachine } from '../../node/server-machine.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { Caller } from '../../protocol/record.ts'
 import { keysOverHttp } from '../auth/audit.ts'
+import { ClientProofs } from '../auth/client-proofs.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import { clientPartsOf, linksInMemory, type OwnNode } from '../clients/own-node-net.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
@@ -67,7 +68,8 @@ export class NodeBackend implements HttpBackend {
     this.observers = observers
     this.#openBackups = new OpenBackups(env)
     this.callers = callerRules(options, () => runtime()?.node.raft.status.membership.members ?? [], warn)
-    this.access = new HttpAccess(clientService.logins, options.openMetrics, observers.audit)
+    const proofs = new ClientProofs({ env, options, audit: observers.audit })
+    this.access = new HttpAccess(clientService.logins, options.openMetrics, observers.audit, proofs)
     const clientsSeenAs = (address: string): HttpClients =>
       new HttpClients(
         clientService.logins,

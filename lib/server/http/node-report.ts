@@ -6,6 +6,7 @@ import type { BackupUploader } from '../../backup/upload/uploader.ts'
 import type { Env } from '../../base/env.ts'
 import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from '../../cluster/build-status.ts'
 import type { Supervisor } from '../../cluster/life-cycle/supervisor.ts'
+import { isExposed } from '../../cluster/membership/join-proof.ts'
 import type { Counters } from '../../node/counters.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import type { ServerMachine } from '../../node/server-machine.ts'
@@ -32,7 +33,7 @@ export interface NodeReportParts {
   readonly stateMaintenance: Pick<StateMaintenance, 'stateBytes'>
   readonly tls: Pick<NodeTls, 'expiresAt'>
   readonly observers: Pick<RequestObservers, 'requestTimes' | 'slowLog'>
-  readonly clientService: Pick<ClientService, 'count'>
+  readonly clientService: Pick<ClientService, 'count' | 'logins'>
   readonly lastBackup: Pick<LastBackup, 'at'>
   /** Null without a copy outside the cluster. */
   readonly uploader: Pick<BackupUploader, 'lagMs' | 'status'> | null
@@ -45,10 +46,12 @@ export class NodeReport {
   readonly metrics: () => Promise<string>
   readonly #parts: NodeReportParts
   readonly #startedAt: number
+  readonly #isUnguarded: boolean
 
   constructor(parts: NodeReportParts) {
     this.#parts = parts
     this.#startedAt = parts.env.now()
+    this.#isUnguarded = !parts.options.requireAuth && isExposed(parts.options)
     this.metrics = metricsOnDemand({
       status: () => this.status(),
       counters: () => this.counters(),
@@ -61,6 +64,11 @@ export class NodeReport {
 
   status(): NodeStatus {
     return buildStatus(this.statusParts())
+  }
+
+  /** Other machines can reach this node, and it asks nothing of a client. */
+  get isOpenToNetwork(): boolean {
+    return this.#isUnguarded && !this.#parts.clientService.logins.required
   }
 
   readiness(): Readiness {
@@ -76,6 +84,7 @@ export class NodeReport {
   statusParts(): StatusParts {
     const { env, options, supervisor, machine, diskMonitor, stateMaintenance, tls } = this.#parts
     const { id, runtime, phase, placementReason, founders, otherClusters } = supervisor
+    const tokenMs = this.#parts.clientService.logins.tokenExpiry.remainingMs
     return {
       id,
       options,
@@ -92,6 +101,8 @@ export class NodeReport {
       stateBytes: stateMaintenance.stateBytes,
       uptimeMs: Math.round(env.now() - this.#startedAt),
       certificateExpiresAt: tls.expiresAt,
+      openToNetwork: this.isOpenToNetwork,
+      tokenExpiresAt: tokenMs === null ? null : Math.round(Date.now() + tokenMs),
       backup: this.#parts.uploader?.status ?? null,
       version: packageVersion
     }

@@ -105,7 +105,11 @@ export class ContainerNetwork {
     const args = [...(await this.inside()), ...namespaces, 'sh', '-e', join(directory, 'start')]
     // The container also ends when the test is killed.
     const child = spawn('setpriv', ['--pdeathsig', 'KILL', 'nsenter', ...args])
-    const container = new Container(child, this.#image, isRoot)
+    const container = new Container(
+      child,
+      { ...this.#image, environment: [...this.#image.environment, ...variablesOf(options)] },
+      isRoot
+    )
     this.#t.teardown(async () => {
       await container.stop('SIGKILL')
       rmSync(directory, { recursive: true, force: true })
@@ -206,10 +210,13 @@ function asUser({ user, environment }: Image, more: readonly string[] = []): str
   ]
 }
 
+function variablesOf({ environment = {} }: ContainerOptions): string[] {
+  return Object.entries(environment).map(([key, value]) => `${key}=${value}`)
+}
+
 /** Builds the file system of a container, makes it read-only, and becomes process 1. */
 function startScript(image: Image, options: ContainerOptions, directory: string): string {
-  const { name, command = image.command, environment = {}, files = {}, volume } = options
-  const given = Object.entries(environment).map(([key, value]) => `${key}=${value}`)
+  const { name, command = image.command, files = {}, volume } = options
   const user = Object.entries(userIds).map(([user, id]) => `${user}:x:${id}:${id}::/:/bin/sh`)
   const groups = Object.entries(userIds).map(([group, id]) => `${group}:x:${id}:`)
   const written = {
@@ -233,7 +240,7 @@ function startScript(image: Image, options: ContainerOptions, directory: string)
     }),
     ...image.steps.map(([kind, text]) => (kind === 'COPY' ? copy(image, text) : `chroot . sh -ec ${quote(text)}`)),
     'mount -o remount,ro .',
-    `exec chroot . ${[...asUser(image, given), ...image.entrypoint, ...command].map(quote).join(' ')}`
+    `exec chroot . ${[...asUser(image, variablesOf(options)), ...image.entrypoint, ...command].map(quote).join(' ')}`
   ].join('\n')
 }
 

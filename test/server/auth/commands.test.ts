@@ -9,6 +9,9 @@ import { runCommand } from '../../helpers/cluster/run-command.ts'
 const harness = await NodeWithUsers.start(t)
 const login = { STRETTO_USER: 'root', STRETTO_PASSWORD: 'secret', STRETTO_ENDPOINTS: harness.address }
 Object.assign(process.env, login)
+t.teardown(() => {
+  for (const name of Object.keys(login)) delete process.env[name]
+})
 
 t.test('a token is valid for 30 days unless its ttl says more', async t => {
   const create = (...args: string[]): Promise<string> =>

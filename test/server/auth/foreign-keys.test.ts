@@ -195,6 +195,9 @@ t.test('commands', async t => {
     EDITOR: 'false'
   }
   Object.assign(process.env, login)
+  t.teardown(() => {
+    for (const name of Object.keys(login)) delete process.env[name]
+  })
   t.same(
     commands.map(({ name }) => name).filter(name => !Object.hasOwn(lines, name)),
     [],
@@ -230,7 +233,12 @@ t.test('paths of plain HTTP', async t => {
     return found === 401 || found === 403 ? found : null
   }
   /** Without a login, and with that of eve. */
-  const expected = { nothing: [null, null], login: [401, null], administration: [401, 403] } as const
+  const expected = {
+    nothing: [null, null],
+    admission: [null, null],
+    login: [401, null],
+    administration: [401, 403]
+  } as const
   for (const [path, need] of Object.entries(httpPaths)) {
     t.same([await refusalOf(path), await refusalOf(path, login)], expected[need], path)
   }

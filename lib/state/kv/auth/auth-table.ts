@@ -78,6 +78,10 @@ export class AuthTable {
     return this.#tokenHashes.get(toHex(hash))
   }
 
+  tokenOf({ credential }: Caller): Token | undefined {
+    return this.#tokenIds.get(credential)
+  }
+
   setUser(user: User): void {
     this.users.set(user.name, user)
     this.#userIds.set(user.id, user)

@@ -1,0 +1,21 @@
+// The peer secret as text or bytes, wherever it comes from. No message repeats it.
+import type { TextPart } from '../base/option-text.ts'
+import { usageError } from '../base/usage-error.ts'
+
+const secretBytesMin = 16
+export const secretBytesMax = 4_096
+
+/**
+ * The secret without surrounding white space, so that a file and a variable with the same content give the same one.
+ * `source` names where it comes from.
+ * @throws UsageError
+ */
+export function secretOf(value: unknown, source: TextPart): Uint8Array {
+  if (typeof value !== 'string' && !ArrayBuffer.isView(value)) throw usageError`${source} must be a string`
+  const bytes = Buffer.from(value as Uint8Array)
+  if (bytes.length > secretBytesMax) throw usageError`${source} is larger than ${secretBytesMax} bytes`
+  const secret = Buffer.from(bytes.toString('latin1').trim(), 'latin1')
+  if (secret.length < secretBytesMin)
+    throw usageError`${source} is shorter than ${secretBytesMin} bytes: make one with 'openssl rand -hex 32'`
+  return Uint8Array.from(secret)
+}
