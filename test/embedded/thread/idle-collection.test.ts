@@ -36,3 +36,13 @@ t.test('a collection frees what is no longer used', async t => {
   await ownHeap.collect()
   t.equal(garbage.deref(), undefined)
 })
+
+t.test('the size of a heap includes its buffers, and its active time grows with work', async t => {
+  await turn()
+  const activeMs = ownHeap.activeMs()
+  // Its pages are never touched, so it takes no memory.
+  const buffer = new ArrayBuffer(2 ** 30)
+  t.ok(ownHeap.bytes() > buffer.byteLength)
+  await turn()
+  t.ok(ownHeap.activeMs() > activeMs)
+})

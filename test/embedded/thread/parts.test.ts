@@ -1,17 +1,20 @@
 // What connects an application with the thread of its node: the link, the log, errors, and the choice of the thread.
 import { once } from 'node:events'
+import { setImmediate as turn } from 'node:timers/promises'
 import { createServer, type TLSSocket } from 'node:tls'
-import { MessageChannel } from 'node:worker_threads'
+import { MessageChannel, type Worker } from 'node:worker_threads'
 import { type Test, t } from 'tap'
 import type { Done } from '../../../lib/base/env.ts'
 import { unguarded } from '../../../lib/base/process/guard.ts'
 import { readEmbeddedOptions } from '../../../lib/embedded/read-options.ts'
 import { createSharedCounter, type LogLine } from '../../../lib/embedded/thread/messages.ts'
+import { NodeThread } from '../../../lib/embedded/thread/node-thread.ts'
 import { nodeWorkerCode, placeNode } from '../../../lib/embedded/thread/placement.ts'
 import { PortClientLink, PortNodeLink } from '../../../lib/embedded/thread/port-link.ts'
 import { createPortLog, receiveLogLine, unreadLinesMax } from '../../../lib/embedded/thread/port-log.ts'
 import { fromSentError, toSentError } from '../../../lib/embedded/thread/sent-error.ts'
 import { ThreadedServer } from '../../../lib/embedded/thread/threaded-server.ts'
+import { silentLog } from '../../../lib/node/run/log.ts'
 import type { QueryReply } from '../../../lib/protocol/client.ts'
 import { clientServiceLimits } from '../../../lib/server/clients/client-service-parts.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
@@ -69,6 +72,28 @@ t.test('a paused link keeps the messages of the client in their order', async t 
   t.same(atNode, [1, 2, 3, 4])
 })
 
+t.test('a link that is resumed delivers what it has kept, although nothing more arrives', async t => {
+  const { client, node, atNode, queries, ask } = await openLink(t)
+  node.pause()
+  client.send(Uint8Array.of(1))
+  void ask()
+  await until('the query behind the message', () => queries.length === 1)
+  node.resume()
+  await turn()
+  t.same(atNode, [1])
+})
+
+t.test('the bytes of an answer count only until the application has received it', async t => {
+  const { node, atClient, queries, ask } = await openLink(t)
+  void ask()
+  await until('the query', () => queries.length === 1)
+  queries[0]!(null, { number: 0, consistency: 'session', term: 1, index: 1, ageMs: 0, body: new Uint8Array(100) })
+  node.send(new Uint8Array(20))
+  t.equal(node.buffered, 120)
+  await until('the message behind the answer', () => atClient.length === 1)
+  t.equal(node.buffered, 0)
+})
+
 t.test('a query returns to the client if the port is full, the node hangs, or the link closes', async t => {
   const { client, node, queries, ask } = await openLink(t)
   const body = new Uint8Array(clientServiceLimits.pauseBytes + 1)
@@ -93,7 +118,10 @@ t.test('lines for a blocked application are limited, and the loss is logged', as
   t.equal(lines.length, unreadLinesMax)
   for (const line of lines.splice(0)) receiveLogLine({ ...log, info: () => {} }, unreadLines, line)
   log.info({}, 'the next line')
-  t.match(lines, [{ level: 'warn', text: /^7 lines of this log were dropped/ }, { text: 'the next line' }])
+  t.match(lines, [
+    { level: 'warn', facts: { event: 'finding', dropped: 7 }, text: /^7 lines of this log were dropped/ },
+    { text: 'the next line' }
+  ])
 })
 
 t.test('an error keeps its class, its properties and its cause', async t => {
@@ -155,4 +183,48 @@ t.test('the client dials with the certificate that the node has taken over', asy
   directory.write('n1', await authority.node('n1'))
   await until('the new certificate', () => texts.some(text => text.startsWith('new certificate in use')))
   t.not(await shownSerial(), before)
+})
+
+function singleNode(t: Test) {
+  return readEmbeddedOptions({ id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0' }, [])
+}
+
+t.test('a thread that has not answered for its status is not asked again', async t => {
+  // It answers only for its readiness, with the kinds of all messages that it has received.
+  const code = `
+    const { port } = process.getBuiltinModule('node:worker_threads').workerData
+    const reasons = []
+    port.on('message', ({ kind }) => {
+      if (kind === 'stop') port.postMessage({ kind: 'result', step: kind, error: null })
+      else if (kind === 'readiness') port.postMessage({ kind, readiness: { reasons } })
+      else reasons.push(kind)
+    })`
+  const thread = new NodeThread({ code, options: await singleNode(t), log: silentLog, notify: () => {} })
+  t.teardown(() => thread.stop())
+  t.strictSame([thread.status(), thread.status()], [null, null])
+  t.strictSame(await new Promise(resolve => thread.askReadiness(resolve)), { reasons: ['status'] })
+})
+
+t.test('the end of a thread closes each of its links with the reason, and the readiness follows it', async t => {
+  const started = once(process, 'worker') as Promise<[Worker]>
+  const server = await ThreadedServer.load(nodeWorkerCode(), await singleNode(t), silentLog)
+  t.teardown(() => server.stop().catch(() => {}))
+  await server.start()
+  await until('the node to be ready', async () => (await server.askReadiness()).ready)
+  const ends: object[] = []
+  const dial = (): Promise<unknown> =>
+    new Promise(open => void server.dialOwn({ open, message: () => {}, closed: end => ends.push(end) }))
+  await Promise.all([dial(), dial()])
+  const [worker] = await started
+  // The thread ends before it can close a link itself.
+  const terminated = worker.terminate()
+  const stopped = server.stop().catch(() => {})
+  await Promise.all([terminated, stopped])
+  await turn()
+  const reason = 'the node has been stopped'
+  t.strictSame(ends, [
+    { by: 'them', reason },
+    { by: 'them', reason }
+  ])
+  t.match(await server.askReadiness(), { ready: false, reasons: [reason] })
 })

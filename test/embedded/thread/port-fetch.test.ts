@@ -5,7 +5,10 @@ import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type Test, t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { startStore } from '../../../lib/embedded/embed.ts'
 import { answerFetch, createPortFetch, hasOwnDispatcher } from '../../../lib/embedded/thread/port-fetch.ts'
+import { LoopbackBucket } from '../../helpers/cluster/loopback-bucket.ts'
+import { until } from '../../helpers/time/awaited.ts'
 
 const borrowed = createPortFetch(call => void answerFetch(call))
 
@@ -50,4 +53,33 @@ t.test('a failure keeps its cause', async t => {
 
 t.test('an application that merely uses fetch does not lend it', async t => {
   t.equal(hasOwnDispatcher(), false)
+})
+
+t.test('a node in a thread reaches its bucket through a dispatcher of the application', async t => {
+  const bucket = await LoopbackBucket.start(t)
+  const before = { ...process.env }
+  Object.assign(process.env, bucket.variables)
+  // The first use of `fetch` creates the usual dispatcher. Wrapped, it is one whose behaviour nobody can know.
+  await (await fetch('data:,')).text()
+  const key = Symbol.for('undici.globalDispatcher.1')
+  const globals = globalThis as Record<symbol, object | undefined>
+  const usual = globals[key]!
+  let dispatched = 0
+  globals[key] = new Proxy(usual, {
+    get: (target, name) => {
+      const value: unknown = Reflect.get(target, name)
+      if (name === 'dispatch') dispatched++
+      return typeof value === 'function' ? value.bind(target) : value
+    }
+  })
+  t.teardown(() => {
+    globals[key] = usual
+    for (const name of Object.keys(bucket.variables)) if (!(name in before)) Reflect.deleteProperty(process.env, name)
+    Object.assign(process.env, before)
+  })
+  const options = { id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0', startTimeout: 0 }
+  const store = await startStore({ ...options, thread: true, copyTo: 's3://bucket/shop' })
+  t.teardown(() => store.stop())
+  await until('a request to the bucket', () => bucket.requests.length > 0)
+  t.ok(dispatched > 0)
 })
