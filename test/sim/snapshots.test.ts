@@ -53,6 +53,25 @@ t.test('a change of members that arrives in the recent log of a snapshot takes e
   t.equal(configurationOf(lost), configurationOf(leader))
 })
 
+t.test('the recent log of a snapshot replaces entries that were never committed', async t => {
+  const scene = new Scenario({ seed: 1, nodes: 3 })
+  const deposed = await scene.elect()
+  const heal = scene.isolate(deposed)
+  for (let at = 0; at < 55; at++) {
+    scene.begin(deposed, scene.nextProposal('lost', 2))
+    await scene.pass(3)
+  }
+  const leader = await scene.elect(scene.others(deposed))
+  for (const { limits } of scene.others(deposed)) Object.assign(limits, { logBytesMax: 4_096, flushAfterMs: 200 })
+  for (let at = 0; at < 60; at++) await scene.write(leader, scene.nextProposal('x'.repeat(100)))
+  await scene.pass(1_000)
+  t.ok(leader.log!.base.index > 2 && leader.log!.base.index < deposed.log!.tail.index, 'it begins among these entries')
+  heal()
+  await scene.awaitConvergence()
+  t.equal(deposed.snapshots, 1)
+  t.same(await scene.read(deposed), await scene.read(leader))
+})
+
 t.test('a node that crashes while it installs a snapshot catches up in the end', async t => {
   let died = 0
   let taken = 0

@@ -218,14 +218,15 @@ export class ClusterChecker {
   #checkNode(record: NodeRecord): void {
     const { node } = record
     const { status } = node.node!.raft
+    // The log that comes with a state is written for the next run, which is checked when it starts.
+    if (node.node!.stateSources.isInstalling) return checkFailedWrites(record, this.#now())
     const truncated = record.follow(node.log!, block => this.#checkStoredBlock(record, block))
     if (truncated && record.ledTerm === status.term && record.ledTerm > 0)
       throw new Violation('IS2', `${node.id} leads term ${status.term} and has truncated its log`)
     const { base } = node.log!
     // The node has received another state. Its next run opens that state and is checked then.
     if (base.index > record.base && base.state === record.state) this.#checkBase(record, base)
-    // The recent log that comes with a state is written for the next run. The core of this one takes no more input.
-    if (!node.node!.stateSources.isInstalling) this.configurations.check(record)
+    this.configurations.check(record)
     if (status.term < record.term)
       throw new Violation('IS6', `${node.id}: its term decreased from ${record.term} to ${status.term}`)
     record.term = status.term
