@@ -63,8 +63,9 @@ export interface EmbeddedOptions {
   /** The size at which the log is compacted, such as `1GiB`. */
   readonly logMax?: string | undefined
   /**
-   * Where the cluster keeps its continuous backup: `s3://BUCKET/PREFIX`, or a directory as `file:///mnt/backup`. Set it
-   * on all nodes. The credentials come from the usual variables, such as `AWS_ACCESS_KEY_ID`.
+   * Where the cluster keeps its continuous backup: `s3://BUCKET/PREFIX`, or a directory as
+   * `file:///mnt/backup/stretto`. Set it on all nodes. The credentials come from the usual variables, such as
+   * `AWS_ACCESS_KEY_ID`.
    */
   readonly copyTo?: string | undefined
   /**

@@ -28,7 +28,7 @@ type Bucket = BucketAddress & { readonly keys: S3Credentials | null }
 export type BackupLocation = { readonly directory: string } | (Bucket & { readonly prefix: string })
 
 const source = 'the URL of the backup'
-const forms = 'write s3://BUCKET/PREFIX, or a directory as file:///mnt/backup'
+const forms = 'write s3://BUCKET/PREFIX, or a directory as file:///mnt/backup/stretto'
 const bucketPattern = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/(.*))?$/
 
 const prefixFaults: readonly (readonly [pattern: RegExp, fault: string])[] = [

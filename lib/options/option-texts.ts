@@ -64,7 +64,7 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   {
     name: 'copy-to',
     placeholder: 'URL',
-    summary: 'target of the continuous backup: s3://BUCKET/PREFIX or file:///mnt/backup; set it on all nodes'
+    summary: 'target of the continuous backup: s3://BUCKET/PREFIX or file:///mnt/backup/stretto; set it on all nodes'
   },
   {
     name: 'backup-key-file',
