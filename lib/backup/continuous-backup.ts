@@ -70,6 +70,11 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
       ? new OwnerWatch(common.store, env, usualPace, { isEphemeral: true, secrets: options })
       : undefined
   const origin = new ColdStart({ ...common, searchWatch })
+  // A platform lets an instance live until it is ready. Otherwise each restore could be longer than the last one.
+  const overdueReasons = (): string[] =>
+    origin.isFullBackupOverdue && uploader.isBeforeFullBackup
+      ? ['making a full backup, because the last instances have all ended before theirs']
+      : []
   return {
     ephemeral:
       searchWatch === undefined
@@ -77,7 +82,7 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
         : {
             vacancy: new BackupVacancy(common.store, searchWatch),
             survival: new SurvivalWatch({ ...common, uploader }),
-            reasonsOf: runtime => uploader.reasonsOf(runtime)
+            reasonsOf: runtime => [...uploader.reasonsOf(runtime), ...overdueReasons()]
           },
     uploader,
     runParts: (disk, hasServed) => ({

@@ -130,7 +130,7 @@ t.test('a repeated conditional write finds its own object, and a late one replac
   t.equal(bucket.objects.get('a'), newer)
 })
 
-t.test('a write that may take effect only once is repeated after no fault', async t => {
+t.test('a write that may take effect only once is repeated only after 429', async t => {
   const { time, store, sent } = unanswered()
   const failed = t.rejects(store.put('a', bytes, true), { message: /no answer within 8 s/ })
   time.run(60_000)
@@ -144,6 +144,9 @@ t.test('a write that may take effect only once is repeated after no fault', asyn
     await t.rejects(store.put('a', bytes, true), { message: /503 SlowDown|reset/ })
     t.equal(bucket.objects.size, 0)
   }
+  const limited = scripted(s3Fault(429, 'SlowDown'))
+  await limited.store.put('a', bytes, true)
+  t.equal(limited.bucket.objects.get('a'), bytes)
 })
 
 t.test('only NoSuchKey proves that an object is absent', async t => {

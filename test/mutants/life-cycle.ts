@@ -9,8 +9,8 @@ export const lifeCycle: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/health/voter-policy.ts',
-        find: 'if (target === null) {',
-        replace: 'if (target === null || isStopping) {'
+        find: 'if (target === null ||',
+        replace: 'if (target === null || isStopping ||'
       }
     ],
     by: { scenario: 'blue-green-keeps-majority' }

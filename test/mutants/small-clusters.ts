@@ -53,7 +53,7 @@ export const smallClusters: readonly Mutant[] = [
     'JSON.stringify(head) + uploads + restoring',
     'JSON.stringify(head) + uploads'
   ),
-  lostMajority('survivor-waits-for-ever', upkeep, 'return !hasQuorum(membership, isThere)', 'return false'),
+  lostMajority('survivor-waits-for-ever', upkeep, "if (silent === '') return true", ''),
   lostMajority(
     'waits-for-a-member-that-has-left-dns',
     'lib/network/bootstrap.ts',
@@ -131,6 +131,24 @@ export const smallClusters: readonly Mutant[] = [
     'lib/backup/upload/head-keeper.ts',
     'if (hasReached) return void',
     'if (false) return void'
+  ),
+  foundBy('cold-start-obeys-a-write-limit', 'IL1')(
+    'gives-up-a-head-that-came-too-soon',
+    'lib/backup/stores/s3-store.ts',
+    'answer?.status === 429',
+    'false'
+  ),
+  foundBy('three-voters-outlast-the-bucket', 'IL1')(
+    'shrinks-to-two-voters-without-the-bucket',
+    'lib/node/health/voter-policy.ts',
+    ' || !mayCommitWith(target.voters.length)',
+    ''
+  ),
+  foundBy('brief-instances-keep-restores-short', 'IL11')(
+    'never-waits-for-a-full-backup',
+    'lib/backup/continuous-backup.ts',
+    'origin.isFullBackupOverdue &&',
+    'false &&'
   ),
   foundBy('listed-nodes-find-their-cluster', 'IB1')(
     'listed-nodes-found-a-second-cluster',

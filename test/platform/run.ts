@@ -8,7 +8,7 @@ const usage = `npm run deploys -- [options]
   --seeds N    how many clusters (1000)
   --seed N     the first seed (1)
   --steps N    steps of the platform for each seed (3)
-  --storms     only ephemeral clusters whose faults overlap
+  --storms     only clusters whose faults overlap
   --case JSON  runs this case, as a failure has printed it, and prints all that happens`
 
 const { values } = parseArgs({

@@ -157,6 +157,28 @@ t.test('the last ephemeral voter fails its stop if the bucket stays away', async
   t.match(fleet.lines.join('\n'), /exits with code 1: the backup may be missing the last writes/)
 })
 
+t.test('a survivor names the listed address that it waits for, and an instance there ends the wait', t =>
+  checkSite(
+    async site => {
+      const { fleet } = site
+      const first = await Promise.all([1, 2, 3].map(() => site.start()))
+      const survivor = first.find(({ node }) => node === fleet.cluster.leader)!
+      await site.call(survivor, db => db.put('key', ''))
+      for (const other of first) if (other !== survivor) fleet.vanish(other)
+      await fleet.create(firstRelease)
+      await fleet.pass(30_000)
+      const last = await fleet.create(firstRelease)
+      t.match(
+        fleet.lines.join('\n'),
+        `${survivor.node.id}: the majority may only be cut off, since ${last.address} does`
+      )
+      await site.until('the last instance is ready', () => last.wasReady)
+      await site.expect(last, 'key')
+    },
+    { isListed: true }
+  )
+)
+
 t.test('with waitForCopy, a cold start is no slower, and writes that arrive together share an upload', async t => {
   const measure = (waitsForCopy: boolean) =>
     checkSite(

@@ -21,19 +21,12 @@ import type { Level } from '../../storage/log/leveldb.ts'
 import { BackupTakenError } from '../lease/backup-vacancy.ts'
 import { OwnerWatch, otherSecretReason } from '../lease/owner-watch.ts'
 import { revisionStep, takeBackup } from '../lease/take-backup.ts'
-import {
-  type Branch,
-  claimGeneration,
-  type Generation,
-  type Lineage,
-  readGeneration,
-  readLineage
-} from '../objects/lineage.ts'
+import { claimGeneration, type Generation, type Lineage, readGeneration, readLineage } from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
-import { highestRevision, planBranch, planNewest } from '../restore/restore-plan.ts'
+import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
 import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restore-turn.ts'
@@ -60,9 +53,16 @@ export interface ColdStartParts {
 }
 
 const progressLineMs = 10_000
+/** A restore reads each generation since the last full backup. After this many, the next full backup is overdue. */
+const generationsPerFullBackup = 16
 
 /** Gives a new cluster its first log and state, as its continuous backup requires. */
 export class ColdStart {
+  /**
+   * The instances before this one have all ended before their full backups. It is not set again at the very next start,
+   * because a platform that does not wait for so long would then never get a ready instance.
+   */
+  isFullBackupOverdue = false
   readonly #parts: ColdStartParts
   /** The cluster of this node, from when it has given up waiting for the data until it has restored them. */
   #beginsAgain: BootstrappedCluster | null = null
@@ -110,7 +110,11 @@ export class ColdStart {
       return emptyMember(disk, level, cluster)
     }
     const tail = await withSignsOfLife(turn, { cluster: cluster.clusterId, node: options.id }, reached =>
-      retried(parts, () => restore(parts, parent, { cluster, disk, level, revision, reached }))
+      retried(parts, async () => {
+        const plan = await planBranch(store, [], parent)
+        this.isFullBackupOverdue = stagesOf(plan).length % generationsPerFullBackup === 0
+        return restore(parts, plan, { cluster, disk, level, revision, reached })
+      })
     )
     this.#beginsAgain = null
     return tail
@@ -252,9 +256,8 @@ interface NewMember {
   readonly reached: (percent: number) => void
 }
 
-async function restore(parts: ColdStartParts, parent: Branch, member: NewMember): Promise<ChainedLogId> {
+async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMember): Promise<ChainedLogId> {
   const { store, env, warn, waits } = parts
-  const plan = await planBranch(store, [], parent)
   const text = `the new cluster is restored from the backup of cluster ${plan.generation.cluster} in ${store.url}`
   report(parts, text)
   let loggedAt = env.now()

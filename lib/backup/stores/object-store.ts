@@ -18,8 +18,8 @@ export interface ObjectStore {
   /** The location of the store, as the operator has written it. */
   readonly url: string
   /**
-   * Creates or replaces the object. `isOnce`: the request is never repeated, so it takes effect at most once, and has
-   * done so if the call resolves. After a rejection it may still arrive.
+   * Creates or replaces the object. `isOnce`: the request takes effect at most once, and has done so if the call
+   * resolves. After a rejection it may still arrive.
    */
   put(name: string, bytes: Uint8Array, isOnce?: boolean): Promise<void>
   /**

@@ -42,16 +42,24 @@ export interface S3StoreParts {
 }
 
 interface RetryPolicy {
-  /** How often a request may fail. The pauses double from `firstPauseMs` on. */
-  readonly attemptsMax: number
+  /** Whether the request is sent again after this answer, which is null if the connection has failed. */
+  readonly repeatsAfter: (answer: S3Answer | null) => boolean
   /** After each of these silences the request is sent again, and after the last one it is given up. */
   readonly silencesMs: readonly number[]
 }
 
-/** Amazon advises repeating a small request after 2 s, and again after 4 s. The pauses add up to 1.5 to 3 s. */
-const repeated: RetryPolicy = { attemptsMax: 6, silencesMs: [2_000, 4_000, 8_000, 16_000, 30_000] }
-/** The caller must have time to send another request within the 30 s that platforms allow for a stop. */
-const once: RetryPolicy = { attemptsMax: 1, silencesMs: [8_000] }
+/** Amazon advises repeating a small request after 2 s, and again after 4 s. */
+const repeated: RetryPolicy = {
+  repeatsAfter: answer => answer === null || isTemporary(answer),
+  silencesMs: [2_000, 4_000, 8_000, 16_000, 30_000]
+}
+/**
+ * The request takes effect at most once. 429 proves that it has not: Google Cloud Storage and R2 answer so to a second
+ * write of an object within a second. The caller must have time for another request within the 30 s of a stop.
+ */
+const once: RetryPolicy = { repeatsAfter: answer => answer?.status === 429, silencesMs: [8_000] }
+/** The pauses between the attempts double, and add up to 1.5 to 3 s. */
+const attemptsMax = 6
 const firstPauseMs = 100
 /** An upload shows no progress, so each silence is longer by the time that its bytes take at 2 Mbit/s. */
 const uploadBytesPerMs = 250
@@ -138,7 +146,7 @@ export class S3Store implements ObjectStore {
   /** Retries temporary faults with growing pauses. `read` returns undefined for an answer that is not a result. */
   async #request<T>(request: S3Request, read: (answer: S3Answer) => T | undefined, policy = repeated): Promise<T> {
     const { env, signal } = this.#parts
-    const { attemptsMax, silencesMs } = policy
+    const { repeatsAfter, silencesMs } = policy
     for (let attempt = 1; ; attempt++) {
       let answer: S3Answer | null = null
       try {
@@ -146,12 +154,13 @@ export class S3Store implements ObjectStore {
       } catch (error) {
         signal.throwIfAborted()
         if (error instanceof UsageError) throw error
-        if (attempt === attemptsMax || error instanceof SilenceError) throw this.#unreachable(error as Error)
+        if (attempt === attemptsMax || error instanceof SilenceError || !repeatsAfter(null))
+          throw this.#unreachable(error as Error)
       }
       if (answer !== null) {
         const result = read(answer)
         if (result !== undefined) return result
-        if (attempt === attemptsMax || !isTemporary(answer)) throw this.#refusal(request, answer)
+        if (attempt === attemptsMax || !repeatsAfter(answer)) throw this.#refusal(request, answer)
       }
       // The random half keeps nodes that were refused together from retrying together.
       const halfMs = (firstPauseMs / 2) * 2 ** (attempt - 1)

@@ -42,6 +42,8 @@ export class LeaderUploads {
   isRefused = false
   /** Resolves when no full backup is in progress. */
   fullBackup: Promise<unknown> = Promise.resolve()
+  /** A full backup has completed or failed. */
+  hasTriedFullBackup = false
   readonly #parts: UploadParts
   #schedule = firstSchedule
   /** The turn uploads the log up to `index`, which has every write that was acknowledged before `time` and `at`. */
@@ -108,9 +110,10 @@ export class LeaderUploads {
       case 'send-log':
         return this.#step(this.#sendLog(this.writer!))
       case 'send-state':
-        this.fullBackup = this.#job('full backup', this.writer!.sendState()).then(hasFailed =>
+        this.fullBackup = this.#job('full backup', this.writer!.sendState()).then(hasFailed => {
+          this.hasTriedFullBackup = true
           this.dispatch({ kind: 'state-ended', hasFailed })
-        )
+        })
         return
       case 'remove-old':
         void this.#job('removal of old objects', this.#removeOld(this.writer!)).then(() =>

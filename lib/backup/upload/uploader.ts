@@ -41,6 +41,7 @@ export class BackupUploader implements BackupGate {
   #lastUpload: LastUpload | null = null
   #cancelLook: Cancel | null = null
   #isStopping = false
+  #hasLed = false
 
   constructor(parts: BackupUploaderParts) {
     const { store, env, pace, options, requests } = parts
@@ -89,6 +90,11 @@ export class BackupUploader implements BackupGate {
     const restorable = this.#leadership?.writer?.restorable ?? this.#heads.reported
     if (node?.raft.status.role !== 'leader' || node.applied <= (restorable?.index ?? -1)) return 0
     return Math.max(1, this.#parts.wallTime() - (restorable?.time || this.#shared.startedAt))
+  }
+
+  /** The first term of this node as the leader is not over, and has not had its full backup yet. */
+  get isBeforeFullBackup(): boolean {
+    return !this.#hasLed && this.#leadership?.hasTriedFullBackup !== true
   }
 
   /** Null unless the node is ephemeral. */
@@ -208,6 +214,7 @@ export class BackupUploader implements BackupGate {
 
   #endLeadership(): void {
     if (this.#leadership === null) return
+    this.#hasLed = true
     this.#leadership.close()
     this.#problems.clear()
     this.#leadership = null

@@ -170,16 +170,21 @@ export class MembershipUpkeep {
    * too few. The member that knows the most decides, since the others may have an old configuration.
    */
   async #isDeserted(): Promise<boolean> {
-    const { runtime, addresses } = this.#parts
+    const { runtime, addresses, warn } = this.#parts
     await addresses.resolve()
-    const found = await Promise.all(addresses.all.map(address => runtime.probe(address)))
+    const named = addresses.all
+    const found = await Promise.all(named.map(address => runtime.probe(address)))
     const { raft } = runtime.node
     const { self, leader, membership, commit } = raft.status
-    if (leader !== null || found.some(node => node === null || node.commit > commit)) return false
+    if (leader !== null || found.some(node => node !== null && node.commit > commit)) return false
     // Right after a partition, voters answer although their links are not up yet.
     const isThere = (key: MemberKey): boolean =>
       key === self || found.some(node => node?.member === key) || runtime.linkState(key).isUp
-    return !hasQuorum(membership, isThere)
+    if (hasQuorum(membership, isThere)) return false
+    const silent = named.filter((_, at) => found[at] === null).join(', ')
+    if (silent === '') return true
+    warn(`the majority may only be cut off, since ${silent} does not answer: start an instance there if it is gone`)
+    return false
   }
 
   async #checkMembership(): Promise<void> {

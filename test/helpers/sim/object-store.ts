@@ -9,6 +9,8 @@ import type { Scheduler } from '../../../lib/sim/world/scheduler.ts'
 const url = 's3://simulated'
 const faults = ['slow', 'busy', 'conflict', 'lost request', 'lost answer', 'duplicate'] as const
 type Fault = (typeof faults)[number]
+/** Between two parts of a slow answer. */
+const partMs = 1_000
 
 /** The objects of a bucket, and the answers of a service without faults. */
 export class MemoryBucket {
@@ -89,6 +91,8 @@ export class SimBucket extends MemoryBucket {
   faultChance = 0
   /** Longest delay of a slow request. */
   slowMs = 3_000
+  /** When the slow requests were sent. */
+  readonly slowAt: number[] = []
   /** Every request is answered with 503. */
   isAway = false
   /** Every listing breaks off. */
@@ -98,8 +102,13 @@ export class SimBucket extends MemoryBucket {
   /** Share of the requests that get no answer. Half of them still take effect, up to `lateMs` later. */
   hangChance = 0
   lateMs = 30_000
+  /** A write of an object is refused within this time after the last one, as Google Cloud Storage and R2 may do. */
+  writeIntervalMs = 0
   /** Called with each request that a host sends. Returns its additional delay in milliseconds. */
   onRequest: (request: S3Request, host: string) => number = () => 0
+  /** Returns how long the answer to a request trickles in, as that of a large object does. */
+  transferMsOf: (request: S3Request) => number = () => 0
+  readonly #writableAt = new Map<string, number>()
   readonly #world: Scheduler
   readonly #random: Random
 
@@ -111,7 +120,7 @@ export class SimBucket extends MemoryBucket {
 
   /** The production store of one process. A request takes effect even if the process dies before the answer. */
   connect(env: Env, signal: AbortSignal, host = ''): ObjectStore {
-    const send = (request: S3Request): Promise<S3Answer> =>
+    const send: SendS3Request = (request, open, progressed) =>
       new Promise((resolve, reject) => {
         signal.throwIfAborted()
         const delayMs = this.onRequest(request, host)
@@ -121,16 +130,34 @@ export class SimBucket extends MemoryBucket {
           return
         }
         const fault = this.#random.chance(this.faultChance) ? faults[this.#random.below(faults.length)]! : null
+        if (fault === 'slow') this.slowAt.push(this.#world.now)
         this.#world.after(delayMs + 1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
           const isCut = this.cutsListings && request.query !== undefined
           const answer = this.#answerWith(
             this.isAway || this.cutHosts.has(host) ? 'busy' : isCut ? 'lost answer' : fault,
             request
           )
-          env.defer(() => (answer === null ? reject(new Error('the connection was lost')) : resolve(answer)))
+          const deliver = (leftMs: number): void => {
+            if (answer === null) return reject(new Error('the connection was lost'))
+            if (leftMs <= 0 || answer.status !== 200 || open.aborted) return resolve(answer)
+            progressed()
+            env.after(Math.min(leftMs, partMs), () => deliver(leftMs - partMs))
+          }
+          env.defer(() => deliver(this.transferMsOf(request)))
         })
       })
     return storeOf(send, env, signal)
+  }
+
+  override answer(request: S3Request): S3Answer {
+    const { method, key, headers } = request
+    const isRefused = headers?.['if-none-match'] === '*' && this.objects.has(key)
+    if (method === 'PUT' && this.writeIntervalMs > 0 && !isRefused) {
+      const { now } = this.#world
+      if (now < (this.#writableAt.get(key) ?? 0)) return s3Fault(429, 'SlowDown')
+      this.#writableAt.set(key, now + this.writeIntervalMs)
+    }
+    return super.answer(request)
   }
 
   /** Null if no answer arrives. */

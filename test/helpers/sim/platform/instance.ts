@@ -46,6 +46,8 @@ export class Instance {
   wasReady = false
   /** The platform has ended its process, or asked it to end. */
   isStopped = false
+  /** Until then, DNS or one of its caches may omit the instance. */
+  unlistedUntil = 0
   /** The commit index of the cluster at its last start. */
   commitAtStart = 0
   readonly #cluster: SimCluster

@@ -22,11 +22,15 @@ export interface PlatformReport {
 
 /** Instances are ready, and the votes are where they belong, within this time. */
 const settleMsMax = 60_000
+/** All instances are ready so soon after a partition, also those that have started inside it. */
+const healedMsMax = 15_000
 const stepMsMax = 600_000
 /**
  * So long nothing is written at most while every stop is orderly. It includes the 300 ms for which the writers rest.
  */
 const orderlyGapMsMax = 2_500
+/** Below three voters a write may wait for the bucket, and a request that is slow is repeated after this time. */
+const repeatedAfterMs = 2_000
 const noticedMsMax = 5_000
 /** A write is in the continuous backup after this time, even if the bucket is slow. */
 const uploadedMsMax = 15_000
@@ -94,8 +98,9 @@ class Platform {
         const { ms, from } = ledger.takeLongestGap()
         if (!orderlySteps.includes(step.kind)) continue
         orderlyGapMs = Math.max(orderlyGapMs, ms)
+        const waitsForBucket = this.#size < 3 && fleet.bucket?.slowAt.some(at => at >= from && at < from + ms) === true
         check(
-          ms <= orderlyGapMsMax,
+          ms <= orderlyGapMsMax + (waitsForBucket ? repeatedAfterMs : 0),
           'IL1',
           () => `nothing was written for ${Math.round(ms)} ms from ${Math.round(from)} on`
         )
@@ -307,6 +312,7 @@ class Platform {
       check(namesCause, 'IB2', () => `${node.id} is cut off from its cluster, and says: ${text}`)
     }
     heal()
+    await this.#awaitReady(healedMsMax)
     await this.#settle()
     fleet.terminate(this.#some(starts))
   }

@@ -100,17 +100,19 @@ export function drawCase(seed: number, stepCount = 3): PlatformCase {
 
 export function drawStormCase(seed: number, stepCount = 3): PlatformCase {
   const random = new Random(seed, 'storm case')
-  const isListed = random.chance(0.15)
+  const isEphemeral = random.chance(0.75)
+  const isListed = random.chance(isEphemeral ? 0.25 : 0.5)
   return plainCase(seed, [], {
-    isEphemeral: true,
+    isEphemeral,
+    voters: random.chance(0.1) ? 5 : 3,
     instances: 1 + random.below(3),
     syncMsMax: 1 + random.below(40),
     delayMsMax: 1 + random.below(10),
     reuseChance: random.chance(0.4) ? 0.7 : 0,
     newSortFirst: random.chance(0.4),
     isListed,
-    waitsForCopy: random.chance(0.35),
-    storm: drawStorm(random, 4 * stepCount)
+    waitsForCopy: isEphemeral && random.chance(0.35),
+    storm: drawStorm(random, 4 * stepCount, isEphemeral)
   })
 }
 

@@ -1,4 +1,4 @@
-// What happens to ephemeral instances in a storm, as data. Nothing waits for the cluster to settle, so faults overlap
+// What happens to the instances in a storm, as data. Nothing waits for the cluster to settle, so faults overlap
 // with deploys and with each other.
 import type { Random } from '../../../../lib/base/random.ts'
 
@@ -9,10 +9,10 @@ export type StormAction =
   | { readonly kind: 'start'; readonly count: number }
   /** Waits until all instances are ready, for a test that needs a certain beginning. */
   | { readonly kind: 'settle' }
-  /** SIGTERM, or the loss of the machine. */
+  /** SIGTERM, or the loss of the machine. Unless they are ephemeral, the instances lose one disk at a time. */
   | { readonly kind: 'stop' | 'kill'; readonly who: Victims }
-  /** The process starts again with its disk after `ms`. */
-  | { readonly kind: 'crash'; readonly who: Victims; readonly ms: number }
+  /** SIGKILL or SIGTERM. The process starts again with its disk after `ms`. */
+  | { readonly kind: 'crash' | 'restart'; readonly who: Victims; readonly ms: number }
   /** `isUnlisted`: the machine leaves DNS meanwhile, and the platform starts another one. */
   | { readonly kind: 'suspend'; readonly who: Victims; readonly ms: number; readonly isUnlisted: boolean }
   /** The process that next sends a request to the bucket for the `count`th time is suspended at that step. */
@@ -30,21 +30,29 @@ export interface Storm {
   readonly generations: number
   /** A full backup takes this long to upload, and to read. */
   readonly stateMs: number
+  /** A restore takes this much longer. */
+  readonly restoreMs?: number
+  /** The bucket accepts one write a second to an object. */
+  readonly limitsWrites?: boolean
   readonly events: readonly StormEvent[]
 }
 
-export function drawStorm(random: Random, eventCount: number): Storm {
+export function drawStorm(random: Random, eventCount: number, hasBucket: boolean): Storm {
   const drawPause = (): number => random.below([500, 4_000, 4_000, 16_000][random.below(4)]!)
+  const events = Array.from({ length: eventCount }, () => ({ ...drawAction(random, hasBucket), afterMs: drawPause() }))
+  if (!hasBucket) return { generations: 0, stateMs: 0, events }
   return {
     generations: random.chance(0.15) ? 100 + random.below(200) : 0,
     stateMs: random.chance(0.2) ? random.below(random.chance(0.3) ? 50_000 : 15_000) : 0,
-    events: Array.from({ length: eventCount }, () => ({ ...drawAction(random), afterMs: drawPause() }))
+    restoreMs: random.chance(0.1) ? 60_000 + random.below(180_000) : 0,
+    limitsWrites: random.chance(0.25),
+    events
   }
 }
 
-function drawAction(random: Random): StormAction {
+function drawAction(random: Random, hasBucket: boolean): StormAction {
   const who = (['leader', 'leader', 'one', 'one', 'followers', 'all'] as const)[random.below(6)]!
-  const ms = 100 + random.below(random.chance(0.5) ? 5_000 : 35_000)
+  const ms = 100 + random.below(random.chance(0.5) ? 5_000 : random.chance(0.95) ? 35_000 : 300_000)
   const isUnlisted = random.chance(0.6)
   const start: StormAction = { kind: 'start', count: 1 + random.below(2) }
   const actions: readonly StormAction[] = [
@@ -55,11 +63,16 @@ function drawAction(random: Random): StormAction {
     { kind: 'stop', who },
     { kind: 'kill', who },
     { kind: 'crash', who, ms: Math.min(ms, 15_000) },
+    { kind: 'restart', who, ms: Math.min(ms, 15_000) },
     { kind: 'suspend', who, ms, isUnlisted },
+    { kind: 'cut-zone', ms }
+  ]
+  const withBucket: readonly StormAction[] = [
+    ...actions,
     { kind: 'suspend-at-request', count: 1 + random.below(30), ms, isUnlisted },
-    { kind: 'cut-zone', ms },
     { kind: 'lose-bucket', who, ms },
     { kind: 'hang-requests', share: 0.05 + random.below(30) / 100, ms }
   ]
-  return actions[random.below(actions.length)]!
+  const possible = hasBucket ? withBucket : actions
+  return possible[random.below(possible.length)]!
 }

@@ -3,6 +3,7 @@
 
 import { headName, newestName, ownerDirectory, ownerName } from '../../../../lib/backup/objects/object-names.ts'
 import type { S3Request } from '../../../../lib/backup/stores/s3-store.ts'
+import type { MemberKey } from '../../../../lib/raft/types.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import type { SimBucket } from '../object-store.ts'
 import { Fleet, probeMs, zones } from './fleet.ts'
@@ -13,12 +14,18 @@ import type { PlatformCase } from './steps.ts'
 import type { Storm, StormAction, Victims } from './storm-events.ts'
 import { Witnesses } from './witnesses.ts'
 
-const instancesMax = 5
+/** Beyond the wanted voters. */
+const spareInstancesMax = 2
+/** After this time, no leader gives a vote to an instance that has lost its disk. */
+const lossNoticedMs = 5_000
 /** Survivors that have seen a late head wait for 60 s, and so may the instance after them. */
 const returnMsMax = 150_000
-const stormMsMax = 3_600_000
+const stormMsMax = 7_200_000
 /** A process reads the newest generations, and those that a cold start may remove. */
 const generationsReadMax = 40
+/** No start, stop or takeover sends more requests within this time, apart from those for the objects of the log. */
+const burstMs = 10_000
+const burstRequestsMax = 300
 
 /** Rejects only for errors that are no violation of an invariant. */
 export function runStorm(platformCase: PlatformCase, storm: Storm): Promise<PlatformReport> {
@@ -48,22 +55,28 @@ class StormRun {
   readonly #case: PlatformCase
   readonly #storm: Storm
   readonly #fleet: Fleet
-  readonly #bucket: SimBucket
   /** The records that each host has read. */
   readonly #recordsRead = new Map<string, Set<string>>()
+  /** When each host has sent its latest requests. */
+  readonly #sentAt = new Map<string, number[]>()
   /** When the last fault ends. */
   #calmAt = 0
   #cutUntil = 0
-  #unlistedUntil = 0
+  /** When the last disk was lost that was meant to last. */
+  #lostAt = Number.NEGATIVE_INFINITY
   #trap: (StormAction & { kind: 'suspend-at-request'; left: number }) | null = null
 
   constructor(platformCase: PlatformCase, storm: Storm) {
     this.#case = platformCase
     this.#storm = storm
     this.#fleet = Object.assign(new Fleet(platformCase), { expectsTimelyStops: false })
-    this.#bucket = this.#fleet.bucket!
-    this.#bucket.onRequest = (request, host) => this.#onRequest(request, host)
-    addGenerations(this.#bucket, storm.generations)
+    const { bucket } = this.#fleet
+    if (bucket === null) return
+    bucket.onRequest = (request, host) => this.#onRequest(request, host)
+    bucket.transferMsOf = ({ method, key }) =>
+      method === 'GET' && key.includes('/state/') ? (storm.restoreMs ?? 0) : 0
+    bucket.writeIntervalMs = storm.limitsWrites === true ? 1_000 : 0
+    addGenerations(bucket, storm.generations)
   }
 
   async run(): Promise<PlatformReport> {
@@ -81,7 +94,8 @@ class StormRun {
 
   async #play(witnesses: Witnesses): Promise<void> {
     const fleet = this.#fleet
-    await this.#start(this.#case.isListed === true ? this.#case.voters : this.#case.instances)
+    const { isListed = false, isEphemeral, voters, instances } = this.#case
+    await this.#start(isListed || !isEphemeral ? voters : instances)
     for (const { afterMs, ...action } of this.#storm.events) {
       await fleet.pass(afterMs)
       fleet.log(`event: ${JSON.stringify(action)}`)
@@ -95,7 +109,8 @@ class StormRun {
     const { writes } = witnesses
     await this.#until('clients can write', () => witnesses.writes > writes)
     // What the last cluster has only on its disks must survive a night at zero too.
-    fleet.terminate(fleet.instances)
+    if (isEphemeral) fleet.terminate(fleet.instances)
+    else fleet.restart(fleet.instances, 0)
     await fleet.awaitTerminated()
     witnesses.end()
     await this.#awaitService()
@@ -108,14 +123,14 @@ class StormRun {
     const isShort = (): boolean =>
       this.#case.isListed === true
         ? fleet.instances.filter(each => fleet.isListed(each)).length < this.#case.voters
-        : fleet.instances.length === 0
+        : fleet.instances.length < (this.#case.isEphemeral ? 1 : this.#case.voters)
     while (isShort()) await fleet.create(firstRelease)
     await this.#until('all instances are ready', () => fleet.instances.every(({ readiness }) => readiness.ready))
   }
 
   async #take(action: StormAction): Promise<void> {
     const fleet = this.#fleet
-    const bucket = this.#bucket
+    const bucket = fleet.bucket!
     const victims = 'who' in action ? this.#choose(action.who) : []
     const afterwards = (ms: number, end: () => void): void => void fleet.cluster.world.after(ms, null, end)
     if ('ms' in action && action.kind !== 'suspend-at-request')
@@ -126,10 +141,12 @@ class StormRun {
       case 'settle':
         return this.#awaitService()
       case 'stop':
-        return fleet.terminate(victims)
+        return fleet.terminate(this.#expendable(victims))
       case 'kill':
-        for (const victim of victims) fleet.vanish(victim)
+        for (const victim of this.#expendable(victims)) fleet.vanish(victim)
         return
+      case 'restart':
+        return fleet.restart(victims, action.ms)
       case 'crash':
         for (const victim of victims) if (victim.node.processRun !== null) fleet.crash(victim, action.ms)
         return
@@ -158,19 +175,33 @@ class StormRun {
   /** Further instances beside a list are kept few: like those that DNS omits, a majority of them could serve unseen. */
   async #start(count: number): Promise<void> {
     const fleet = this.#fleet
-    const limit = this.#case.isListed === true ? this.#case.voters + 1 : instancesMax
+    const limit = this.#case.voters + (this.#case.isListed === true ? 1 : spareInstancesMax)
     for (let left = count; left > 0 && fleet.instances.length < limit; left--) await fleet.create(firstRelease)
   }
 
-  /** One running instance at a time is missing from DNS. The manual does not protect a majority of three that is. */
+  /** The victims whose disks may be lost. If disks are meant to last, that is one, once the last one has no vote. */
+  #expendable(victims: readonly Instance[]): readonly Instance[] {
+    if (this.#case.isEphemeral) return victims
+    const { instances, cluster } = this.#fleet
+    const raft = cluster.leader?.node?.raft
+    const hasDisk = (key: MemberKey): boolean => instances.some(({ node }) => node.key === key)
+    const isReplaced =
+      raft?.status.term === cluster.checks.term &&
+      raft.status.membership === raft.membershipAt(raft.status.commit) &&
+      raft.status.membership.outgoing === null &&
+      raft.status.membership.voters.every(hasDisk)
+    if (this.#lostAt > 0 && (!isReplaced || this.#now < this.#lostAt + lossNoticedMs)) return []
+    this.#lostAt = this.#now
+    return victims.slice(0, 1)
+  }
+
+  /** Without a backup, only DNS shows new instances that a cluster runs. So it then omits one instance at a time. */
   async #suspend(instance: Instance, ms: number, wantsUnlisted: boolean): Promise<void> {
-    const isUnlisted = wantsUnlisted && this.#now > this.#unlistedUntil
+    const isListed = ({ unlistedUntil }: Instance): boolean => unlistedUntil < this.#now
+    const isUnlisted = wantsUnlisted && (this.#case.isEphemeral || this.#fleet.instances.every(isListed))
     this.#calmAt = Math.max(this.#calmAt, this.#now + ms)
     this.#fleet.suspend(instance, ms, isUnlisted)
-    if (!isUnlisted) return
-    // DNS and its caches need some seconds to list the instance again.
-    this.#unlistedUntil = this.#now + ms + 10_000
-    await this.#start(1)
+    if (isUnlisted) await this.#start(1)
   }
 
   #choose(who: Victims): Instance[] {
@@ -190,6 +221,11 @@ class StormRun {
       if (read.size > generationsReadMax)
         fleet.cluster.fail(new Violation('IL11', `${host} reads ${read.size} generations`))
     }
+    const sent = (this.#sentAt.get(host) ?? []).filter(at => at > this.#now - burstMs)
+    if (!key.includes('/log/')) sent.push(this.#now)
+    this.#sentAt.set(host, sent)
+    if (sent.length > burstRequestsMax)
+      fleet.cluster.fail(new Violation('IL11', `${host} sends ${sent.length} requests within ${burstMs} ms`))
     const trap = this.#trap
     if (trap !== null && --trap.left === 0) {
       this.#trap = null
@@ -202,7 +238,8 @@ class StormRun {
 
   async #until(text: string, isSo: () => boolean): Promise<void> {
     const fleet = this.#fleet
-    const limitAt = this.#now + returnMsMax + 3 * this.#storm.stateMs
+    const { stateMs, restoreMs = 0 } = this.#storm
+    const limitAt = this.#now + returnMsMax + 3 * (stateMs + restoreMs)
     const describe = (): string =>
       fleet.instances
         .map(({ node, readiness }) => `\n  ${node.id}: ${readiness.reasons.join('; ') || 'ready'}`)

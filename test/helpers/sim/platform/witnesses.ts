@@ -76,6 +76,7 @@ export class Witnesses {
   /** Null if the manual allows the loss of the write. */
   #reasonToKeep({ cluster, at, isSmall }: Acknowledgement): string | null {
     const { lastSentAt } = this.#clusters.get(cluster)!
+    if (this.#fleet.bucket === null) return 'although a majority has kept its disks'
     if ((this.#fleet.disorderAt.get(cluster) ?? -1) < at - timeout) return 'although every member has ended with code 0'
     if (isSmall && this.#waitsForCopy) return 'in spite of --wait-for-copy'
     return isSmall && lastSentAt - at > lossMsMax
@@ -125,7 +126,7 @@ export class Witnesses {
     const before = this.#holding
     const holding = { ...acknowledgement, token: lock.fencingToken, isHeld: () => !lock.signal.aborted }
     this.#holding = holding
-    if (before !== null) {
+    if (before !== null && (before.cluster === holding.cluster || ![before, holding].some(this.#mayOverlap))) {
       // A lock is a write too. If it may be lost with its cluster, only its fencing token protects the holder.
       const mayBeLost = before.cluster !== holding.cluster && this.#reasonToKeep(before) === null
       check(
@@ -150,13 +151,17 @@ export class Witnesses {
     const known = this.#clusters.get(cluster) ?? { firstAt: world.now, lastSentAt: sentAt }
     known.lastSentAt = Math.max(known.lastSentAt, sentAt)
     this.#clusters.set(cluster, known)
-    for (const [later, { firstAt }] of this.#clusters) {
+    const acknowledgement = { cluster, sentAt, at: world.now, isSmall: wasSmall && this.#isSmall }
+    for (const [later, { firstAt }] of this.#mayOverlap(acknowledgement) ? [] : this.#clusters) {
       const text = (): string =>
         `${cluster} has acknowledged a call of ${Math.round(sentAt)}, after ${later} had served`
       check(firstAt <= known.firstAt || firstAt >= sentAt, 'IB3', text)
     }
-    return [result, { cluster, sentAt, at: world.now, isSmall: wasSmall && this.#isSmall }]
+    return [result, acknowledgement]
   }
+
+  readonly #mayOverlap = ({ cluster, isSmall }: Acknowledgement): boolean =>
+    !isSmall && this.#fleet.unseenClusters.has(cluster)
 
   get #isSmall(): boolean {
     return this.#fleet.cluster.running.every(({ node }) => fewestVoters(node!.raft.status.membership) < 3)
