@@ -101,12 +101,10 @@ export class PeerLink implements LinkHandler {
     return this.#link.remote?.replace(/:\d+$/, '') ?? 'an unknown address'
   }
 
-  /** See `Link.roundTripMs`. */
   get roundTripMs(): number | null {
     return this.#link.roundTripMs ?? null
   }
 
-  /** See `Link.bytesReceived`. */
   get bytesReceived(): number | null {
     return this.#link.bytesReceived ?? null
   }
@@ -124,12 +122,10 @@ export class PeerLink implements LinkHandler {
     return true
   }
 
-  /** See `Transport.forward`. */
   forward(request: Uint8Array, done: Done<Uint8Array>, urgent: boolean): void {
     this.#send(request.length, urgent, done, number => ({ kind: 'request', number, bytes: request }))
   }
 
-  /** See `Transport.ask`. */
   ask(question: MemberQuestion, done: Done<Uint8Array>): void {
     if (this.hello.protocol[1] < 2) return this.forward(recordOfQuestion(question), done, false)
     this.#send(question.bytes.length, false, done, number => ({ kind: 'question', number, question }))
@@ -153,7 +149,6 @@ export class PeerLink implements LinkHandler {
     this.#link.send(writePeerFrame(frameOf(number)))
   }
 
-  /** See `Transport.sendChunk`. */
   sendChunk(chunk: Omit<Chunk, 'number'>, done: Done<Uint8Array>): void {
     assert(chunk.bytes.length <= chunkBytesMax, 'a snapshot chunk fits into its frame', {
       chunk: chunk.bytes,

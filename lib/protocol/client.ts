@@ -266,7 +266,6 @@ export function writeWindowHint(frame: Uint8Array, times: number): void {
   )
 }
 
-/** See `writeWindowHint`. */
 export function readWindowHint(frame: Uint8Array): number {
   return readU16(frame, windowHintOffset) / windowHintUnits
 }

@@ -51,7 +51,6 @@ export type LeaseEvent =
   | { readonly kind: 'looked'; readonly at: Instant; readonly hasRenewed: boolean }
   /** The backup can be restored up to `index`. */
   | { readonly kind: 'kept'; readonly index: Index }
-  /** See `BackupLease.keptAt`. */
   | { readonly kind: 'current'; readonly at: number | null }
   | { readonly kind: 'released' }
 

@@ -30,7 +30,6 @@ export interface ClientContext extends SeenState {
   readonly wheel: TimerWheel
   readonly requests: Requests
   readonly connections: Connections
-  /** See `ClientParts`. */
   readonly isShared: boolean
   /** Schedules a turn, which sends the queued requests. */
   scheduleTurn(): void

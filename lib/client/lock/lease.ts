@@ -27,7 +27,6 @@ export interface Lease extends AsyncDisposable {
 
 /** Renews the lease. */
 export interface LeaseKeeper {
-  /** See `letExpireSoon`. */
   endSoon(revocation: Promise<void>): Promise<void>
   /** Milliseconds that also pass while the computer sleeps. */
   now(): number

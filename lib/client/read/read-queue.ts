@@ -257,7 +257,6 @@ export class ReadQueue {
     this.#otherLane = lane()
   }
 
-  /** See `FlowControl.refusal`. */
   refusal(requirements: ReadRequirements, now: number): Promise<never> | null {
     return this.#laneOf(requirements).flow.refusal(requirements.deadline, now)
   }

@@ -142,7 +142,6 @@ export class WriteQueue implements WriteOwner {
     this.#outcomeResolver = outcomeResolver
   }
 
-  /** See `FlowControl.refusal`. */
   refusal(deadline: number, now: number): Promise<never> | null {
     return this.#flow.refusal(deadline, now)
   }

@@ -34,9 +34,7 @@ const readinessMsMax = 500
 export class ThreadedServer implements OwnLinks {
   /** `host:port` at which the node listens. */
   address: string
-  /** See `OwnNode`. */
   otherAddresses: readonly string[]
-  /** See `OwnNode`. */
   endReason: string | null = null
   readonly #code: string
   readonly #log: NodeLog

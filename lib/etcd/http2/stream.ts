@@ -31,9 +31,7 @@ export interface StreamOwner {
   }
   /** The request is answered. */
   served(stream: Http2Stream): void
-  /** See `Http2Stream.keepOpen`. */
   keepOpen(stream: Http2Stream): boolean
-  /** See `Http2Stream.refuse`. */
   refuse(stream: Http2Stream): void
 }
 

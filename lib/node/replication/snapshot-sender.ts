@@ -18,7 +18,6 @@ export interface SnapshotSenderParts
   extends Pick<NodeContext, 'env' | 'raft' | 'log' | 'machine' | 'transport' | 'limits' | 'counters' | 'warn'> {
   readonly lagging: LaggingPeers
   readonly stateCorrupt: (error: StrettoError) => void
-  /** See `NodeParts`. */
   readonly backedUpTo?: () => Index
 }
 

@@ -20,7 +20,6 @@ export interface StateSourcesParts
   /** The highest number of a state on disk. */
   readonly stateNumber: number
   readonly createSnapshotTarget: (state: number, done: Done<SnapshotTarget>) => void
-  /** See `NodeParts`. */
   readonly hasSpaceFor?: (bytes: number) => boolean
   /** Ends the run: callers are answered, and nothing is sent or written any more except by this class. */
   readonly end: () => void

@@ -43,7 +43,6 @@ export class RequestObservers {
   readonly hotKeys: HotKeys
   readonly audit: Audit
   readonly auditsWrites: boolean
-  /** See `ClientRequest`. */
   readonly isKeyValue: () => boolean
   /** A client has said hello, or has left. */
   readonly clientChanged: (client: ClientIdentity, connected: boolean) => void

@@ -140,7 +140,6 @@ export class DurableState {
     env.defer(() => addRows(null))
   }
 
-  /** See `StateMachine.snapshot`. */
   snapshot(done: Done<SnapshotSource | null>): void {
     const { store, env } = this.#parts
     if (this.#ended !== null) return env.defer(() => done(this.#ended, null))
@@ -148,7 +147,6 @@ export class DurableState {
     env.defer(() => takeSnapshot(view, { env, limits: store.limits, ended: this.ended }, done))
   }
 
-  /** See `StateMachine.estimateSnapshotBytes`. */
   estimateSnapshotBytes(): number | null {
     try {
       return this.#parts.store.estimateBytes(entryBounds(Buffer.alloc(0), null))
@@ -159,7 +157,6 @@ export class DurableState {
     }
   }
 
-  /** See `StateMachine.restore`. */
   restore(): SnapshotSink {
     const { store, env } = this.#parts
     return new RowSnapshotSink({ store, env, ended: this.ended })
