@@ -28,6 +28,8 @@ const released = [
   '0e02a7e08dbd33f38bb729f28e12577dc4325001'
 ]
 
+export const lastRelease = released.at(-1)!
+
 const { RELEASES: chosen } = process.env
 
 /**

@@ -13,7 +13,7 @@ const patient = { timeout: '60s' }
 t.test('three processes', async t => {
   const cluster = await RealCluster.start(t)
   const db = cluster.client()
-  await t.test('A write is acknowledged only after a majority of nodes have it on disk', async t => {
+  await t.test('A write is acknowledged only after a majority of the voters have it on disk', async t => {
     await t.resolves(failPower(), 'simulated power failures, which lose whatever was not synced')
     await survivesKills(t, cluster)
   })

@@ -42,7 +42,7 @@ const rotatingFiles = [
   'bin/process-end bin/sim deploy/kube-apiserver deploy/kubernetes deploy/prometheus etcd/import node/run/vanished-data',
   'cluster/abort cluster/browser cluster/cli cluster/console cluster/faults cluster/full-disk cluster/history',
   'cluster/lost-disks cluster/malformed-traffic cluster/overload offline/recover offline/repair offline/salvage',
-  'server/conversion-space sim/simulate'
+  'examples/recipes server/conversion-space sim/simulate'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
 
 export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]
