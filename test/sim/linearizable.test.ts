@@ -378,7 +378,7 @@ t.test('a search that reaches its limit is undecided', async t => {
   })
 })
 
-type LongHistory = readonly [name: string, shape: Partial<HistoryShape>, whenSpoilt: boolean, msMax: number]
+type LongHistory = readonly [name: string, shape: Partial<HistoryShape>, whenSpoilt: boolean, configurationsMax: number]
 
 const longHistories: readonly LongHistory[] = [
   ['values written once', {}, false, 1_000],
@@ -386,24 +386,19 @@ const longHistories: readonly LongHistory[] = [
   ['with conditions', { cas: 0.3 }, false, 1_000],
   ['mostly writes', { writes: 0.9 }, false, 1_000],
   // Here a wrong answer may take an exhaustive search, or be explained by one of the unknown writes.
-  ['five values', { values: 5 }, false, 10_000],
-  ['five values, with unknown outcomes and conditions', { values: 5, unknown: 0.1, cas: 0.3 }, true, 10_000]
+  ['five values', { values: 5 }, false, 20_000],
+  ['five values, with unknown outcomes and conditions', { values: 5, unknown: 0.1, cas: 0.3 }, true, 20_000]
 ]
 
-t.test('2,000 operations of ten clients on one key are checked within seconds', async t => {
-  for (const [name, shape, whenSpoilt, msMax] of longHistories) {
+t.test('2,000 operations of ten clients on one key are checked with a short search', async t => {
+  for (const [name, shape, whenSpoilt, configurationsMax] of longHistories) {
     for (const isSpoilt of [false, true]) {
       const random = new Random(7, name)
       const { operations } = randomHistory(random, { ...longShape, ...shape })
       if (isSpoilt) spoilLate(random, operations)
-      const before = process.cpuUsage()
       const { valid, configurations } = checkLinearizable(operations, transactionModel)
-      const ms = process.cpuUsage(before).user / 1_000
-      t.comment(
-        `${name}${isSpoilt ? ', spoilt' : ''}: ${valid} after ${configurations} configurations, ${Math.round(ms)} ms`
-      )
       t.equal(valid, isSpoilt ? whenSpoilt : true, name)
-      t.ok(ms < msMax, `${name}: in time`)
+      t.ok(configurations < configurationsMax, `${name}: ${configurations} configurations`)
     }
   }
 })
