@@ -66,4 +66,4 @@ function toSent(error: unknown): SentError {
   return toSentError(respell(error, asProperty))
 }
 
-if (workerData != null) runNode(workerData as OwnThreadData<NodeWorkerData>)
+runNode(workerData as OwnThreadData<NodeWorkerData>)
