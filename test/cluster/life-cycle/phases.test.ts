@@ -4,7 +4,13 @@ import { t } from 'tap'
 import { BackupTakenError, type Vacancy } from '../../../lib/backup/lease/backup-vacancy.ts'
 import { AssertionError } from '../../../lib/base/assert.ts'
 import type { LifeAction, LifeEvent } from '../../../lib/cluster/life-cycle/events.ts'
-import { advanceLife, beginLife, type LifeOptions, phaseReasons } from '../../../lib/cluster/life-cycle/phases.ts'
+import {
+  advanceLife,
+  beginLife,
+  countFault,
+  type LifeOptions,
+  phaseReasons
+} from '../../../lib/cluster/life-cycle/phases.ts'
 import { goneAfterMs } from '../../../lib/network/bootstrap-contacts.ts'
 import type { BootstrapSurvey } from '../../../lib/network/bootstrap-plan.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
@@ -343,4 +349,43 @@ t.test('a deferred node stands by and stays with its cluster, also when no leade
   t.match(ephemeral.step({ kind: 'end-checked', hasEnded: false }), [{ kind: 'join' }])
   ephemeral.step({ kind: 'end-checked', hasEnded: true })
   t.match([ephemeral.phase, ephemeral.reasons], ['ended', [/closed the backup/]])
+})
+
+t.test('a fault during the stop is logged, and nothing follows the end', async t => {
+  const error = new Error('the disk fails')
+  const play = new Play(listed, { kind: 'opened', run: 1 }, { kind: 'stop' })
+  t.strictSame(play.step({ kind: 'run-failed', run: 1, error }), [{ kind: 'log-fault', error }])
+  t.strictSame(play.step({ kind: 'close' }), [{ kind: 'close' }])
+  t.strictSame([play.step({ kind: 'closed' }), play.phase], [[], 'ended'])
+})
+
+t.test('a fault counts for less than a minute', async t => {
+  t.strictSame(countFault([0, 1], 59_999), { faultTimes: [0, 1, 59_999], isTooMany: true })
+  t.strictSame(countFault([0, 1], 60_000), { faultTimes: [1, 60_000], isTooMany: false })
+})
+
+t.test('a restart is logged with its cause', async t => {
+  const play = new Play(listed, { kind: 'opened', run: 1 })
+  t.match(play.step({ kind: 'restart', run: 1, cause: 'outdated' }), [
+    { kind: 'log-restart', event: 'outdated', text: /another copy of this data directory/ },
+    { kind: 'close' }
+  ])
+})
+
+t.test('there is no plan before DNS has answered, whatever the backup shows', async t => {
+  const play = new Play({ ...inDns, ephemeral: true, copyTo: 's3://b' }, { kind: 'no-cluster' })
+  t.strictSame(play.step({ kind: 'backup-read', vacancy: { state: 'closed' } }), [
+    { kind: 'read-backup', afterMs: 1_000 }
+  ])
+})
+
+t.test('a node that joins says where, and a standby returns to its cluster after a full disk', async t => {
+  const at = [nodes[1]!.address]
+  const play = new Play({ ...listed, cluster: new Map([['n1', listed.advertise]]), join: at }, { kind: 'no-cluster' })
+  t.strictSame(play.reasons, [`waiting to be admitted to the cluster at ${at[0]}`])
+  play.step({ kind: 'deferred', clusterId: 'c' })
+  for (const event of [{ kind: 'open-failed', error: diskFull }, { kind: 'closed' }, { kind: 'space' }] as const)
+    play.step(event)
+  t.strictSame(play.step({ kind: 'no-cluster' }), [{ kind: 'join', at, clusterId: 'c', afterMs: 500 }])
+  t.equal(play.phase, 'standby')
 })
