@@ -98,10 +98,13 @@ async function save(file: string, options: SnapshotOptions): Promise<void> {
     await runOffline(() => publish(part, file))
     await toPromise(done => syncDirectory(dirname(file), done))
     const { clusterId, last, size } = header
-    if (outputOf(options) === 'json') printJson({ file, clusterId, ...last, bytes: size, fingerprint })
+    const encrypted = key !== null
+    if (outputOf(options) === 'json') printJson({ file, clusterId, ...last, bytes: size, fingerprint, encrypted })
     else
       printLine(
-        formatText(`${file}: cluster ${clusterId} up to record ${last.index}@${last.term}, ${formatSize(size)}`)
+        formatText(
+          `${file}: cluster ${clusterId} up to record ${last.index}@${last.term}, ${formatSize(size)}${encrypted ? ', encrypted' : ''}`
+        )
       )
   } finally {
     await rm(part, { force: true })

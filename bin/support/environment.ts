@@ -60,6 +60,7 @@ export async function ignoredVariables(
 ): Promise<string[]> {
   const read = variableOptions(command).map(option => option.name())
   if (read.includes('user')) read.push(...secrets)
+  if (read.includes('backup-key-file')) read.push('backup-key')
   const flags = command.options.filter(option => command.getOptionValueSource(option.attributeName()) === 'cli')
   const all = [...read, ...command.options.map(option => option.name())]
   const lines: string[] = []

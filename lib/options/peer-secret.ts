@@ -2,23 +2,20 @@
 // its owner can read.
 
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
-import { textOf } from '../base/text.ts'
-import { errorText, systemErrorCode, UsageError, usageError } from '../base/usage-error.ts'
-import { secretBytesMax, secretOf } from '../network/secret-value.ts'
+import { systemErrorCode, usageError } from '../base/usage-error.ts'
+import { secretOf } from '../network/secret-value.ts'
 import { checkEncoding, checkPassword } from './pasted-value.ts'
-
-/** `TMPFS_MAGIC` of Linux. */
-const tmpfsType = 0x0102_1994
+import { readSmallFile, withoutEncoding } from './secret-file.ts'
 
 /**
  * The content of the file without surrounding white space and marks of its encoding.
  * @throws UsageError if the file cannot be read, has an invalid size, or is readable by all users
  */
 export function readPeerSecret(file: string): Uint8Array {
-  return trimmed(withoutEncoding(readSmallFile(file)), file)
+  return trimmed(withoutEncoding(readSmallFile(file, 'the peer secret')), file)
 }
 
 /**
@@ -27,26 +24,8 @@ export function readPeerSecret(file: string): Uint8Array {
  * @throws UsageError
  */
 function readMarkedSecret(file: string): Uint8Array | null {
-  const bytes = readSmallFile(file)
+  const bytes = readSmallFile(file, 'the peer secret')
   return withoutEncoding(bytes) === bytes ? null : trimmed(bytes, file)
-}
-
-/**
- * A secret in UTF-16, or with a byte order mark, as the bytes of its characters.
- * Any other secret is bytes, not text: returns `bytes`.
- */
-export function withoutEncoding(bytes: Buffer): Buffer {
-  let text: string
-  try {
-    text = textOf(bytes)
-  } catch {
-    return bytes
-  }
-  const plain = Buffer.from(text)
-  if (plain.equals(bytes)) return bytes
-  if (plain.equals(bytes.subarray(-plain.length))) return plain
-  const characters = Buffer.from(text, 'latin1')
-  return characters.toString('latin1') === text ? characters : bytes
 }
 
 function trimmed(bytes: Buffer, file: string): Uint8Array {
@@ -56,29 +35,6 @@ function trimmed(bytes: Buffer, file: string): Uint8Array {
 /** A secret from a variable or an option. `source` names that. @throws UsageError */
 export function readSecretValue(source: TextPart, text: string): Uint8Array {
   return secretOf(checkPassword(source, checkEncoding(source, text.trim())), source)
-}
-
-/** The content of a file with a secret, which `what` names. @throws UsageError */
-export function readSmallFile(file: string, what = 'the peer secret'): Buffer {
-  try {
-    const { mode, size } = statSync(file)
-    if (size > secretBytesMax) throw new UsageError(`${what} in ${file} is larger than ${secretBytesMax} bytes`)
-    if (process.platform !== 'win32' && (mode & 0o007) !== 0 && !isMountedSecret(file, mode)) {
-      throw new UsageError(`${what} in ${file} is readable by all users: run chmod 600 ${file}`)
-    }
-    return readFileSync(file)
-  } catch (error) {
-    if (error instanceof UsageError) throw error
-    throw new UsageError(`cannot read ${what}: ${errorText(error)}`)
-  }
-}
-
-/**
- * Docker and Kubernetes make secrets readable by all users of a container, where only the node runs: as a file that
- * nobody can change, or in a file system in memory. Nobody could run chmod there.
- */
-function isMountedSecret(file: string, mode: number): boolean {
-  return (mode & 0o222) === 0 || ((mode & 0o002) === 0 && statfsSync(file).type === tmpfsType)
 }
 
 interface PeerSecrets {

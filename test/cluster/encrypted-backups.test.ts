@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { type EmbeddedOptions, type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
+import { backupHeaderLength } from '../../lib/storage/backup/backup-format.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -128,10 +129,11 @@ t.test('a backup file is read only with its key, and only unaltered', async t =>
   await store.db.put('session', secret)
   for (const name of ['a', 'b']) await store.db.put(name, 'x'.repeat(700_000))
   const [file, plainFile, endpoints] = [path(), path(), ['--endpoints', store.address]]
-  t.match(await run(key, 'snapshot', 'save', file, ...endpoints), { code: 0 })
+  t.match(await run(key, 'snapshot', 'save', file, ...endpoints), { code: 0, out: /"encrypted": ?true/ })
   t.match(await run(null, 'snapshot', 'save', plainFile, ...endpoints), { code: 0 })
   const bytes = readFileSync(file)
   t.notOk(bytes.includes(secret))
+  t.throws(() => backupHeaderLength(bytes), { message: /is encrypted: check it with/ }, 'the check in the console')
   t.match(await run(key, 'snapshot', 'verify', file), { code: 0, out: /"keys": ?3/ })
   t.equal(await restoredValue(`${nextKey},${key}`, file), secret)
   t.match(await run(null, 'snapshot', 'verify', file), { code: 2, err: /is encrypted: give its key/ })
