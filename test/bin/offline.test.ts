@@ -102,7 +102,7 @@ t.test('snapshot: save, verify, restore and errors', async t => {
   const { out } = await runCommand(['snapshot', 'restore', backup, '--id', 'm1', ...far])
   t.match(
     out,
-    /^start it with: .* --cluster m1=10\.0\.0\.1:7101 --tls-cert m1\.crt --tls-key m1\.key --tls-ca ca\.crt$/m
+    /^start it with: .* --cluster m1=10\.0\.0\.1:7101 --tls-cert m1\.crt --tls-key m1\.key --tls-ca ca\.crt --require-auth$/m
   )
   t.match(jsonOf(await runCommand(['inspect', directory])), { id: 'm1', sound: true, state: { rows: { entries: 30 } } })
   const again = await runCommand(args)
