@@ -104,7 +104,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'queue',
-    summary: 'count the jobs of queues; list, retry and remove dead jobs',
+    summary: 'list, retry and remove jobs; pause and empty queues',
     writes: true,
     load: async () => (await import('./queue.ts')).queue
   },

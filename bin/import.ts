@@ -8,31 +8,40 @@ import { StrettoError } from '../lib/base/errors.ts'
 import { parseJson } from '../lib/base/json.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
-import { encodeText, type Key } from '../lib/client/encoding.ts'
+import { encodeText } from '../lib/client/encoding.ts'
+import { splitQueueKey } from '../lib/client/reserved-keys.ts'
 import { putValue } from '../lib/etcd/copy/put-value.ts'
+import { keyText } from '../lib/storage/rows/row-format.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
-import { CommandError, errorLine, exitCodeOf } from './support/exit-code.ts'
+import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
+import { JobImport } from './support/import-jobs.ts'
 import { readJsonLines } from './support/json-lines.ts'
 import { bytesOfBase64 } from './support/key-options.ts'
 import { outputOf, printJson, printLine } from './support/print.ts'
 import { interruption } from './support/process-end.ts'
+import { batchesOf } from './support/put-back.ts'
+import { GroupedJobs, roleOf } from './support/put-job.ts'
 import { ttlOf } from './support/txn-json.ts'
 
 interface ImportOptions extends ClientOptions {
   readonly fromLine?: string
   readonly ifAbsent?: boolean
+  readonly allJobs?: boolean
   readonly fromEtcd?: string
   readonly follow?: boolean
 }
 
 interface ImportedEntry {
   readonly line: number
-  readonly key: Key
+  readonly key: Uint8Array
   readonly value: Uint8Array
   readonly ttl: number | undefined
   /** The key had a lease whose remaining time is unknown: without it, the key would stay for ever. */
   readonly isLeased: boolean
 }
+
+/** `derived`: a key of a queue that is written together with its job, or not at all. */
+type Outcome = 'imported' | 'kept' | 'derived' | 'completedJobs' | 'unclearJobs'
 
 /** Limits of a batch. While one is written, the next one is read. */
 const batchEntriesMax = 2_000
@@ -47,6 +56,7 @@ export function importKeys(command: Command): void {
     .argument('[file]', "a file with one JSON object per line, or '-' for standard input", '-')
     .option('--from-line <n>', 'skip the lines before this one, to continue an import')
     .option('--if-absent', 'keep existing keys')
+    .option('--all-jobs', 'also import jobs that this cluster may have completed (default: skip them)')
     .option('--from-etcd <endpoints>', 'copy the keys and leases of a running etcd cluster: host:port,...')
     .option('--follow', 'with --from-etcd: keep copying changes until Ctrl-C')
   addClientOptions(command, batchTimeout)
@@ -55,6 +65,7 @@ export function importKeys(command: Command): void {
     `
 Each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored. Importing a line twice is harmless.
 With "ttl": "30s", the key is deleted after this time. Keys that have only a "leaseId", such as locks, are left out.
+A job of a queue is imported whole, unless it exists or this cluster has completed it.
 A JSON array of such objects is read, too: each element counts as a line. So is the output of consul kv export, with its values in base64.
 --from-etcd reads ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY, as etcdctl does.`
   )
@@ -70,28 +81,35 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
   const interrupted = interruption()
   await useClient(options, async db => {
     let next = fromLine
-    let imported = 0
-    let kept = 0
+    const counts: Record<Outcome, number> = { imported: 0, kept: 0, derived: 0, completedJobs: 0, unclearJobs: 0 }
+    const jobs = new JobImport(db, options.allJobs === true)
     let leased = 0
     let writing = Promise.resolve()
+    const grouped = new GroupedJobs<ImportedEntry>()
+    let firstGroupedLine = Number.POSITIVE_INFINITY
     const write = async (batch: readonly ImportedEntry[]): Promise<void> => {
       const deadline = performance.now() + parseDuration(options.timeout)
       const entries = batch.filter(({ isLeased }) => !isLeased)
-      const ifAbsent = options.ifAbsent === true
-      const results = await Promise.all(entries.map(entry => writeEntry(db, entry, ifAbsent, deadline)))
-      const written = results.filter(Boolean).length
-      imported += written
-      kept += entries.length - written
+      const put = (entry: ImportedEntry) => putEntry(db, jobs, entry, options.ifAbsent === true)
+      for (const outcome of await Promise.all(entries.map(entry => writeEntry(put, entry, deadline)))) counts[outcome]++
       leased += batch.length - entries.length
-      next = batch.at(-1)!.line + 1
     }
     try {
       for await (const batch of readBatches(input, name, fromLine, interrupted)) {
         await writing
-        writing = write(batch)
+        const others: ImportedEntry[] = []
+        for (const entry of batch) {
+          if (grouped.holds(entry)) firstGroupedLine = Math.min(firstGroupedLine, entry.line)
+          else others.push(entry)
+        }
+        writing = write(others).then(() => void (next = Math.min(batch.at(-1)!.line + 1, firstGroupedLine)))
         writing.catch(() => {})
       }
       await writing
+      for await (const batch of batchesOf(grouped.inOrder())) {
+        interrupted.throwIfAborted()
+        await write(batch)
+      }
       interrupted.throwIfAborted()
     } catch (error) {
       await writing.catch(() => {})
@@ -105,8 +123,13 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
         `left out ${keys}, whose remaining time is not in the file: to import such a key, add "ttl"\n`
       )
     }
+    const { imported, kept, completedJobs, unclearJobs } = counts
+    if (completedJobs > 0) process.stderr.write(`left out ${completedJobs} jobs that this cluster has completed\n`)
     if (outputOf(options) === 'json') printJson({ imported, kept })
     else printLine(`${imported} keys imported${kept === 0 ? '' : `, ${kept} existing keys kept`}`)
+    if (unclearJobs === 0) return
+    const why = 'since the history cannot tell whether this cluster has completed them'
+    throw new CommandError(exitCode.failed, `${unclearJobs} jobs are left out, ${why}: add --all-jobs`)
   })
 }
 
@@ -118,25 +141,36 @@ async function runEtcdImport(file: string, endpoints: string, options: ImportOpt
   await useClient(options, db => importFromEtcd(db, { endpoints, follow, output: outputOf(options) }))
 }
 
-/** Returns false if the key exists and is to be kept. Waits for a busy cluster until `deadline`. */
-async function writeEntry(
+async function putEntry(
   db: Client<Uint8Array>,
+  jobs: JobImport,
+  { key, value, ttl }: ImportedEntry,
+  ifAbsent: boolean
+): Promise<Outcome> {
+  const inQueue = splitQueueKey(keyText(key))
+  const role = roleOf({ key, value })
+  if (role !== 'plain') return role === 'job' ? jobs.put(inQueue!, value) : role
+  // A remembered id must not replace a job.
+  return (await putValue(db, key, value, { ifAbsent: ifAbsent || inQueue !== null, ttl })) ? 'imported' : 'kept'
+}
+
+/** Waits for a busy cluster until `deadline`. */
+async function writeEntry(
+  put: (entry: ImportedEntry) => Promise<Outcome>,
   entry: ImportedEntry,
-  ifAbsent: boolean,
   deadline: number
-): Promise<boolean> {
-  const { line, key, value, ttl } = entry
+): Promise<Outcome> {
   try {
-    return await putValue(db, key, value, { ifAbsent, ttl })
+    return await put(entry)
   } catch (error) {
     if (error instanceof StrettoError && error.code === 'OVERLOADED' && error.fate === 'not-applied') {
       const { retryAfterMs = retryMs } = error
       if (performance.now() + retryAfterMs > deadline) throw error
       await sleep(retryAfterMs)
-      return writeEntry(db, entry, ifAbsent, deadline)
+      return writeEntry(put, entry, deadline)
     }
     if (!(error instanceof StrettoError) || error.retryable) throw error
-    throw new CommandError(exitCodeOf(error), `line ${line}: ${errorLine(error)}`)
+    throw new CommandError(exitCodeOf(error), `line ${entry.line}: ${errorLine(error)}`)
   }
 }
 

@@ -1,17 +1,38 @@
-// `stretto queue ...`: shows the counts and dead jobs of job queues, and retries or removes jobs.
+// `stretto queue ...`: shows job queues and their jobs, and changes them.
 import type { Command } from 'commander'
+import { formatDuration, parseDuration } from '../lib/base/duration-text.ts'
+import { StrettoError } from '../lib/base/errors.ts'
+import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
+import { jobStates } from '../lib/client/queue/job-listing.ts'
 import { listQueues } from '../lib/client/queue/queue-names.ts'
-import { createQueue, type DeadJobs, type JobInfo, type JobQueue } from '../lib/client/queue.ts'
+import { createQueue, type JobInfo, type JobPage, type JobQueue, type JobState } from '../lib/client/queue.ts'
+import { reservedPrefix } from '../lib/client/reserved-keys.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
+import { closestName } from '../lib/options/closest-name.ts'
+import type { QueueRow, QueuesAnswer } from '../lib/server/http/queue-row.ts'
 import { type Action, type Actions, addActions, printDone } from './support/actions.ts'
 import type { ClientOptions } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
-import { formatBytes, formatText, outputOf, printJson, printRows, printTable, printValue } from './support/print.ts'
+import type { Login } from './support/login-options.ts'
+import { NodeHttp } from './support/node-http.ts'
+import {
+  formatBytes,
+  formatText,
+  outputOf,
+  printJson,
+  printResult,
+  printRows,
+  printTable,
+  printValue,
+  quotedForShell
+} from './support/print.ts'
 
 interface QueueOptions extends ClientOptions {
   readonly namespace?: string
 }
+
+type Queue = JobQueue<Uint8Array>
 
 const actions: Actions<QueueOptions> = {
   list: {
@@ -19,19 +40,37 @@ const actions: Actions<QueueOptions> = {
     summary: 'count the waiting, delayed, active and dead jobs of all queues, or of one',
     prepare:
       ([name], options) =>
-      db =>
-        printCounts(db, name, options)
+      async (db, login) =>
+        printQueues(await readQueues(db, login, name, options), options)
   },
-  dead: {
-    takes: 'NAME',
-    summary: 'list the jobs that have used up their attempts, with their last error',
-    prepare:
-      ([name], options) =>
-      db =>
-        printDead(queueOf(db, name!, options), options)
-  },
-  retry: changeOfJob('retry', 'make a dead job due again', 'retried', 'dead job'),
-  remove: changeOfJob('remove', 'delete a waiting, delayed or dead job', 'removed', 'waiting, delayed or dead job')
+  jobs: onQueue(
+    'NAME [STATE]',
+    'list the waiting, delayed, active or dead jobs, or all of them',
+    ([state], options) => {
+      const states = state === undefined ? jobStates : [stateOf(state, jobStates)]
+      return jobs => printJobs(jobs, states, options)
+    }
+  ),
+  dead: onQueue('NAME', 'list the jobs that have used up their attempts, with their last error', (_, options) => {
+    return jobs => printJobs(jobs, ['dead'], options)
+  }),
+  retry: onJob('make a dead job due again', 'retried', 'dead job', (jobs, id) => jobs.retry(id)),
+  'retry-all': onQueue('NAME', 'make all dead jobs due again', (_, options) => {
+    return async jobs => printCount(jobs, await jobs.retryAll(), 'retried', options)
+  }),
+  'run-now': onJob('make a delayed job due now', 'is due now', 'delayed job', (jobs, id) => jobs.runNow(id)),
+  remove: onJob('delete a waiting, delayed or dead job', 'removed', 'waiting, delayed or dead job', (jobs, id) =>
+    jobs.remove(id)
+  ),
+  cancel: onJob('delete a job even if it is active, and abort its signal', 'cancelled', 'job', (jobs, id) =>
+    jobs.remove(id, { force: true })
+  ),
+  empty: onQueue('NAME [STATE]', 'delete the waiting and delayed jobs, or those of one state', ([state], options) => {
+    const states = state === undefined ? undefined : [stateOf(state, ['waiting', 'delayed', 'dead'] as const)]
+    return async jobs => printCount(jobs, await jobs.empty(states), 'removed', options)
+  }),
+  pause: onPause('pause', 'let no worker start a job', 'paused'),
+  resume: onPause('resume', 'end a pause', 'resumed')
 }
 
 export function queue(command: Command): void {
@@ -39,61 +78,181 @@ export function queue(command: Command): void {
   addActions(command, actions, 'list')
 }
 
-function changeOfJob(method: 'retry' | 'remove', summary: string, done: string, wanted: string): Action<QueueOptions> {
+/** @param prepare - Gets the arguments that follow the name of the queue. */
+function onQueue(
+  takes: string,
+  summary: string,
+  prepare: (names: readonly string[], options: QueueOptions) => (jobs: Queue) => Promise<void>
+): Action<QueueOptions> {
   return {
-    takes: 'NAME ID',
+    takes,
     summary,
-    prepare:
-      ([name = '', id = ''], options) =>
-      async db => {
-        if (await queueOf(db, name, options)[method](id)) {
-          return printDone(options, { queue: name, id }, `job '${formatText(id)}' ${done}`)
-        }
-        throw new CommandError(
-          exitCode.notFound,
-          `the queue '${formatText(name)}' has no ${wanted} '${formatText(id)}'`
-        )
-      }
+    prepare: ([name = '', ...others], options) => {
+      const work = prepare(others, options)
+      return async (db, login) => work(await existingQueue(db, login, name, options))
+    }
   }
 }
 
-function queueOf(db: Client<Uint8Array>, name: string, { namespace = '' }: QueueOptions): JobQueue<Uint8Array> {
-  return createQueue(db.namespace(namespace), name, 'bytes')
+function onJob(
+  summary: string,
+  done: string,
+  wanted: string,
+  change: (jobs: Queue, id: string) => Promise<boolean>
+): Action<QueueOptions> {
+  return onQueue('NAME ID', summary, ([id = ''], options) => async jobs => {
+    if (await change(jobs, id)) return printDone(options, { queue: jobs.name, id }, `job '${formatText(id)}' ${done}`)
+    const line = `the queue '${formatText(jobs.name)}' has no ${wanted} '${formatText(id)}'`
+    throw new CommandError(exitCode.notFound, line)
+  })
 }
 
-async function printCounts(db: Client<Uint8Array>, only: string | undefined, options: QueueOptions): Promise<void> {
-  const names = only === undefined ? await listQueues(db.namespace(options.namespace ?? '')) : [only]
+function onPause(method: 'pause' | 'resume', summary: string, done: string): Action<QueueOptions> {
+  return onQueue('NAME', summary, (_, options) => async jobs => {
+    await jobs[method]()
+    printDone(options, { queue: jobs.name }, `queue '${formatText(jobs.name)}' ${done}`)
+  })
+}
+
+function stateOf<State extends JobState>(text: string, states: readonly State[]): State {
+  const state = states.find(each => each === text)
+  if (state !== undefined) return state
+  throw new UsageError(`the state '${formatText(text)}' is not one of ${states.join(', ')}`)
+}
+
+function printCount({ name }: Queue, count: number, done: 'retried' | 'removed', options: QueueOptions): void {
+  printResult(options, { queue: name, [done]: count }, count, `${count} ${count === 1 ? 'job' : 'jobs'} ${done}`)
+}
+
+/** A queue exists only through its keys, so an empty one cannot be told from a misspelt one. Both are refused. */
+async function existingQueue(
+  db: Client<Uint8Array>,
+  login: Login,
+  name: string,
+  options: QueueOptions
+): Promise<Queue> {
+  const { namespace = '' } = options
+  const home = db.namespace(namespace)
+  const keys = await home.range({ prefix: reservedPrefix('jobqueue', name), limit: 1, keysOnly: true }).toArray()
+  if (keys.length > 0) return createQueue(home, name, 'bytes')
+  const others: readonly Pick<QueueRow, 'queue' | 'namespace'>[] = await fetchAllQueues(db, login, options)
+    .catch(async () => (await listQueues(home)).map(queue => ({ queue, namespace })))
+    .catch(() => [])
+  const names = others.map(({ queue }) => queue)
+  const meant = names.includes(name) ? name : closestName(name, names)
+  const alike = others.filter(({ queue }) => queue === meant)
+  const near = alike.find(each => (each.namespace ?? '') === namespace) ?? alike[0]
+  const where = near?.namespace
+    ? ` with --namespace ${quotedForShell(near.namespace)}`
+    : namespace && ' without --namespace'
+  const hint =
+    near === undefined ? "'stretto queue' lists all queues" : `did you mean '${formatText(near.queue)}'${where}?`
+  throw new CommandError(exitCode.notFound, `no queue '${formatText(name)}' has jobs or workers: ${hint}`)
+}
+
+async function readQueues(
+  db: Client<Uint8Array>,
+  login: Login,
+  only: string | undefined,
+  options: QueueOptions
+): Promise<readonly QueueRow[]> {
+  const { namespace } = options
+  const rowOf = async (jobs: Queue): Promise<QueueRow> => ({
+    queue: jobs.name,
+    ...(namespace && { namespace }),
+    ...(await jobs.stats())
+  })
+  if (only !== undefined) return [await rowOf(await existingQueue(db, login, only, options))]
+  // A list of bare names must not mix namespaces.
+  if (namespace === undefined && outputOf(options) !== 'value') {
+    try {
+      return await fetchAllQueues(db, login, options)
+    } catch (error) {
+      if (!(error instanceof NoCensus)) throw error
+      process.stderr.write(`queues in namespaces are left out (${error.message}): add --namespace for them\n`)
+    }
+  }
+  const home = db.namespace(namespace ?? '')
+  const rows: QueueRow[] = []
+  for (const name of await listQueues(home)) rows.push(await rowOf(createQueue(home, name, 'bytes')))
+  return rows
+}
+
+/** No node has given the list of all queues. */
+class NoCensus extends Error {}
+
+/** The queues of all namespaces, with every write that was acknowledged before the call. */
+async function fetchAllQueues(
+  db: Client<Uint8Array>,
+  login: Login,
+  options: QueueOptions
+): Promise<readonly QueueRow[]> {
+  // A user who may not read this key may not read the list either, which the request for it reports.
+  const { revision } = await db.read(reservedPrefix('jobqueue', 'any')).catch((error: unknown) => {
+    if (error instanceof StrettoError && error.code === 'PERMISSION_DENIED') return { revision: 0 }
+    throw error
+  })
+  const http = new NodeHttp(options, login)
+  const timeoutMs = parseDuration(options.timeout)
+  const deadline = performance.now() + timeoutMs
+  let reason = ''
+  for (const endpoint of http.endpoints) {
+    try {
+      let answer: QueuesAnswer
+      // The first count of a large state takes longer than one request.
+      do answer = (await http.getJson(endpoint, `/queues?min-revision=${revision}`, timeoutMs)) as QueuesAnswer
+      while (answer.counting === true && performance.now() < deadline)
+      if (answer.queues !== undefined) return answer.queues
+      reason = `${endpoint}: ${answer.error === 'unknown path' ? 'its release cannot list them' : answer.error}`
+    } catch (error) {
+      reason = errorText(error)
+    }
+  }
+  throw new NoCensus(reason)
+}
+
+async function printQueues(rows: readonly QueueRow[], options: QueueOptions): Promise<void> {
   const output = outputOf(options)
-  const rows: string[][] = []
-  for (const name of names) {
-    const counts = await queueOf(db, name, options).counts()
-    if (output === 'json') printJson({ queue: name, ...counts })
-    else if (output === 'value') printValue(name)
-    else rows.push([formatText(name), ...[counts.waiting, counts.delayed, counts.active, counts.dead].map(String)])
+  if (output === 'json') for (const row of rows) printJson(row)
+  else if (output === 'value') for (const { queue: name } of rows) printValue(name)
+  else {
+    const cellsOf = (row: QueueRow): string[] => [
+      formatText(row.queue),
+      ...jobStates.map(state => String(row[state])),
+      row.waiting === 0 ? '' : formatDuration(row.oldestWaitingMs),
+      row.paused ? 'yes' : '',
+      formatBytes(row.namespace ?? Buffer.from(row.namespaceBase64 ?? '', 'base64'))
+    ]
+    await printTable(['queue', ...jobStates, 'oldest', 'paused', 'namespace'], rows.map(cellsOf))
   }
-  if (output === 'table') await printTable(['queue', 'waiting', 'delayed', 'active', 'dead'], rows)
 }
 
-async function printDead(jobs: JobQueue<Uint8Array>, options: QueueOptions): Promise<void> {
+async function printJobs(jobs: Queue, states: readonly JobState[], options: QueueOptions): Promise<void> {
   const output = outputOf(options)
-  if (output === 'table') return void (await printRows(['id', 'since', 'failures', 'error', 'data'], deadRows(jobs)))
-  for await (const { id, time, failures, error, data } of deadJobs(jobs)) {
-    if (output === 'value') printValue(id)
-    else printJson({ id, time, failures, error, ...jsonOfBytes('data', data!) })
+  if (output === 'table') {
+    const head = ['id', 'state', states.join() === 'dead' ? 'since' : 'time', 'failures', 'error', 'data']
+    return void (await printRows(head, jobRows(jobs, states)))
+  }
+  for await (const { data, ...job } of jobsIn(jobs, states)) {
+    if (output === 'value') printValue(job.id)
+    else printJson({ ...job, ...jsonOfBytes('data', data!) })
   }
 }
 
-async function* deadRows(jobs: JobQueue<Uint8Array>): AsyncGenerator<string[]> {
-  for await (const { id, time, failures, error, data } of deadJobs(jobs)) {
-    yield [formatText(id), new Date(time).toISOString(), String(failures), formatText(error ?? ''), formatBytes(data!)]
+async function* jobRows(jobs: Queue, states: readonly JobState[]): AsyncGenerator<string[]> {
+  for await (const { id, state, time, failures, error, data } of jobsIn(jobs, states)) {
+    const when = new Date(time).toJSON() ?? ''
+    yield [formatText(id), state, when, String(failures), formatText(error ?? ''), formatBytes(data!)]
   }
 }
 
-async function* deadJobs(jobs: JobQueue<Uint8Array>): AsyncGenerator<JobInfo<Uint8Array>> {
-  let cursor: string | null = null
-  do {
-    const page: DeadJobs<Uint8Array> = await jobs.dead({ cursor })
-    yield* page.jobs
-    cursor = page.cursor
-  } while (cursor !== null)
+async function* jobsIn(jobs: Queue, states: readonly JobState[]): AsyncGenerator<JobInfo<Uint8Array>> {
+  for (const state of states) {
+    let cursor: string | null = null
+    do {
+      const page: JobPage<Uint8Array> = await jobs.list(state, { cursor })
+      yield* page.jobs
+      cursor = page.cursor
+    } while (cursor !== null)
+  }
 }

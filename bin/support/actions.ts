@@ -4,10 +4,11 @@ import { Argument, type Command } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { addClientOptions, type ClientOptions, useClient } from './client-options.ts'
+import type { Login } from './login-options.ts'
 import { formatText, outputOf, printJson, printLine } from './print.ts'
 
 /** What a verb does once the client is there. */
-export type Work = (db: Client<Uint8Array>) => Promise<void>
+export type Work = (db: Client<Uint8Array>, login: Login) => Promise<void>
 
 export interface Action<Options extends ClientOptions> {
   /** Names of the arguments, such as `NAME [END]`. */

@@ -6,7 +6,7 @@ import type { Client } from '../../lib/client/client.ts'
 import { formatAddress, parseAddress } from '../../lib/options/address.ts'
 import { listOf } from '../../lib/options/option-value.ts'
 import { isLargeId, type LeaseId } from '../../lib/protocol/kv/fields.ts'
-import { addLoginOptions, explainLogin, type LoginOptions, readLogin } from './login-options.ts'
+import { addLoginOptions, explainLogin, type Login, type LoginOptions, readLogin } from './login-options.ts'
 import { type Output, outputs } from './print.ts'
 import { addTlsOptions, readTlsOptions, type TlsOptions } from './tls-options.ts'
 
@@ -47,7 +47,10 @@ export function readEndpoints(text: string | undefined): string[] {
 }
 
 /** Runs `run` with a client for binary values, and closes it. */
-export async function useClient(options: ClientOptions, run: (db: Client<Uint8Array>) => Promise<void>): Promise<void> {
+export async function useClient(
+  options: ClientOptions,
+  run: (db: Client<Uint8Array>, login: Login) => Promise<void>
+): Promise<void> {
   const endpoints = readEndpoints(options.endpoints)
   const timeout = parseDuration(options.timeout)
   const tls = readTlsOptions(options)
@@ -57,7 +60,7 @@ export async function useClient(options: ClientOptions, run: (db: Client<Uint8Ar
   const connect = connectInNode({ verifiesNode: false, warn: text => process.stderr.write(`${text}\n`) })
   const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...login })
   try {
-    await run(db)
+    await run(db, login)
   } catch (error) {
     throw explainLogin(login, error)
   } finally {

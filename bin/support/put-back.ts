@@ -1,22 +1,43 @@
-// Puts earlier entries back into a running cluster, each only if its key is absent, and with the time that it had left.
-
-import type { EarlierEntry } from '../../lib/backup/restore/past-entries.ts'
+// Puts deleted entries back into a running cluster, with the time that they had left.
+//
+// A key returns only if it is absent, the named change has deleted it, and nothing has created it since. An earlier run
+// has created it, so a second one changes nothing, whatever the application has done with the key in between.
+import type { EarlierEntry, ReadEarlierEntries } from '../../lib/backup/restore/past-entries.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
-import type { Client } from '../../lib/client/client.ts'
+import type { Client, Entry } from '../../lib/client/client.ts'
+import { endOfPrefix } from '../../lib/client/encoding.ts'
+import { claimPrefixes } from '../../lib/client/queue/queue-keys.ts'
+import { registrationsPrefix } from '../../lib/client/queue/registration.ts'
+import { reservedRangeOf, splitQueueKey } from '../../lib/client/reserved-keys.ts'
 import { putValue } from '../../lib/etcd/copy/put-value.ts'
-import type { LeaseId } from '../../lib/protocol/kv/fields.ts'
+import type { KeyRange, LeaseId } from '../../lib/protocol/kv/fields.ts'
+import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
+import { JobHistory } from './job-history.ts'
+import { type KeyChange, readChanges } from './key-changes.ts'
+import { GroupedJobs, putJob, roleOf } from './put-job.ts'
 
 /**
- * What becomes of an entry. It is `kept` if its key exists, and `unknownTtl` if its lease is gone
- * and its ttl is unknown.
+ * What becomes of an entry or a job. It is `kept` if its key exists, `deletedLater` if a change after the named one has
+ * deleted it, and `superseded` if it has been created again, or completed, and is gone now. With `unknownTtl` its lease
+ * is gone and its ttl is unknown, and with `unclearJobs` it may have been completed.
  */
-export type Outcome = 'restored' | 'kept' | 'expired' | 'unknownTtl'
+export type Outcome = 'restored' | 'kept' | 'expired' | 'unknownTtl' | 'deletedLater' | 'superseded' | 'unclearJobs'
 
 export interface PutBackTerms {
+  readonly range: KeyRange
+  /** The entries at `revision`. */
+  readonly read: ReadEarlierEntries
+  readonly revision: number
+  /** The revision whose deletions are undone; null for all deletions after `revision`. */
+  readonly deletion: number | null
+  /** Reads the keys of the range that exist directly after `deletion`, if the history no longer has it. */
+  readonly readSurvivors: () => Promise<ReadonlySet<string>>
   /** False only finds out what would happen. */
   readonly writes: boolean
   /** For entries whose remaining time is unknown, in milliseconds; without it they are left out. */
   readonly ttlMs: number | undefined
+  /** Also puts back the jobs that may have been completed. */
+  readonly allJobs: boolean
 }
 
 const batchEntriesMax = 500
@@ -24,42 +45,128 @@ const batchBytesMax = 4_194_304
 /** The shortest ttl that a put accepts. */
 const ttlMsMin = 1_000
 
-export async function* putBack(
-  db: Client<Uint8Array>,
-  entries: AsyncIterable<EarlierEntry>,
-  terms: PutBackTerms
-): AsyncGenerator<readonly [EarlierEntry, Outcome]> {
-  for await (const batch of batchesOf(entries)) {
-    const leaseIds = [...new Set(batch.map(({ leaseId }) => leaseId))].filter(id => id !== 0)
-    const leases = await Promise.all(leaseIds.map(id => db.leases.ttl(id)))
-    const living = new Set(leaseIds.filter((_, at) => leases[at] !== null))
-    yield* await Promise.all(batch.map(async entry => [entry, await putEntryBack(db, entry, living, terms)] as const))
+/** One run of `undo`. Keys are strings with one character for each byte. */
+export class PutBack {
+  /** False if the history lacks some of the changes since the revision of the entries. */
+  knowsAllChanges = true
+  readonly #db: Client<Uint8Array>
+  readonly #terms: PutBackTerms
+  readonly #jobs = new JobHistory()
+  /** The first deletion of each key outside of jobs. */
+  readonly #deletedAt = new Map<string, number>()
+  readonly #created = new Set<string>()
+  #survivors: ReadonlySet<string> | null = null
+
+  constructor(db: Client<Uint8Array>, terms: PutBackTerms) {
+    this.#db = db
+    this.#terms = terms
+  }
+
+  async *run(): AsyncGenerator<readonly [EarlierEntry, Outcome]> {
+    await this.#readHistory()
+    const { read, range } = this.#terms
+    for await (const batch of batchesOf(withGroupsLast(read(range)))) {
+      const leaseIds = [...new Set(batch.map(({ leaseId }) => leaseId))].filter(id => id !== 0)
+      const leases = await Promise.all(leaseIds.map(id => this.#db.leases.ttl(id)))
+      const living = new Set(leaseIds.filter((_, at) => leases[at] !== null))
+      const plain = batch.filter(entry => roleOf(entry) === 'plain')
+      yield* await Promise.all(plain.map(async entry => [entry, await this.#putEntry(entry, living)] as const))
+      // The jobs follow, since a queue may have been paused. Their writes are sent in order, after all reads.
+      const jobs = batch.filter(entry => roleOf(entry) === 'job')
+      const present = await Promise.all(jobs.map(({ key }) => this.#db.get(key)))
+      yield* await Promise.all(jobs.map(async (job, at) => [job, await this.#putJob(job, present[at]!)] as const))
+    }
+  }
+
+  /** The entries are read first: that fails if the history has lost them, and finds the queues and their workers. */
+  async #readHistory(): Promise<void> {
+    const { read, revision, deletion, readSurvivors } = this.#terms
+    const range = withWholeQueues(this.#terms.range)
+    const workerKeys = [registrationsPrefix, ...claimPrefixes]
+    for await (const entry of read(range)) {
+      const key = keyText(entry.key)
+      const rest = splitQueueKey(key)?.rest ?? ''
+      if (workerKeys.some(prefix => rest.startsWith(prefix))) this.#jobs.beginWith(key)
+    }
+    this.knowsAllChanges = await readChanges(this.#db, range, revision, (at, changes) => this.#take(at, changes))
+    if (!this.knowsAllChanges && deletion !== null) this.#survivors = await readSurvivors()
+  }
+
+  #take(revision: number, changes: readonly KeyChange[]): void {
+    this.#jobs.take(revision, changes)
+    for (const { key, value, isCreated } of changes) {
+      if (isCreated) this.#created.add(key)
+      else if (value === null && !this.#deletedAt.has(key)) this.#deletedAt.set(key, revision)
+    }
+  }
+
+  #isNamed(key: string): boolean {
+    const { deletion } = this.#terms
+    if (deletion === null) return true
+    return this.#survivors === null ? this.#deletedAt.get(key) === deletion : !this.#survivors.has(key)
+  }
+
+  async #putEntry({ key, value, leaseId, expiresAt }: EarlierEntry, living: ReadonlySet<LeaseId>): Promise<Outcome> {
+    const { writes, ttlMs } = this.#terms
+    const text = keyText(key)
+    if ((await this.#db.get(key)) !== null) return 'kept'
+    if (!this.#isNamed(text)) return 'deletedLater'
+    if (this.#created.has(text)) return 'superseded'
+    // The holder of a lock has lost it with its key. The key would only keep others waiting.
+    if (leaseId !== 0 && reservedRangeOf(text) !== null && splitQueueKey(text) === null) return 'expired'
+    const isLeaseGone = leaseId !== 0 && !living.has(leaseId)
+    const leftMs = expiresAt === null ? ttlMs : Math.floor(expiresAt - Date.now())
+    if (isLeaseGone && leftMs === undefined) return 'unknownTtl'
+    if (isLeaseGone && leftMs! < ttlMsMin) return 'expired'
+    if (!writes) return 'restored'
+    const expiry = isLeaseGone ? { ttl: leftMs } : { lease: leaseId === 0 ? undefined : leaseId }
+    try {
+      return (await putValue(this.#db, key, value, { ifAbsent: true, ...expiry })) ? 'restored' : 'kept'
+    } catch (error) {
+      if (error instanceof StrettoError && error.code === 'LEASE_NOT_FOUND') return 'expired'
+      throw error
+    }
+  }
+
+  async #putJob({ key, value }: EarlierEntry, present: Entry<unknown> | null): Promise<Outcome> {
+    const { writes, deletion, allJobs, revision } = this.#terms
+    const text = keyText(key)
+    const trace = this.#jobs.traceOf(text)
+    // A deletion in pages takes the position of a job and its record at different revisions.
+    const lostAt = trace?.positionDeletedAt
+    const hasLostPosition = lostAt !== undefined && (deletion === null || lostAt === deletion)
+    if (present !== null && !(hasLostPosition && present.modRevision <= revision)) return 'kept'
+    if (trace?.isAdded === true || trace?.isCompleted === true) return 'superseded'
+    if (!hasLostPosition && !this.#isNamed(text)) return 'deletedLater'
+    const isUnclear = !this.knowsAllChanges || trace?.isCompleted === 'maybe'
+    if (isUnclear && present === null && !allJobs) return 'unclearJobs'
+    if (!writes) return 'restored'
+    return (await putJob(this.#db, splitQueueKey(text)!, trace?.record ?? value, present?.modRevision))
+      ? 'restored'
+      : 'kept'
   }
 }
 
-async function putEntryBack(
-  db: Client<Uint8Array>,
-  { key, value, leaseId, expiresAt }: EarlierEntry,
-  living: ReadonlySet<LeaseId>,
-  { writes, ttlMs }: PutBackTerms
-): Promise<Outcome> {
-  if ((await db.get(key)) !== null) return 'kept'
-  const isLeaseGone = leaseId !== 0 && !living.has(leaseId)
-  const leftMs = expiresAt === null ? ttlMs : Math.floor(expiresAt - Date.now())
-  if (isLeaseGone && leftMs === undefined) return 'unknownTtl'
-  if (isLeaseGone && leftMs! < ttlMsMin) return 'expired'
-  if (!writes) return 'restored'
-  const expiry = isLeaseGone ? { ttl: leftMs } : { lease: leaseId === 0 ? undefined : leaseId }
-  try {
-    return (await putValue(db, key, value, { ifAbsent: true, ...expiry })) ? 'restored' : 'kept'
-  } catch (error) {
-    if (error instanceof StrettoError && error.code === 'LEASE_NOT_FOUND') return 'expired'
-    throw error
+/** The history of a job is spread over all keys of its queue. */
+function withWholeQueues({ from, to }: KeyRange): KeyRange {
+  const first = splitQueueKey(keyText(from))
+  const last = to === null ? null : splitQueueKey(keyText(to))
+  return {
+    from: first === null ? from : keyBytes(first.prefix),
+    to: last === null ? to : endOfPrefix(keyBytes(last.prefix))
   }
 }
 
-async function* batchesOf(entries: AsyncIterable<EarlierEntry>): AsyncGenerator<readonly EarlierEntry[]> {
-  let batch: EarlierEntry[] = []
+async function* withGroupsLast(entries: AsyncIterable<EarlierEntry>): AsyncGenerator<EarlierEntry> {
+  const grouped = new GroupedJobs<EarlierEntry>()
+  for await (const entry of entries) if (!grouped.holds(entry)) yield entry
+  yield* grouped.inOrder()
+}
+
+export async function* batchesOf<Item extends { readonly value: Uint8Array }>(
+  entries: AsyncIterable<Item> | Iterable<Item>
+): AsyncGenerator<readonly Item[]> {
+  let batch: Item[] = []
   let bytes = 0
   for await (const entry of entries) {
     batch.push(entry)

@@ -1,97 +1,215 @@
-// Job queues with their counts and dead jobs.
+// One table of all job queues, and the jobs of the chosen one.
 import { useState } from 'preact/hooks'
+import { formatDuration } from '../base/duration-text.ts'
 import { errorText } from '../base/usage-error.ts'
-import type { Store } from '../client/client.ts'
+import { jobStates } from '../client/queue/job-listing.ts'
 import { listQueues } from '../client/queue/queue-names.ts'
-import { createQueue, type JobQueue } from '../client/queue.ts'
+import { createQueue, type JobInfo, type JobQueue, type JobState } from '../client/queue.ts'
+import type { QueueRow } from '../server/http/queue-row.ts'
 import { Fault } from './elements/fault.tsx'
 import { countText, formatNumber, previewOf } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
+import { displayKey, type StoredKey, toPath } from './keys/key-path.ts'
 import type { ConsoleSession, ViewProps } from './session/session.ts'
 
-const states = ['waiting', 'delayed', 'active', 'dead'] as const
-const deadShownMax = 20
-/** Counting takes time for each job, so this view refreshes less often than others. */
+const jobsPerPage = 20
 const refreshMs = 3_000
 
-export function QueuesView({ session }: ViewProps) {
+export function QueuesView({ session, path }: ViewProps) {
   const [namespace, setNamespace] = useState('')
+  const [changes, setChanges] = useState(0)
+  const { data, error } = usePolling(() => loadQueues(session, namespace), refreshMs, [session, namespace, changes])
+  const chosen = data?.rows.find(row => pathOf(row) === path)
+  return (
+    <>
+      <section class="card">
+        <h2>Job queues</h2>
+        <Fault text={error} place="card" />
+        {data === null && error === null && <p class="quiet">Loading …</p>}
+        {data?.whyPartial !== undefined && (
+          <div class="tools">
+            <input
+              type="search"
+              placeholder="namespace, such as team-a/"
+              aria-label="Namespace"
+              onInput={event => setNamespace(event.currentTarget.value)}
+            />
+            <span class="quiet">Only one namespace is shown: {data.whyPartial}.</span>
+          </div>
+        )}
+        {data?.rows.length === 0 && <p class="quiet">No queue has jobs or workers.</p>}
+        {data !== null && data.rows.length > 0 && <QueueTable rows={data.rows} />}
+      </section>
+      {chosen !== undefined && (
+        <QueueJobs key={path} session={session} row={chosen} changed={() => setChanges(count => count + 1)} />
+      )}
+    </>
+  )
+}
+
+/** The list of all queues needs the permission `admin`. Other users get those of one namespace. */
+async function loadQueues(
+  session: ConsoleSession,
+  namespace: string
+): Promise<{ readonly rows: readonly QueueRow[]; readonly whyPartial?: string }> {
+  try {
+    const { revision } = await session.db.read('\0')
+    return { rows: (await session.fetch<{ readonly queues: QueueRow[] }>(`/queues?min-revision=${revision}`)).queues }
+  } catch (error) {
+    const home = session.db.namespace(namespace)
+    const rowOf = async (queue: string) => ({ queue, namespace, ...(await createQueue(home, queue).stats()) })
+    try {
+      return { rows: await Promise.all((await listQueues(home)).map(rowOf)), whyPartial: errorText(error) }
+    } catch (reason) {
+      // The user may have permission for another namespace.
+      return { rows: [], whyPartial: errorText(reason) }
+    }
+  }
+}
+
+function namespaceOf({ namespace = '', namespaceBase64 }: QueueRow): StoredKey {
+  if (namespaceBase64 === undefined) return namespace
+  return Uint8Array.from(atob(namespaceBase64), character => character.charCodeAt(0))
+}
+
+function pathOf(row: QueueRow): string {
+  return `${toPath(namespaceOf(row))}/${toPath(row.queue)}`
+}
+
+function QueueTable({ rows }: { readonly rows: readonly QueueRow[] }) {
+  return (
+    <div class="wide">
+      <table>
+        <thead>
+          <tr>
+            {['Queue', 'Namespace', 'Waiting', 'Delayed', 'Active', 'Dead', 'Oldest waiting'].map(title => (
+              <th key={title}>{title}</th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(row => (
+            <tr key={pathOf(row)}>
+              <td>
+                <a href={`#/queues/${pathOf(row)}`}>{row.queue}</a> {row.paused && <span class="badge">paused</span>}
+              </td>
+              <td>{displayKey(namespaceOf(row))}</td>
+              {jobStates.map(state => (
+                <td key={state} class={state === 'dead' && row.dead > 0 ? 'bad' : undefined}>
+                  {formatNumber(row[state])}
+                </td>
+              ))}
+              <td>{row.waiting > 0 && formatDuration(row.oldestWaitingMs)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+interface QueueJobsProps {
+  readonly session: ConsoleSession
+  readonly row: QueueRow
+  readonly changed: () => void
+}
+
+function QueueJobs({ session, row, changed }: QueueJobsProps) {
+  const [queue] = useState(() => createQueue(session.db.namespace(namespaceOf(row)), row.queue, 'bytes'))
+  const [{ state, cursor }, show] = useState<{ readonly state: JobState; readonly cursor?: string | null }>({
+    state: row.dead > 0 ? 'dead' : 'waiting'
+  })
+  const [fault, setFault] = useState<string | null>(null)
+  const load = async () => ({ state, ...(await queue.list(state, { limit: jobsPerPage, cursor })) })
+  // `row` is a new object after each refresh of the table, and after each change.
+  const { data, error } = usePolling(load, 2 * refreshMs, [row, state, cursor])
+  const page = data?.state === state ? data : null
+  const act = (work: () => Promise<unknown>, question?: string): void => {
+    if (question !== undefined && !confirm(question)) return
+    work()
+      .then(
+        result => setFault(result === false ? `The job is no longer ${state}.` : null),
+        (reason: unknown) => setFault(errorText(reason))
+      )
+      .finally(changed)
+  }
+  const all = countText(row[state], `${state} job`)
   return (
     <section class="card">
-      <h2>Job queues</h2>
+      <h2>
+        {displayKey(namespaceOf(row))} {row.queue}
+      </h2>
       <div class="tools">
-        <input
-          type="search"
-          placeholder="namespace, such as team-a/"
-          aria-label="Namespace"
-          onInput={event => setNamespace(event.currentTarget.value)}
+        {jobStates.map(each => (
+          <button
+            key={each}
+            type="button"
+            class="plain"
+            aria-pressed={each === state}
+            onClick={() => show({ state: each })}
+          >
+            {`${formatNumber(row[each])} ${each}`}
+          </button>
+        ))}
+      </div>
+      <Fault text={fault ?? error} place="card" />
+      <ul class="changes">
+        {page?.jobs.map(job => (
+          <JobItem key={job.id} queue={queue} job={job} act={act} />
+        ))}
+      </ul>
+      <div class="actions">
+        {cursor && <Button text="First page" click={() => show({ state })} />}
+        {page?.cursor && <Button text="Next page" click={() => show({ state, cursor: page.cursor })} />}
+        {state === 'dead' && row.dead > 0 && (
+          <Button text="Retry all" click={() => act(() => queue.retryAll(), `Retry ${all}?`)} />
+        )}
+        {state !== 'active' && row[state] > 0 && (
+          <Button text="Delete all" click={() => act(() => queue.empty([state]), `Delete ${all}?`)} />
+        )}
+        <Button
+          text={row.paused ? 'Resume' : 'Pause'}
+          click={() => act(() => (row.paused ? queue.resume() : queue.pause()))}
         />
       </div>
-      <QueueList key={namespace} session={session} namespace={namespace} />
     </section>
   )
 }
 
-async function loadJobQueues(db: Store<Uint8Array>) {
-  const loading = (await listQueues(db)).map(async name => {
-    const queue = createQueue(db, name, 'bytes')
-    const [counts, { jobs }] = await Promise.all([queue.counts(), queue.dead({ limit: deadShownMax })])
-    return { queue, counts, dead: jobs }
-  })
-  return await Promise.all(loading)
+interface JobItemProps {
+  readonly queue: JobQueue<Uint8Array>
+  readonly job: JobInfo<Uint8Array>
+  readonly act: (work: () => Promise<boolean>, question?: string) => void
 }
 
-function QueueList({ session, namespace }: { readonly session: ConsoleSession; readonly namespace: string }) {
-  const [changes, setChanges] = useState(0)
-  const [fault, setFault] = useState<string | null>(null)
-  const { data, error } = usePolling(() => loadJobQueues(session.db.namespace(namespace)), refreshMs, [
-    session,
-    changes
-  ])
-  const change = (queue: JobQueue<Uint8Array>, method: 'retry' | 'remove', id: string): void => {
-    if (method === 'remove' && !confirm(`Delete the job ${id}?`)) return
-    queue[method](id).then(
-      isChanged => {
-        setFault(isChanged ? null : `The job ${id} is no longer dead.`)
-        setChanges(count => count + 1)
-      },
-      (reason: unknown) => setFault(errorText(reason))
-    )
-  }
-  if (data === null) return <p class="quiet">{error ?? 'Loading …'}</p>
+function JobItem({ queue, job: { id, state, data, failures, error, stack, time, group }, act }: JobItemProps) {
+  const force = state === 'active'
+  const removal = force ? 'Cancel' : 'Delete'
   return (
-    <>
-      <Fault text={fault ?? error} place="card" />
-      {data.length === 0 && (
-        <p class="quiet">
-          No queue has jobs or workers {namespace === '' ? 'outside of namespaces' : `in ${namespace}`}.
-        </p>
+    <li>
+      <strong>{id}</strong>
+      <span class="quiet">
+        {state === 'dead' ? 'dead since' : 'due'} {new Date(time).toLocaleString()}
+        {failures > 0 && `, after ${countText(failures, 'failed attempt')}`}
+        {group !== undefined && `, in the group ${group}`}
+      </span>
+      {state === 'dead' && <Button text="Retry" click={() => act(() => queue.retry(id))} />}
+      {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}
+      <Button text={removal} click={() => act(() => queue.remove(id, { force }), `${removal} the job ${id}?`)} />
+      {error !== null && (
+        <span class="line bad" title={stack}>
+          {error}
+        </span>
       )}
-      {data.map(({ queue, counts, dead }) => (
-        <div key={queue.name}>
-          <h3>{queue.name}</h3>
-          <p>{states.map(state => `${formatNumber(counts[state])} ${state}`).join(' · ')}</p>
-          <ul class="changes">
-            {dead.map(({ id, data: bytes, failures, error: reason, time }) => (
-              <li key={id}>
-                <strong>{id}</strong>
-                <span class="quiet">
-                  dead since {new Date(time).toLocaleString()}, after {countText(failures, 'attempt')}
-                </span>
-                <button type="button" class="plain" onClick={() => change(queue, 'retry', id)}>
-                  Retry
-                </button>
-                <button type="button" class="plain" onClick={() => change(queue, 'remove', id)}>
-                  Delete
-                </button>
-                <span class="line bad">{reason}</span>
-                <span class="line">{previewOf(bytes!)}</span>
-              </li>
-            ))}
-          </ul>
-          {counts.dead > deadShownMax && <p class="quiet">Only the first {deadShownMax} dead jobs are shown.</p>}
-        </div>
-      ))}
-    </>
+      <span class="line">{previewOf(data!)}</span>
+    </li>
+  )
+}
+
+function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
+  return (
+    <button type="button" class="plain" onClick={click}>
+      {text}
+    </button>
   )
 }

@@ -3,7 +3,13 @@ import type { Done } from '../base/env.ts'
 import type { QuotaState } from '../protocol/kv/quotas.ts'
 import type { AuthTable } from '../state/kv/auth/auth-table.ts'
 import type { RetentionPolicy } from '../state/kv/history/retention.ts'
+import type { KeyObserver } from '../state/kv/table/state-table.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+
+/** The keys that exist now, and the changes that follow. */
+export interface ObservableKeys extends Pick<StateMachine, 'scan'> {
+  observe(observer: KeyObserver | null): void
+}
 
 export interface ServerMachine {
   readonly machine: StateMachine
@@ -22,6 +28,8 @@ export interface ServerMachine {
   readonly counts?: () => { readonly leases: number; readonly watches: number }
   /** Quotas with their use; absent for a machine that has none. */
   readonly quotas?: () => readonly QuotaState[]
+  /** Absent for a machine without keys. */
+  readonly keys?: ObservableKeys
   /** Users and roles; absent for a machine that has none. */
   readonly users?: AuthTable
   /** Size on disk. */

@@ -151,6 +151,9 @@ export interface Caller {
   readonly credential: number
 }
 
+/** The caller of a node's own requests, which need no permission. */
+export const nodeCaller: Caller = { user: 0, credential: 0 }
+
 /** A copy of a command or resolve proposal that names its caller. */
 export function withCaller(proposal: Uint8Array, { user, credential }: Caller): Uint8Array {
   const { length } = proposal

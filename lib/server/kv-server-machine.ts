@@ -50,6 +50,7 @@ export function createKvMachine(
     counts: machine.counts,
     users: machine.auth,
     quotas: () => machine.quotas,
+    keys: machine,
     bytes: () => Promise.resolve(store.bytes),
     reclaim: async () => {
       machine.releaseOldState()

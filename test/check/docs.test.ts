@@ -137,6 +137,7 @@ t.test('documented metrics match the code', async t => {
     requests: () => [],
     peers: () => [],
     quotas: () => [],
+    queues: async () => [],
     usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
   })()
   const inCode = [...text.matchAll(/^# TYPE (stretto_\w+) (\w+)$/gm)].map(match => `${match[1]} ${match[2]}`)

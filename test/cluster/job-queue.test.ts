@@ -3,7 +3,6 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { t } from 'tap'
 import { createQueue } from '../../lib/client/queue.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
-import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 import { root } from '../runner/compile.ts'
 
@@ -51,25 +50,4 @@ t.test('killed and paused workers lose no job, and complete none twice', async t
     counts,
     Array.from({ length: 80 }, () => '1')
   )
-})
-
-t.test('the command line shows counts and dead jobs, and retries and removes jobs', async t => {
-  const queue = createQueue(db.namespace('shop/'), 'mail')
-  await Promise.all([queue.add({ to: 'ada' }, { id: 'a' }), queue.add({}, { id: 'b', delay: '1h' })])
-  const worker = queue.work(() => Promise.reject(new Error('away')), { attempts: 1, onError: () => {} })
-  await until('a dead job', async () => (await queue.counts()).dead === 1)
-  await worker.stop()
-  const run = (...args: string[]) =>
-    runCommand(['queue', ...args, '--namespace', 'shop/', '--endpoints', cluster.endpoints.join()])
-  t.same(JSON.parse((await run()).out), { queue: 'mail', waiting: 0, delayed: 1, active: 0, dead: 1 })
-  t.match(JSON.parse((await run('dead', 'mail')).out), {
-    id: 'a',
-    failures: 1,
-    error: 'Error: away',
-    data: '{"to":"ada"}'
-  })
-  t.match((await run('dead', 'mail', '-o', 'table')).out, / a .* 1 .*Error: away/)
-  t.same([(await run('retry', 'mail', 'a')).code, (await run('remove', 'mail', 'b')).code], [0, 0])
-  t.match(await run('retry', 'mail', 'a'), { code: 3, err: /the queue 'mail' has no dead job 'a'/ })
-  t.match((await run('list', 'mail', '-o', 'table')).out, /mail\W+1\W+0\W+0\W+0/)
 })

@@ -132,6 +132,7 @@ const noMetrics = {
   requests: () => [],
   peers: () => [],
   quotas: () => [],
+  queues: async () => [],
   usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
 }
 /** That of a cluster without users. */
@@ -155,6 +156,7 @@ const view: HttpBackend = {
   report: {
     status: () => status,
     readiness: () => readiness,
+    queues: async () => null,
     metrics: createMetrics({ ...noMetrics, status: () => status, counters: () => [{ turns: 5, logWriteMs: 1_500 }] })
   },
   observers: {

@@ -8,6 +8,7 @@ import { packLeaseQuery } from '../../protocol/kv/lease-queries.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { pack, unpack } from '../../protocol/msgpack.ts'
+import { nodeCaller } from '../../protocol/record.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { ScanPage } from '../../state/state-machine.ts'
 import { readLineage } from '../objects/lineage.ts'
@@ -63,7 +64,10 @@ async function* entriesOf(
   { from, to }: KeyRange,
   time: number
 ): AsyncGenerator<EarlierEntry> {
-  const source = machine.inner.scan(packScan({ from, to, limit: 0, reverse: false, keysOnly: false, atRevision: 0 }))
+  const source = machine.inner.scan(
+    packScan({ from, to, limit: 0, reverse: false, keysOnly: false, atRevision: 0 }),
+    nodeCaller
+  )
   try {
     for (let isLast = false; !isLast; ) {
       const page = await toPromise<ScanPage>(done => source.page(pageBytes, done))
@@ -80,7 +84,7 @@ async function* entriesOf(
 
 async function remainingMsOf(machine: ReplicatedMachine, id: LeaseId): Promise<number> {
   const request = pack([packLeaseQuery({ op: 'lease', id, afterKey: null, limit: 0 })])
-  const answer = await toPromise<Uint8Array>(done => machine.inner.query(request, done, machine.time))
+  const answer = await toPromise<Uint8Array>(done => machine.inner.query(request, done, machine.time, nodeCaller))
   const [, lease] = unpack(answer) as readonly [
     revision: number,
     lease: readonly [ttlMs: number, remainingMs: number] | null

@@ -30,6 +30,7 @@ export const httpPaths = {
   '/console/style.css': 'nothing',
   // These contain keys of all users.
   '/hot': 'administration',
+  '/queues': 'administration',
   '/traffic': 'administration',
   '/snapshot': 'administration'
 } as const

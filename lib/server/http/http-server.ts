@@ -18,13 +18,14 @@ import type { HttpAccess, HttpPath } from './http-access.ts'
 import { createKvHttp, type HttpKv, kvPath } from './kv-http.ts'
 import type { NodeReport } from './node-report.ts'
 import { allowOrigin, type CallerRules, checkCaller, isOfProgram } from './origin-check.ts'
+import { serveQueues } from './queues-http.ts'
 import { notServingError, reply, replyWithError, send, sendJson } from './reply.ts'
 
 /** What plain HTTP shows of a node. */
 export interface HttpBackend {
   /** False once the node has ended by an error; in an application its port then stays open. */
   isLive(): boolean
-  readonly report: Pick<NodeReport, 'status' | 'readiness' | 'metrics'>
+  readonly report: Pick<NodeReport, 'status' | 'readiness' | 'metrics' | 'queues'>
   /** `stretto init`. @throws StrettoError CONDITION_FAILED if there is a cluster, or this node cannot begin one */
   readonly init: () => void
   readonly observers: {
@@ -152,6 +153,10 @@ function createHttpHandler(
       if (since >= 0) sendJson(response, 200, traffic.report(since))
       else sendJson(response, 400, { error: 'invalid since: use milliseconds since 1970' })
     },
+    '/queues': (request, response) =>
+      serveQueues(view.report.queues, request, response).catch((error: unknown) =>
+        replyWithError(request, response, error, report)
+      ),
     '/v1': needsUpgrade,
     '/peer': needsUpgrade,
     '/metrics': (request, response) =>

@@ -9,6 +9,7 @@ import { spaceLevels } from '../../node/health/disk-space.ts'
 import type { NodeStatus } from '../../node/status.ts'
 import type { QuotaState } from '../../protocol/kv/quotas.ts'
 import type { RequestSeries } from '../clients/traffic-history.ts'
+import type { QueueSummary } from './queue-census.ts'
 
 export interface MetricSource {
   status(): NodeStatus
@@ -22,6 +23,7 @@ export interface MetricSource {
   peers(): readonly PeerState[]
   usage(): NodeUsage
   quotas(): readonly QuotaState[]
+  queues(): Promise<readonly QueueSummary[]>
 }
 
 export interface NodeUsage {
@@ -87,27 +89,36 @@ export function createMetrics(source: MetricSource): () => Promise<string> {
       const gauge = new Gauge({ name: `stretto_${name}`, help, registers: [registry] })
       return read => gauge.set(valueOf(read) ?? 0)
     })
-  /** One value for each of several things, which the label names. */
-  const labelledGauges = <Read>(label: string, list: readonly GaugeOf<Read>[], labelOf: (read: Read) => string) =>
+  /** One value for each of several things, which the labels name. */
+  const labelledGauges = <Read>(
+    labelNames: readonly string[],
+    list: readonly GaugeOf<Read>[],
+    labelsOf: (read: Read) => string[]
+  ) =>
     list.map(([name, help, valueOf]) => {
-      const gauge = new Gauge({ name: `stretto_${name}`, help, labelNames: [label], registers: [registry] })
+      const gauge = new Gauge({ name: `stretto_${name}`, help, labelNames, registers: [registry] })
       return (all: readonly Read[]): void => {
         gauge.reset()
         for (const read of all) {
           const value = valueOf(read)
-          if (value !== null) gauge.set({ [label]: labelOf(read) }, value)
+          if (value !== null) gauge.labels(...labelsOf(read)).set(value)
         }
       }
     })
   const ofStatus = gaugesOf(statusGauges)
   const ofUsage = gaugesOf(usages)
-  const ofPeers = labelledGauges('peer', peers, ({ id }) => id)
-  const ofQuotas = labelledGauges('prefix', quotas, ({ prefix }) => Buffer.from(prefix).toString())
+  const ofPeers = labelledGauges(['peer'], peers, ({ id }) => [id])
+  const ofQuotas = labelledGauges(['prefix'], quotas, ({ prefix }) => [Buffer.from(prefix).toString()])
+  // Prometheus gives targets on Kubernetes a label `namespace` of their own.
+  const ofQueues = labelledGauges(['prefix', 'queue'], queues, ({ namespace, queue }) => [
+    Buffer.from(namespace).toString(),
+    queue
+  ])
   const counters = new Map<string, Counter>()
 
   return async () => {
     textOfProcess ??= observeProcess()
-    const general = await textOfProcess()
+    const [general, queueSummaries] = await Promise.all([textOfProcess(), source.queues()])
     const status = source.status()
     info.reset()
     info.set({ id: status.id, cluster_id: status.clusterId, version: status.version }, 1)
@@ -117,6 +128,7 @@ export function createMetrics(source: MetricSource): () => Promise<string> {
     for (const set of ofUsage) set(usage)
     for (const set of ofPeers) set(peerStates)
     for (const set of ofQuotas) set(quotaStates)
+    for (const set of ofQueues) set(queueSummaries)
     const groups = [...source.counters(), retiredCounters]
     for (const group of groups) setCounters(group, counters, registry)
     const histograms = [requestText(source.requests()), ...groups.flatMap(histogramsIn)]
@@ -161,6 +173,19 @@ const quotas: readonly GaugeOf<QuotaState>[] = [
   ['quota_limit_bytes', 'Limit for that size.', ({ bytesMax }) => bytesMax],
   ['quota_used_keys', 'Number of keys below the prefix of a quota.', ({ keys }) => keys],
   ['quota_limit_keys', 'Limit for that number.', ({ keysMax }) => keysMax]
+]
+
+const queues: readonly GaugeOf<QueueSummary>[] = [
+  ['queue_waiting_jobs', 'Jobs that are due and wait for a worker.', ({ waiting }) => waiting],
+  ['queue_delayed_jobs', 'Jobs that are due later.', ({ delayed }) => delayed],
+  ['queue_active_jobs', 'Jobs that a worker has claimed.', ({ active }) => active],
+  ['queue_dead_jobs', 'Jobs that have used up their attempts.', ({ dead }) => dead],
+  [
+    'queue_oldest_waiting_seconds',
+    'How long the oldest waiting job has been due; 0 if none waits.',
+    ({ oldestWaitingMs }) => oldestWaitingMs / 1_000
+  ],
+  ['queue_paused', '1 if the queue is paused.', ({ paused }) => (paused ? 1 : 0)]
 ]
 
 const statusGauges: readonly GaugeOf<NodeStatus>[] = [

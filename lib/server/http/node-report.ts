@@ -1,15 +1,17 @@
 // What a node reports about itself: status, readiness and metrics.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { LastBackup } from '../../backup/full/last-backup.ts'
 import type { OpenRequests } from '../../backup/stores/open-requests.ts'
 import type { BackupUploader } from '../../backup/upload/uploader.ts'
 import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
 import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from '../../cluster/build-status.ts'
 import type { Supervisor } from '../../cluster/life-cycle/supervisor.ts'
 import { isExposed } from '../../cluster/membership/join-proof.ts'
 import type { Counters } from '../../node/counters.ts'
 import { packageVersion } from '../../node/package-version.ts'
-import type { ServerMachine } from '../../node/server-machine.ts'
+import type { ObservableKeys, ServerMachine } from '../../node/server-machine.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { ClientService } from '../clients/client-service.ts'
@@ -18,6 +20,12 @@ import type { DiskMonitor } from '../maintenance/disk-monitor.ts'
 import type { StateMaintenance } from '../maintenance/state-maintenance.ts'
 import type { NodeTls } from '../node-tls.ts'
 import type { MetricSource, NodeUsage } from './metrics.ts'
+import type { QueueCensus, QueueSummary } from './queue-census.ts'
+import type { ReadQueues } from './queues-http.ts'
+
+/** The first count of a large state takes longer. It goes on, and later requests get its result. */
+const queuesWaitMs = 2_000
+const revisionPollMs = 10
 
 export interface NodeReportParts {
   readonly env: Pick<Env, 'now'>
@@ -47,6 +55,8 @@ export class NodeReport {
   readonly #parts: NodeReportParts
   readonly #startedAt: number
   readonly #isUnguarded: boolean
+  /** Each run of the node has another state machine. */
+  readonly #censuses = new WeakMap<ObservableKeys, QueueCensus>()
 
   constructor(parts: NodeReportParts) {
     this.#parts = parts
@@ -58,8 +68,28 @@ export class NodeReport {
       requests: () => parts.observers.requestTimes.series(),
       peers: () => peerStatesOf(parts.supervisor.runtime)?.filter(({ isExpected }) => isExpected) ?? [],
       usage: () => this.#usage(),
-      quotas: () => parts.machine()?.quotas?.() ?? []
+      quotas: () => parts.machine()?.quotas?.() ?? [],
+      // The other metrics matter most when the state cannot be read.
+      queues: async () => (await this.queues(0).catch(() => null)) ?? []
     })
+  }
+
+  readonly queues: ReadQueues = async minRevision => {
+    const { QueueCensus } = await import('./queue-census.ts')
+    const waited = new AbortController()
+    const read = async (): Promise<readonly QueueSummary[]> => {
+      const machine = this.#parts.supervisor.runtime === null ? null : this.#parts.machine()
+      if (machine === null) throw new StrettoError('UNAVAILABLE', 'this node is not serving', { fate: 'not-applied' })
+      const { keys } = machine
+      if (keys === undefined) return []
+      while (machine.revision() < minRevision) await sleep(revisionPollMs, undefined, { signal: waited.signal })
+      const census = this.#censuses.get(keys) ?? new QueueCensus(keys, () => Date.now())
+      this.#censuses.set(keys, census)
+      return await census.read()
+    }
+    return await Promise.race([read(), sleep(queuesWaitMs, null, { signal: waited.signal })]).finally(() =>
+      waited.abort()
+    )
   }
 
   status(): NodeStatus {

@@ -13,8 +13,8 @@ import type { HistoryRetention } from '../../options/options.ts'
 import { packCommand } from '../../protocol/kv/commands.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import {
-  type Caller,
   commandHeadBytes,
+  nodeCaller,
   recordKind,
   sessionIdBytes,
   withCaller,
@@ -26,7 +26,6 @@ const pollIntervalMs = 20_000
 /** History can exceed its limit by this part of it, and by the time between two polls. */
 const excess = 1 / 8
 const timeoutMs = 5_000
-const nodeItself: Caller = { user: 0, credential: 0 }
 
 export interface AutoCompactionParts {
   readonly env: Env
@@ -81,7 +80,7 @@ export class AutoCompaction {
         const proposal = this.#compactionProposal(revision, clusterTime)
         // Only machines of a version that knows users read who proposes.
         const needsUser = currentMachine.users?.enabled === true
-        current.write(needsUser ? withCaller(proposal, nodeItself) : proposal, ({ kind }) => {
+        current.write(needsUser ? withCaller(proposal, nodeCaller) : proposal, ({ kind }) => {
           if (kind !== 'refused') limited()
         })
       })

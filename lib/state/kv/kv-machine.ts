@@ -46,7 +46,7 @@ import { openScan, openScanFor, restartingError, type ScanParts } from './querie
 import { type HasHistorySpace, MemtableFlush } from './table/flush.ts'
 import { loadState } from './table/load-state.ts'
 import { answerReplica, RowRepair } from './table/row-repair.ts'
-import { StateTable } from './table/state-table.ts'
+import { type KeyObserver, StateTable } from './table/state-table.ts'
 import { WatchHub } from './watch/hub.ts'
 
 /** How often waiting scans are suspended while space is reclaimed, since more of them may begin to wait. */
@@ -309,6 +309,11 @@ export class KvMachine implements StateMachine {
   /** The quotas with their use, as applied so far. */
   get quotas(): readonly QuotaState[] {
     return this.#table.quotas.states
+  }
+
+  /** Replaces the observer of created and deleted keys. */
+  observe(observer: KeyObserver | null): void {
+    this.#table.keyObserver = observer
   }
 
   /** The lowest readable revision; 0 before the first compaction. */

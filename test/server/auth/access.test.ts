@@ -114,7 +114,7 @@ t.test('every HTTP path but the probes asks for a login', async t => {
   const root = basic('root', 'secret')
   t.equal(await status('/status', basic('eve', 'x')), 401)
   for (const path of ['/status', '/metrics']) t.equal(await status(path, eve), 200, path)
-  for (const path of ['/hot', '/traffic', '/snapshot']) {
+  for (const path of ['/hot', '/queues', '/traffic', '/snapshot']) {
     t.equal(await status(path, eve), 403, path)
     t.equal(await status(path, root), 200, path)
   }

@@ -286,6 +286,7 @@ export class Execution {
     const { key, number, known, previous } = target
     const { quotas } = this.#table
     if (quotas.count > 0) quotas.record({ key, before: lengthOf(previous), after: length })
+    if (previous === null) this.#table.keyObserver?.(key, 1)
     const created = previous?.createRevision ?? 0
     const count = previous?.version ?? 0
     this.#table.leases.move(key, previous?.leaseId ?? 0, leaseId)
@@ -303,6 +304,7 @@ export class Execution {
     assert(previous !== null, 'a deleted entry exists')
     const { quotas } = this.#table
     if (quotas.count > 0) quotas.record({ key, before: previous.length, after: null })
+    this.#table.keyObserver?.(key, -1)
     this.#digest = mixChange(this.#digest, key, previous, previous.length)
     this.#table.leases.move(key, previous.leaseId, 0)
     this.#table.write(key, previous, this.#batch.index, number)

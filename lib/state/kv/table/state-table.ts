@@ -39,6 +39,9 @@ export interface ChangeListener {
   changed(version: Version): void
 }
 
+/** Gets each key that is created (1) or deleted (-1), with one character for each byte. */
+export type KeyObserver = (key: string, change: 1 | -1) => void
+
 /** The current entries, leases, users and quotas of the store. */
 export class StateTable {
   /** Revision of the store: 1 when empty. A writer raises it once per command, before its changes. */
@@ -53,6 +56,8 @@ export class StateTable {
   cause: 'command' | 'expiry' = 'command'
   /** Null while there are no watches. */
   listener: ChangeListener | null = null
+  /** Null unless the node counts its job queues. */
+  keyObserver: KeyObserver | null = null
   readonly cache: RowCache
   readonly leases = new LeaseTable()
   readonly auth = new AuthTable()

@@ -1,0 +1,206 @@
+// Counts the jobs of all queues of a node's state, in every namespace, for the metrics and for `/queues`.
+//
+// Nodes keep no list of queues, so the first request reads all keys once. From the revision of that scan on, the state
+// reports each key that is created or deleted. The census is not replicated, and costs nothing until it is asked.
+//
+// All counts are sums, so the scan and the changes can arrive in any order. Only time moves a job without a write: a
+// delayed job counts as waiting once the `horizon` of its queue has passed it, and the scan that finds these jobs
+// begins at the revision at which the horizon moves.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { toPromise } from '../../base/process/to-promise.ts'
+import type { QueueStats } from '../../client/queue/job-listing.ts'
+import { dueTimeOf, isClaimKey, isDue, laneOf, lanes, parseWaiting, pausedKey } from '../../client/queue/queue-keys.ts'
+import { splitQueueKey } from '../../client/reserved-keys.ts'
+import type { ObservableKeys } from '../../node/server-machine.ts'
+import { packScan } from '../../protocol/kv/queries.ts'
+import { readPageContent } from '../../protocol/kv/read-page.ts'
+import { nodeCaller } from '../../protocol/record.ts'
+import type { ScanPage } from '../../state/state-machine.ts'
+import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
+
+/** A queue that has jobs, workers or other keys. */
+export interface QueueSummary extends QueueStats {
+  readonly queue: string
+  /** The prefix of its namespace; empty for none. */
+  readonly namespace: Uint8Array
+}
+
+const pageBytes = 65_536
+
+/** The queues of one state machine. */
+export class QueueCensus {
+  readonly #keys: ObservableKeys
+  readonly #now: () => number
+  /** By the prefix of all keys of the queue. */
+  readonly #queues = new Map<string, QueueTally>()
+  #isComplete = false
+  #reading: Promise<QueueSummary[]> | null = null
+
+  /** @param now - Unix milliseconds. */
+  constructor(keys: ObservableKeys, now: () => number) {
+    this.#keys = keys
+    this.#now = now
+  }
+
+  /** In the order of the keys. Rejects if the state cannot be read, and the next call then begins again. */
+  read(): Promise<QueueSummary[]> {
+    this.#reading ??= this.#read()
+      .catch((error: unknown) => {
+        this.#keys.observe(null)
+        this.#queues.clear()
+        this.#isComplete = false
+        throw error
+      })
+      .finally(() => {
+        this.#reading = null
+      })
+    return this.#reading
+  }
+
+  async #read(): Promise<QueueSummary[]> {
+    if (!this.#isComplete) {
+      this.#keys.observe((key, change) => this.#count(key, change))
+      await this.#scan('', null, key => this.#count(key, 1))
+      this.#isComplete = true
+    }
+    // A queue that is added meanwhile has a new horizon, so the loop must not wait for it.
+    for (const [prefix, tally] of Array.from(this.#queues)) await this.#moveHorizon(prefix, tally)
+    const now = this.#now()
+    return [...this.#queues]
+      .filter(([, { keys }]) => keys > 0)
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
+      .map(([prefix, tally]) => {
+        const { namespace, name } = splitQueueKey(prefix)!
+        return { queue: Buffer.from(keyBytes(name)).toString(), namespace: keyBytes(namespace), ...tally.stats(now) }
+      })
+  }
+
+  #count(key: string, change: 1 | -1): void {
+    const parts = splitQueueKey(key)
+    if (parts === null) return
+    const { prefix, rest } = parts
+    let tally = this.#queues.get(prefix)
+    if (tally === undefined) {
+      tally = new QueueTally(this.#now())
+      this.#queues.set(prefix, tally)
+    }
+    tally.count(rest, change)
+    if (tally.keys === 0 && this.#isComplete) this.#queues.delete(prefix)
+  }
+
+  /** Reads only the jobs that have become due since the last request, and still wait. */
+  async #moveHorizon(prefix: string, tally: QueueTally): Promise<void> {
+    const from = dueTimeOf({ time: tally.horizon + 1, order: 0 })
+    tally.horizon = Math.max(tally.horizon, this.#now())
+    const to = dueTimeOf({ time: tally.horizon + 1, order: 0 })
+    if (tally.delayed === 0 || from === to) return
+    const scans = [lanes.scheduled.from, lanes.ready.from].map(lane =>
+      this.#scan(prefix + lane + from, prefix + lane + to, key => tally.becameDue(key.slice(prefix.length)))
+    )
+    // After a failure, no scan may still count.
+    await Promise.allSettled(scans)
+    await Promise.all(scans)
+  }
+
+  /** Visits the keys that exist at the moment of the call. */
+  async #scan(from: string, to: string | null, visit: (key: string) => void): Promise<void> {
+    const range = { from: keyBytes(from), to: to === null ? null : keyBytes(to) }
+    const source = this.#keys.scan(
+      packScan({ ...range, limit: 0, reverse: false, keysOnly: true, atRevision: 0 }),
+      nodeCaller
+    )
+    try {
+      for (;;) {
+        const begun = performance.now()
+        const { bytes, last } = await toPromise<ScanPage>(done => source.page(pageBytes, done))
+        for (const { key } of readPageContent(bytes).entries) visit(keyText(key))
+        if (last) return
+        // Requests of clients get at least half of the time.
+        await sleep(performance.now() - begun, undefined, { ref: false })
+      }
+    } finally {
+      source.close()
+    }
+  }
+}
+
+/** The counts of one queue. Its methods take keys without the prefix of the queue. */
+class QueueTally {
+  keys = 0
+  delayed = 0
+  /** Jobs that are due up to this time count as waiting, in Unix milliseconds. */
+  horizon: number
+  #active = 0
+  #dead = 0
+  #paused = 0
+  readonly #waiting = new TimeHistogram()
+
+  constructor(horizon: number) {
+    this.horizon = horizon
+  }
+
+  count(key: string, change: 1 | -1): void {
+    this.keys += change
+    const lane = key.startsWith('due') ? laneOf(key) : undefined
+    if (lane === 'scheduled' || lane === 'ready' || lane === 'timed' || key.startsWith('line/')) {
+      const job = parseWaiting(key)
+      if (isDue(job, this.horizon)) this.#waiting.add(job.time, change)
+      else this.delayed += change
+    } else if (isClaimKey(key)) this.#active += change
+    else if (key.startsWith('dead/')) this.#dead += change
+    else if (key === pausedKey) this.#paused += change
+  }
+
+  becameDue(key: string): void {
+    const { time, isImmediate } = parseWaiting(key)
+    if (isImmediate) return
+    this.delayed--
+    this.#waiting.add(time, 1)
+  }
+
+  stats(now: number): QueueStats {
+    const { total: waiting, earliest } = this.#waiting
+    const oldestWaitingMs = Math.max(0, now - earliest)
+    return {
+      waiting,
+      delayed: this.delayed,
+      active: this.#active,
+      dead: this.#dead,
+      oldestWaitingMs,
+      paused: this.#paused > 0
+    }
+  }
+}
+
+const bucketMsMin = 100
+const bucketsMax = 1_024
+
+/** Counts times in a bounded number of buckets, which become wider when there are too many, until it is empty again. */
+class TimeHistogram {
+  total = 0
+  #bucketMs = bucketMsMin
+  #buckets = new Map<number, number>()
+
+  /** Too early by less than the width of a bucket; Infinity if it is empty. */
+  get earliest(): number {
+    return Math.min(...this.#buckets.keys()) * this.#bucketMs
+  }
+
+  add(time: number, change: number): void {
+    this.total += change
+    this.#addTo(Math.floor(time / this.#bucketMs), change)
+    if (this.#buckets.size === 0) this.#bucketMs = bucketMsMin
+    while (this.#buckets.size > bucketsMax) {
+      const narrow = this.#buckets
+      this.#buckets = new Map()
+      this.#bucketMs *= 2
+      for (const [bucket, count] of narrow) this.#addTo(Math.floor(bucket / 2), count)
+    }
+  }
+
+  #addTo(bucket: number, change: number): void {
+    const count = (this.#buckets.get(bucket) ?? 0) + change
+    if (count === 0) this.#buckets.delete(bucket)
+    else this.#buckets.set(bucket, count)
+  }
+}

@@ -1,0 +1,21 @@
+// `/queues`: the job queues of all namespaces with their counts, for the command line and the console.
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { jsonOfBytes } from '../../node/json-entry.ts'
+import type { QueueSummary } from './queue-census.ts'
+import type { QueueRow } from './queue-row.ts'
+import { sendJson } from './reply.ts'
+
+/** Resolves with null if the node has not reached the revision, or not counted its queues, in a short time. */
+export type ReadQueues = (minRevision: number) => Promise<readonly QueueSummary[] | null>
+
+export async function serveQueues(read: ReadQueues, { url = '' }: IncomingMessage, response: ServerResponse) {
+  const minRevision = Number(new URLSearchParams(url.replace(/^[^?]*/, '')).get('min-revision') ?? 0)
+  if (!(minRevision >= 0)) return sendJson(response, 400, { error: 'invalid min-revision: use a whole number' })
+  const summaries = await read(minRevision)
+  if (summaries === null)
+    return sendJson(response, 503, { error: 'this node has not counted its queues yet', counting: true })
+  const queues = summaries.map(({ queue, namespace, ...stats }): QueueRow => {
+    return { queue, ...(namespace.length > 0 && jsonOfBytes('namespace', namespace)), ...stats }
+  })
+  sendJson(response, 200, { queues })
+}

@@ -1,0 +1,85 @@
+// `stretto queue`, and the metrics of queues.
+import { t } from 'tap'
+import { createQueue } from '../../lib/client/queue.ts'
+import { startStore } from '../../lib/embedded/embed.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
+import { until } from '../helpers/time/awaited.ts'
+
+const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: t.testdir(), timeout: '1m' })
+const { db } = store
+const run = (...args: string[]) => runCommand(['queue', ...args, '--endpoints', store.address, '--timeout', '1m'])
+const inShop = (...args: string[]) => run(...args, '--namespace', 'shop/')
+const linesOf = ({ out }: { readonly out: string }): unknown[] =>
+  out
+    .trim()
+    .split('\n')
+    .map(line => JSON.parse(line) as unknown)
+const scrape = async (): Promise<string> => (await fetch(`http://${store.address}/metrics`)).text()
+const mails = createQueue(db.namespace('shop/'), 'mail')
+
+await t.test('one table and the metrics have the queues of all namespaces', async t => {
+  await createQueue(db, 'report').add(1)
+  await Promise.all([
+    ...['a', 'b', 'c'].map(id => mails.add({ to: id }, { id })),
+    mails.add({}, { id: 'later', delay: '1h' })
+  ])
+  const worker = mails.work(() => Promise.reject(new Error('away')), { attempts: 1, onError: () => {} })
+  await until('three dead jobs', async () => (await mails.counts()).dead === 3)
+  await worker.stop()
+  const mail = {
+    queue: 'mail',
+    namespace: 'shop/',
+    waiting: 0,
+    delayed: 1,
+    active: 0,
+    dead: 3,
+    oldestWaitingMs: 0,
+    paused: false
+  }
+  t.match(linesOf(await run()), [{ queue: 'report', namespace: undefined, waiting: 1 }, mail])
+  t.same(linesOf(await inShop()), [mail])
+  t.equal((await run('-o', 'value')).out, 'report\n')
+  t.match((await run('-o', 'table')).out, /mail\W+0\W+1\W+0\W+3\W+shop\//)
+  let metrics = ''
+  await until('metrics of the queues', async () => (metrics = await scrape()).includes('queue="mail"'))
+  t.match(metrics, 'stretto_queue_dead_jobs{prefix="shop/",queue="mail"} 3\n')
+  t.match(metrics, 'stretto_queue_waiting_jobs{prefix="",queue="report"} 1\n')
+})
+
+await t.test('a queue that does not exist is refused, with a hint', async t => {
+  for (const verb of ['list', 'jobs', 'dead', 'retry-all', 'empty', 'pause', 'resume']) {
+    t.match(
+      await run(verb, 'mial'),
+      { code: 3, out: /^$/, err: /no queue 'mial'.*did you mean 'mail' with --namespace 'shop\/'\?/ },
+      verb
+    )
+  }
+  t.match(await inShop('remove', 'report', 'a'), { code: 3, err: /did you mean 'report' without --namespace\?/ })
+  t.match(await run('list', 'nothing-like-it'), { code: 3, err: /'stretto queue' lists all queues/ })
+  t.match(await inShop('jobs', 'mail', 'failed'), { code: 2, err: /not one of waiting, delayed, active, dead/ })
+  t.match(await inShop('empty', 'mail', 'active'), { code: 2 })
+})
+
+await t.test('jobs are listed and changed', async t => {
+  t.match(linesOf(await inShop('dead', 'mail'))[0], { id: 'a', failures: 1, error: 'Error: away', data: '{"to":"a"}' })
+  t.match((await inShop('dead', 'mail', '-o', 'table')).out, / a .* 1 .*Error: away/)
+  t.equal((await inShop('jobs', 'mail', '-o', 'value')).out, 'later\na\nb\nc\n')
+  t.match([await inShop('retry', 'mail', 'a'), await inShop('remove', 'mail', 'b')], [{ code: 0 }, { code: 0 }])
+  t.match(await inShop('retry', 'mail', 'a'), { code: 3, err: /the queue 'mail' has no dead job 'a'/ })
+  t.same(linesOf(await inShop('retry-all', 'mail')), [{ queue: 'mail', retried: 1 }])
+  t.match(await inShop('run-now', 'mail', 'later'), { code: 0 })
+  t.match(await inShop('pause', 'mail'), { code: 0 })
+  t.match(linesOf(await run())[1], { waiting: 3, delayed: 0, dead: 0, paused: true })
+  t.match(await inShop('resume', 'mail'), { code: 0 })
+  const worker = mails.work(({ signal }) => new Promise(resolve => signal.addEventListener('abort', resolve)), {
+    onError: () => {}
+  })
+  await until('an active job', async () => (await mails.counts()).active === 1)
+  await mails.pause()
+  const id = (await inShop('jobs', 'mail', 'active', '-o', 'value')).out.trim()
+  t.match([await inShop('remove', 'mail', id), await inShop('cancel', 'mail', id)], [{ code: 3 }, { code: 0 }])
+  await worker.stop()
+  t.same(linesOf(await inShop('empty', 'mail')), [{ queue: 'mail', removed: 2 }])
+})
+
+await store.stop()
