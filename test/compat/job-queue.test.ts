@@ -5,11 +5,9 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { t } from 'tap'
 import { type CreateQueue, createQueue } from '../../lib/client/queue.ts'
-import { faultNames } from '../../lib/sim/faults/schedule.ts'
-import { runSeed } from '../../lib/sim/run.ts'
-import { QueueWorkload } from '../../lib/sim/workload/job-queues.ts'
-import type { WorkloadParts } from '../../lib/sim/workload/workload.ts'
+import { dailySeeds } from '../helpers/daily.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
+import { runQueueSeed } from '../sim/queue/workload.ts'
 
 const release = '0e02a7e0'
 const repository = fileURLToPath(new URL('../..', import.meta.url))
@@ -66,17 +64,22 @@ t.test('a worker of either release takes over from one of the other', async t =>
   }
 })
 
-t.test('with faults, no job is lost, and none is completed twice', async t => {
-  const workload = (parts: WorkloadParts): QueueWorkload => new QueueWorkload(parts, [createQueue, createReleased])
-  for (let seed = 1; seed <= scale; seed++) {
-    const { violation } = await runSeed({
-      seed,
-      nodes: 3,
-      clients: 2,
-      faults: faultNames,
-      durationMs: 15_000,
-      workload
-    })
-    t.equal(violation, null, `seed ${seed}`)
-  }
+t.test('an old worker runs urgent jobs first, and leaves groups and repeating jobs to a new one', async t => {
+  const sim = await new SimClients(4, 1).awaitBootstrap()
+  const { db } = sim.client()
+  const queue = createQueue(db, 'mail')
+  const jobs = { plain: {}, urgent: { priority: 1 }, grouped: { group: 'g' }, repeating: { every: '1h' } }
+  await sim.end(Promise.all(Object.entries(jobs).map(([id, options]) => queue.add(0, { id, ...options }))))
+  const done: string[] = []
+  createReleased(db, 'mail').work(({ id }) => done.push(`old ${id}`))
+  await sim.rest(1000)
+  queue.work(({ id }) => done.push(`new ${id}`))
+  await sim.rest(1000)
+  t.same(done, ['old urgent', 'old plain', 'new grouped', 'new repeating'])
+})
+
+t.test('with faults, both releases together follow the model of the queue', async t => {
+  const steps = new Map<string, number>()
+  for (const seed of dailySeeds(scale)) t.equal(await runQueueSeed(seed, steps, createReleased), null)
+  t.comment(JSON.stringify(Object.fromEntries(steps)))
 })

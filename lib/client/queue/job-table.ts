@@ -122,17 +122,12 @@ export class JobTable {
 
   /** Begins with the time, so that the keys of new jobs lie close together on disk. */
   newId(): string {
-    return `${this.now().toString(36)}${this.randomText()}`
-  }
-
-  /** Twelve characters. */
-  randomText(): string {
-    const half = (): string =>
+    const random = (): string =>
       this.env
         .random(36 ** 6)
         .toString(36)
         .padStart(6, '0')
-    return half() + half()
+    return `${this.now().toString(36)}${random()}${random()}`
   }
 
   /**

@@ -26,7 +26,11 @@ const provisionalMark = '~'
 const nameLength = 14
 
 export async function register(jobs: JobTable, ttl: number, signal: AbortSignal): Promise<Registration> {
-  const name = jobs.randomText().padStart(nameLength, '0')
+  // It has a part of the time, since processes that are restored from one snapshot share their random numbers.
+  const name = jobs
+    .newId()
+    .slice(-nameLength - 4, -4)
+    .padStart(nameLength, '0')
   const lock = await jobs.store.lock(`worker/${name}`, { ttl, signal })
   return { name, signal: lock.signal, fencing: lock, conditions: [], release: () => lock.release() }
 }

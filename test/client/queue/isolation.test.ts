@@ -1,9 +1,6 @@
 // One bad worker, job, record, clock or quota harms only itself. In virtual time.
 import t from 'tap'
 import * as v from 'valibot'
-import { JobTable } from '../../../lib/client/queue/job-table.ts'
-import { readQueueHead } from '../../../lib/client/queue/queue-head.ts'
-import { register } from '../../../lib/client/queue/registration.ts'
 import { createQueue } from '../../../lib/client/queue.ts'
 import { never, noJobs, SimQueue } from '../../helpers/sim/sim-queues.ts'
 
@@ -170,31 +167,16 @@ void t.test('the claims of a worker without room to register last as long as it 
   await q.untilStarted(2, 5000)
 })
 
-void t.test('a claim that arrives after the end of its registration is refused', async t => {
-  const { sim, queue, db } = await SimQueue.start(t)
-  const jobs = new JobTable(db.namespace('\0jobqueue\0jobs\0').internals.raw)
-  await sim.end(queue.add('x'))
-  const registration = await sim.end(register(jobs, 5000, new AbortController().signal))
-  const { entries } = await sim.end(readQueueHead(jobs, 1, {}))
-  // The other workers look for the claims of this one now, and never again.
-  await sim.end(registration.release())
-  t.match(await sim.rejection(jobs.claim([{ jobs: entries }], registration, false)), { code: 'FENCED' })
-  t.same(await sim.end(queue.counts()), { ...noJobs, waiting: 1 })
+void t.test('with awaitOthers, stop waits for the running jobs of other workers, and no later ones', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(Promise.all([1, 2, 3].map(data => q.queue.add(data))))
+  q.work((_, { sleep }) => sleep(3000))
+  await q.untilStarted(1)
+  const { worker } = q.work(undefined, { concurrency: 1 }, v.never())
+  await q.sim.end(worker.stop({ awaitOthers: true }))
+  const waited = q.sim.now - q.runs[0]!.at
+  t.ok(waited >= 3000 && waited < 3500, `${waited} ms`)
+  const begun = q.sim.now
+  await q.sim.end(worker.stop({ awaitOthers: true, timeout: 500 }))
+  t.ok(q.sim.now - begun <= 600)
 })
-
-void t.test(
-  'with awaitOthers, stop waits for the jobs that other workers are running, and for no later one',
-  async t => {
-    const q = await SimQueue.start(t)
-    await q.sim.end(Promise.all([1, 2, 3].map(data => q.queue.add(data))))
-    q.work((_, { sleep }) => sleep(3000))
-    await q.untilStarted(1)
-    const { worker } = q.work(undefined, { concurrency: 1 }, v.never())
-    await q.sim.end(worker.stop({ awaitOthers: true }))
-    const waited = q.sim.now - q.runs[0]!.at
-    t.ok(waited >= 3000 && waited < 3500, `${waited} ms`)
-    const begun = q.sim.now
-    await q.sim.end(worker.stop({ awaitOthers: true, timeout: 500 }))
-    t.ok(q.sim.now - begun <= 600)
-  }
-)

@@ -1,0 +1,374 @@
+// Random calls on one queue, by processes with different clocks, schemas and releases that die, stall and stop. At the
+// end a new worker must drain the queue, and the history of the store and all answers must agree with the model.
+import * as v from 'valibot'
+import { StrettoError } from '../../../lib/base/errors.ts'
+import { Client } from '../../../lib/client/kv-client.ts'
+import {
+  type ActiveJob,
+  type AddOptions,
+  type CreateQueue,
+  createQueue,
+  type JobGroup,
+  type JobQueue,
+  type WorkerOptions
+} from '../../../lib/client/queue.ts'
+import type { Batch } from '../../../lib/client/watch/watch-options.ts'
+import type { SimCluster } from '../../../lib/sim/cluster.ts'
+import { faultNames } from '../../../lib/sim/faults/schedule.ts'
+import { check } from '../../../lib/sim/oracle/violation.ts'
+import { runSeed } from '../../../lib/sim/run.ts'
+import { CallerGroup, connectCaller } from '../../../lib/sim/workload/caller-group.ts'
+import {
+  CallTracker,
+  callMsMax,
+  SimulatedCaller,
+  type Workload,
+  type WorkloadParts
+} from '../../../lib/sim/workload/workload.ts'
+import { attemptsMax, type ModelJob } from './model.ts'
+import { queuePrefix, Replay, type Span, type Work } from './replay.ts'
+
+const ttlMs = 1_500
+const skewMsMax = 400
+const drainMsMax = 90_000
+const rate = { max: 2, per: 1000 }
+const groups: readonly JobGroup[] = [
+  { name: 'ordered', concurrency: 1 },
+  { name: 'also ordered', concurrency: 1 },
+  { name: 'narrow', concurrency: 2 },
+  { name: 'slow', rate },
+  { name: 'wide' }
+]
+const plannedFailure = new Error('the handler fails')
+
+interface Process {
+  readonly caller: SimulatedCaller
+  readonly db: Client
+  readonly queue: JobQueue<Work>
+  readonly isOld: boolean
+  readonly wallClock: () => number
+  readonly close: () => Promise<void>
+}
+
+/** An answer, which must fit the model at one of the revisions during its call. */
+interface Answer extends Span {
+  readonly text: string
+  readonly fits: (jobs: ReadonlyMap<string, ModelJob>) => boolean
+}
+
+/**
+ * Runs one seed, and returns what it has violated, if anything.
+ *
+ * @param steps - Counts the kinds of steps, so that a test can see what its seeds have covered.
+ * @param createOld - The queue of an earlier release, which half of the processes then use.
+ */
+export async function runQueueSeed(seed: number, steps: Map<string, number>, createOld?: CreateQueue) {
+  const workload = (parts: WorkloadParts): Workload => new ModelWorkload(parts, steps, createOld)
+  const faults = seed % 3 === 2 ? [] : faultNames
+  const { violation } = await runSeed({ seed, nodes: 3, clients: 2, faults, durationMs: 15_000, workload })
+  return violation === null ? null : `seed ${seed}: ${violation.invariant}: ${violation.message}`
+}
+
+class ModelWorkload implements Workload {
+  readonly hosts: readonly string[]
+  readonly mayRest = true
+  readonly #cluster: SimCluster
+  readonly #steps: Map<string, number>
+  readonly #createOld: CreateQueue | undefined
+  readonly #calls: CallTracker
+  readonly #producers: CallerGroup<Process>
+  readonly #testimony = { returned: new Set<number>(), emptied: [] as Span[] }
+  readonly #answers: Answer[] = []
+  readonly #batches: Batch<Uint8Array>[] = []
+  #isRecording = true
+  #serial = 0
+  /** The ids for which `runNow` was called. */
+  readonly #hurried = new Set<string>()
+  #finalReads = 0
+
+  constructor(parts: WorkloadParts, steps: Map<string, number>, createOld: CreateQueue | undefined) {
+    this.#cluster = parts.cluster
+    this.#steps = steps
+    this.#createOld = createOld
+    this.#calls = new CallTracker(parts)
+    this.#producers = new CallerGroup(parts, this.#calls, {
+      first: 0,
+      count: parts.clients,
+      restMsMax: 150,
+      connect: caller => this.#connect(caller, caller.process === 1, 2),
+      round: (_, process) =>
+        process.isOld || process.caller.random.below(5) < 3 ? this.#add(process) : this.#operate(process)
+    })
+    this.hosts = [...this.#producers.callers.map(({ host }) => host), 'c100', 'c101', 'c102']
+  }
+
+  get operations(): number {
+    return this.#calls.operations
+  }
+
+  get pending(): number {
+    return this.#calls.pending
+  }
+
+  start(): void {
+    this.#producers.start()
+    this.#calls.run(() => this.#record())
+    for (const number of [100, 101, 102]) this.#calls.run(() => this.#superviseWorker(number))
+  }
+
+  stop(): void {
+    this.#producers.stop()
+  }
+
+  async readFinalState(): Promise<void> {
+    const process = this.#connect(new SimulatedCaller(this.#cluster, 900 + this.#finalReads++), false, 2)
+    const { caller, db, queue, close } = process
+    const worker = queue.work(job => this.#complete(db, job), this.#workerOptions(process, 16, 5000))
+    const begun = this.#calls.now
+    for (let left = ['all']; left.length > 0; await caller.sleep(500)) {
+      check(this.#calls.now - begun < drainMsMax, 'IF3', () => `these keys are stuck: ${JSON.stringify(left)}`)
+      try {
+        await Promise.all([queue.resume(), queue.retryAll(), this.#remove(process, 'tick', true, false)])
+        const entries = await db.namespace(queuePrefix).range().toArray()
+        left = entries.filter(({ leaseId }) => leaseId === 0).map(({ key }) => key)
+      } catch (error) {
+        this.#onError(error)
+      }
+    }
+    await worker.stop()
+    if (this.#finalReads === 1) await this.#compareWithModel(process)
+    await close()
+    // Reads that the worker has aborted wait at a node without a leader until their deadline.
+    await caller.sleep(callMsMax)
+  }
+
+  /** `readFinalState` makes all checks. */
+  check(): void {}
+
+  /** Faults can compact the history before the watch has read it. Then only its beginning is compared. */
+  async #record(): Promise<void> {
+    const db = connectCaller(new SimulatedCaller(this.#cluster, 800))
+    try {
+      for await (const batch of db.internals.raw.watch({ fromRevision: 1, lost: 'throw' })) this.#batches.push(batch)
+    } catch (error) {
+      if (!(error instanceof StrettoError && error.code === 'COMPACTED')) throw error
+      this.#isRecording = false
+    }
+  }
+
+  async #compareWithModel({ db, caller }: Process): Promise<void> {
+    const count = (step: string): unknown => this.#steps.set(step, (this.#steps.get(step) ?? 0) + 1)
+    const replay = new Replay(this.#createOld !== undefined, this.#testimony, count)
+    const { revision } = await db.put('end', '', { timeout: 10_000 })
+    while (this.#isRecording && (this.#batches.at(-1)?.revision ?? 0) < revision) await caller.sleep(100)
+    for (const batch of this.#batches) replay.apply(batch)
+    if (!this.#isRecording) count('history cut short')
+    const { history } = replay
+    for (const { from, to, text, fits } of this.#answers.filter(answer => answer.to <= replay.model.revision)) {
+      const during = history.filter(
+        (state, at) => state.revision <= to && (history[at + 1]?.revision ?? Infinity) > from
+      )
+      check(
+        during.some(({ jobs }) => fits(jobs)),
+        'IF3',
+        () => `${text} fits no revision from ${from} to ${to}`
+      )
+    }
+  }
+
+  /** @param version - The highest version of the data that its schema accepts. */
+  #connect(caller: SimulatedCaller, wantsOld: boolean, version: number): Process {
+    const { world } = this.#cluster
+    const skew = caller.random.below(skewMsMax)
+    const wallClock = (): number => Math.floor(world.now) + skew
+    const parts = { ...caller.parts, env: { ...caller.env, wallClock } }
+    const db = new Client<string>(parts, caller.endpoints, { timeout: callMsMax })
+    const create = (wantsOld ? this.#createOld : undefined) ?? createQueue
+    const queue = create(
+      db,
+      'work',
+      v.custom<Work>(data => (data as Work).version <= version)
+    )
+    return { caller, db, queue, isOld: create !== createQueue, wallClock, close: () => db.close() }
+  }
+
+  /** One of a few recent ids, so that calls meet each other. */
+  #someId({ caller: { random } }: Process): string {
+    return random.below(12) === 0 ? 'tick' : String(Math.max(0, this.#serial - random.below(12)))
+  }
+
+  #newJob({ caller: { random }, isOld, wallClock }: Process, id: string): [Work, AddOptions] {
+    const notBefore = random.below(4) === 0 ? wallClock() + 100 + random.below(2_000) : 0
+    const repeats = id === 'tick'
+    const group = isOld ? undefined : groups[random.below(groups.length + 3)]
+    const priority = isOld || random.below(4) > 0 ? 0 : 1 + random.below(2)
+    const work = {
+      serial: ++this.#serial,
+      version: random.below(5) === 0 ? 2 : 1,
+      notBefore,
+      isPlain: random.below(3) === 0
+    }
+    const spec = {
+      priority,
+      group: group?.name ?? (repeats ? '' : undefined),
+      concurrency: group?.concurrency,
+      repeats
+    }
+    const options = { id, at: notBefore, ...(repeats ? { every: 700 } : { remember: 0 }) }
+    // JSON has no undefined.
+    return [JSON.parse(JSON.stringify({ ...work, ...spec })) as Work, isOld ? options : { ...options, priority, group }]
+  }
+
+  async #add(process: Process): Promise<void> {
+    const { caller, db, queue, isOld } = process
+    const id = !isOld && caller.random.below(4) === 0 ? this.#someId(process) : String(this.#serial + 1)
+    if (caller.random.below(2) === 0) {
+      const job = this.#newJob(process, id)
+      return await this.#ask(
+        process,
+        `add ${id}`,
+        () => queue.add(...job),
+        ({ added }, jobs) => added !== jobs.has(id)
+      )
+    }
+    const both = [this.#newJob(process, id), this.#newJob(process, String(this.#serial + 1))]
+    const add = () => db.transact(tx => both.map(job => tx.in(queue).add(...job)))
+    await this.#ask(process, `add ${id} and another`, add, (ids, jobs) => ids.every(each => jobs.has(each)))
+  }
+
+  async #operate(process: Process): Promise<void> {
+    const { caller, db, queue } = process
+    const id = this.#someId(process)
+    const choice = caller.random.below(40)
+    const stateIn = (jobs: ReadonlyMap<string, ModelJob>): string | undefined =>
+      jobs.get(id)?.state.replace('scheduled', 'waiting')
+    if (choice < 10) {
+      const force = choice < 5
+      const remove = () => this.#remove(process, id, force, choice % 2 === 0)
+      await this.#ask(
+        process,
+        `remove ${id}`,
+        remove,
+        (removed, jobs) => removed === (jobs.has(id) && (force || stateIn(jobs) !== 'active'))
+      )
+    } else if (choice < 16) {
+      await this.#ask(
+        process,
+        `get ${id}`,
+        () => queue.get(id),
+        (job, jobs) =>
+          job?.state.replace('delayed', 'waiting') === stateIn(jobs) && job?.failures === jobs.get(id)?.failures
+      )
+    } else if (choice < 22) {
+      await this.#ask(
+        process,
+        'stats',
+        () => queue.stats(),
+        ({ waiting, delayed, active, dead }, jobs) => {
+          const count = (state: string): number => [...jobs.values()].filter(job => job.state === state).length
+          return waiting + delayed + active + dead === jobs.size && active === count('active') && dead === count('dead')
+        }
+      )
+    } else if (choice < 26)
+      await this.#ask(
+        process,
+        `retry ${id}`,
+        () => queue.retry(id),
+        (retried, jobs) => retried === (stateIn(jobs) === 'dead')
+      )
+    else if (choice < 28) await queue.retryAll()
+    else if (choice < 32) {
+      this.#hurried.add(id)
+      await this.#ask(
+        process,
+        `run ${id} now`,
+        () => queue.runNow(id),
+        (moved, jobs) => !moved || stateIn(jobs) === 'waiting'
+      )
+    } else if (choice < 33) {
+      const span = { from: (await db.read('-')).revision, to: Infinity }
+      this.#testimony.emptied.push(span)
+      await queue.empty([(['waiting', 'delayed', 'dead'] as const)[caller.random.below(3)]!])
+      span.to = (await db.read('-')).revision
+    } else await (choice < 34 ? queue.pause() : queue.resume())
+  }
+
+  #remove(process: Process, id: string, force: boolean, addsAgain: boolean): Promise<boolean> {
+    const { db, queue } = process
+    const job = this.#newJob(process, id)
+    return db.transact(async tx => {
+      if (!(await tx.in(queue).remove(id, { force }))) return false
+      tx.put(`${force ? 'forced' : 'removed'}/${id}`, '')
+      if (addsAgain) tx.in(queue).add(...job)
+      return true
+    })
+  }
+
+  async #ask<T>(
+    { db }: Process,
+    text: string,
+    call: () => Promise<T>,
+    fits: (answer: T, jobs: ReadonlyMap<string, ModelJob>) => boolean
+  ): Promise<void> {
+    const { revision: from } = await db.read('-')
+    const answer = await call()
+    const { revision: to } = await db.read('-')
+    this.#answers.push({ from, to, text: `${text}: ${JSON.stringify(answer)}`, fits: jobs => fits(answer, jobs) })
+  }
+
+  /** Runs one worker process after the other. Its timers belong to a process that never fails. */
+  async #superviseWorker(number: number): Promise<void> {
+    const supervisor = new SimulatedCaller(this.#cluster, number + 100)
+    const { random } = supervisor
+    while (!this.#producers.stopped) {
+      const caller = new SimulatedCaller(this.#cluster, number)
+      // Each process of a host would otherwise repeat the choices of the one before.
+      for (let skipped = random.below(5000); skipped > 0; skipped--) caller.env.random(1 + caller.random.below(9))
+      const process = this.#connect(caller, random.below(2) === 0, 1 + random.below(2))
+      const { processRun, host } = process.caller
+      const options = this.#workerOptions(process, 1 + random.below(4), random.below(6) === 0 ? 12_000 : ttlMs)
+      const worker = process.queue.work(job => this.#handle(process, job), options)
+      await supervisor.sleep(200 + random.below(5_000))
+      if (random.below(3) === 0) {
+        const ms = random.below(3 * ttlMs)
+        processRun.stalledUntil = this.#calls.now + ms
+        await supervisor.sleep(ms + random.below(1_000))
+      }
+      if (random.below(2) === 0 && !this.#producers.stopped)
+        await Promise.race([worker.stop({ timeout: random.below(200) }), supervisor.sleep(1_000)])
+      processRun.over = true
+      this.#cluster.memoryNetwork.kill(host)
+    }
+  }
+
+  #workerOptions({ db, isOld }: Process, concurrency: number, ttl: number): WorkerOptions<Work> {
+    const options = { concurrency, ttl, attempts: attemptsMax, backoff: 50, onError: this.#onError }
+    return isOld ? options : { ...options, onDead: (tx, { id }) => tx.in(db).put(`died/${id}`, '') }
+  }
+
+  async #handle({ caller, db, isOld, wallClock }: Process, job: ActiveJob<Work>): Promise<void> {
+    const { random } = caller
+    const early = job.data.notBefore - wallClock()
+    // A job that has returned to the queue is due immediately, also for a worker whose clock is behind.
+    check(early <= skewMsMax || this.#hurried.has(job.id), 'IF3', () => `job ${job.id} runs ${early} ms early`)
+    await caller.sleep(random.below(40) === 0 ? 2 * ttlMs : random.below(100))
+    if (random.below(job.data.serial % 4 === 0 || job.data.repeats ? 6 : 40) < 5) throw plannedFailure
+    if (!isOld && random.below(10) === 0) return job.postpone(random.below(2) * 200)
+    await this.#complete(db, job)
+  }
+
+  async #complete(db: Client, job: ActiveJob<Work>): Promise<void> {
+    const { serial, isPlain } = job.data
+    if (isPlain) this.#testimony.returned.add(serial)
+    else await job.complete(tx => tx.in(db).put(`done/${serial}`, ''))
+  }
+
+  readonly #onError = (error: unknown): void => {
+    const isExpected = error === plannedFailure || (error as Error).name === 'StrettoError'
+    if (
+      !isExpected ||
+      (error instanceof StrettoError && error.code === 'BAD_REQUEST' && !error.message.includes('its schema'))
+    )
+      this.#cluster.fail(error as Error)
+  }
+}
