@@ -1,10 +1,11 @@
 // Measures `stretto/queue` on three nodes, and BullMQ on a Redis server beside them, in turn.
 //
-//   npm run build && npx tsx bench/job-queue.ts [--redis PORT] [--turns 3] [--delayed 1000000]
+//   npm run build && npx tsx bench/job-queue.ts [--redis PORT] [--turns 3] [--delayed 1000000] [--grouped 1000000]
 //
 // For a fair comparison, start Redis with `--appendonly yes --appendfsync always`. Each load runs on an empty queue,
 // and on one in which `--delayed` jobs wait for tomorrow. Prints one JSON line for each load: jobs per second, as the
-// median and range of all turns.
+// median and range of all turns. `--grouped` compares a queue with that many waiting jobs in 10,000 groups with one
+// that has only the jobs of a turn, in 100 groups.
 import { parseArgs } from 'node:util'
 import { Queue, Worker } from 'bullmq'
 import { connect } from '../lib/client/client.ts'
@@ -22,7 +23,8 @@ const { values: options } = parseArgs({
   options: {
     redis: { type: 'string' },
     turns: { type: 'string', default: '3' },
-    delayed: { type: 'string', default: '1000000' }
+    delayed: { type: 'string', default: '1000000' },
+    grouped: { type: 'string', default: '0' }
   }
 })
 const loads = [
@@ -36,10 +38,13 @@ const data = { text: 'x'.repeat(100) }
 const cluster = await TestCluster.begin()
 const db = connect([...cluster.nodes.values()], { timeout: '60s' })
 
-function strettoQueue(name: string): MeasuredQueue {
+function strettoQueue(name: string, groups = 0): MeasuredQueue {
   const queue = createQueue(db, name)
+  let added = 0
+  const nextGroup = () => (groups === 0 ? undefined : { name: String(added++ % groups), concurrency: 4 })
   return {
-    add: (count, delay) => Promise.all(Array.from({ length: count }, () => queue.add(data, { delay }))),
+    add: (count, delay) =>
+      Promise.all(Array.from({ length: count }, () => queue.add(data, { delay, group: nextGroup() }))),
     work: (count, concurrency) =>
       new Promise(resolve => {
         // `stop` waits until the last jobs are completed.
@@ -73,27 +78,38 @@ function summarize(values: readonly number[]) {
   return { median: sorted[sorted.length >> 1], min: sorted[0], max: sorted.at(-1) }
 }
 
-const systems = Object.entries({ stretto: strettoQueue, ...(options.redis !== undefined && { bullmq: redisQueue }) })
-for (const delayed of new Set([0, Number(options.delayed)])) {
-  const queues = systems.map(([system, create]) => ({ system, queue: create(`delayed-${delayed}`) }))
-  for (const { queue } of queues) await addAll(queue, delayed, dayMs)
+/** Measures the queues in turn. The ratio is that of the first one to the second. */
+async function compare(queues: Readonly<Record<string, MeasuredQueue>>, labels: object): Promise<void> {
   for (const { concurrency, jobs } of loads) {
-    const rates = queues.map((): number[] => [])
+    const rates = Object.keys(queues).map((): number[] => [])
     // New processes are slow at first: the turn 0 does not count.
     for (let turn = 0; turn <= Number(options.turns); turn++) {
-      for (const [at, { queue }] of queues.entries()) {
+      for (const [at, queue] of Object.values(queues).entries()) {
         await addAll(queue, jobs, 0)
         const begun = performance.now()
         await queue.work(jobs, concurrency)
         if (turn > 0) rates[at]!.push(Math.round((jobs * 1_000) / (performance.now() - begun)))
       }
     }
-    const figures = queues.map(({ system }, at) => [system, summarize(rates[at]!)] as const)
+    const figures = Object.keys(queues).map((name, at) => [name, summarize(rates[at]!)] as const)
     const [own, theirs] = rates
     const ratios = theirs?.map((rate, turn) => Math.round((100 * own![turn]!) / rate) / 100)
     const ratio = ratios && summarize(ratios)
-    console.log(JSON.stringify({ concurrency, delayed, ...Object.fromEntries(figures), ratio }))
+    console.log(JSON.stringify({ concurrency, ...labels, ...Object.fromEntries(figures), ratio }))
   }
+}
+
+for (const delayed of new Set([0, Number(options.delayed)])) {
+  const name = `delayed-${delayed}`
+  const queues = { stretto: strettoQueue(name), ...(options.redis !== undefined && { bullmq: redisQueue(name) }) }
+  for (const queue of Object.values(queues)) await addAll(queue, delayed, dayMs)
+  await compare(queues, { delayed })
+}
+const grouped = Number(options.grouped)
+if (grouped > 0) {
+  const large = strettoQueue('large', 10_000)
+  await addAll(large, grouped, 0)
+  await compare({ large, small: strettoQueue('small', 100) }, { grouped })
 }
 await db.close()
 await cluster.stop()
