@@ -123,3 +123,26 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.shows('Survives 1 failure')
   t.match(await page.evaluate('document.body.innerText'), /root/)
 })
+
+t.test('the console warns of an open node, and asks for a login at a closed one', options, async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  await cluster.client().auth.addUser('ada', 'a long password')
+  const address = cluster.address('n1')
+  const restart = async (...args: string[]): Promise<void> => {
+    await cluster.node('n1').stop()
+    await cluster.start('n1', { args }).ready()
+  }
+  await restart('--listen', address.replace('127.0.0.1', '0.0.0.0'), '--insecure')
+  const page = await OpenedPage.open(t, chromiumFile!, `http://${address}/`)
+  await page.shows('Open to any machine that reaches n1')
+
+  await restart('--require-auth')
+  await page.evaluate('location.reload()')
+  await page.shows('Password or token')
+  await page.evaluate(`
+    document.querySelector('[name=user]').value = 'ada'
+    document.querySelector('[name=secret]').value = 'a long password'
+    document.querySelector('form').requestSubmit()`)
+  await page.shows('survives no failure')
+  t.notMatch(await page.evaluate('document.body.innerText'), /Open to any/)
+})
