@@ -41,6 +41,7 @@ class Harness {
   readonly compaction: LogCompaction
   pin = Number.POSITIVE_INFINITY
   match: Index = 0
+  backedUpTo: Index = 0
 
   constructor() {
     let opened = false
@@ -75,6 +76,7 @@ class Harness {
       limits: this.limits,
       counters: this.counters,
       pin: () => this.pin,
+      backedUpTo: () => this.backedUpTo,
       compacted: base => this.told.push(base),
       failed: error => this.failures.push(error)
     })
@@ -94,6 +96,22 @@ class Harness {
     this.time.run(10)
   }
 }
+
+t.test('a compaction on request waits for the continuous backup, but not one for the limit', async t => {
+  const harness = new Harness()
+  harness.append(10)
+  harness.released = 30
+  harness.backedUpTo = 6
+  harness.flushed(30)
+  t.equal(harness.log.base.index, 6)
+  harness.backedUpTo = 12
+  harness.compaction.compactIfDue()
+  harness.time.run(10)
+  t.equal(harness.log.base.index, 12)
+  harness.append(30)
+  harness.flushed(120)
+  t.equal(harness.log.base.index, 75)
+})
 
 t.test('a log above its limit is compacted to three quarters of it, at the end of a block', async t => {
   const harness = new Harness()

@@ -7,6 +7,8 @@ export interface LogCompactionParts
   extends Pick<NodeContext, 'run' | 'raft' | 'log' | 'machine' | 'limits' | 'counters' | 'failed'> {
   /** The log must be kept from here on for a snapshot in transfer or a rebuild of the state; Infinity for none. */
   readonly pin: () => Index
+  /** The continuous backup has the log up to here; 0 if that is unknown. */
+  readonly backedUpTo?: () => Index
   readonly compacted: (base: LogId) => void
 }
 
@@ -76,9 +78,13 @@ export class LogCompaction {
     return logIntact ? Math.min(this.#flushed.index, commit) : 0
   }
 
-  /** The machine no longer needs the log up to here. */
+  /**
+   * Neither the machine nor the backup needs the log up to here. Only the limit of the log overrules the backup, which
+   * then has a gap.
+   */
   get #released(): Index {
-    return this.#parts.machine.inner.released ?? 0
+    const { machine, backedUpTo } = this.#parts
+    return Math.min(machine.inner.released ?? 0, backedUpTo?.() || Number.POSITIVE_INFINITY)
   }
 
   /**
