@@ -155,6 +155,12 @@ t.test('only NoSuchKey proves that an object is absent', async t => {
   t.equal(await scripted().store.get('a'), null)
 })
 
+t.test('only a request that was signed for another region is explained by the region', async t => {
+  const fault = Buffer.from('<Error><Code>Refused</Code><Region>eu-west-1</Region></Error>')
+  await t.rejects(scripted({ status: 400, bytes: fault }).store.get('a'), { message: /set AWS_REGION=eu-west-1$/ })
+  await t.rejects(scripted({ status: 403, bytes: fault }).store.get('a'), { message: /has refused GET: 403 Refused$/ })
+})
+
 t.test('a listing that is cut short is never taken for a complete one', async t => {
   for (const text of [
     '',
