@@ -2,6 +2,7 @@
 // that need a person, and lost writes.
 import type { Mutant } from './mutant.ts'
 
+const lastUpload = 'lib/backup/upload/last-upload.ts'
 const lease = 'lib/backup/lease/backup-lease.ts'
 const lineage = 'lib/backup/objects/lineage.ts'
 const plan = 'lib/backup/restore/restore-plan.ts'
@@ -20,6 +21,7 @@ function foundBy(scenario: string, invariant: string, ...also: readonly string[]
 }
 
 const unkeptWrite = foundBy('ready-node-can-keep-a-write', 'ID9')
+const lostObjects = foundBy('last-voter-replaces-lost-objects', 'IL1', 'ID9')
 const lostMajority = foundBy('survivors-return-without-a-person', 'IL1')
 
 export const smallClusters: readonly Mutant[] = [
@@ -52,6 +54,14 @@ export const smallClusters: readonly Mutant[] = [
     watch,
     'JSON.stringify(head) + uploads + restoring',
     'JSON.stringify(head) + uploads'
+  ),
+  lostObjects('closes-the-backup-without-a-check', lastUpload, 'this.send(false)', 'this.send()'),
+  lostObjects('closes-a-generation-without-its-record', lastUpload, '!(await this.#hasRecord(generation))', 'false'),
+  lostObjects(
+    'closes-a-generation-without-its-full-backup',
+    lastUpload,
+    'restorable.stateIndex < this.#stateIndex',
+    'false'
   ),
   lostMajority('survivor-waits-for-ever', upkeep, "if (silent === '') return true", ''),
   lostMajority(
