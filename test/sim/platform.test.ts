@@ -224,6 +224,24 @@ t.test('a cold start after 1,000 earlier ones makes at most 1.2 times the reques
   t.ok(late <= 1.2 * second, `${late} and ${second}`)
 })
 
+t.test('an instance that hears from no leader after its admission reads only the newest generation', t =>
+  checkSite(async site => {
+    const { fleet, bucket } = site
+    addGenerations(bucket, 50)
+    await site.start()
+    fleet.cluster.messages.hold = () => true
+    const { node } = await fleet.create(firstRelease)
+    const records = new Set<string>()
+    bucket.onRequest = ({ key }, host) => {
+      if (host === node.host && key.startsWith('owner/')) records.add(key)
+      return 0
+    }
+    await fleet.pass(30_000)
+    t.same(node.node?.raft.status.membership.members, [], 'it has been admitted, and has no log')
+    t.ok(records.size <= 2, `${records.size} records`)
+  })
+)
+
 t.test('a seed gives the same run again', async t => {
   const [first, second] = [await runPlatform(drawCase(2, 1)), await runPlatform(drawCase(2, 1))]
   t.ok(first.lines.length > 20)

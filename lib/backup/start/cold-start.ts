@@ -21,7 +21,14 @@ import type { Level } from '../../storage/log/leveldb.ts'
 import { BackupTakenError } from '../lease/backup-vacancy.ts'
 import { OwnerWatch, otherSecretReason } from '../lease/owner-watch.ts'
 import { revisionStep, takeBackup } from '../lease/take-backup.ts'
-import { claimGeneration, type Generation, type Lineage, readGeneration, readLineage } from '../objects/lineage.ts'
+import {
+  claimGeneration,
+  type Generation,
+  type Lineage,
+  readGeneration,
+  readLineage,
+  readLineageEnd
+} from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
@@ -121,7 +128,9 @@ export class ColdStart {
   }
 
   async #watchForLeader(): Promise<void> {
-    const { env, store, pace, halt, runtime, restart } = this.#parts
+    const { env, store, pace, halt, runtime, restart, searchWatch } = this.#parts
+    // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
+    const read = searchWatch === undefined ? readLineage : readLineageEnd
     for (let intervals = 0; ; ) {
       await sleep(env, pace.headMs, halt)
       const run = runtime()
@@ -129,7 +138,7 @@ export class ColdStart {
       if (run === null || intervals <= silentIntervals) continue
       intervals = 0
       // The uploader reports a store that does not answer.
-      const lineage = await readLineage(store).catch(() => [])
+      const lineage = await read(store).catch(() => [])
       const cluster = runtime() === run && isStranded(run) ? clusterToRestore(lineage, run) : null
       if (cluster === null) continue
       this.#beginsAgain = cluster
