@@ -151,7 +151,7 @@ export const smallClusters: readonly Mutant[] = [
   foundBy('three-voters-outlast-the-bucket', 'IL1')(
     'shrinks-to-two-voters-without-the-bucket',
     'lib/node/health/voter-policy.ts',
-    ' || !mayCommitWith(target.voters.length)',
+    ' || !mayChangeTo(target.voters.length)',
     ''
   ),
   foundBy('brief-instances-keep-restores-short', 'IL11')(

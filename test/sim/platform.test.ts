@@ -6,7 +6,7 @@ import { Fleet } from '../helpers/sim/platform/fleet.ts'
 import { firstRelease } from '../helpers/sim/platform/instance.ts'
 import { Ledger } from '../helpers/sim/platform/ledger.ts'
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
-import { checkSite } from '../helpers/sim/platform/site.ts'
+import { checkSite, checkStorm } from '../helpers/sim/platform/site.ts'
 import { drawCase, type PlatformCase, plainCase, type Step } from '../helpers/sim/platform/steps.ts'
 import { addGenerations } from '../helpers/sim/platform/storm.ts'
 
@@ -241,6 +241,11 @@ t.test('an instance that hears from no leader after its admission reads only the
     t.ok(records.size <= 2, `${records.size} records`)
   })
 )
+
+t.test('three instances that begin empty accept no write before their first full backup', async t => {
+  const events = [{ kind: 'kill', who: 'all', afterMs: 25_000 }] as const
+  await t.resolves(checkStorm(events, { instances: 3, stateMs: 40_000 }), 'no fencing token is issued twice')
+})
 
 t.test('a seed gives the same run again', async t => {
   const [first, second] = [await runPlatform(drawCase(2, 1)), await runPlatform(drawCase(2, 1))]
