@@ -7,6 +7,7 @@ const lease = 'lib/backup/lease/backup-lease.ts'
 const lineage = 'lib/backup/objects/lineage.ts'
 const plan = 'lib/backup/restore/restore-plan.ts'
 const upkeep = 'lib/cluster/membership/upkeep.ts'
+const uploader = 'lib/backup/upload/uploader.ts'
 const watch = 'lib/backup/lease/owner-watch.ts'
 
 /** Returns a function that describes a bug of one patch which this scenario finds. */
@@ -22,6 +23,7 @@ function foundBy(scenario: string, invariant: string, ...also: readonly string[]
 
 const unkeptWrite = foundBy('ready-node-can-keep-a-write', 'ID9')
 const lostObjects = foundBy('last-voter-replaces-lost-objects', 'IL1', 'ID9')
+const lastLearner = foundBy('last-learner-reports-a-loss', 'ID9')
 const lostMajority = foundBy('survivors-return-without-a-person', 'IL1')
 
 export const smallClusters: readonly Mutant[] = [
@@ -63,6 +65,8 @@ export const smallClusters: readonly Mutant[] = [
     'restorable.stateIndex < this.#stateIndex',
     'false'
   ),
+  lastLearner('learner-hides-a-loss', uploader, 'isOnlyReplica && !isKept', 'isFinal && !isKept'),
+  lastLearner('learner-reports-a-loss-beside-its-leader', uploader, 'node.raft.status.leader === null &&', ''),
   lostMajority('survivor-waits-for-ever', upkeep, "if (silent === '') return true", ''),
   lostMajority(
     'waits-for-a-member-that-has-left-dns',

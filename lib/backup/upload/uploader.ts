@@ -159,6 +159,7 @@ export class BackupUploader implements BackupGate {
     const current = runtime()
     const upload = (this.#lastUpload = current && new LastUpload(this.#shared, current))
     const isFinal = current !== null && this.#heads.lease !== null && hasVote(current.node)
+    const isOnlyReplica = isFinal || (current !== null && this.#mayHaveOutlivedVoters(current))
     // A new instance must not take the backup over while a long final upload is in progress.
     if (!isFinal) void this.#heads.end()
     const limitMs = isFinal ? finalUploadMs : pace.stopMs
@@ -175,13 +176,19 @@ export class BackupUploader implements BackupGate {
       const isKept = upload?.isKept === true
       const text = `the backup ${isKept ? 'was not closed' : 'may be missing the last writes of this node'}: ${errorText(error)}`
       warn(text)
-      if (isFinal && !isKept)
+      if (isOnlyReplica && !isKept)
         loss = new StrettoError('UNAVAILABLE', `${text}; keep its data directory`, { fate: 'unknown' })
     }
     void this.#heads.end()
     this.#endLeadership()
     requests.abort(new Error('the node has stopped'))
     return loss
+  }
+
+  /** An ephemeral learner without a leader may be the last node with the writes that the head does not report. */
+  #mayHaveOutlivedVoters({ node }: NodeRuntime): boolean {
+    const { lease, reported } = this.#heads
+    return lease !== null && node.raft.status.leader === null && node.applied > (reported?.index ?? 0)
   }
 
   /** Looks whether this node has begun or ceased to lead. A new leader must give its sign of life soon. */
