@@ -67,6 +67,19 @@ void t.test('an ordered group goes on when the retry that it waits for is remove
   }
 })
 
+void t.test('a group does not miss a job that is added or ends during its turn', async t => {
+  const q = await SimQueue.start(t)
+  const group = { name: 'g', concurrency: 1 }
+  q.work(({ data }, { sleep }) => sleep(data as number), { concurrency: 2 })
+  for (const gapMs of numbers(40)) {
+    void q.queue.add(10, { group })
+    await q.sim.rest(gapMs)
+    void q.queue.add(0, { group })
+    await q.untilStarted(2 * gapMs + 2, 500)
+  }
+  t.same(await q.keys(), [])
+})
+
 void t.test('the concurrency and the rate of a group hold across workers, and are used', async t => {
   const q = await SimQueue.start(t)
   const groups = [
