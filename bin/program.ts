@@ -6,7 +6,7 @@ import { packageVersion } from '../lib/node/package-version.ts'
 import { closestName } from '../lib/options/closest-name.ts'
 import { environmentNameOf } from '../lib/options/environment.ts'
 import { checkWord } from '../lib/options/pasted-value.ts'
-import { readPath } from '../lib/options/paths.ts'
+import { readOptionPath, readPath } from '../lib/options/paths.ts'
 import { commands } from './commands.ts'
 import { describeVariables, ignoredVariables, readVariables } from './support/environment.ts'
 import { errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
@@ -73,7 +73,7 @@ export async function createProgram(streams: Streams, which: string): Promise<Co
       writeOut: streams.out,
       writeErr: streams.err,
       outputError: (text, write) =>
-        write(`stretto: ${shortenQuotations(oneLine(text.replaceAll(escape, '')))}${dashHint(text)}\n`)
+        write(`stretto: ${shortenQuotations(withoutValue(oneLine(text.replaceAll(escape, ''))))}${dashHint(text)}\n`)
     })
     .addHelpText(
       'after',
@@ -173,9 +173,14 @@ function checkWords(command: Command): void {
     if (value === '' && isPath) throw new UsageError(`--${option.name()} is empty: write a path, or omit the option`)
     const isVariable = command.getOptionValueSource(option.attributeName()) === 'env'
     const source = isVariable ? environmentNameOf(option.name()) : `--${option.name()}`
-    if (isPath) readPath(source, value)
+    if (isPath) readOptionPath(source, option.name(), value)
     else checkWord(source, value)
   }
+}
+
+/** The value of an unknown option may be a secret, as in `--peer-secret=VALUE`. */
+function withoutValue(line: string): string {
+  return line.replace(/^(unknown option '--[^=']*)=.*'/s, "$1=...'")
 }
 
 function dashHint(text: string): string {

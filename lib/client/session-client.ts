@@ -93,8 +93,8 @@ export class SessionClient implements AsyncDisposable {
   readonly name: string
   /** The timeout of calls that set none. */
   readonly timeoutMs: number
-  /** What each new connection begins with. */
-  protected readonly hello: HelloFields
+  /** Private, so that a client that is logged does not show its login. */
+  readonly #hello: HelloFields
   readonly #observe: ClientPlace['observe']
   readonly #connections: Connections
   readonly #writes: WriteQueue
@@ -124,8 +124,8 @@ export class SessionClient implements AsyncDisposable {
     const wheel = new TimerWheel(env)
     const requests = new Requests(() => this.#scheduleTurn())
     this.name = options.name ?? 'stretto-js'
-    this.hello = { flags, name: this.name, ...loginOf(options) }
-    const parts = { env, net, wheel, requests, hello: this.hello }
+    this.#hello = { flags, name: this.name, ...loginOf(options) }
+    const parts = { env, net, wheel, requests, hello: this.#hello }
     this.#connections = new Connections(
       parts,
       new Endpoints(endpoints, options.tls === undefined ? undefined : 'wss', learnsMembers),
@@ -161,6 +161,11 @@ export class SessionClient implements AsyncDisposable {
       })
     this.cluster = new Cluster(this.sendClusterRequest)
     this.watches = new ClientWatches(this.context)
+  }
+
+  /** What each new connection begins with. */
+  protected get hello(): HelloFields {
+    return this.#hello
   }
 
   /**

@@ -51,6 +51,7 @@ export async function readEmbeddedOptions(
     else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
   }
   warnOfVariables(flags, options, others)
+  warnOfUnsetBackupKey(flags)
   warnOfClientVariables(options, others)
   // Before the options are read, which looks into the data directory.
   const { cluster, 'data-dir': dataDir, 'copy-to': copyTo } = flags
@@ -78,6 +79,15 @@ function warnOfVariables(
     if (option === null || isEmpty || flags[option] !== undefined) continue
     warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))
   }
+}
+
+/** `backupKey: process.env.BACKUP_KEY` without that variable: nothing else would show that the backup is plain. */
+function warnOfUnsetBackupKey(flags: Readonly<Record<string, string | undefined>>): void {
+  const named = ['backup-key', 'backup-key-file'].filter(name => name in flags)
+  if (flags['copy-to'] === undefined || named.length === 0 || named.some(name => flags[name] !== undefined)) return
+  process.emitWarning(
+    `${asProperty(named[0]!)} is undefined, so the backup is not encrypted: give it a value, or omit the option`
+  )
 }
 
 /** The log for the time in which the node looks for itself in DNS. */

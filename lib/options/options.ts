@@ -3,14 +3,12 @@
 // The options are a function of these sources and of the files that they name. What a node learns about itself from its
 // data directory, its machine or DNS is an input too: `server/locate-node.ts` finds it.
 
-import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { domainToASCII } from 'node:url'
 import { parseDuration } from '../base/duration-text.ts'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
 import { parseSize } from '../base/size-text.ts'
 import { usageError } from '../base/usage-error.ts'
-import { isPem } from '../network/tls/pem.ts'
 import { nodeLimits } from '../node/limits.ts'
 import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
@@ -22,7 +20,7 @@ import { type DnsCluster, takeDnsCluster } from './dns-cluster.ts'
 import { environmentNameOf } from './environment.ts'
 import { secretOptions, serverOptionTexts } from './option-texts.ts'
 import { listOf, parseOption } from './option-value.ts'
-import { readPath } from './paths.ts'
+import { readOptionPath } from './paths.ts'
 import { readPeerSecrets, refuseUnprovenPeers } from './peer-secret.ts'
 import { readSwitch } from './switches.ts'
 import { readTls, type ServerTls } from './tls-options.ts'
@@ -219,22 +217,10 @@ const paths: ReadonlySet<string> = new Set(
   serverOptionTexts.filter(({ placeholder }) => placeholder === 'DIR' || placeholder === 'FILE').map(({ name }) => name)
 )
 
-/** Hexadecimal or Base64, as secrets are written. */
-const secretLike = /^(?:[\da-f]{32,}|[\w+/]{40,}={1,2}|LS0tLS1CRUdJT.*)$/is
-
-/** The options of TLS take PEM itself, too. A secret in the place of its file is not repeated in the error. */
-function readPathOrPem(source: TextPart, name: string, value: string, directory: string): string {
-  if (name.startsWith('tls-') && isPem(value)) return value
-  const isForSecret = /secret|key/.test(name)
-  if (isForSecret && (isPem(value) || secretLike.test(value.trim())) && !existsSync(resolve(directory, value)))
-    throw usageError`${source} names no file, and looks like the secret itself`
-  return readPath(source, value, directory)
-}
-
 async function gatherValues({ flags, env, directory, isReload = false }: OptionSources): Promise<Map<string, string>> {
   const values = new Map<string, string>()
   const check = (source: TextPart, name: string, value: string): string =>
-    paths.has(name) ? readPathOrPem(source, name, value, directory) : value
+    paths.has(name) ? readOptionPath(source, name, value, directory) : value
   const given = (name: string) => {
     const flag = flags[name]
     if (flag !== undefined) return check(optionNamed(name), name, String(flag))

@@ -32,8 +32,13 @@ function trimmed(bytes: Buffer, file: string): Uint8Array {
   return secretOf(bytes, `the peer secret in ${file}`)
 }
 
+/** `$NAME`, `${NAME}`, `$(NAME)`, a command and the like. All nodes would agree on it, and anybody can guess it. */
+const placeholder = /^(?:\$[A-Z_][A-Z\d_]*|\$\{.*\}|\$\(.*\)|`.*`|\{\{.*\}\}|%\w+%)$/
+
 /** A secret from a variable or an option. `source` names that. @throws UsageError */
 export function readSecretValue(source: TextPart, text: string): Uint8Array {
+  if (placeholder.test(text.trim()))
+    throw usageError`${source} is an unexpanded placeholder: write the secret that it stands for`
   return secretOf(checkPassword(source, checkEncoding(source, text.trim())), source)
 }
 

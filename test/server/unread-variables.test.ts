@@ -32,6 +32,22 @@ t.test('an embedded node warns once of each variable whose option it lacks', asy
   t.same(warnings(), [ignored('STRETTO_COPY_TO', 'copyTo'), ignored('stretto_ephemral', 'ephemeral')])
 })
 
+t.test('an embedded node warns if its backup is plain because the key is undefined', async t => {
+  const warnings = withVariables(t, {})
+  const dataDir = t.testdir({})
+  const options = { dataDir, copyTo: `file://${dataDir}` }
+  await readEmbeddedOptions(options, [])
+  await readEmbeddedOptions({ dataDir, backupKey: undefined }, [])
+  await readEmbeddedOptions({ ...options, backupKey: 'none', backupKeyFile: undefined }, [])
+  t.same(warnings(), [])
+  for (const name of ['backupKey', 'backupKeyFile']) {
+    await readEmbeddedOptions({ ...options, [name]: undefined }, [])
+    t.same(warnings(), [
+      `\`${name}\` is undefined, so the backup is not encrypted: give it a value, or omit the option`
+    ])
+  }
+})
+
 t.test('a client warns of a login in the environment, unless it has one', async t => {
   const warnings = withVariables(t, { STRETTO_TOKEN_FILE: 'token' })
   await connect(['127.0.0.1:1'], { token: 'x' }).close()
