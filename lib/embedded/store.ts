@@ -160,8 +160,9 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
    * store.setToken(await store.db.auth.createToken('shop-2', { ttl: '90d' }))
    */
   setToken(token: string): void {
-    if (typeof token !== 'string' || token === '') refuseInput('the token must be a string that is not empty')
-    this.#session.setToken(token)
+    if (typeof token !== 'string' || token.trim() === '') refuseInput('the token must be a string that is not empty')
+    // A token that comes straight from a file ends with a line break.
+    this.#session.setToken(token.trim())
   }
 
   /**

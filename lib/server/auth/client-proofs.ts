@@ -26,14 +26,14 @@ import type { ServerOptions } from '../../options/options.ts'
 import { acceptedSecrets } from '../../options/peer-secret.ts'
 import type { Audit } from './audit.ts'
 
-export interface ClientProofsParts {
+interface ClientProofsParts {
   readonly env: Pick<Env, 'after' | 'random'>
   readonly options: ServerOptions
   readonly audit: Pick<Audit, 'refused'>
 }
 
 /** What a proof depends on: an HTTP request, or a call of etcd's API. */
-export type ProvingRequest = Pick<IncomingMessage, 'headers' | 'socket'>
+type ProvingRequest = Pick<IncomingMessage, 'headers' | 'socket'>
 
 /** Gets a link, and the refusal that it is due unless it logs in; null if it needs no login to be admitted. */
 export type AcceptClient = (link: Link, unproven: StrettoError | null) => LinkHandler
@@ -73,11 +73,15 @@ export class ClientProofs {
     const report = (): void => {
       if (unproven !== null) this.#parts.audit.refused({ caller: null, address: link.remote ?? '' }, 'proof', unproven)
     }
-    const cancel = this.#parts.env.after(proofMsMax, () => link.close())
+    const refuse = (): void => {
+      report()
+      link.close()
+    }
+    const cancel = this.#parts.env.after(proofMsMax, refuse)
     link.send(Buffer.from(challenge))
     return {
       open: () => {},
-      large: bytes => (next === null ? link.close() : next.large?.(bytes)),
+      large: bytes => (next === null ? refuse() : next.large?.(bytes)),
       message: bytes => {
         if (next !== null) return next.message(bytes)
         cancel()
@@ -90,8 +94,8 @@ export class ClientProofs {
       },
       closed: by => {
         cancel()
-        if (next === null) report()
-        else next.closed(by)
+        // A client that dials several nodes closes the slower links before their proofs. That is no refusal.
+        next?.closed(by)
       }
     }
   }
@@ -150,7 +154,7 @@ type AddressOptions = Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'host
  * Whether a client that has dialled this URL means this node, which it has reached at `local`. Unlike the check of the
  * Host header, this accepts no other IP address: whoever listens there may have passed the proof on.
  */
-export function isOwnAddress(options: AddressOptions, url: string, local: string, isSecure: boolean): boolean {
+function isOwnAddress(options: AddressOptions, url: string, local: string, isSecure: boolean): boolean {
   const { id, advertise, cluster, hosts, dnsCluster } = options
   const dialled = addressIn(url.replace(/^wss?:\/\//, ''))
   // The client has verified no certificate, so it has not spoken to this port.
