@@ -13,7 +13,7 @@ import type { RestoreProgress } from './restore/restore-cluster.ts'
 import type { ObjectStore } from './stores/object-store.ts'
 
 /** Field names are a contract: `stretto snapshot reencrypt -o json`. */
-export interface Reencrypted {
+interface Reencrypted {
   readonly url: string
   readonly objects: number
   /** The number of objects that had another key, or none. */

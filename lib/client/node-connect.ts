@@ -13,7 +13,6 @@ import { warnOfClientVariables } from './unread-variables.ts'
 
 /** How the clients of a program behave. */
 interface ClientConduct {
-  /** See `SecretTerms`. */
   readonly verifiesNode: boolean
   readonly warn: (text: string) => void
 }

@@ -77,18 +77,18 @@ export function requirementsOf(options: ReadOptions, deadline: number): ReadRequ
 }
 
 /** @throws StrettoError BAD_REQUEST */
-export function consistencyOf({ consistency = 'linearizable' }: ReadOptions): Consistency {
+function consistencyOf({ consistency = 'linearizable' }: ReadOptions): Consistency {
   checkChoice(consistency, 'consistency', consistencies)
   return consistency
 }
 
 /** @throws StrettoError BAD_REQUEST */
-export function minRevisionOf({ minRevision }: ReadOptions): number {
+function minRevisionOf({ minRevision }: ReadOptions): number {
   return minRevision === undefined ? 0 : parseCount(minRevision, 'minRevision', 0)
 }
 
 /** Milliseconds, 0 for no limit. @throws StrettoError BAD_REQUEST */
-export function maxStalenessOf({ maxStaleness, consistency }: ReadOptions): number {
+function maxStalenessOf({ maxStaleness, consistency }: ReadOptions): number {
   if (maxStaleness === undefined) return 0
   if (consistency !== 'stale') refuseInput("maxStaleness requires consistency 'stale'")
   // Rounded down, so that the limit never grows; but not to 0, which means no limit.

@@ -15,7 +15,7 @@ const kinds = ['election', 'jobqueue', 'lock', 'semaphore']
 const pattern = new RegExp(`\0(?:${kinds.join('|')})\0[^\0]+\0`)
 
 /** The keys of one lock, semaphore, election or queue. */
-export interface ReservedRange extends KeyRange {
+interface ReservedRange extends KeyRange {
   readonly to: Uint8Array
 }
 

@@ -26,7 +26,7 @@ class RawNamespace extends Namespace {
 /** The whole store. */
 export const rawNamespace: Namespace = new RawNamespace(new Uint8Array(0), binary)
 
-export type RawRange = Pick<RangeSettings, 'from' | 'to'> & Partial<RangeSettings>
+type RawRange = Pick<RangeSettings, 'from' | 'to'> & Partial<RangeSettings>
 
 /** Reads all entries of a range into memory: only for small ranges. */
 export async function readAll(
@@ -39,7 +39,7 @@ export async function readAll(
   return { revision: open.revision ?? 0, entries }
 }
 
-export interface SnapshotReadResult {
+interface SnapshotReadResult {
   readonly revision: number
   readonly entries: readonly (RawEntry | null)[]
 }

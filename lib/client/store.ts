@@ -4,39 +4,100 @@
 // `SessionClient`, which sends and retries. Each method validates its arguments and queues a request. All namespaces of
 // a client therefore share its connections and its order of writes.
 //
-// The reads are in `store-reader.ts` and the writes in `store-writer.ts`. This file adds transactions, leases and
-// coordination. Nodes know nothing of `transact`, locks, semaphores or elections: the client builds them from
-// conditional transactions, leases and watches.
+// Nodes know nothing of `transact`, locks, semaphores or elections: the client builds them from conditional
+// transactions, leases and watches.
 
 import { quote } from '../base/message-text.ts'
+import {
+  type AppendCommand,
+  commandOp,
+  type DeleteCommand,
+  type NumberCommand,
+  type PutCommand,
+  packCommand
+} from '../protocol/kv/commands.ts'
 import { keyBytesMax } from '../protocol/kv/fields.ts'
-import type { Codec, Key, Namespace } from './encoding.ts'
+import { packCount, packGet } from '../protocol/kv/queries.ts'
+import { type MsgpackValue } from '../protocol/msgpack.ts'
+import { type Bounds, type Codec, type Key, type Namespace } from './encoding.ts'
+import { type KvSessionClient } from './kv-session-client.ts'
 import { Election } from './lock/election.ts'
 import { type TouchOptions, touch } from './lock/expiring.ts'
 import { type Holder, type LockKind, readHolders } from './lock/holder.ts'
 import { type Lease, letExpireSoon } from './lock/lease.ts'
-import type { AcquireOptions } from './lock/lease-guard.ts'
-import type { GrantOptions, Leases } from './lock/leases.ts'
+import { type AcquireOptions } from './lock/lease-guard.ts'
+import { type GrantOptions, type Leases } from './lock/leases.ts'
 import { acquireLock, type Lock, type LockContext } from './lock/lock.ts'
 import { Semaphore } from './lock/semaphore.ts'
 import {
   type CallOptions,
+  type ChangeOptions,
+  type CountOptions,
   checkFunction,
+  checkList,
+  type DeleteOptions,
+  type DeleteRangeOptions,
+  type Duration,
+  type GetOptions,
+  type IncrementOptions,
   knownOptions,
+  type NamedBounds,
+  type PageOptions,
+  type PutOptions,
+  parseCount,
+  type RangeOptions,
   type ReadOptions,
   rejectUnknownOptions,
   type TransactOptions
 } from './options.ts'
+import { history } from './read/history.ts'
+import { cursorAfter, type Page, rangeAfterCursor } from './read/page.ts'
+import { type Range, type RangeItem, RangeStream } from './read/range.ts'
+import { checkReadSize, PendingRead, type ReadKind } from './read/read-queue.ts'
+import {
+  atRevisionOf,
+  conditionOf,
+  emptyRangeSettings,
+  fencingOf,
+  leaseOf,
+  parseRangeOptions,
+  requirementsOf
+} from './request-options.ts'
 import { reservedPrefix } from './reserved-keys.ts'
-import type { Resolution } from './results.ts'
+import {
+  type AppendResult,
+  type DeleteResult,
+  decodeOrSkip,
+  type Entry,
+  type IncrementResult,
+  type PutResult,
+  type Reading,
+  type Resolution
+} from './results.ts'
 import { codecFor, type StandardSchema } from './schema.ts'
-import type { SessionClient } from './session-client.ts'
-import { StoreWriter } from './store-writer.ts'
-import type { CounterKeyFor } from './txn/number-commands.ts'
+import { type SessionClient } from './session-client.ts'
+import { type DeleteRangeResult, deleteRangeInPages } from './txn/delete-range.ts'
+import { sequenceOf } from './txn/encode-txn.ts'
+import { type CounterKeyFor, expiringIncrement, incrementedValue, numberCommand } from './txn/number-commands.ts'
 import { runOptimisticTxn, Transaction } from './txn/optimistic-txn.ts'
-import type { TransactionAttempt } from './txn/transaction-attempt.ts'
+import { sendPackedTxn } from './txn/send-txn.ts'
+import { type TransactionAttempt } from './txn/transaction-attempt.ts'
 import { Txn } from './txn/txn.ts'
-import { resolvedDecoder } from './write/result-decoders.ts'
+import { LiveMirror, type Mirror } from './watch/mirror.ts'
+import { type Watch, WatchStream } from './watch/watch.ts'
+import { type Change, parseWatchOptions, type WatchOptions } from './watch/watch-options.ts'
+import { OptimisticRetry } from './write/optimistic-retry.ts'
+import {
+  decodeDeleted,
+  decodeLength,
+  decodeNumberValue,
+  decodeRevision,
+  deletedEntryDecoder,
+  putDecoder,
+  type ResultDecoder,
+  resolvedDecoder
+} from './write/result-decoders.ts'
+import { type UpdateFunction, type UpdateOptions, type UpdateResult, update } from './write/update.ts'
 
 /** Room for the name of a lease in a queue, and for the bound after it. */
 const leaseNameMax = 20
@@ -49,7 +110,417 @@ const leaseNameMax = 20
  * @typeParam In - The type that writes accept. It differs from `V` only with a schema.
  * @typeParam CounterKey - `never` if the values cannot be numbers, which rules out counters.
  */
-export class Store<V = string, In = V, CounterKey extends Key = Key> extends StoreWriter<V, In, CounterKey> {
+export class Store<V = string, In = V, CounterKey extends Key = Key> {
+  protected readonly sessionClient: KvSessionClient
+  protected readonly storeNamespace: Namespace
+
+  constructor(sessionClient: KvSessionClient, storeNamespace: Namespace) {
+    this.sessionClient = sessionClient
+    this.storeNamespace = storeNamespace
+  }
+
+  /**
+   * Reads the entry of a key, or null if the key does not exist. With a list of keys, it works like `getMany`.
+   *
+   * @param key - A string or bytes.
+   * @param options - The consistency, which is linearizable by default, or a past revision.
+   * @example
+   * const theme = (await db.get('config/theme'))?.value
+   */
+  get(key: Key, options?: GetOptions): Promise<Entry<V> | null>
+  get(keys: readonly Key[], options?: Omit<GetOptions, 'explain'>): Promise<(Entry<V> | null)[]>
+  get(key: Key | readonly Key[], options?: GetOptions): Promise<Entry<V> | null | (Entry<V> | null)[]> {
+    if (isList(key)) return this.getMany(key, options)
+    return this.sessionClient.attempt(() => this.#get('entry', [key], options))
+  }
+
+  /**
+   * Iterates over the changes of a key, from the oldest that the cluster still keeps to the current one.
+   *
+   * @example
+   * for await (const { type, entry } of db.history('config/theme')) console.log(type, entry.value)
+   */
+  history(key: Key, options: CallOptions = {}): AsyncGenerator<Change<V>, void, undefined> {
+    return history(this, key, options)
+  }
+
+  /**
+   * Reads like `get`, and also reports which node answered, and at which revision.
+   *
+   * @example
+   * const { entry, revision, servedBy } = await db.read('a')
+   */
+  read(key: Key, options?: GetOptions): Promise<Reading<V>> {
+    return this.sessionClient.attempt(() => this.#get('reading', [key], options))
+  }
+
+  /**
+   * Reads several entries at one revision, in the order of the keys. A key that does not exist gives null.
+   *
+   * @example
+   * const [a, b] = await db.getMany(['a', 'b'])
+   */
+  getMany(keys: readonly Key[], options?: Omit<GetOptions, 'explain'>): Promise<(Entry<V> | null)[]> {
+    return this.sessionClient.attempt((): Promise<(Entry<V> | null)[]> => {
+      checkList(keys, 'keys')
+      if (keys.length > 0) return this.#get('many', keys, options)
+      rejectUnknownOptions(options ?? noOptions, knownOptions.getMany)
+      return Promise.resolve([])
+    })
+  }
+
+  /**
+   * Counts the keys of a range.
+   *
+   * @param options - A `prefix`, or `from` (inclusive) and `to` (exclusive). Without bounds, it counts all keys.
+   * @example
+   * await db.count({ prefix: 'users/' })
+   */
+  count(options: CountOptions = {}): Promise<number> {
+    return this.sessionClient.attempt(() => {
+      rejectUnknownOptions(options, knownOptions.count)
+      const range = this.storeNamespace.range(options)
+      if (this.storeNamespace.hidesReserved(range)) return this.#countKeys(options)
+      return this.#query('count', [packCount(range, atRevisionOf(options))], [], range.from.length, options)
+    })
+  }
+
+  /**
+   * Streams the entries of a range in key order, all at one revision. `timeout` limits the wait for each page. Invalid
+   * options reject the first `next`.
+   *
+   * @param options - A `prefix`, or `from` (inclusive) and `to` (exclusive). Without bounds, it reads all keys.
+   * @example
+   * for await (const { key, value } of db.range({ prefix: 'users/' })) console.log(key, value)
+   */
+  range<KeysOnly extends boolean = false>(
+    options: RangeOptions & { readonly keysOnly?: KeysOnly | undefined } = {}
+  ): Range<RangeItem<V, KeysOnly>> {
+    const { context, ranges } = this.sessionClient
+    try {
+      return new RangeStream(
+        context,
+        ranges,
+        this.storeNamespace,
+        parseRangeOptions(options, this.storeNamespace, this.sessionClient.timeoutMs)
+      )
+    } catch (error) {
+      const failed = new RangeStream(context, ranges, this.storeNamespace, emptyRangeSettings)
+      failed.fail(error)
+      return failed
+    }
+  }
+
+  /**
+   * Reads up to `limit` entries of a range, and returns a cursor for the next ones.
+   * Each page is read at its own revision.
+   *
+   * @example
+   * const { entries, cursor } = await db.page({ prefix: 'users/', limit: 20 })
+   */
+  page<KeysOnly extends boolean = false>(
+    options: PageOptions & { readonly keysOnly?: KeysOnly | undefined }
+  ): Promise<Page<RangeItem<V, KeysOnly>>> {
+    const { sessionClient, storeNamespace } = this
+    return sessionClient.attempt(async () => {
+      rejectUnknownOptions(options, knownOptions.page)
+      const { cursor = null, ...others } = options
+      const limit = parseCount(options.limit, 'limit', 1)
+      // One more entry shows whether another page follows.
+      const settings = { ...parseRangeOptions(others, storeNamespace, sessionClient.timeoutMs), limit: limit + 1 }
+      const rest =
+        cursor === null || cursor === '' ? {} : rangeAfterCursor(settings, cursor, settings.reverse, storeNamespace)
+      // Values are decoded afterwards, so that the cursor follows skipped entries, and the extra one cannot fail.
+      const range = new RangeStream(sessionClient.context, sessionClient.ranges, storeNamespace.raw(), {
+        ...settings,
+        ...rest
+      })
+      const stored: Entry<never>[] = await range.toArray()
+      const hasMore = stored.splice(limit).length > 0
+      const undecodable = settings.skipUndecodable ? [] : null
+      return {
+        entries: settings.keysOnly ? stored : (decodeOrSkip(stored, storeNamespace, undecodable) as Entry<never>[]),
+        cursor: hasMore ? cursorAfter(stored.at(-1)!) : null,
+        revision: range.revision!,
+        ...(undecodable && { undecodable })
+      }
+    })
+  }
+
+  /**
+   * Creates a local copy of a range that follows the store until it is closed. Resolves when the copy is complete.
+   *
+   * @example
+   * const config = await db.mirror({ prefix: 'config/' })
+   */
+  async mirror(options: Bounds & Pick<WatchOptions, 'signal' | 'undecodable'> = {}): Promise<Mirror<V>> {
+    if (typeof options !== 'object') rejectUnknownOptions(options, knownOptions.bounds)
+    const mirror = new LiveMirror<V>(this.watch({ ...options, initial: true }), options.signal)
+    await mirror.begin()
+    return mirror
+  }
+
+  /**
+   * Streams changes in order and exactly once, in one batch for each revision. If its node fails, the watch
+   * resumes at another. It reports every change that this client makes after the call, and every change by others
+   * after `await watch.ready()`. Nodes send only a limited amount ahead of a slow consumer. Invalid options
+   * reject the first `next`.
+   *
+   * @param options - A `key` or a range, and where to start. By default, only new changes are reported.
+   * @example
+   * for await (const { changes } of db.watch({ prefix: 'config/' })) console.log(changes)
+   */
+  watch(options: WatchOptions = {}): Watch<V> {
+    const { watches } = this.sessionClient
+    try {
+      this.sessionClient.refuseIfClosed()
+      const watch = new WatchStream(watches, this.storeNamespace, parseWatchOptions(options, this.storeNamespace))
+      watch.start()
+      return watch
+    } catch (error) {
+      const failed = new WatchStream(watches, this.storeNamespace, parseWatchOptions({}, this.storeNamespace))
+      failed.fail(error)
+      return failed
+    }
+  }
+
+  /** A node cannot tell reserved keys from others, so the client counts. */
+  async #countKeys(options: CountOptions): Promise<number> {
+    const keys = this.range({ ...options, keysOnly: true })
+    let count = 0
+    while ((await keys.next()).done !== true) count++
+    return count
+  }
+
+  #get(kind: ReadKind, keys: readonly Key[], options: GetOptions = noOptions): Promise<never> {
+    if (options !== noOptions) rejectUnknownOptions(options, kind === 'many' ? knownOptions.getMany : knownOptions.get)
+    const atRevision = atRevisionOf(options)
+    const requests: MsgpackValue[] = []
+    const texts: (string | undefined)[] = []
+    let bytes = 0
+    for (const key of keys) {
+      const encoded = this.storeNamespace.toStoredKey(key)
+      bytes += encoded.length + 4
+      checkReadSize(bytes)
+      requests.push(packGet(encoded, atRevision))
+      texts.push(typeof key === 'string' ? key : undefined)
+    }
+    return this.#query(kind, requests, texts, bytes, options)
+  }
+
+  #query(
+    kind: ReadKind,
+    requests: readonly MsgpackValue[],
+    texts: readonly (string | undefined)[],
+    bytes: number,
+    options: GetOptions
+  ): Promise<never> {
+    const terms = requirementsOf(options, this.sessionClient.deadline(options))
+    const read = new PendingRead(kind, this.storeNamespace, requests, texts, bytes)
+    if (options.explain === true) read.calledAt = this.sessionClient.context.env.now()
+    return this.sessionClient.sendRead(read, terms, options.signal)
+  }
+
+  /**
+   * Stores a value. Rejects with CONDITION_FAILED if `ifRevision` or `ifAbsent` does not hold, with FENCED if the lock
+   * of `fencing` is lost, and with LEASE_NOT_FOUND if the `lease` has ended.
+   *
+   * @param key - A string or bytes.
+   * @param value - The value, which is encoded with the encoding of the client or namespace.
+   * @param options - Conditions, expiry and timeout.
+   * @example
+   * const { revision } = await db.put('a', '1')
+   * @example
+   * // Only if nobody has claimed it, and only for a minute.
+   * await db.put('claims/42', 'worker-1', { ifAbsent: true, ttl: '1m' })
+   */
+  put(key: Key, value: In, options?: PutOptions): Promise<PutResult<V>> {
+    return this.sessionClient.attempt(() => {
+      if (options === undefined) {
+        // The most frequent call: packed directly, without a command object.
+        const name = this.storeNamespace.toWrittenKey(key)
+        const bytes = this.storeNamespace.value(value)
+        const command = [commandOp.put, name, bytes]
+        return this.sessionClient.sendWrite({
+          read: decodeRevision,
+          namespace: this.storeNamespace,
+          command,
+          contentBytes: name.length + bytes.length
+        })
+      }
+      rejectUnknownOptions(options, knownOptions.put)
+      const { sessionClient, storeNamespace } = this
+      const bytes = storeNamespace.value(value)
+      if (!conditionOf(options) || !storeNamespace.codec.hasMetUnknownFields?.())
+        return this.#putBytes(key, bytes, options)
+      const attempts = new OptimisticRetry(sessionClient, options)
+      return this.#getBytes(key, attempts.options).then(entry => {
+        const stored = entry?.modRevision === options.ifRevision ? entry?.value : null
+        return this.#putBytes(key, storeNamespace.rewritten(stored, bytes), { ...options, ...attempts.options })
+      })
+    })
+  }
+
+  #getBytes(key: Key, options: CallOptions): Promise<Entry<Uint8Array> | null> {
+    return new Store<Uint8Array>(this.sessionClient, this.storeNamespace.raw()).get(key, options)
+  }
+
+  #putBytes(key: Key, bytes: Uint8Array, options: PutOptions): Promise<PutResult<V>> {
+    const { previous = false } = options
+    const command: PutCommand = {
+      op: 'put',
+      key: this.storeNamespace.toWrittenKey(key),
+      value: bytes,
+      ifRevision: conditionOf(options),
+      previous,
+      ...leaseOf(options),
+      fencing: fencingOf(options)
+    }
+    const read = previous || options.ttl !== undefined ? putDecoder(this.storeNamespace, previous) : decodeRevision
+    return this.#write(read, command, bytes.length, options)
+  }
+
+  /**
+   * Deletes a key. In the result, `deleted` is 0 if the key did not exist.
+   * Rejects with CONDITION_FAILED and FENCED like `put`.
+   *
+   * @example
+   * const { deleted } = await db.delete('a')
+   */
+  delete(key: Key, options: DeleteOptions = {}): Promise<DeleteResult<V>> {
+    return this.sessionClient.attempt(() => {
+      rejectUnknownOptions(options, knownOptions.delete)
+      const { previous = false } = options
+      const command: DeleteCommand = {
+        op: 'delete',
+        key: this.storeNamespace.toStoredKey(key),
+        ifRevision: conditionOf(options),
+        previous,
+        fencing: fencingOf(options)
+      }
+      return this.#write(previous ? deletedEntryDecoder(this.storeNamespace) : decodeDeleted, command, 0, options)
+    })
+  }
+
+  /**
+   * Atomically adds `by` to an integer. Rejects with BAD_REQUEST if the value is not a decimal integer, or if the
+   * schema of the namespace rejects the result.
+   *
+   * @param key - The counter. An absent key counts as 0.
+   * @param by - A safe integer, which may be negative; 1 by default.
+   * @example
+   * const { value } = await db.increment('visits')
+   */
+  increment(key: CounterKey, by = 1, options: IncrementOptions = {}): Promise<IncrementResult> {
+    return this.sessionClient.attempt(() => {
+      if (options?.ttl === undefined) return this.#updateNumber('increment', key, by, options)
+      const { ttl, ...others } = options
+      return this.#updateNumber('increment', key, by, others, ttl)
+    })
+  }
+
+  /**
+   * Stores `number` if it is less than the current value, or if the key is absent.
+   *
+   * @example
+   * await db.min('best/seconds', 42)
+   */
+  min(key: CounterKey, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+    return this.sessionClient.attempt(() => this.#updateNumber('min', key, number, options))
+  }
+
+  /**
+   * Stores `number` if it is greater than the current value, or if the key is absent.
+   *
+   * @example
+   * await db.max('high-score', 9000)
+   */
+  max(key: CounterKey, number: number, options: ChangeOptions = {}): Promise<IncrementResult> {
+    return this.sessionClient.attempt(() => this.#updateNumber('max', key, number, options))
+  }
+
+  /**
+   * Appends the encoded `value` to the stored one. In the result, `length` is the new size in bytes. Rejects with
+   * BAD_REQUEST in a namespace of JSON values.
+   *
+   * @example
+   * await db.append('log/today', 'started\n')
+   */
+  append(key: Key, value: In, options: ChangeOptions = {}): Promise<AppendResult> {
+    return this.sessionClient.attempt(() => {
+      rejectUnknownOptions(options, knownOptions.change)
+      const command = {
+        op: 'append',
+        key: this.storeNamespace.toWrittenKey(key),
+        value: this.storeNamespace.appended(value)
+      } as const
+      return this.#write(decodeLength, command, command.value.length, options)
+    })
+  }
+
+  /**
+   * Deletes a range of keys. Rejects with TOO_LARGE above 10,000 keys, unless `atomic` is false.
+   *
+   * @param bounds - A `prefix`, or `from` (inclusive) and `to` (exclusive). At least one is required.
+   * @example
+   * await db.deleteRange({ prefix: 'tmp/' })
+   */
+  deleteRange(bounds: NamedBounds, options: DeleteRangeOptions = {}): Promise<DeleteRangeResult> {
+    return this.sessionClient.attempt(() =>
+      deleteRangeInPages(this.sessionClient, this.storeNamespace, bounds, options)
+    )
+  }
+
+  /**
+   * Replaces a value with the result of `change`. If another write interferes, it calls `change` again, until the
+   * deadline. The key keeps its lease unless `ttl` or `lease` is given, and the value keeps the fields that its schema
+   * does not know.
+   *
+   * @param change - Gets the current value, or null if the key does not exist. It may run several times, so it should
+   *   have no side effects.
+   * @example
+   * await db.update('stock', value => String(Number(value) - 1))
+   */
+  update(key: Key, change: UpdateFunction<V, In>, options: UpdateOptions<In> = {}): Promise<UpdateResult<V>> {
+    const store = {
+      namespace: this.storeNamespace,
+      getBytes: this.#getBytes.bind(this),
+      putBytes: this.#putBytes.bind(this)
+    }
+    return this.sessionClient.attempt(() => update<V, In>(store, this.sessionClient, key, change, options))
+  }
+
+  #updateNumber(
+    name: NumberCommand['op'],
+    key: Key,
+    by: number,
+    options: ChangeOptions,
+    ttl?: Duration
+  ): Promise<IncrementResult> {
+    rejectUnknownOptions(options, knownOptions.change)
+    const { sessionClient, storeNamespace } = this
+    const command = numberCommand(name, storeNamespace, key, by)
+    if (ttl === undefined && storeNamespace.codec.format !== 'schema')
+      return this.#write(decodeNumberValue, command, 0, options)
+    const txn = ttl === undefined ? sequenceOf([command]) : expiringIncrement(command, ttl)
+    return sendPackedTxn(sessionClient, storeNamespace, txn, options, (revision, answer) => {
+      return answer === null ? { revision, resultGone: true } : { value: incrementedValue(answer, by), revision }
+    })
+  }
+
+  #write(
+    read: ResultDecoder,
+    command: PutCommand | DeleteCommand | NumberCommand | AppendCommand,
+    valueBytes: number,
+    options: ChangeOptions | undefined
+  ): Promise<never> {
+    const contentBytes = command.key.length + valueBytes
+    return this.sessionClient.sendWrite(
+      { read, namespace: this.storeNamespace, command: packCommand(command), contentBytes },
+      options
+    )
+  }
+
   /**
    * Restarts the time to live of a key, or sets a new one with `ttl`. Resolves with false if the key does not exist.
    *
@@ -283,4 +754,10 @@ export class Store<V = string, In = V, CounterKey extends Key = Key> extends Sto
       }
     }
   }
+}
+
+const noOptions = {}
+
+function isList(key: Key | readonly Key[]): key is readonly Key[] {
+  return Array.isArray(key)
 }

@@ -9,7 +9,7 @@ import { nodeWorkerCode, placeNode } from './thread/placement.ts'
 import { ThreadedServer } from './thread/threaded-server.ts'
 
 /** A node that has not started yet. */
-export interface StoreServer {
+interface StoreServer {
   readonly server: ControlledServer
   readonly links: OwnLinks
   /** Why the node has no thread of its own; null if it has one, or should have none. */

@@ -56,7 +56,7 @@ export interface UserView extends NodeView {
   readonly token: (timeout: number) => Promise<string>
 }
 
-export interface BackupStream {
+interface BackupStream {
   /** Bytes of all pieces. */
   readonly size: number
   pieces(): AsyncIterable<Uint8Array>

@@ -41,7 +41,7 @@ export interface Contact {
   staysLearner: boolean
 }
 
-export interface ContactsOwner {
+interface ContactsOwner {
   admit(hello: Hello, contact: Contact): LinkRefusal | null
   checkProven(hello: Hello): LinkRefusal | null
   proven(link: Link, hello: Hello, contact: Contact): LinkHandler

@@ -9,7 +9,7 @@ const backOffMsMin = 10
 const backOffMsMax = 1000
 
 /** Gets the outcome of each attempt. */
-export interface DiallerOwner extends HandshakeHandler {
+interface DiallerOwner extends HandshakeHandler {
   /** Whether the node has no link yet. */
   isWanted(): boolean
 }

@@ -59,7 +59,7 @@ export interface NodeContext extends Pick<NodeParts, 'env' | 'raft' | 'log' | 'm
 const causes = ['acknowledgement', 'request', 'time'] as const
 export type TurnCause = (typeof causes)[number]
 
-export interface NodeTurnsParts extends Pick<NodeContext, 'run' | 'env' | 'counters' | 'failed'> {
+interface NodeTurnsParts extends Pick<NodeContext, 'run' | 'env' | 'counters' | 'failed'> {
   readonly turn: (cause: TurnCause) => void
   readonly ended: () => void
 }

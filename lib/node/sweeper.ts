@@ -5,7 +5,7 @@
 import type { Cancel, Env } from '../base/env.ts'
 import type { NodeLimits } from './limits.ts'
 
-export interface SweeperParts {
+interface SweeperParts {
   readonly env: Pick<Env, 'now' | 'after' | 'defer'>
   readonly limits: Pick<NodeLimits, 'sweepMs'>
   /** `lateMs`: the delay of the timer, which indicates a stall of the event loop. */

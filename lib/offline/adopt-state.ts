@@ -33,7 +33,7 @@ export interface AdoptedState {
   readonly time: number
 }
 
-export interface AdoptionOptions {
+interface AdoptionOptions {
   readonly kind: MachineKind
   readonly last: LogId
   readonly membership: Membership

@@ -10,7 +10,7 @@ import { BackupCipher, type BackupKeys, decryptBackup, noBackupKeys } from '../s
 
 const pieceBytes = 1_048_576
 
-export interface CheckedBackupFile {
+interface CheckedBackupFile {
   readonly file: string
   readonly header: BackupHeader
   /** SHA-256 of the file without its encryption, in hexadecimal digits. */

@@ -46,7 +46,7 @@ export async function requireDataDirectory(directory: string): Promise<void> {
   throw new OpenError('corrupt', `${directory} is not a data directory: it contains neither memory nor log`)
 }
 
-export async function checkDirectory(directory: string, scratch: string): Promise<DirectoryCheck> {
+async function checkDirectory(directory: string, scratch: string): Promise<DirectoryCheck> {
   const stored = await checkMetadata(directory)
   // Metadata without a cluster id belong to no log.
   const log = await checkLog(directory, stored.metadata?.clusterId === null ? null : stored.metadata, scratch)

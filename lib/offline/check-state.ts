@@ -27,7 +27,7 @@ import { entryKeyText, headKey, readHead, rowKind, verifyRow } from '../storage/
 import { asDataFault, linkDatabase, linkTree } from './temporary-directory.ts'
 
 /** `other`: written by a machine of the application, which alone can read it. */
-export type StateKind = 'empty' | 'key-value' | 'embedded' | 'other'
+type StateKind = 'empty' | 'key-value' | 'embedded' | 'other'
 
 export interface StateCheck {
   readonly name: string

@@ -23,7 +23,7 @@ export interface EarlierLog {
 }
 
 /** The time between the last record of the old cluster and the start of the new one. */
-export interface Pause {
+interface Pause {
   readonly ms: number
   /** The cluster time of the state. */
   readonly stateTime: number

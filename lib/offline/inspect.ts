@@ -40,7 +40,7 @@ export interface Inspection {
   readonly notes: readonly string[]
 }
 
-export interface LogFacts {
+interface LogFacts {
   /** 0 if the log holds no record above its base. */
   readonly firstIndex: number
   readonly lastIndex: number
@@ -57,7 +57,7 @@ export interface MemberFacts {
   readonly incarnation: string
 }
 
-export interface StateFacts {
+interface StateFacts {
   readonly folder: string
   readonly kind: string
   readonly appliedIndex: number | null

@@ -37,7 +37,7 @@ import { stateIn, stateMachineOf } from './state-directory.ts'
 import { asDataFault } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto recover -o json`. */
-export interface Survivor {
+interface Survivor {
   readonly directory: string
   /** Empty, like `incarnation`, if the metadata of the node is lost. */
   readonly id: NodeId

@@ -18,7 +18,7 @@ import { restoreState, stateIn, stateMachineOf } from './state-directory.ts'
 import { withTemporaryDirectory } from './temporary-directory.ts'
 
 /** Field names are a contract: `stretto snapshot verify -o json`. */
-export interface VerifiedBackup {
+interface VerifiedBackup {
   readonly file: string
   readonly clusterId: string
   /** Whose state it is. */
@@ -87,7 +87,7 @@ async function measure(machine: StateMachine): Promise<{ readonly size: number; 
   }
 }
 
-export interface RestoreOptions {
+interface RestoreOptions {
   readonly file: string
   readonly keys?: BackupKeys
   readonly id: NodeId

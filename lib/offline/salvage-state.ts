@@ -56,7 +56,7 @@ export interface LostRange {
 }
 
 /** A lease that would never expire. */
-export interface EndlessLease {
+interface EndlessLease {
   readonly id: ReturnType<typeof readLeaseIdBytes>
   readonly keys: string[]
 }

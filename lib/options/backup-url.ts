@@ -25,7 +25,7 @@ export interface BucketAddress {
 /** `keys`: null if the platform provides them. */
 type Bucket = BucketAddress & { readonly keys: S3Credentials | null }
 
-export type BackupLocation = { readonly directory: string } | (Bucket & { readonly prefix: string })
+type BackupLocation = { readonly directory: string } | (Bucket & { readonly prefix: string })
 
 const source = 'the URL of the backup'
 const forms = 'write s3://BUCKET/PREFIX, or a directory as file:///mnt/backup/stretto'

@@ -38,7 +38,7 @@ function misspeltOption(name: string, options: readonly string[]): string | null
 }
 
 /** A variable that seems to be meant for stretto. */
-export interface OwnVariable {
+interface OwnVariable {
   /** As it is set; in quotation marks if it has other characters than names usually have. */
   readonly label: string
   readonly isEmpty: boolean

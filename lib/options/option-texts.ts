@@ -1,7 +1,7 @@
 // The options of `stretto start`, as its help shows them.
 import { tlsOptionTexts } from './tls-options.ts'
 
-export interface ServerOptionText {
+interface ServerOptionText {
   readonly name: string
   /** Name of the value in the help; null for a switch. */
   readonly placeholder: string | null

@@ -137,7 +137,7 @@ export interface GivenOptions {
 }
 
 /** What a node has found out about itself. Its options override the address. */
-export interface OwnIdentity {
+interface OwnIdentity {
   readonly id?: NodeId | undefined
   readonly address?: string
   /** The node does not know its id yet, so its certificate cannot be compared with it. */

@@ -4,7 +4,7 @@ import { usageError } from '../base/usage-error.ts'
 
 /** Characters that control a terminal, end a line or change the direction of text. */
 // oxlint-disable-next-line no-control-regex -- matches control characters on purpose
-export const controlCharacter = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/
+const controlCharacter = /[\u0000-\u001f\u007f-\u009f\u2028\u2029\u202a-\u202e\u2066-\u2069]/
 
 /** What must not reach a terminal as it is: also marks that turn the words around them. */
 export const terminalControl = new RegExp(`${controlCharacter.source}|[\\u061c\\u200e\\u200f]`, 'g')

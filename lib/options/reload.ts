@@ -50,7 +50,7 @@ const reloadable = ['logBytesMax', 'history', 'forgetAfterMs', 'slowMs', 'logLev
 export type ReloadableOptions = Pick<ServerOptions, (typeof reloadable)[number]>
 
 /** Names of options, as on the command line. */
-export interface ReloadResult {
+interface ReloadResult {
   /** The options that have changed and apply immediately. */
   readonly taken: readonly string[]
   /** Changed, but applied only by a restart. */

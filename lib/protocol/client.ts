@@ -52,7 +52,7 @@ export const clientSubprotocol = 'stretto.v1'
  * Clients detect a dead connection with their own pings (`client/connection/connection.ts`), which usually come first.
  */
 export const clientKeepAlive = { pingMs: 5_000, silenceMs: 15_000 } as const
-export const frameHeaderBytes = 8
+const frameHeaderBytes = 8
 export const queryHeaderBytes = 32
 const appliedHeadBytes = 32
 /** Largest message from a client: the largest record, with some space for other frames. */

@@ -73,7 +73,7 @@ export function onSnapshot(state: RaftState, from: MemberKey, { meta }: InstallS
  * A log that is complete again must first be recorded as intact, because this acknowledgement may be the last one that
  * the leader needs, for example to remove itself.
  */
-export function acknowledgeableIndex(state: RaftState): Index {
+function acknowledgeableIndex(state: RaftState): Index {
   if (isLogComplete(state)) return state.matchSent
   return Math.min(state.verified, state.log.durable)
 }

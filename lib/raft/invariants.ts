@@ -5,7 +5,7 @@ import type { Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 import { compareLogIds, type Index, type LogId, type MemberKey, type Role, type Term } from './types.ts'
 
-export interface PeerView {
+interface PeerView {
   readonly key: MemberKey
   readonly mode: Progress['mode']
   readonly match: Index

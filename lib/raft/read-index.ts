@@ -18,7 +18,7 @@ import { hasQuorum, quorumValue, votersOf } from './membership.ts'
 import type { Index, MemberKey, Membership } from './types.ts'
 
 /** A read of this node (`from` null, `number` its ticket) or one that a follower has forwarded. */
-export interface Read {
+interface Read {
   readonly from: MemberKey | null
   readonly number: number
 }

@@ -47,7 +47,7 @@ export function withWantedVoters(
 }
 
 /** The number of voters that the leader keeps. */
-export function wantedVoterCount(current: Membership, view: VoterSelectionView): number {
+function wantedVoterCount(current: Membership, view: VoterSelectionView): number {
   const { voters, wantedVoters = 0 } = current
   if (wantedVoters > 0) return wantedVoters
   const present = current.members.filter(({ key, staysLearner }) => {

@@ -12,7 +12,7 @@ import type { ServerOptions } from '../options/options.ts'
 import type { Status } from '../raft/interface.ts'
 import type { NodeId } from '../raft/types.ts'
 
-export interface HealthLogParts {
+interface HealthLogParts {
   readonly env: Pick<Env, 'now' | 'after'>
   readonly log: NodeLog
   readonly readiness: () => Readiness

@@ -25,7 +25,7 @@ import { FileSlots } from '../storage/log/metadata/file-slots.ts'
 import { readMetadata } from '../storage/log/metadata/format.ts'
 import { WaitingPort } from './http/waiting-port.ts'
 
-export interface NodeSources extends OptionSources, OwnRecordSources {
+interface NodeSources extends OptionSources, OwnRecordSources {
   /** What this node has found in DNS since the start of the process; absent if the options are read only once. */
   readonly foundClusters?: Map<string, FoundMember>
   /**
@@ -95,7 +95,7 @@ async function findInDns(given: GivenOptions, cluster: DnsCluster, sources: Node
  * The id of the node whose data are in the directory.
  * A state directory proves less: it exists before the cluster id is durable.
  */
-export async function heldId(dataDir: string): Promise<NodeId | undefined> {
+async function heldId(dataDir: string): Promise<NodeId | undefined> {
   const path = join(dataDir, 'memory')
   // Reading the slots would create them.
   if (!existsSync(path)) return undefined

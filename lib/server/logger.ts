@@ -8,7 +8,7 @@ import { LineWriter } from './line-writer.ts'
 /** The file descriptor of standard output. */
 const standardOutput = 1
 
-export interface LoggerOptions {
+interface LoggerOptions {
   readonly level: LogLevel
   /** Readable lines with colours instead of JSON, for a terminal. */
   readonly readable: boolean

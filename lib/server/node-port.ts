@@ -26,7 +26,7 @@ const clientPath = '/v1'
 /** The grace period for closing connections. It equals the time that a WebSocket waits for its peer to close. */
 const lastBytesMs = 1_000
 
-export interface NodePortParts {
+interface NodePortParts {
   readonly env: Env
   readonly options: Pick<ServerOptions, 'listen' | 'advertise' | 'peerSecret' | 'oldPeerSecret' | 'requireAuth'>
   readonly log: NodeLog

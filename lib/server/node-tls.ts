@@ -21,7 +21,7 @@ const certificatePollMs = 10_000
 const dayMs = 86_400_000
 const expiryNoticeDays = 14
 
-export interface NodeTlsParts {
+interface NodeTlsParts {
   readonly env: Env
   readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'insecure' | 'tls' | 'etcdApi'>
   readonly warn: (line: string) => void

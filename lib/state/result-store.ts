@@ -21,7 +21,7 @@ export interface ResultStoreLimits {
   readonly bytesMax: number
 }
 
-export const resultStoreLimits: ResultStoreLimits = { sessionBytesMax: 4_194_304, bytesMax: 16_777_216 }
+const resultStoreLimits: ResultStoreLimits = { sessionBytesMax: 4_194_304, bytesMax: 16_777_216 }
 
 /** Estimated memory of a result without its answer and text. */
 const resultCost = 200

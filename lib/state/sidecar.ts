@@ -36,7 +36,7 @@ import { sessionId } from './session-table.ts'
 import { type StoredHash, unknownHash } from './state-hash.ts'
 
 /** The highest format that this release reads. */
-export const sidecarFormat = 3
+const sidecarFormat = 3
 
 export interface Sidecar {
   readonly applied: LogId

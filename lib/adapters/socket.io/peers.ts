@@ -10,7 +10,7 @@ import type { Lease, Store } from '../../client/client.ts'
 import type { PublishedMessage } from './message-parts.ts'
 
 /** Tells the base class of the adapter that an instance counts, or no longer does. */
-export type CountPeer = (uid: string, isUp: boolean) => void
+type CountPeer = (uid: string, isUp: boolean) => void
 
 type LeaseStore = Pick<Store<unknown>, 'lease' | 'leases' | 'internals'>
 

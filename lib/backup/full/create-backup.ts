@@ -27,7 +27,7 @@ export interface OpenBackup {
   close(): void
 }
 
-export interface FrozenBackup extends OpenBackup {
+interface FrozenBackup extends OpenBackup {
   /** The last record that it contains. */
   readonly last: LogId
 }

@@ -15,9 +15,9 @@ import type { ObjectStore } from '../stores/object-store.ts'
  * `running`: it has written since the watch began, and has not been silent for long. `foreign`: it has another peer
  * secret, so the observer never takes over.
  */
-export type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
+type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
 
-export interface WatchTerms {
+interface WatchTerms {
   /**
    * The observer may have lost the claim to the owner, so the owner's restore counts as a sign of life. And the owner
    * does not return after a close, so a head that adds nothing to the closed one is a delayed write.

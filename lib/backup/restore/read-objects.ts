@@ -21,7 +21,7 @@ const pieceBytes = 1_048_576
 /** Called after each object that has been read. */
 export type ObjectRead = () => void
 
-export interface OpenStateObject {
+interface OpenStateObject {
   readonly header: BackupHeader
   readonly kind: MachineKind
   /** Can be read once. It fails before its end if the checksum of the whole does not match. */
@@ -78,7 +78,7 @@ async function* partsOf(
 }
 
 /** The blocks of one object that a restore applies. */
-export interface UploadedBlocks {
+interface UploadedBlocks {
   readonly blocks: readonly Block[]
   /** Added to the cluster time of a block, it gives the time of the wall clock. */
   readonly timeOffset: number

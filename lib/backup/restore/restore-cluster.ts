@@ -221,7 +221,7 @@ async function earlierLog(
   return null
 }
 
-export interface ClusterRestoreOptions {
+interface ClusterRestoreOptions {
   readonly store: ObjectStore
   readonly limit: RestoreLimit
   readonly id: NodeId
@@ -273,7 +273,7 @@ export async function prepareRestore(
 }
 
 /** A member of a new cluster that has its metadata already. */
-export interface MemberToFill {
+interface MemberToFill {
   readonly disk: StateDisk
   readonly cluster: BootstrappedCluster
   /** The open database of the log. */

@@ -15,7 +15,7 @@ import { countObjects, type RestoredMoment, type RestoreProgress, replayPlan } f
 import { planRestore, type RestorePlan } from './restore-plan.ts'
 
 /** Field names are a contract: `stretto snapshot verify URL -o json`. */
-export interface VerifiedObjects {
+interface VerifiedObjects {
   readonly url: string
   readonly machine: CommandOwner
   /** The newest moment, which was restored. */

@@ -14,7 +14,7 @@ import { type RestoreMark, readRestoreMark, writeRestoreMark } from '../objects/
 import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
-export interface RestoreTurnParts {
+interface RestoreTurnParts {
   readonly env: Env
   /** Repeats its reads until they succeed. */
   readonly store: ObjectStore

@@ -19,7 +19,7 @@ import type { BackupPace } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { BackupUploader } from '../upload/uploader.ts'
 
-export interface SurvivalWatchParts {
+interface SurvivalWatchParts {
   readonly env: Env
   readonly store: ObjectStore
   readonly pace: BackupPace

@@ -6,7 +6,7 @@ import { createHash, createHmac } from 'node:crypto'
 
 const algorithm = 'GOOG4-HMAC-SHA256'
 
-export interface GoogleRequest {
+interface GoogleRequest {
   readonly method: string
   /** Without a query. */
   readonly url: string

@@ -6,7 +6,7 @@ import type { BucketAddress, S3Credentials } from '../../options/backup-url.ts'
 import { signForGoogle } from './google-signature.ts'
 import type { SendS3Request } from './s3-store.ts'
 
-export interface S3Endpoint extends BucketAddress {
+interface S3Endpoint extends BucketAddress {
   /** Called for each request, since temporary credentials expire. */
   readonly credentials: () => Promise<S3Credentials>
 }

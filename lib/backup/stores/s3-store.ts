@@ -29,7 +29,7 @@ export interface S3Answer {
  */
 export type SendS3Request = (request: S3Request, signal: AbortSignal, progressed: () => void) => Promise<S3Answer>
 
-export interface S3StoreParts {
+interface S3StoreParts {
   readonly url: string
   /** The host of a service other than Amazon's, for messages. */
   readonly service?: string | undefined
@@ -66,7 +66,7 @@ const uploadBytesPerMs = 250
 const pageKeysMax = 1_000
 
 /** One page of a listing. */
-export interface ListPage {
+interface ListPage {
   /** Keys of objects, and common prefixes, which end with `/`. */
   readonly keys: readonly string[]
   /** Continues the listing; null on its last page. */

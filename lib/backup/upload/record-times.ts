@@ -6,7 +6,7 @@
 import { type Block, type Index, lastIndexOf, type Term } from '../../raft/types.ts'
 
 /** What a node that has a leader sees at one moment. */
-export interface ClockSample {
+interface ClockSample {
   /** The wall clock minus cluster time, in milliseconds. */
   readonly offset: number
   readonly term: Term
@@ -16,7 +16,7 @@ export interface ClockSample {
   readonly last: Index
 }
 
-export interface BlockTime {
+interface BlockTime {
   /** Added to the block's cluster time, it gives the latest time at which the block can have been written. */
   readonly offset: number
   /** How much earlier it may have been; null if that is unknown. */

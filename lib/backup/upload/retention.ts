@@ -23,7 +23,7 @@ const briefGenerationsMax = 16
 /** An incomplete full backup may still be in progress on another node until it is this old. */
 const uploadMsMax = 86_400_000
 
-export interface RetentionTerms {
+interface RetentionTerms {
   /** The generation of the caller. Nothing is removed unless it is the newest one. */
   readonly owner: Pick<Generation, 'cluster' | 'number'>
   /** Milliseconds since 1970. */

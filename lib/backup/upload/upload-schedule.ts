@@ -9,13 +9,13 @@
 // - Only a check gives the right to upload. A check follows each fault and each full backup, which counts only then.
 import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 
-export interface UploadTerms {
+interface UploadTerms {
   readonly pace: BackupPace
   /** No other copy of the writes may outlive this process, so a fault delays the next turn only briefly. */
   readonly isEphemeral: boolean
 }
 
-export interface UploadSchedule {
+interface UploadSchedule {
   /** When the turn in progress began; null between two turns. */
   readonly turnAt: number | null
   /** Commits wait for the next turn. */
@@ -63,7 +63,7 @@ export type UploadAction =
   /** `removal-ended`. */
   | { readonly kind: 'remove-old' }
 
-export type UploadTransition = readonly [UploadSchedule, ...UploadAction[]]
+type UploadTransition = readonly [UploadSchedule, ...UploadAction[]]
 
 export const firstSchedule: UploadSchedule = {
   turnAt: null,

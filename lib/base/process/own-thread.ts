@@ -14,7 +14,7 @@ export interface OwnThreadData<Data> {
   readonly data: Data
 }
 
-export interface OwnThreadParts<Received> extends Pick<WorkerOptions, 'resourceLimits' | 'transferList'> {
+interface OwnThreadParts<Received> extends Pick<WorkerOptions, 'resourceLimits' | 'transferList'> {
   /** The program of the thread, as CommonJS. */
   readonly code: string
   readonly data: unknown

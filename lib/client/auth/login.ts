@@ -2,7 +2,7 @@
 import { refuseInput } from '../../base/errors.ts'
 
 /** Either a token, or a user and a password; all null for none. */
-export interface Login {
+interface Login {
   readonly user: string | null
   readonly password: string | null
   readonly token: string | null

@@ -37,7 +37,7 @@ import { concurrencyMax } from './queue-options.ts'
 import { RecentStarts } from './recent-starts.ts'
 
 /** A group at one revision. */
-export interface GroupState {
+interface GroupState {
   readonly ticket: HeadEntry
   /** Null if a more urgent ticket has replaced this one. */
   readonly turn: Entry<Uint8Array> | null
@@ -67,7 +67,7 @@ export async function readGroup({ store }: JobTable, ticket: HeadEntry): Promise
     turn: turn !== null && decodeText(turn.value) === ticket.key ? turn : null,
     line: line.map(candidateOf).toSorted((a, b) => b.priority - a.priority || a.modRevision - b.modRevision),
     running,
-    // A client of 0.2.0 removes a job without its `held/` key.
+    // A client of 0.2.1 removes a job without its `held/` key.
     holder: held === null ? null : await store.get(held.value, { atRevision }),
     starts: new RecentStarts(rate?.value)
   }

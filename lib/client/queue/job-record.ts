@@ -1,7 +1,7 @@
 // The values in which a queue stores its jobs. `queue-keys.ts` has the keys.
 //
 // A record is a header in JSON, a line feed, and the encoded data. The value of a position is empty, or its `Terms` in
-// JSON. Optional fields are absent unless a job uses their feature, and workers of 0.2.0 drop them from a record.
+// JSON. Optional fields are absent unless a job uses their feature, and workers of 0.2.1 drop them from a record.
 import { concatBytes } from '../../base/bytes.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
 import { decodeText, encodeText } from '../encoding.ts'
@@ -60,7 +60,7 @@ export interface JobHeader extends GroupLimits {
   /** The workers that could not decode the data since the last attempt, separated by spaces. */
   readonly refusedBy?: string | undefined
   readonly priority?: number | undefined
-  /** Repeating jobs without a group share the one with the empty name, where workers of 0.2.0 cannot end them. */
+  /** Repeating jobs without a group share the one with the empty name, where workers of 0.2.1 cannot end them. */
   readonly group?: string | undefined
   /** How long the result is kept. */
   readonly resultMs?: number | undefined
@@ -86,7 +86,7 @@ export interface Terms extends GroupLimits {
 export const idLengthMax = 256
 export const errorLengthMax = 1000
 /** Leaves room for the longest header without an error, in which JSON may need six bytes for a character. */
-export const dataBytesMax = valueBytesMax - 8192
+const dataBytesMax = valueBytesMax - 8192
 export const emptyValue = new Uint8Array(0)
 const lineFeed = 0x0a
 const textFields = new Set(['position', 'error', 'stack', 'refusedBy', 'group', 'holds'])

@@ -8,7 +8,7 @@
 // after a job has become due, they look whether it is still there. If it is, they take it and remove the holder.
 //
 // The lock only saves work. Two holders, or none, cause a collision or a delay, but cannot lose or repeat a job. So
-// workers of 0.2.0, which line up for the lock `idle` with a short ttl, can serve the same queue, and a worker watches
+// workers of 0.2.1, which line up for the lock `idle` with a short ttl, can serve the same queue, and a worker watches
 // without the lock if a quota has no room for it.
 import { letExpire } from '../lock/lease.ts'
 import type { Lock } from '../lock/lock.ts'
@@ -31,7 +31,7 @@ export interface HeadReader {
 const lockName = 'lookout'
 /** The holder has between one and two times this long to take a job. The random part spreads the other workers. */
 const patienceMs = 1000
-/** Immediate jobs of 0.2.0 can stand behind delayed ones, if the clock of their producer is ahead. */
+/** Immediate jobs of 0.2.1 can stand behind delayed ones, if the clock of their producer is ahead. */
 const checkedJobs = 8
 /** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
 export const clockCheckMs = 10_000

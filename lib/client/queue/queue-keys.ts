@@ -31,9 +31,9 @@
 // milliseconds, an order, and `@`. All numbers are hexadecimal, and both have 18 characters. So ready jobs never stand
 // behind delayed ones, whatever the clock of their producer says.
 //
-// All that a worker may act on begins with `due`, so one read and one watch cover it. Workers of 0.2.0 know only
+// All that a worker may act on begins with `due`, so one read and one watch cover it. Workers of 0.2.1 know only
 // `due/`, `active/` and `dead/`: they run ready and timed jobs in the right order, and never touch a group. Producers
-// of 0.2.0 write a time that ends with `!` for a job that is due immediately.
+// of 0.2.1 write a time that ends with `!` for a job that is due immediately.
 
 /** The parts of the index of due work, in the order of their keys. Each is sorted by urgency. */
 export const lanes = {

@@ -289,7 +289,7 @@ export function parseWorkerOptions(
     onDead,
     retryDelayMs(failures, losses, error) {
       // One loss may be the fault of another job, so it does not end the last attempt. The second bound holds where
-      // losses are not recorded: under a full quota, and by workers of 0.2.0.
+      // losses are not recorded: under a full quota, and by workers of 0.2.1.
       const mayRetry = losses === 0 ? failures < attempts : losses < lossesMax && failures < attempts + lossesMax
       const delay = mayRetry ? delayOf(failures, error) : null
       catchRejection(delay, printFailureOf(`\`backoff\` of the ${name}`))

@@ -13,7 +13,7 @@ import type { Claim, JobTable, Registration } from './job-table.ts'
 import { claimPrefixes, parseClaimKey } from './queue-keys.ts'
 
 /** The claims of a queue whose workers are gone. */
-export interface AbandonedClaims {
+interface AbandonedClaims {
   readonly claims: readonly Claim[]
   /** Other claims belong to a provisional registration, whose end nothing reports. */
   readonly mustLookAgain: boolean

@@ -2,7 +2,7 @@
 import { boundAfter, encodeBound, encodeKey, endOfPrefix, type Key } from '../encoding.ts'
 import type { GetOptions } from '../options.ts'
 import type { Entry } from '../results.ts'
-import type { StoreReader } from '../store-reader.ts'
+import type { Store } from '../store.ts'
 
 interface TreeFolder {
   readonly kind: 'folder'
@@ -20,7 +20,7 @@ export interface TreePage {
   readonly next: Key | null
 }
 
-export interface TreePageOptions extends Omit<GetOptions, 'explain'> {
+interface TreePageOptions extends Omit<GetOptions, 'explain'> {
   /** Where the page starts; by default with the first item. */
   readonly from?: Key | undefined
   readonly itemsMax: number
@@ -33,7 +33,7 @@ const firstKey = '\u0001'
 
 /** The items below `prefix`, which is empty or ends with `/`. */
 export async function listFolder(
-  db: StoreReader<unknown>,
+  db: Pick<Store<unknown>, 'range'>,
   prefix: string,
   { from = prefix === '' ? firstKey : prefix, itemsMax, ...terms }: TreePageOptions
 ): Promise<TreePage> {

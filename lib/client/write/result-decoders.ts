@@ -19,7 +19,7 @@ export const decodeBytes: ResultDecoder = (revision, answer) => {
 }
 
 /** Returns a decoder for commands whose response is one number. */
-export function numberDecoder(name: 'value' | 'deleted' | 'length'): ResultDecoder {
+function numberDecoder(name: 'value' | 'deleted' | 'length'): ResultDecoder {
   return (revision, answer) => {
     return answer === null ? { revision, resultGone: true } : { [name]: numberOf(unpackResult(answer)[0]), revision }
   }

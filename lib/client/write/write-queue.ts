@@ -33,8 +33,8 @@ import {
   type WriteTerms
 } from './write-batch.ts'
 
-export const writeBatchBytesMax = 65_536
-export const inFlightBytesMax = 16_777_216
+const writeBatchBytesMax = 65_536
+const inFlightBytesMax = 16_777_216
 /** Writes hold copies of their keys and values. */
 const queueBytesMax = 1_073_741_824
 /** An idle session is replaced after this time; the cluster forgets it after an hour. */

@@ -24,7 +24,7 @@ import {
 } from './dns-members.ts'
 
 /** What the options and the data directory say about this node. */
-export interface OwnHints {
+interface OwnHints {
   readonly id: NodeId | undefined
   /** The id is that of the data directory. */
   readonly isHeld: boolean

@@ -22,7 +22,7 @@ import type { Standing } from '../membership/upkeep.ts'
 import type { DiscoveryOptions } from './discovery.ts'
 import type { LifeEvent } from './events.ts'
 
-export interface SearchTasksParts {
+interface SearchTasksParts {
   readonly env: Env
   /** For links between nodes. */
   readonly net: Net

@@ -58,7 +58,7 @@ export type RunParts = Omit<
   | 'directoryOutdated'
 >
 
-export interface SupervisorParts {
+interface SupervisorParts {
   readonly env: Env
   readonly options: SupervisorOptions
   readonly log: NodeLog

@@ -36,7 +36,7 @@ export interface Standing {
   otherClusters: readonly OtherCluster[]
 }
 
-export interface MembershipUpkeepParts {
+interface MembershipUpkeepParts {
   readonly env: Env
   readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'join' | 'peerSecret' | 'tls'>
   readonly runtime: NodeRuntime

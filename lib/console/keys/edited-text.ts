@@ -1,7 +1,7 @@
 // The text of a value as it is shown and edited. Saving changes only what the user has changed, not the form
 // of JSON or line ends.
 
-export interface EditedText {
+interface EditedText {
   /** What the text area begins with. */
   readonly shown: string
   /** What is stored for the text in the text area. */

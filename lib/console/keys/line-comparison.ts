@@ -2,7 +2,7 @@
 import { diffLines } from 'diff'
 import { formatNumber } from '../elements/format.ts'
 
-export interface ComparedPart {
+interface ComparedPart {
   readonly kind: 'added' | 'removed' | 'same'
   readonly text: string
 }

@@ -7,7 +7,7 @@ interface Contender extends Holder {
   readonly remaining: number | null
 }
 
-export interface ShownQueue {
+interface ShownQueue {
   readonly kind: LockKind
   readonly name: string
   readonly holders: readonly Contender[]

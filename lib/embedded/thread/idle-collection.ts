@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { Env } from '../../base/env.ts'
 
 /** The heap of one thread. */
-export interface ThreadHeap {
+interface ThreadHeap {
   /** Its size, with the buffers that it refers to. */
   bytes(): number
   /** The time for which the thread has worked so far. */

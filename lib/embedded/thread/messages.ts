@@ -65,7 +65,7 @@ export interface StepResult {
   readonly status: NodeStatus
 }
 
-export interface ReadinessAnswer {
+interface ReadinessAnswer {
   readonly kind: 'readiness'
   readonly readiness: Readiness
 }

@@ -34,7 +34,7 @@ function heapLimits(): ResourceLimits {
   return { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: Math.min(processLimitMiB, 2_000) }
 }
 
-export interface NodeThreadParts {
+interface NodeThreadParts {
   /** Loads the built `node-worker.ts`. */
   readonly code: string
   readonly options: ServerOptions

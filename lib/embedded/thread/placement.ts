@@ -14,7 +14,7 @@ declare const ownNodeWorker: string | null | undefined
 const memoryLimitMin = 335_544_320
 
 /** What the default depends on, besides the options. */
-export interface Surroundings {
+interface Surroundings {
   /** The memory limit of the container or service; 0 for none. */
   readonly memoryLimit: number
   /** Whether the thread of the application may flush files to the disk. */
@@ -22,7 +22,7 @@ export interface Surroundings {
 }
 
 /** `reason`: why the node stays in the thread of the application although it has other nodes to protect. */
-export type Placement = { readonly isThread: true } | { readonly isThread: false; readonly reason: string | null }
+type Placement = { readonly isThread: true } | { readonly isThread: false; readonly reason: string | null }
 
 /**
  * Chooses the thread for a node. By default, it gets a thread if other nodes depend on it. A single node keeps the

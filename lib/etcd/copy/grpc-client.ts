@@ -112,7 +112,7 @@ export class GrpcClient {
 }
 
 /** One gRPC call, which may send and receive many messages. */
-export class GrpcStream<Request extends object, Response extends object> {
+class GrpcStream<Request extends object, Response extends object> {
   readonly #stream: ClientHttp2Stream
   readonly #request: ProtobufMessage<Request>
   readonly #responses: AsyncGenerator<Response, never>

@@ -24,7 +24,7 @@ import { HpackDecoder, headerListBytesMax } from './hpack.ts'
 import { defaultWindow, ResponseSender, unsentBytesMax } from './response-sender.ts'
 import { Http2Stream, type StreamHandler, type StreamOwner, streamWindow } from './stream.ts'
 
-export interface Http2ConnectionOwner {
+interface Http2ConnectionOwner {
   /** Runs what handles the bytes of the client. */
   guard(handle: () => void): void
   /** A request has begun. */

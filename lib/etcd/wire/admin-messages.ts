@@ -24,7 +24,7 @@ export const alarmRequest = new ProtobufMessage(() => ({
   memberId: named('memberID', id(2)),
   alarm: choice(3, alarms)
 }))
-export const alarmMember = new ProtobufMessage(() => ({ memberId: named('memberID', id(1)), alarm: choice(2, alarms) }))
+const alarmMember = new ProtobufMessage(() => ({ memberId: named('memberID', id(1)), alarm: choice(2, alarms) }))
 export const alarmResponse = new ProtobufMessage(() => ({ header: one(1, header), alarms: list(one(2, alarmMember)) }))
 export const hashKvRequest = new ProtobufMessage(() => ({ revision: int(1) }))
 /** The response of HashKV, and of Hash, which sets only the first two fields. */

@@ -91,7 +91,7 @@ export interface TxnRequest {
   readonly success: readonly Partial<RequestOp>[]
   readonly failure: readonly Partial<RequestOp>[]
 }
-export const requestOp: ProtobufMessage<RequestOp> = new ProtobufMessage<RequestOp>(() => ({
+const requestOp: ProtobufMessage<RequestOp> = new ProtobufMessage<RequestOp>(() => ({
   range: named('request_range', one(1, rangeRequest)),
   put: named('request_put', one(2, putRequest)),
   deleteRange: named('request_delete_range', one(3, deleteRequest)),
@@ -114,7 +114,7 @@ export interface TxnResponse {
   readonly succeeded: boolean
   readonly responses: readonly Partial<ResponseOp>[]
 }
-export const responseOp: ProtobufMessage<ResponseOp> = new ProtobufMessage<ResponseOp>(() => ({
+const responseOp: ProtobufMessage<ResponseOp> = new ProtobufMessage<ResponseOp>(() => ({
   range: named('response_range', one(1, rangeResponse)),
   put: named('response_put', one(2, putResponse)),
   deleteRange: named('response_delete_range', one(3, deleteResponse)),

@@ -25,7 +25,7 @@ export function certificateFault(code: string): string {
   }
 }
 
-export interface DialFault {
+interface DialFault {
   /** What the other side speaks, or that one side does not accept the other, or has no place for it now. */
   readonly kind: 'speaks-tls' | 'speaks-plaintext' | 'refused' | 'full'
   /** One sentence. */

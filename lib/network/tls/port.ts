@@ -21,7 +21,7 @@ const handshakeMs = 5_000
 /** A refused client that keeps its connection open is disconnected after this time. */
 const refusedMs = 1_000
 
-export interface TlsPortOptions {
+interface TlsPortOptions {
   /** Connections without TLS are served as well. */
   readonly plaintext?: boolean
   /** Clients that speak nothing else may choose HTTP/2. */

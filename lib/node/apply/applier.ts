@@ -18,7 +18,7 @@ import { recordKind, recordOffset } from '../../protocol/record.ts'
 import { type Block, type Index, type LogId, lastIndexOf } from '../../raft/types.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface ApplierParts extends Pick<NodeContext, 'log' | 'machine' | 'limits' | 'counters' | 'failed'> {
+interface ApplierParts extends Pick<NodeContext, 'log' | 'machine' | 'limits' | 'counters' | 'failed'> {
   /** The results of the records that have just been applied, in order of index. */
   readonly applied: (answers: readonly RecordResult[]) => void
   /** The state up to `upTo` is durable. */

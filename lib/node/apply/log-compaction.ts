@@ -3,7 +3,7 @@
 import type { ChainedLogId, Index, LogId, LogStart } from '../../raft/types.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface LogCompactionParts
+interface LogCompactionParts
   extends Pick<NodeContext, 'run' | 'raft' | 'log' | 'machine' | 'limits' | 'counters' | 'failed'> {
   /** The log must be kept from here on for a snapshot in transfer or a rebuild of the state; Infinity for none. */
   readonly pin: () => Index

@@ -8,8 +8,7 @@ import type { StallDetector } from '../health/stall-detector.ts'
 import type { WriteTimeline } from '../health/write-timeline.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface LogWriterParts
-  extends Pick<NodeContext, 'run' | 'env' | 'log' | 'clusterTime' | 'counters' | 'failed'> {
+interface LogWriterParts extends Pick<NodeContext, 'run' | 'env' | 'log' | 'clusterTime' | 'counters' | 'failed'> {
   readonly stallDetector: StallDetector
   readonly writeTimeline: WriteTimeline
   /** All writes up to the `Persist` with this write id are on stable storage. */

@@ -17,7 +17,7 @@ import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { NodeLimits } from '../limits.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface StateHashExchangeParts extends Pick<NodeContext, 'raft' | 'counters' | 'warn'> {
+interface StateHashExchangeParts extends Pick<NodeContext, 'raft' | 'counters' | 'warn'> {
   readonly machine: Pick<ReplicatedMachine, 'applied' | 'inner' | 'hash'>
   readonly transport: Pick<Transport, 'ask'>
   readonly limits: Pick<NodeLimits, 'hashRecords' | 'hashBytes' | 'hashAfterMs'>

@@ -13,7 +13,7 @@ import type { NodeHealth, StallDetector } from './stall-detector.ts'
 /** Priority of a node that sets none. */
 export const defaultPriority = 100
 
-export interface LeadershipTransferPolicyParts extends Pick<NodeContext, 'raft' | 'step' | 'warn'> {
+interface LeadershipTransferPolicyParts extends Pick<NodeContext, 'raft' | 'step' | 'warn'> {
   readonly limits: Pick<
     NodeLimits,
     'diskStallMs' | 'stepDownAfterMs' | 'transferRetryMs' | 'priorityTransferAfterMs' | 'priorityTransferEveryMs'

@@ -14,7 +14,7 @@ import { type ReplicatedMachine, unsupportedVersionError } from '../../state/rep
 import { versionRecord } from '../../state/system-records.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface VersionUpgradeParts extends Pick<NodeContext, 'raft' | 'warn'> {
+interface VersionUpgradeParts extends Pick<NodeContext, 'raft' | 'warn'> {
   readonly machine: Pick<ReplicatedMachine, 'applied' | 'version' | 'versionMax' | 'unsupportedVersion'>
   /** This node stops applying: waiting reads fail with this error. */
   readonly halted: (refusal: StrettoError) => void

@@ -8,7 +8,7 @@ import type { NodeContext } from '../node-run.ts'
 import { LaggingPeers } from './lagging-peers.ts'
 import { SnapshotSender, type SnapshotSenderParts } from './snapshot-sender.ts'
 
-export interface ReplicatorParts
+interface ReplicatorParts
   extends Pick<NodeContext, 'raft' | 'log' | 'clusterTime' | 'limits' | 'counters' | 'scheduleTurn'> {
   readonly send: (envelope: Envelope) => boolean
   /** The local log cannot be read from `from` on, where the peer needs it: another node should lead. */

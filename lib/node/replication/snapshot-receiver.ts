@@ -34,7 +34,7 @@ export interface SnapshotChunk {
   readonly bytes: Uint8Array
 }
 
-export interface SnapshotReceiverParts {
+interface SnapshotReceiverParts {
   /** A number that no other state on disk has. */
   readonly newStateNumber: () => number
   readonly createSnapshotTarget: (state: number, done: Done<SnapshotTarget>) => void

@@ -21,7 +21,7 @@ import type { NodeLimits } from '../limits.ts'
 import type { NodeContext } from '../node-run.ts'
 import type { SnapshotTarget } from './snapshot-receiver.ts'
 
-export interface StateRepairParts
+interface StateRepairParts
   extends Pick<NodeContext, 'run' | 'env' | 'raft' | 'log' | 'machine' | 'limits' | 'counters' | 'step' | 'warn'> {
   /** A number that no other state on disk has. */
   readonly newStateNumber: () => number
@@ -250,7 +250,7 @@ export class StateRepair {
   }
 }
 
-export interface StateRebuildParts extends Pick<NodeContext, 'env' | 'log'> {
+interface StateRebuildParts extends Pick<NodeContext, 'env' | 'log'> {
   readonly limits: Pick<NodeLimits, 'appendBytesMax' | 'flushStateBytes'>
   /** An empty state to build in. */
   readonly target: SnapshotTarget

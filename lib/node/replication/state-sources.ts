@@ -14,7 +14,7 @@ import { SnapshotReceiver, type SnapshotTarget } from './snapshot-receiver.ts'
 import { pinForSnapshot } from './snapshot-sender.ts'
 import { StateRepair } from './state-repair.ts'
 
-export interface StateSourcesParts
+interface StateSourcesParts
   extends RepairRequestsParts,
     Pick<NodeContext, 'run' | 'limits' | 'counters' | 'step' | 'warn'> {
   /** The highest number of a state on disk. */

@@ -16,7 +16,7 @@ import type { Index, Term } from '../../raft/types.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { NodeContext } from '../node-run.ts'
 
-export interface LeaseExpiryParts extends Pick<NodeContext, 'raft' | 'counters' | 'scheduleTurn'> {
+interface LeaseExpiryParts extends Pick<NodeContext, 'raft' | 'counters' | 'scheduleTurn'> {
   readonly env: Pick<Env, 'defer'>
   readonly machine: Pick<ReplicatedMachine, 'applied' | 'inner' | 'time'>
 }

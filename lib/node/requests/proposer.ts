@@ -40,7 +40,7 @@ import {
   withRemainingTimeout
 } from './request-queue.ts'
 
-export interface ProposerParts
+interface ProposerParts
   extends Pick<NodeContext, 'raft' | 'log' | 'machine' | 'transport' | 'clusterTime' | 'limits' | 'counters'> {
   /** Absent: disk space is unlimited. */
   readonly diskSpace?: DiskSpace

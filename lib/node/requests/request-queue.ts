@@ -79,7 +79,7 @@ export class RequestQueue {
   }
 }
 
-export const timedOutRefusal = refusal('TIMED_OUT', 'not-applied', 'no leader accepted the request before it timed out')
+const timedOutRefusal = refusal('TIMED_OUT', 'not-applied', 'no leader accepted the request before it timed out')
 
 /** Timeout of a proposal, in milliseconds. */
 export function requestTimeout(proposal: Uint8Array, limits: NodeLimits): number {

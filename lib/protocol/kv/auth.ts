@@ -39,9 +39,9 @@ export const access = { read: 1, write: 2, admin: 4 } as const
 
 /** The role that may do everything. It always exists and cannot be changed. */
 export const rootRole = 'root'
-export const tokenHashBytes = 32
+const tokenHashBytes = 32
 /** u8 kind, 1 for scrypt · u8 logarithm of N · u8 r · u8 p · 16 B salt · 32 B hash */
-export const passwordHashBytes = 52
+const passwordHashBytes = 52
 /** The most work that a password hash may ask of a node: 128 MiB and about half a second. */
 const scryptMax = { logN: 17, r: 8, p: 4 } as const
 const nameBytesMax = 128
@@ -79,7 +79,7 @@ export type AuthChange =
 export type AuthVerb = AuthChange['verb']
 
 /** In the order of their numbers on the wire, from 1. */
-export const authVerbs = [
+const authVerbs = [
   'userAdd',
   'userDelete',
   'userPasswd',

@@ -28,7 +28,7 @@ export interface AuditLine {
   readonly suppressed: number
 }
 
-export interface AuditParts {
+interface AuditParts {
   readonly env: Pick<Env, 'now'>
   /** Each change of data is reported, too. */
   readonly writes: boolean

@@ -21,7 +21,7 @@ export interface PresentedCredentials {
   readonly certificate: string | null
 }
 
-export interface LoginParts {
+interface LoginParts {
   readonly env: Env
   /** Users and roles as this node has applied them; null while it restarts, and for a custom state machine. */
   readonly users: () => AuthTable | null

@@ -18,7 +18,7 @@ const tokenStart = 'stretto-'
 export type DeriveKey = (password: string, hash: Uint8Array) => Promise<Uint8Array>
 
 /** Takes salt and cost from `hash`. */
-export const deriveWithScrypt: DeriveKey = (password, hash) => {
+const deriveWithScrypt: DeriveKey = (password, hash) => {
   const [, logN, r, p] = hash
   const options = { N: 2 ** logN!, r: r!, p: p!, maxmem: 256 * 2 ** logN! * r! }
   return new Promise((resolve, reject) => {

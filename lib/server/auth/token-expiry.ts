@@ -8,7 +8,7 @@ const noticeMs = 7 * dayMs
 /** Open connections report their token every minute. One that was replaced no longer counts after this time. */
 const unusedMs = 600_000
 
-export interface TokenExpiryParts {
+interface TokenExpiryParts {
   readonly env: Pick<Env, 'now'>
   readonly clusterTime: () => number
   /** False for a token that has been revoked. */

@@ -37,14 +37,14 @@ import { ConnectionObserver } from './request-observers.ts'
 import { Scans } from './scans.ts'
 import { ClientConnectionWatches, type WatchConnection } from './watches.ts'
 
-export const ignoredLoginText =
+const ignoredLoginText =
   'a client logs in, but the cluster has no users and checks no logins: if it had some, they were lost with its data'
 
 const noKeysText = 'this node has no keys: it runs the state machine of an application, for clients of connectMachine'
 const noKeys = new StrettoError('BAD_REQUEST', noKeysText, { fate: 'not-applied' })
 
 /** What all connections of a node share. */
-export interface SharedByConnections {
+interface SharedByConnections {
   readonly parts: ClientServiceParts
   readonly limits: ClientServiceLimits
   readonly admin: MembershipService

@@ -21,7 +21,7 @@ const smallAnswerBytesMax = 16_384
 const leaderContactMsMax = 250
 
 /** The connection whose reads these are. */
-export interface ReadConnection extends WatchConnection {
+interface ReadConnection extends WatchConnection {
   readonly env: Env
   /** Revision of the store. */
   readonly revision: () => number

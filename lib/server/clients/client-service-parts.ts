@@ -44,7 +44,6 @@ export interface ClientServiceParts {
   /** Whether a node may join without an operator; absent: every node may. */
   readonly isProvenJoin?: MembershipServiceParts['isProvenJoin'] | undefined
   readonly needsProofOfMoves?: boolean | undefined
-  /** See `LoginParts`. */
   readonly requireAuth?: boolean
   /** Gets lines for the operator. Absent: nobody is warned of logins that expire or are ignored. */
   readonly warn?: (line: string) => void

@@ -22,7 +22,7 @@ const keyBytesMax = 128
 const shownMax = 20
 const fadeMessages = 256
 
-export interface HotClient {
+interface HotClient {
   readonly client: string
   readonly address: string
   readonly operationsPerSecond: number
@@ -46,7 +46,7 @@ export interface HotKeysReport {
   readonly keys: readonly HotKey[]
 }
 
-export interface HotKeysParts {
+interface HotKeysParts {
   readonly env: Pick<Env, 'now' | 'random'>
   /** Number of watches of a key, which is given as Latin-1 text. */
   readonly watchersOf: (key: string) => number

@@ -34,7 +34,7 @@ export function writeCostOf(frame: Uint8Array): number {
   return frame.length + callCost * readU16(frame, commandOffset.count)
 }
 
-export interface NodeLoadParts {
+interface NodeLoadParts {
   readonly env: Pick<Env, 'after'>
   /** The budget that large messages wait for. Without it, they are read immediately. */
   readonly memory?: RequestMemory | undefined

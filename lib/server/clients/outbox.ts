@@ -10,7 +10,7 @@ import type { ClientServiceLimits } from './client-service-parts.ts'
 
 type OutboxLimits = Pick<ClientServiceLimits, 'pauseBytes' | 'closeBytes' | 'watchBytesMax'>
 
-export interface OutboxHandler {
+interface OutboxHandler {
   /** Frames to send before those of this turn; null for none. */
   readonly first: () => Uint8Array[] | null
   readonly sent: (bytes: number) => void

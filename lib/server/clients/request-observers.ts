@@ -27,7 +27,7 @@ import { HotKeys } from './hot-keys.ts'
 import { SlowLog, slowText } from './slow-log.ts'
 import { type RequestSeries, TrafficHistory } from './traffic-history.ts'
 
-export interface RequestObserversParts {
+interface RequestObserversParts {
   readonly env: Env
   readonly log: NodeLog
   readonly options: Pick<ServerOptions, 'auditWrites'>

@@ -10,7 +10,7 @@ type ScansLimits = Pick<ClientServiceLimits, 'scansMax' | 'pageBytesMax' | 'clos
 type FirstPageCallback = (error: Error | null) => void
 
 /** A scan that waits for its read index or sends pages. */
-export interface ActiveScan {
+interface ActiveScan {
   /** Null until the read index has been applied. */
   source: Source | null
   credit: number

@@ -23,14 +23,14 @@ export interface HttpKv {
 }
 
 /** Bytes if the key is not valid UTF-8. */
-export type HttpKey = string | Uint8Array
+type HttpKey = string | Uint8Array
 
-export interface HttpReadOptions {
+interface HttpReadOptions {
   readonly consistency?: Consistency
   readonly atRevision?: number
 }
 
-export interface HttpReading {
+interface HttpReading {
   readonly entry: PlainEntry | null
   /** Revision of the store at the read. */
   readonly revision: number

@@ -311,7 +311,7 @@ function setCounters(group: object, counters: Map<string, Counter>, registry: Re
   }
 }
 
-export interface HistogramSeries {
+interface HistogramSeries {
   /** Such as `operation="put",outcome="ok"`; empty for none. */
   readonly labels: string
   readonly histogram: LatencyHistogram

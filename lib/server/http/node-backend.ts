@@ -23,7 +23,7 @@ import { auditedKv, type HttpKv } from './kv-http.ts'
 import type { NodeReport } from './node-report.ts'
 import { type CallerRules, callerRules } from './origin-check.ts'
 
-export interface NodeBackendParts {
+interface NodeBackendParts {
   readonly env: Env
   readonly memory: RequestMemory
   readonly options: ServerOptions

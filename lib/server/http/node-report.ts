@@ -27,7 +27,7 @@ import type { ReadQueues } from './queues-http.ts'
 const queuesWaitMs = 2_000
 const revisionPollMs = 10
 
-export interface NodeReportParts {
+interface NodeReportParts {
   readonly env: Pick<Env, 'now'>
   /** The counters of the node, over all its runs. */
   readonly counters: Counters

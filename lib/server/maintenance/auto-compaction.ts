@@ -27,7 +27,7 @@ const pollIntervalMs = 20_000
 const excess = 1 / 8
 const timeoutMs = 5_000
 
-export interface AutoCompactionParts {
+interface AutoCompactionParts {
   readonly env: Env
   /** Null while the node restarts, and before the cluster is created. */
   readonly node: () => Pick<Node, 'raft' | 'clusterTime' | 'write'> | null

@@ -13,7 +13,7 @@ import {
 } from '../../node/health/disk-space.ts'
 import type { Reserve } from './ballast.ts'
 
-export interface DiskMonitorParts {
+interface DiskMonitorParts {
   readonly env: Pick<Env, 'now' | 'after'>
   readonly readSpace: () => Promise<FileSystemSpace>
   /** Creates the reserve for a file system of this size. */

@@ -10,7 +10,7 @@ import type { SimNode } from '../node/sim-node.ts'
 import { Violation } from '../oracle/violation.ts'
 
 /** How far a state machine has come. */
-export interface ExecutionPosition {
+interface ExecutionPosition {
   readonly node: SimNode
   /** Position of its next entry among all executed ones. */
   next: number

@@ -25,7 +25,7 @@ export interface BitRot {
   readonly to: Index
 }
 
-export interface BitRotParts {
+interface BitRotParts {
   readonly log: SimDatabase
   readonly states: ReadonlyMap<string, DirectoryImage>
   readonly slots: SlotImage

@@ -12,7 +12,7 @@ const comparedBytes = 16
 type Chance = (below: number) => number
 
 /** The effect of a power failure. */
-export interface PowerFailureLosses {
+interface PowerFailureLosses {
   /** Number of files that lost bytes, and of names that were restored. */
   lost: number
   torn: number

@@ -49,7 +49,7 @@ export interface DatabaseObserver {
  * The outcome of a write. `lost`: not in the file. `hidden`: in the file, but invisible to readers until the database
  * is reopened.
  */
-export type WriteEnd = 'done' | 'lost' | 'hidden'
+type WriteEnd = 'done' | 'lost' | 'hidden'
 
 /** After this many bytes, LevelDB begins a new write-ahead file and makes a table of the last one. */
 const walBytesMax = 33_554_432

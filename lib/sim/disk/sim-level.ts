@@ -6,7 +6,7 @@ import type { SimulatedDrive } from './disk-settings.ts'
 import type { DatabaseWrite, Row, Rows, SimDatabase, Write } from './sim-database.ts'
 import { VirtualPromise } from './virtual-promise.ts'
 
-export interface SimLevelParts {
+interface SimLevelParts {
   readonly database: SimDatabase
   readonly drive: SimulatedDrive
   /** The Env of the process that uses the database. */

@@ -52,7 +52,7 @@ function tornBetween(old: Uint8Array | null, fresh: Uint8Array, random: (below: 
   return bytes
 }
 
-export interface SimSlotsParts {
+interface SimSlotsParts {
   readonly image: SlotImage
   readonly drive: SimulatedDrive
   readonly env: Env

@@ -9,7 +9,7 @@ export interface StateFileImage {
   bytes: Uint8Array | null
 }
 
-export interface SimStateFileParts {
+interface SimStateFileParts {
   readonly image: StateFileImage
   readonly drive: SimulatedDrive
   readonly env: Env

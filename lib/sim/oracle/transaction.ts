@@ -54,7 +54,7 @@ export class OracleRefusal extends Error {
   }
 }
 
-export interface OracleResponse {
+interface OracleResponse {
   /** In the form of the client, for a transaction an `OracleResult`. */
   readonly response: unknown
   readonly writes: readonly OracleWrite[]

@@ -105,7 +105,7 @@ function computeCrc(
   env.defer(() => (end === bytes.length ? done(crc) : computeCrc(bytes, end, crc, env, done)))
 }
 
-export interface InMemorySnapshotSinkParts {
+interface InMemorySnapshotSinkParts {
   readonly stateFile: StateFile
   readonly env: Pick<Env, 'defer'>
   /** Reads last record and sidecar from the bytes of a saved machine; null if they are invalid. */

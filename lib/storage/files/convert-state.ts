@@ -31,7 +31,7 @@ import { storedOnce } from '../rows/row-store.ts'
 import { FileTableDirectory } from './file-table-directory.ts'
 import { FlushChain } from './flush-chain.ts'
 
-export interface ConversionParts {
+interface ConversionParts {
   /** Reports the progress of a conversion that takes long. */
   readonly report: (line: string) => void
   /** Free space of the file system of the directory. */

@@ -4,7 +4,7 @@ import { OwnThread } from '../../base/process/own-thread.ts'
 import { type Job, type JobResult, type JobRunner, noResult } from '../lsm/jobs.ts'
 import type { JobAnswer } from './job-worker.ts'
 
-export interface JobThreadParts {
+interface JobThreadParts {
   /** The built `job-worker.ts`. */
   readonly code: string
   /** The directory of the tree. */

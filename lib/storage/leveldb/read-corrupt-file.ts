@@ -7,7 +7,7 @@ const sectorBytes = 4_096
 /** Stands for lost bytes: no checksum, length or type accepts it. */
 export const lostByte = 0xff
 
-export interface CorruptFile {
+interface CorruptFile {
   readonly bytes: Buffer
   readonly hasLostSectors: boolean
 }

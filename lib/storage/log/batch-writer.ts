@@ -6,7 +6,7 @@ import { type Level, type LevelOperation, synced, writeBatch } from './leveldb.t
 import type { MetadataStore } from './metadata/metadata-store.ts'
 
 /** A change that is not yet durable. */
-export interface LogChange {
+interface LogChange {
   readonly operations: LevelOperation[]
   readonly hardState: HardState | null
   /** The new end after a truncation, else null: the last acknowledged log id must not be above it meanwhile. */

@@ -11,7 +11,7 @@ import type { MetadataStore } from './metadata/metadata-store.ts'
 
 const what = 'the log'
 
-export interface CreateLogParts {
+interface CreateLogParts {
   /** Creates the database object, not yet open; `createLog` closes it before it calls `done`. */
   readonly level: () => Level
   readonly metadata: MetadataStore

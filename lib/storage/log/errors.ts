@@ -14,7 +14,7 @@ import { isError, StrettoError } from '../../base/errors.ts'
  * - `diverged`: the leader has different entries than this log at the same index and term.
  * - `copied`: a clone of the data directory is in use elsewhere.
  */
-export type OpenErrorCode =
+type OpenErrorCode =
   | 'amnesia'
   | 'unfounded'
   | 'foreign-id'

@@ -42,7 +42,7 @@ export interface LogLimits {
   readonly summary?: SummaryLimits
 }
 
-export interface LevelLogParts extends LogLimits {
+interface LevelLogParts extends LogLimits {
   /** Creates the database object, not yet open; called once, by `open`. */
   readonly level: () => Level
   /** Open, and with a cluster id. The log takes ownership and closes it. */

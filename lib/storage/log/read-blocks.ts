@@ -15,7 +15,7 @@ import { corruptError, logReadError } from './errors.ts'
 import { type Level, readAheadBytesMax, toCallback } from './leveldb.ts'
 
 /** The blocks from the one with `from` on, up to `bytesMax` but at least one, and none after `upTo`. */
-export interface BlockRange {
+interface BlockRange {
   readonly from: Index
   readonly upTo: Index
   readonly bytesMax: number

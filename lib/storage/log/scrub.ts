@@ -6,7 +6,7 @@ import type { Log } from './log.ts'
 
 export type ScrubbedLog = Pick<Log, 'base' | 'tail' | 'readFromDisk' | 'idAt'>
 
-export interface ScrubPace {
+interface ScrubPace {
   /** Bytes per read, and the pause after each read in milliseconds. */
   readonly bytesMax: number
   readonly restMs: number

@@ -4,7 +4,7 @@ import { checkManifestCopies, loadManifest, type TreeManifest } from './manifest
 import { SortedTable } from './table.ts'
 import type { TableDirectory } from './table-directory.ts'
 
-export interface TreeFiles {
+interface TreeFiles {
   /** Null if it cannot be read. */
   readonly manifest: TreeManifest | null
   /** Size of the tables. */

@@ -17,7 +17,7 @@ import { tableName } from './table-format.ts'
 import { type KeySpan, TableWriter, type WrittenTable } from './table-writer.ts'
 
 /** Writes the rows as one table. */
-export interface WriteJob {
+interface WriteJob {
   readonly kind: 'write'
   readonly table: number
   readonly rows: PackedRows
@@ -40,19 +40,19 @@ export interface MergeJob {
 }
 
 /** Finds corrupt blocks. */
-export interface CheckJob {
+interface CheckJob {
   readonly kind: 'check'
   readonly sections: readonly MergeSection[]
   /** Each value ends with a CRC-32, which is verified too. */
   readonly checksums: boolean
 }
 
-export interface SaveJob {
+interface SaveJob {
   readonly kind: 'save'
   readonly manifest: Uint8Array
 }
 
-export interface RemoveJob {
+interface RemoveJob {
   readonly kind: 'remove'
   readonly tables: readonly number[]
 }

@@ -22,7 +22,7 @@ export const sectorBytes = 4096
 /** A Bloom filter that lets every key pass. */
 const openFilter = Uint8Array.of(0xff)
 
-export interface TailParts extends Pick<TableFooter, 'blocks' | 'rows' | 'deletions' | 'blocksEnd'> {
+interface TailParts extends Pick<TableFooter, 'blocks' | 'rows' | 'deletions' | 'blocksEnd'> {
   readonly table: number
   readonly index: Buffer
   readonly filter: Uint8Array
@@ -128,7 +128,7 @@ export function tableReadError(error: unknown): StrettoError {
 }
 
 /** The index of a table in memory: the first key of each block, and where the block begins. */
-export class RowBlockIndex {
+class RowBlockIndex {
   /** Where each block begins in the file, and the end of the last. */
   readonly offsets: Float64Array
   readonly #bytes: Buffer

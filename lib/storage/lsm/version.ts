@@ -44,7 +44,7 @@ export interface TreePartition {
   readonly corruption: PartitionCorruption | null
 }
 
-export interface PartitionCorruption {
+interface PartitionCorruption {
   /** A corrupt table: it and older runs are not merged. A merge that meets a newer corrupt one notes that instead. */
   readonly table: number
   readonly error: StrettoError
@@ -179,7 +179,7 @@ export function versionOf(directory: TableDirectory, manifest: TreeManifest): Tr
   return new TreeVersion(runs, partitions)
 }
 
-export function manifestOf({ runs, partitions }: TreeVersion, next: number): TreeManifest {
+function manifestOf({ runs, partitions }: TreeVersion, next: number): TreeManifest {
   return {
     next,
     runs: runs.map(({ table, bytes }): RunRecord => ({ table: table.number, bytes })),

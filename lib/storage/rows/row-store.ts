@@ -19,7 +19,7 @@ import { allFlushRows, allRows, entryBounds, type RowRange } from './row-format.
  */
 export const storedOnce: RowRange = { from: entryBounds(Buffer.alloc(0), null).from, to: allFlushRows.from }
 
-export interface RowStoreParts {
+interface RowStoreParts {
   readonly env: Pick<Env, 'after' | 'defer'>
   /** Called before the store is opened; absent if there is nothing to prepare. */
   readonly prepare?: (done: Done) => void

@@ -3,7 +3,7 @@ import { FieldReader, malformedField } from '../../protocol/fields.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import { isRowKey, type RowPair, rowKind, verifyRow } from './row-format.ts'
 
-export interface SnapshotHistory {
+interface SnapshotHistory {
   /** The oldest revision that can be read with these rows. */
   readonly compacted: number
   readonly rows: readonly RowPair[]

@@ -33,7 +33,7 @@ export class QueueModel {
   readonly jobs = new Map<string, ModelJob>()
   /** The registered workers, each with the revision of its registration. */
   readonly workers = new Map<string, number>()
-  /** Workers of 0.2.0 take part, which know only plain jobs and count a loss like any failure. */
+  /** Workers of 0.2.1 take part, which know only plain jobs and count a loss like any failure. */
   readonly #isMixed: boolean
 
   constructor(isMixed: boolean) {

@@ -44,7 +44,7 @@ export function paintStage(pen: CanvasContext, scene: Scene): void {
 }
 
 /** The hovered and pinned events, for the overlay. */
-export interface Pointed {
+interface Pointed {
   /** The time at the pointer; null if it is outside of the diagram. */
   readonly at: number | null
   readonly hovered: number

@@ -47,7 +47,7 @@ export interface PageEvent {
   preventDefault(): void
 }
 
-export type Listen = (kind: string, listener: (event: PageEvent) => void, options?: { passive: boolean }) => void
+type Listen = (kind: string, listener: (event: PageEvent) => void, options?: { passive: boolean }) => void
 
 export interface PageElement {
   readonly tagName: string

@@ -13,7 +13,7 @@ export interface Filters {
   faults: boolean
 }
 
-export interface Layout {
+interface Layout {
   readonly width: number
   readonly height: number
   readonly rows: readonly { readonly spans: Spans<TracedFault>; readonly y: number }[]

@@ -19,7 +19,7 @@ export interface RoleSpan {
 }
 
 /** A time in which a process is stalled. */
-export interface StallSpan {
+interface StallSpan {
   readonly from: number
   to: number
   readonly event: number

@@ -1,7 +1,7 @@
 // Stores a recording compactly in the page: the field names once for each shape of event, not with every event.
 import type { Recording, TraceEvent } from '../events.ts'
 
-export interface Packed extends Omit<Recording, 'events'> {
+interface Packed extends Omit<Recording, 'events'> {
   /** The names of the fields of each shape. */
   readonly shapes: readonly (readonly string[])[]
   /** Number of its shape, then the values of its fields. */

@@ -7,7 +7,7 @@ import { type AuthTable, sameKeys, type Token, type User, type UserRole } from '
 import { type AuthContext, CommandRefused, type Staging } from './staging.ts'
 
 /** The whole table is one row on disk, which each flush writes: so it must stay small. */
-export const authBytesMax = 4_194_304
+const authBytesMax = 4_194_304
 /** The approximate size of a user, role, permission or token, without its strings and keys. */
 const itemBytes = 128
 /** So that no user can fill the table, which would keep administrators from adding to it. */

@@ -31,7 +31,7 @@ export const previousValuesBytesMax = 4_194_304
  * Limit for the answers of all staged commands of one record, since version 3. A client sends calls of the same moment
  * together, and every replica holds all answers of a record until it has been executed.
  */
-export const answersBytesMax = 50_331_648
+const answersBytesMax = 50_331_648
 
 const fenced = numberOfCode('FENCED')
 const conditionFailed = numberOfCode('CONDITION_FAILED')

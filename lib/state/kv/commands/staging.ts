@@ -41,7 +41,7 @@ export class CommandRefused extends Error {
   }
 }
 
-export interface StagingParts {
+interface StagingParts {
   readonly table: StateTable
   /** The active machine version. */
   readonly version: number

@@ -52,7 +52,7 @@ export function deleteStoredRange(range: DeleteRangeCommand, staging: Staging): 
 /** A number as a value: the decimal text of a safe integer, without a plus sign, leading zeros or -0. */
 const pattern = /^(?:0|-?[1-9][0-9]*)$/
 /** Length of the longest number text. */
-export const numberBytesMax = 17
+const numberBytesMax = 17
 
 /**
  * The new number of an entry, where null means that the entry does not exist. Null if the value is not a number or the

@@ -19,7 +19,7 @@ import type { VersionLookup, VersionQuery } from './version-lookup.ts'
 /** Approximate size of a change without its key and value. */
 const changeBytes = 64
 
-export interface ChangeScanParts {
+interface ChangeScanParts {
   readonly store: RowStore
   readonly env: Env
   readonly table: StateTable

@@ -15,7 +15,7 @@ import { Version } from '../table/version.ts'
 import { historyRowsAfter, lacksValue, newestUpTo, readHistory, versionFrom } from './history-rows.ts'
 import { byLogPosition, type RecordReader } from './record-reader.ts'
 
-export interface VersionLookupParts {
+interface VersionLookupParts {
   readonly store: RowStore
   readonly env: Env
   readonly table: StateTable

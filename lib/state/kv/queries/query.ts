@@ -21,7 +21,7 @@ import { packVersion, type Version } from '../table/version.ts'
 import type { ScanParts } from './scan.ts'
 
 /** Largest total size of the values in one answer; a larger one has to be requested in parts. */
-export const answerBytesMax = 8_388_608
+const answerBytesMax = 8_388_608
 /** Counts in one query: each holds a cursor until its turn. */
 const countsMax = 64
 /** Entries that are not in memory are read from disk, so that a query may take long. */

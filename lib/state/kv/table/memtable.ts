@@ -62,7 +62,7 @@ export class VersionChain {
 }
 
 /** The changed keys: the newest version of each by its key, and all versions in the order of the keys. */
-export class ChangedVersions {
+class ChangedVersions {
   readonly keys = new OrderedKeys<VersionChain>()
   readonly #chains = new ShardedMap<VersionChain>()
 

@@ -255,7 +255,7 @@ export interface ReadView {
  * Closes the view of a reader that waits for its client, and returns true. Returns false if the reader is busy. When
  * the reader continues, it opens another view and reads its revision from the history.
  */
-export type SuspendReader = () => boolean
+type SuspendReader = () => boolean
 
 /** An estimate of the bytes that one reader has read ahead. */
 const readerBytes = 262_144
@@ -264,7 +264,7 @@ const readerBytes = 262_144
 const lookAgainShare = 0.25
 
 /** The open views of scans and counts, and the values of older versions that are kept for them. */
-export class ReadViews {
+class ReadViews {
   readonly #bytesMax: number
   /** In the order of their opening, with null for readers that cannot be suspended. */
   readonly #open = new Map<ReadView, SuspendReader | null>()

@@ -1,7 +1,7 @@
 // Limits how many tasks run at the same time; further ones wait in a queue.
 import { Queue } from '../../../base/queue.ts'
 
-export type LimitedTask = (over: () => void) => void
+type LimitedTask = (over: () => void) => void
 
 /** A semaphore for tasks, which can take the slot of an idle task away. */
 export class ConcurrencyLimit {

@@ -28,7 +28,7 @@ const acknowledgedSyncMs = 30
 const what = 'the metadata of this node'
 
 /** Fields to change in one durable update. */
-export interface MetadataUpdate {
+interface MetadataUpdate {
   readonly incarnation?: string
   readonly clusterId?: string | null
   readonly hardState?: HardState
@@ -39,7 +39,7 @@ export interface MetadataUpdate {
 }
 
 /** The start after which an outdated directory continues, when the member has moved on in a clone of it. */
-export interface StoredSuccession extends MemberStart {
+interface StoredSuccession extends MemberStart {
   /** The member has acknowledged nothing above this log id. */
   readonly acknowledged: ChainedLogId
 }
