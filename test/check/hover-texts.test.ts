@@ -8,7 +8,9 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const sources = join(root, 'lib').toLowerCase()
 const adapters = [
   ...['express-rate-limit', 'keyv', 'next', 'socket.io', 'unstorage'].map(name => `${name}/${name}`),
-  ...['express-session', 'node-cron', 'verrou']
+  'express-session',
+  'node-cron',
+  'verrou'
 ].map(name => `lib/adapters/${name}.ts`)
 const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/client/queue.ts', 'lib/embedded/embed.ts', ...adapters]
 

@@ -31,9 +31,8 @@ class Instance {
     if (this.#child.exitCode !== null) throw new Error(`the instance has ended: ${this.out}`)
     return new Promise(resolve => {
       const options = { socketPath: this.#socket, path, agent: false }
-      get(options, async answer => resolve(answer.statusCode === 200 ? await text(answer) : null)).on('error', () =>
-        resolve(null)
-      )
+      const request = get(options, answer => resolve(answer.statusCode === 200 ? text(answer) : null))
+      request.on('error', () => resolve(null))
     })
   }
 

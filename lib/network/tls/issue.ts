@@ -1,6 +1,6 @@
 // Creates a CA, and issues certificates for nodes and clients. Keys are P-256: a handshake with
 // RSA keys takes several times as long.
-// The next import needs this one to be loaded.
+// oxlint-disable-next-line import/no-unassigned-import -- @peculiar/x509 needs this polyfill before it is loaded
 import 'reflect-metadata/lite'
 import { createPrivateKey, KeyObject, type webcrypto } from 'node:crypto'
 import { isIP } from 'node:net'
