@@ -155,9 +155,9 @@ t.test('transactions, range deletes, locks and elections', async t => {
       items.map(line => JSON.parse(line) as unknown),
       [
         { key: 'dir/a', modRevision: Number },
-        { directory: 'dir/b/', keys: 3 },
-        { directory: "dir/it's/", keys: 1 },
-        { directory: 'dir/many/', keys: 70 },
+        { folder: 'dir/b/', keys: 3 },
+        { folder: "dir/it's/", keys: 1 },
+        { folder: 'dir/many/', keys: 70 },
         { key: 'dir/z' }
       ]
     )
