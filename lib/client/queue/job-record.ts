@@ -86,7 +86,7 @@ export interface Terms extends GroupLimits {
 export const idLengthMax = 256
 export const errorLengthMax = 1000
 /** Leaves room for the longest header without an error, in which JSON may need six bytes for a character. */
-const dataBytesMax = valueBytesMax - 8192
+export const dataBytesMax = valueBytesMax - 8192
 export const emptyValue = new Uint8Array(0)
 const lineFeed = 0x0a
 const textFields = new Set(['position', 'error', 'stack', 'refusedBy', 'group', 'holds'])

@@ -88,7 +88,7 @@ class Stage {
       this.#cluster.flush(member, Number(rest[1] ?? member.writes.length))
     },
     /** `damage 2 5`: it restarts, and detects that its disk has lost all entries above 5. */
-    corruption: rest => this.#corruption(this.#member(rest[0]), Number(rest[1])),
+    corrupt: rest => this.#corrupt(this.#member(rest[0]), Number(rest[1])),
     /** `compact 1 5`: compacts its log up to entry 5. */
     compact: rest => this.#cluster.compact(this.#member(rest[0]), Number(rest[1])),
     transfer: rest => {
@@ -154,7 +154,7 @@ class Stage {
     this.#cluster.restart(member)
   }
 
-  #corruption(member: Member, index: number): void {
+  #corrupt(member: Member, index: number): void {
     this.#cluster.crash(member)
     const { disk } = member
     const last = disk.blocks.at(-1)
