@@ -87,7 +87,7 @@ class Stage {
       const member = this.#member(rest[0])
       this.#cluster.flush(member, Number(rest[1] ?? member.writes.length))
     },
-    /** `damage 2 5`: it restarts, and detects that its disk has lost all entries above 5. */
+    /** `corrupt 2 5`: it restarts, and detects that its disk has lost all entries above 5. */
     corrupt: rest => this.#corrupt(this.#member(rest[0]), Number(rest[1])),
     /** `compact 1 5`: compacts its log up to entry 5. */
     compact: rest => this.#cluster.compact(this.#member(rest[0]), Number(rest[1])),
