@@ -189,7 +189,7 @@ t.test('a planted bug is found, shrunk, and repeated by the printed command', as
   const [file, page] = [join(directory, 'case.json'), join(directory, 'page.html')]
   writeFileSync(file, printed)
   const third = await run(['sim', '--schedule', file, '--trace', page, '-o', 'json'])
-  t.equal(third.code, 1)
+  t.match(third, { code: 1, out: /^\{/ }, third.err)
   t.match(JSON.parse(third.out), { violations: [{ invariant, replay: `npx stretto sim --schedule ${file}` }] })
   t.match(readFileSync(page, 'utf8'), `<b>${invariant}</b>`)
 })

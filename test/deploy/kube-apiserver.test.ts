@@ -91,7 +91,7 @@ async function startApiServer(t: Test, endpoints: readonly string[]) {
 }
 
 function collectionOf({ apiVersion, kind }: ApiObject): string {
-  return `${apiVersion.includes('/') ? '/apis' : '/api'}/${apiVersion}/namespaces/default/${kind.toLowerCase()}s`
+  return `${apiVersion.includes('/') ? '/apis' : '/api'}/${apiVersion}/namespaces/default/${kind.toLowerCase().replace(/y$/, 'ie')}s`
 }
 
 function configMap(name: string): ApiObject {

@@ -73,10 +73,11 @@ function sources(edit: Edit): Plugin {
     name: 'sources',
     setup({ onLoad }) {
       onLoad({ filter: /\/(bench|bin|examples|lib|test)\/.*\.ts$/, namespace: 'file' }, ({ path }) => {
+        // Tests also run a compiled copy of this file, in which plain strings would have been replaced too.
         const contents = edit(readFileSync(path, 'utf8'), relative(root, path))
-          .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href))
-          .replaceAll('import.meta.filename', JSON.stringify(path))
-          .replaceAll('import.meta.dirname', JSON.stringify(dirname(path)))
+          .replaceAll(/import\.meta\.url/g, JSON.stringify(pathToFileURL(path).href))
+          .replaceAll(/import\.meta\.filename/g, JSON.stringify(path))
+          .replaceAll(/import\.meta\.dirname/g, JSON.stringify(dirname(path)))
         return { contents, loader: 'ts' }
       })
     }
