@@ -79,6 +79,8 @@ const source = readFileSync(join(user.path, storeFile), 'utf8')
 const option = 'const options = { id,'
 user.write(storeFile, source.replace(option, `${option} timeout: 'soon',`))
 await until('the error of an invalid option', async () => (await fetch(origin)).status === 500)
+// Vite's watcher drops a change that follows another one within 50 ms.
+await sleep(200)
 user.write(storeFile, source.replace(option, `${option} timeout: '9s',`))
 await shows(origin, 'chair: 0')
 const [, chair] = /name="id"[^>]*value="([^"]+)"/.exec(await textOf(origin))
