@@ -69,7 +69,7 @@ t.test('a single node with lost blocks becomes a new cluster with everything els
   const comparison = await compareSurvivors([corrupt])
   t.match(comparison.best, { unusable: null, lost: [/'key\/0499'/] })
   // A block that crosses the border of two partitions is reported for each, and the borders depend on timing.
-  t.match(comparison.best!.lost.slice(1).join('\n'), /among them .*'key\/1500'/)
+  t.match(comparison.best.lost.slice(1).join('\n'), /among them .*'key\/1500'/)
   t.match(comparison.risks.join('\n'), /a corrupt block with entries from 'key\/0\d+' to before 'key\/0\d+' is lost/)
   t.notMatch(comparison.risks.join('\n'), /start them again/)
   t.match((await repairDirectory(corrupt)).unmendable, [/stretto recover keeps what can be read/])
