@@ -67,8 +67,10 @@ void t.test('the census agrees with the keys, also if they change during a scan'
     for (const { before, during, passesMs } of rounds) {
       for (const each of before) toggle(each)
       now += passesMs
-      const reading = census.read()
+      // Without a queue there is nothing to scan, so the answer is that of the moment of the call.
+      const early = jobs.size === 0 ? null : census.read()
       for (const each of during) toggle(each)
+      const reading = early ?? census.read()
       const expected = ['', 'shop/'].flatMap(namespace => {
         const own = [...jobs.values()].filter(each => each.namespace === namespace)
         const of = (...kinds: Kind[]) => own.filter(({ kind }) => kinds.includes(kind)).map(({ time }) => time)
