@@ -41,7 +41,7 @@ function entriesOf(text: string): string[] {
   return text.trim().split(/\s*,\s*|\s+/)
 }
 
-/** A password is no key, since whoever has an object could guess it at leisure. */
+/** Passwords are refused, because anybody with an encrypted object could test guesses offline. */
 function keyOf(entry: string): Uint8Array | undefined {
   if (/^[\da-f]{64}$/i.test(entry)) return Uint8Array.from(Buffer.from(entry, 'hex'))
   return /^[\w+/-]{43}=$/.test(entry) ? Uint8Array.from(Buffer.from(entry, 'base64')) : undefined

@@ -3,7 +3,7 @@
 // The answers to `fetchSockets` contain the cookies and tokens of visitors, and the history and the backup of a cluster
 // keep every message for days. So a request carries a public key whose private half is only in the memory of its
 // process. The construction is ECIES: ECDH on P-256 with a new key pair for each response, HKDF, and AES-256-GCM. It
-// hides the response from readers of the store. It does not tell who has asked.
+// hides the response from readers of the store. It does not authenticate the requester.
 import { createCipheriv, createDecipheriv, createECDH, type ECDH, hkdfSync } from 'node:crypto'
 import { deserialize, serialize } from 'node:v8'
 
