@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { UserFolder } from './user-folder.mjs'
+import { UserDirectory } from './user-directory.mjs'
 
 const [, packages, program] = /npm install (.*)\nnpx tsx (\S+)/.exec(readFileSync('docs/guides/bullmq.md', 'utf8'))
-const user = new UserFolder(...packages.split(' '))
+const user = new UserDirectory(...packages.split(' '))
 user.write(program, readFileSync(join(user.path, program), 'utf8').replace('10_000', '1_000'))
 const printed = user.run('npx', ['tsx', program])
 assert.match(printed, /^n1 is killed when 250 jobs are done\n[^]*all 1000 jobs are done\n$/m)

@@ -5,11 +5,11 @@ import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
 const guide = readFileSync('docs/guides/adapters.md', 'utf8')
 const [, packages, text] = /^## Fastify[\s\S]*?npm install (.*)\n[\s\S]*?```js fastify\.mjs\n([\s\S]*?)```/m.exec(guide)
-const user = new UserFolder(...packages.split(' '))
+const user = new UserDirectory(...packages.split(' '))
 const { startStore } = createRequire(join(user.path, 'main.js'))('stretto/node')
 const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: join(user.path, 'data') })
 

@@ -6,11 +6,11 @@ import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
 process.env.NEXT_TELEMETRY_DISABLED = '1'
-const user = new UserFolder(`next@${process.env.NEXT ?? 16}`, 'react', 'react-dom')
-const folder = user.path
+const user = new UserDirectory(`next@${process.env.NEXT ?? 16}`, 'react', 'react-dom')
+const project = user.path
 
 /** Each value says which process made it, and when. */
 const load = 'async () => `[${process.pid} ${Date.now()}]`'
@@ -45,7 +45,7 @@ class Instance {
   constructor(command, port, variables) {
     this.port = port
     this.child = spawn(process.execPath, command, {
-      cwd: folder,
+      cwd: project,
       stdio: ['ignore', 'ignore', 'inherit'],
       env: { ...process.env, HOSTNAME: '127.0.0.1', PORT: String(port), ...variables }
     })
@@ -136,7 +136,7 @@ async function tryInstances(kind, command, count) {
   console.time(kind)
   const ports = await Promise.all(Array.from({ length: 2 * count }, freePort))
   const nodes = ports.slice(count).map((port, at) => `n${at + 1}=127.0.0.1:${port}`)
-  const variables = at => ({ CLUSTER: nodes.join(), ID: `n${at + 1}`, DATA_DIR: join(folder, kind, `n${at + 1}`) })
+  const variables = at => ({ CLUSTER: nodes.join(), ID: `n${at + 1}`, DATA_DIR: join(project, kind, `n${at + 1}`) })
   const instances = ports.slice(0, count).map((port, at) => new Instance(command, port, variables(at)))
   if (count > 1) for (const each of instances) assert.equal(await each.firstStatus('built'), 200)
   for (const each of instances) await each.caches()
@@ -168,14 +168,14 @@ try {
     user.write(name, text.replace('export default {', `export default { output: 'standalone', cacheComponents: true, partialPrefetching: true, turbopack: { root: import.meta.dirname },`))
   }
   for (const [name, text] of Object.entries(pages)) user.write(`app/${name}`, text)
-  const next = join(folder, 'node_modules/next/dist/bin/next')
+  const next = join(project, 'node_modules/next/dist/bin/next')
   user.run(process.execPath, [next, 'build'])
-  if (existsSync(join(folder, 'stretto-data'))) throw new Error('next build has started a store')
+  if (existsSync(join(project, 'stretto-data'))) throw new Error('next build has started a store')
   const worker = '.next/standalone/node_modules/stretto/dist/lib/server/embedded/thread/node-worker.js'
-  assert(existsSync(join(folder, worker)), 'the standalone output lacks the thread of the node')
+  assert(existsSync(join(project, worker)), 'the standalone output lacks the thread of the node')
   const longAgo = new Date(Date.now() - 31 * 86_400_000)
-  for (const name of readdirSync(join(folder, '.next/server/app')).filter(name => name.startsWith('built.'))) {
-    utimesSync(join(folder, '.next/server/app', name), longAgo, longAgo)
+  for (const name of readdirSync(join(project, '.next/server/app')).filter(name => name.startsWith('built.'))) {
+    utimesSync(join(project, '.next/server/app', name), longAgo, longAgo)
   }
   await tryInstances('start', [next, 'start'], 3)
   await tryInstances('standalone', ['.next/standalone/server.js'], 3)

@@ -9,10 +9,10 @@ import { promisify } from 'node:util'
 const versions = ['20.19', '22', '24', '26']
 const program = 'dist/bin/stretto.js'
 const run = promisify(execFile)
-const folder = mkdtempSync(join(tmpdir(), 'stretto-node-'))
+const directory = mkdtempSync(join(tmpdir(), 'stretto-node-'))
 
 async function check(version) {
-  const prefix = join(folder, version)
+  const prefix = join(directory, version)
   await run('npm', ['install', '--no-audit', '--no-fund', '--prefix', prefix, `node@${version}`])
   const node = join(prefix, 'node_modules', '.bin', 'node')
   const data = ['--listen', '127.0.0.1:0', '--ballast', '0', '--data-dir', join(prefix, 'data')]
@@ -47,5 +47,5 @@ try {
   const env = { ...process.env, NODES: nodes.join(delimiter) }
   execFileSync('npm', ['test', '--silent', '--', 'test/package/process-starts.test.ts'], { env, stdio: 'inherit' })
 } finally {
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 }

@@ -6,19 +6,19 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 
-const folder = mkdtempSync(join(tmpdir(), 'stretto-package-'))
+const directory = mkdtempSync(join(tmpdir(), 'stretto-package-'))
 const run = (command, args, cwd) => execFileSync(command, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
 
 try {
   // Without scripts: they would build dist/ again, which other tests use meanwhile.
-  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], process.cwd())
+  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', directory], process.cwd())
   const { version } = JSON.parse(run('node', ['-p', 'JSON.stringify(require("./package.json"))'], process.cwd()))
-  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'stranger', private: true, type: 'module' }))
-  run('npm', ['install', '--silent', '--no-audit', '--no-fund', `stretto-${version}.tgz`], folder)
-  const printed = run('npx', ['stretto', '--version'], folder).trim()
+  writeFileSync(join(directory, 'package.json'), JSON.stringify({ name: 'stranger', private: true, type: 'module' }))
+  run('npm', ['install', '--silent', '--no-audit', '--no-fund', `stretto-${version}.tgz`], directory)
+  const printed = run('npx', ['stretto', '--version'], directory).trim()
   if (printed !== version) throw new Error(`stretto --version says ${printed}, the package ${version}`)
   writeFileSync(
-    join(folder, 'use.mjs'),
+    join(directory, 'use.mjs'),
     `import { connect, StrettoError } from 'stretto'
      import { connect as again } from 'stretto/client'
      import { startNode, startStore } from 'stretto/node'
@@ -27,15 +27,15 @@ try {
      if (operations === 0 || violations.length > 0) process.exit(2)
      if (connect !== again || typeof startNode !== 'function' || typeof startStore !== 'function' || typeof StrettoError !== 'function') process.exit(1)`
   )
-  run('node', ['use.mjs'], folder)
-  process.stdout.write(run('npx', ['stretto', 'demo'], folder))
+  run('node', ['use.mjs'], directory)
+  process.stdout.write(run('npx', ['stretto', 'demo'], directory))
   console.log(`the package ${version} installs and runs`)
   if (process.argv.includes('--git')) {
-    run('npm', ['uninstall', '--silent', 'stretto'], folder)
-    run('npm', ['install', '--silent', '--no-audit', '--no-fund', `git+${pathToFileURL(process.cwd())}`], folder)
-    run('node', ['use.mjs'], folder)
+    run('npm', ['uninstall', '--silent', 'stretto'], directory)
+    run('npm', ['install', '--silent', '--no-audit', '--no-fund', `git+${pathToFileURL(process.cwd())}`], directory)
+    run('node', ['use.mjs'], directory)
     console.log('it installs from a git URL')
   }
 } finally {
-  rmSync(folder, { recursive: true, force: true })
+  rmSync(directory, { recursive: true, force: true })
 }

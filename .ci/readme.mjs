@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-const dataFolders = ['stretto-data', 'data']
+const dataDirectories = ['stretto-data', 'data']
 const readyMsMax = 30_000
 const document = process.argv[2] ?? 'README.md'
 const readme = readFileSync(document, 'utf8')
@@ -94,7 +94,7 @@ async function run(language, mode, text, output) {
   }
 }
 
-for (const data of dataFolders) {
+for (const data of dataDirectories) {
   if (existsSync(data)) throw new Error(`${data} is there already: it begins without it, and this removes it at its end`)
 }
 let ran = 0
@@ -111,5 +111,5 @@ try {
   for (const { child } of shells) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, 'SIGINT')
   await Promise.all(shells.map(({ ended }) => ended))
   for (const file of written) rmSync(file)
-  for (const data of dataFolders) rmSync(data, { recursive: true, force: true, maxRetries: 10, retryDelay: 500 })
+  for (const data of dataDirectories) rmSync(data, { recursive: true, force: true, maxRetries: 10, retryDelay: 500 })
 }

@@ -6,10 +6,10 @@ import { createServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
 const release = process.env.SOCKET_IO ?? 4
-const user = new UserFolder(`socket.io@${release}`, `socket.io-client@${release}`)
+const user = new UserDirectory(`socket.io@${release}`, `socket.io-client@${release}`)
 const until = async (event, look) => {
   for (const end = performance.now() + 60_000; !(await look()); await sleep(10)) {
     if (performance.now() > end) throw new Error(`waited in vain for ${event}`)

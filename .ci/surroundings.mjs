@@ -1,10 +1,10 @@
 // The package where its users run it: in Bun, Deno, jest, vitest and Yarn PnP, and with the oldest supported TypeScript. All come from the registry.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
 const packages = ['bun', 'deno', 'jest', 'jest-environment-jsdom', 'jsdom', 'vitest@3', 'typescript@5.0', '@types/node@20', '@yarnpkg/cli-dist']
-const user = new UserFolder(...packages)
+const user = new UserDirectory(...packages)
 const run = user.run.bind(user)
 const write = user.write.bind(user)
 

@@ -6,11 +6,11 @@ import { once } from 'node:events'
 import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
 const example = JSON.parse(readFileSync('examples/auction/package.json', 'utf8'))
 const packages = Object.entries({ ...example.dependencies, ...example.devDependencies }).map(each => each.join('@'))
-const user = new UserFolder(...packages, 'better-auth@1')
+const user = new UserDirectory(...packages, 'better-auth@1')
 cpSync('examples/auction', user.path, { recursive: true })
 user.write('package.json', JSON.stringify({ ...example, dependencies: { ...example.dependencies, stretto: '*' } }))
 const vite = 'node_modules/vite/bin/vite.js'

@@ -4,9 +4,9 @@ import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, openSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePort, UserFolder } from './user-folder.mjs'
+import { freePort, UserDirectory } from './user-directory.mjs'
 
-const user = new UserFolder()
+const user = new UserDirectory()
 const programs = join(user.path, 'windows')
 const env = { ...process.env, WINEPREFIX: join(user.path, 'wine'), WINEDEBUG: '-all' }
 try {

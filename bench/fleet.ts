@@ -84,11 +84,11 @@ async function startInstances(): Promise<void> {
   while (instances.length < count) {
     const started = addresses.slice(instances.length, instances.length + startsAtOnce).map(listen => {
       const id = `n${instances.length}`
-      const place = instances.length < voters ? { cluster } : { listen, join: founders }
+      const membership = instances.length < voters ? { cluster } : { listen, join: founders }
       const options = JSON.stringify({
         id,
         dataDir: join(instances.length < voters ? directory : learnerDirectory, id),
-        ...place
+        ...membership
       })
       const instance = fork(new URL('fleet-instance.mjs', import.meta.url), [options], { execArgv: [] })
       instances.push(instance)

@@ -16,7 +16,7 @@ export type NoConsensusRole =
   | { readonly role: 'leader'; readonly log: string; readonly state: string; readonly followers: readonly string[] }
   | { readonly role: 'bare'; readonly file: string; readonly others: readonly string[] }
 
-/** Processes with a role each, and a temporary folder for their files. They run until `stop`. */
+/** Processes with a role each, and a temporary directory for their files. They run until `stop`. */
 export class BaselineProcesses {
   readonly #directory = mkdtempSync(join(tmpdir(), 'stretto-ceiling-'))
   readonly #children: ChildProcess[] = []

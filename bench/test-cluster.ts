@@ -44,7 +44,7 @@ export class TestCluster extends LocalCluster {
     return cluster
   }
 
-  /** Starts all nodes with TLS, with certificates in `certs` of the folder. */
+  /** Starts all nodes with TLS, with certificates in `certs` of the directory. */
   static async beginWithTls(count = 3): Promise<TestCluster> {
     const { directory, nodes } = await TestCluster.create(count)
     const certificates = join(directory, 'certs')

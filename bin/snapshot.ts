@@ -66,13 +66,13 @@ export function snapshot(command: Command): void {
 To restore a cluster of several nodes, run restore on each machine with the same file and --cluster, and its own --id.
 The new cluster gets a new cluster id, and its revisions start far above those of the old one.`
   )
-  command.action((action: keyof typeof actions, place: string, options: SnapshotOptions) => {
-    if (isStoreUrl(place) && action === 'save')
+  command.action((action: keyof typeof actions, location: string, options: SnapshotOptions) => {
+    if (isStoreUrl(location) && action === 'save')
       throw new UsageError('save needs a file: the URL of a continuous backup is for verify, restore and list')
     if (options.at !== undefined && action !== 'restore') throw new UsageError(`--at is for restore, not for ${action}`)
-    if (isStoreUrl(place) && action === 'verify') return verifyUrl(place, options)
-    if (!isStoreUrl(place)) readPath('the name of the file', place)
-    return actions[action](place, options)
+    if (isStoreUrl(location) && action === 'verify') return verifyUrl(location, options)
+    if (!isStoreUrl(location)) readPath('the name of the file', location)
+    return actions[action](location, options)
   })
 }
 

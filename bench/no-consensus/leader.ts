@@ -219,9 +219,9 @@ class Leader {
   }
 
   #answer(answers: readonly RecordResult[]): void {
-    const placed = this.#pendingReplies.splice(0, answers.length)
+    const replies = this.#pendingReplies.splice(0, answers.length)
     for (let at = 0; at < answers.length; at++) {
-      const { caller, number } = placed[at]!
+      const { caller, number } = replies[at]!
       const { index, revision, each } = answers[at]!
       caller.send(writeWriteReply({ number, term, index, revision, each }))
     }

@@ -23,7 +23,7 @@ export class AppliedState {
     this.#applied = applied
   }
 
-  /** Opens the state in an empty folder. Calls `applied` with one response per record, in order. */
+  /** Opens the state in an empty directory. Calls `applied` with one response per record, in order. */
   static async open(
     directory: string,
     env: Env,

@@ -35,8 +35,8 @@ interface PeerKind {
   readonly warmUpMsMin: number
   /** Workloads that the store does not support. */
   readonly lacks: readonly string[]
-  /** The command that starts node `place` of three, with its own folder. */
-  readonly node: (place: number, ports: readonly Ports[], directory: string) => PeerCommand
+  /** The command that starts node `index` of three, with its own directory. */
+  readonly node: (index: number, ports: readonly Ports[], directory: string) => PeerCommand
   /** The command of the load generator, without options. */
   readonly load: () => PeerCommand
 }
@@ -53,12 +53,12 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     version: () => ({ file: installed('etcd'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ofApplications,
-    node: (place, ports, directory) => {
-      const own = ports[place]!
+    node: (index, ports, directory) => {
+      const own = ports[index]!
       const members = ports.map(({ peer }, at) => `n${at}=http://127.0.0.1:${peer}`).join(',')
       // biome-ignore format: an option and its value on one line
       const args = [
-        '--name', `n${place}`, '--data-dir', directory,
+        '--name', `n${index}`, '--data-dir', directory,
         '--listen-client-urls', `http://127.0.0.1:${own.client}`, '--advertise-client-urls', `http://127.0.0.1:${own.client}`,
         '--listen-peer-urls', `http://127.0.0.1:${own.peer}`, '--initial-advertise-peer-urls', `http://127.0.0.1:${own.peer}`,
         '--initial-cluster', members, '--initial-cluster-state', 'new',
@@ -72,9 +72,9 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     remark: "this store, called by etcd's Go client through etcd's API, one client per connection",
     warmUpMsMin: 3_000,
     lacks: [...ofApplications, 'gap'],
-    node: (place, ports, directory) => {
+    node: (index, ports, directory) => {
       const cluster = ports.map(({ client }, at) => `n${at}=127.0.0.1:${client}`).join(',')
-      const args = ['start', '--id', `n${place}`, '--cluster', cluster, '--data-dir', directory, '--etcd-api']
+      const args = ['start', '--id', `n${index}`, '--cluster', cluster, '--data-dir', directory, '--etcd-api']
       return { file: process.execPath, args: [launcherFile, ...args], env: nodeEnvironment }
     },
     load: () => ({ file: built('load-etcd'), args: [] })
@@ -86,13 +86,13 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     version: () => ({ file: installed('nats-server'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ofApplications,
-    node: (place, ports, directory) => {
-      const own = ports[place]!
+    node: (index, ports, directory) => {
+      const own = ports[index]!
       const routes = ports.map(({ peer }) => `nats://127.0.0.1:${peer}`).join(', ')
       const file = join(directory, 'nats.conf')
       writeFileSync(
         file,
-        `server_name: n${place}\nlisten: 127.0.0.1:${own.client}\nmax_connections: 4096\n` +
+        `server_name: n${index}\nlisten: 127.0.0.1:${own.client}\nmax_connections: 4096\n` +
           `jetstream { store_dir: "${directory}", max_mem: 512MB, max_file: 20GB }\n` +
           `cluster { name: peers, listen: 127.0.0.1:${own.peer}, routes: [ ${routes} ] }\n`
       )
@@ -106,13 +106,13 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
       'asks the leader but no quorum. Load by its asynchronous Java client, one session per connection',
     warmUpMsMin: 3_000,
     lacks: [...ofApplications, 'watch'],
-    node: (place, ports, directory) => {
+    node: (index, ports, directory) => {
       const servers = ports.map(({ peer, election }, at) => `server.${at + 1}=127.0.0.1:${peer}:${election}\n`)
       const file = join(directory, 'zoo.cfg')
-      writeFileSync(join(directory, 'myid'), String(place + 1))
+      writeFileSync(join(directory, 'myid'), String(index + 1))
       writeFileSync(
         file,
-        `tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=${directory}\nclientPort=${ports[place]!.client}\n` +
+        `tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir=${directory}\nclientPort=${ports[index]!.client}\n` +
           `clientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=srvr\n` +
           servers.join('')
       )
@@ -131,11 +131,11 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
       'on a majority, a read asks a quorum (VerifyLeader). Load by a Go client that knows the leader',
     warmUpMsMin: 0,
     lacks: [...ofApplications, 'watch', 'range100', 'range1000'],
-    node: (place, ports, directory) => {
+    node: (index, ports, directory) => {
       const [clients, peers] = (['client', 'peer'] as const).map(of =>
         ports.map(each => `127.0.0.1:${each[of]}`).join()
       )
-      return { file: built('hashicorpd'), args: [String(place), directory, clients!, peers!] }
+      return { file: built('hashicorpd'), args: [String(index), directory, clients!, peers!] }
     },
     load: () => ({ file: built('load-hashicorp'), args: [] })
   },
@@ -146,7 +146,7 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     version: () => ({ file: installed('redis-server'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ['watch', 'lock', 'gap', 'range100', 'range1000'],
-    node: (_place, [own], directory) => {
+    node: (_index, [own], directory) => {
       // biome-ignore format: an option and its value on one line
       const args = [
         '--port', String(own!.client), '--bind', '127.0.0.1', '--dir', directory,

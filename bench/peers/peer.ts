@@ -37,8 +37,8 @@ export class Peer {
     })
     const peer = new Peer(name, ports)
     try {
-      for (let place = 0; place < nodesCount; place++) mkdirSync(peer.#directoryOf(place))
-      await Promise.all(ports.map((_, place) => peer.startNode(place)))
+      for (let index = 0; index < nodesCount; index++) mkdirSync(peer.#directoryOf(index))
+      await Promise.all(ports.map((_, index) => peer.startNode(index)))
       await peer.leader()
       return peer
     } catch (error) {
@@ -64,19 +64,19 @@ export class Peer {
     return this.#ports.map(({ client }) => `127.0.0.1:${client}`)
   }
 
-  /** Starts node `place` with its existing data, and waits until it listens. */
-  async startNode(place: number): Promise<void> {
-    const { file, args, env } = peerKinds[this.name].node(place, this.#ports, this.#directoryOf(place))
+  /** Starts node `index` with its existing data, and waits until it listens. */
+  async startNode(index: number): Promise<void> {
+    const { file, args, env } = peerKinds[this.name].node(index, this.#ports, this.#directoryOf(index))
     // Not `detached`: Linux gives each session the same share of the processors, and our nodes and the
     // load have one session.
     const child = spawn(file, args, { stdio: 'ignore', env: { ...env, ...process.env } })
-    this.#children[place] = child
-    await listening(this.#ports[place]!.client, child)
+    this.#children[index] = child
+    await listening(this.#ports[index]!.client, child)
   }
 
-  /** Kills node `place` and waits until it has ended. */
-  async kill(place: number): Promise<void> {
-    await killAll([this.#children[place]!])
+  /** Kills node `index` and waits until it has ended. */
+  async kill(index: number): Promise<void> {
+    await killAll([this.#children[index]!])
   }
 
   /** Waits for a leader and returns its place. */
@@ -120,8 +120,8 @@ export class Peer {
     rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
-  #directoryOf(place: number): string {
-    return join(this.#directory, `n${place}`)
+  #directoryOf(index: number): string {
+    return join(this.#directory, `n${index}`)
   }
 }
 

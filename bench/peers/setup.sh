@@ -1,6 +1,6 @@
 #!/bin/sh
 # Gets the peers from Debian packages and builds their load generators; as root, once on a machine.
-#   bench/peers/setup.sh [folder for servers and load generators, default ~/.cache/stretto-peers]
+#   bench/peers/setup.sh [directory for servers and load generators, default ~/.cache/stretto-peers]
 set -e
 here=$(cd "$(dirname "$0")" && pwd)
 target=${1:-$HOME/.cache/stretto-peers}

@@ -61,20 +61,20 @@ export class Shop {
   }
 
   /** Resolves when the instance at this place has carried out the order. */
-  order(place: number, order: InstanceOrder): Promise<InstanceState> {
-    const child = this.#children[place]!
+  order(index: number, order: InstanceOrder): Promise<InstanceState> {
+    const child = this.#children[index]!
     child.send(order, () => {})
     return nextStateOf(child)
   }
 
   orderAll(order: InstanceOrder): Promise<InstanceState[]> {
-    return Promise.all(ids.map((_, place) => this.order(place, order)))
+    return Promise.all(ids.map((_, index) => this.order(index, order)))
   }
 
   async #start(backend: SessionBackend): Promise<void> {
     const program = findShopProgram()
     const ports = await freePorts(ids.length)
-    const cluster = Object.fromEntries(ids.map((id, place) => [id, `127.0.0.1:${ports[place]}`]))
+    const cluster = Object.fromEntries(ids.map((id, index) => [id, `127.0.0.1:${ports[index]}`]))
     for (const id of ids) {
       const options =
         backend.system === 'redis'

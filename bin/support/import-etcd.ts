@@ -2,9 +2,9 @@
 
 import { errorText, systemErrorCode, UsageError } from '../../lib/base/usage-error.ts'
 import { type Client, StrettoError } from '../../lib/client/client.ts'
-import { EtcdCopy } from '../../lib/etcd/copy/etcd-copy.ts'
-import { GrpcClient, GrpcError, noOutcome } from '../../lib/etcd/copy/grpc-client.ts'
 import { grpcCode } from '../../lib/etcd/errors.ts'
+import { GrpcClient, GrpcError, noOutcome } from '../../lib/etcd/import/grpc-client.ts'
+import { EtcdImporter } from '../../lib/etcd/import/importer.ts'
 import { authenticateRequest, authenticateResponse, nothing, statusResponse } from '../../lib/etcd/wire/messages.ts'
 import { refuseCredentials } from '../../lib/options/address.ts'
 import { readPath } from '../../lib/options/paths.ts'
@@ -14,9 +14,9 @@ import { stopOnSignal } from './process-end.ts'
 import { secretInEnvironment } from './read-secret.ts'
 import { readPemFile } from './tls-options.ts'
 
-interface EtcdImport {
+interface ImportOptions {
   readonly endpoints: string
-  /** Continues after the first copy, until a signal arrives. */
+  /** Continues after the first importer, until a signal arrives. */
   readonly follow: boolean
   readonly output: Output
 }
@@ -29,38 +29,45 @@ const outages: ReadonlySet<number> = new Set([noOutcome, grpcCode.unavailable, g
 class RefusedLogin extends CommandError {}
 
 /** The environment is that of etcdctl. @throws UsageError, CommandError */
-export async function importFromEtcd(db: Client<Uint8Array>, { endpoints, follow, output }: EtcdImport): Promise<void> {
+export async function importFromEtcd(
+  db: Client<Uint8Array>,
+  { endpoints, follow, output }: ImportOptions
+): Promise<void> {
   const stop = new AbortController()
   stopOnSignal(() => stop.abort(new CommandError(exitCode.interrupted, 'interrupted: run it again to copy everything')))
   const urls = endpoints.split(',').map(endpointOf)
-  const copy = new EtcdCopy(await connectFirst(urls), db)
-  copy.onStoreOutage = error => process.stderr.write(`${errorText(error)}; retrying until Ctrl-C\n`)
+  const importer = new EtcdImporter(await connectFirst(urls), db)
+  importer.onStoreOutage = error => process.stderr.write(`${errorText(error)}; retrying until Ctrl-C\n`)
   try {
-    await copy.copy(stop.signal)
-    report(copy, output, `${copy.keys} keys and ${copy.leases} leases copied, as of revision ${copy.revision} of etcd`)
+    await importer.copy(stop.signal)
+    report(
+      importer,
+      output,
+      `${importer.keys} keys and ${importer.leases} leases copied, as of revision ${importer.revision} of etcd`
+    )
     if (!follow) return
     if (output !== 'json') printLine('following changes: stop the clients that write to etcd, then press Ctrl-C')
-    await followAll(copy, urls, stop.signal)
-    report(copy, output, `${copy.changes} changes copied: all up to revision ${copy.revision} of etcd`)
+    await followAll(importer, urls, stop.signal)
+    report(importer, output, `${importer.changes} changes copied: all up to revision ${importer.revision} of etcd`)
   } finally {
-    copy.etcd.close()
+    importer.etcd.close()
   }
 }
 
-function report({ keys, leases, changes, revision }: EtcdCopy, output: Output, text: string): void {
+function report({ keys, leases, changes, revision }: EtcdImporter, output: Output, text: string): void {
   if (output === 'json') printJson({ keys, leases, changes, revision })
   else printLine(text)
 }
 
 /** Continues at another endpoint when one fails, and waits while none answers. */
-async function followAll(copy: EtcdCopy, urls: readonly string[], stop: AbortSignal): Promise<void> {
+async function followAll(importer: EtcdImporter, urls: readonly string[], stop: AbortSignal): Promise<void> {
   for (;;) {
     try {
-      return await copy.follow(stop)
+      return await importer.follow(stop)
     } catch (error) {
       if (!isOutage(error)) throw error
-      copy.etcd.close()
-      copy.etcd = await reconnect(urls, stop)
+      importer.etcd.close()
+      importer.etcd = await reconnect(urls, stop)
     }
   }
 }

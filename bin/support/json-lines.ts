@@ -42,8 +42,8 @@ class LineSplitter {
     const lines = this.endedIn(text)
     this.#count += lines.length
     if (this.rest.length > lineCharactersMax) {
-      const place = `line ${this.#count + 1} has more than ${lineCharactersMax} characters`
-      throw new SyntaxError(`${place}: write each JSON object on its own line, or all in a JSON array`)
+      const fault = `line ${this.#count + 1} has more than ${lineCharactersMax} characters`
+      throw new SyntaxError(`${fault}: write each JSON object on its own line, or all in a JSON array`)
     }
     return isLast ? [...lines, ...this.end()] : lines
   }
@@ -68,7 +68,7 @@ class ElementSplitter extends LineSplitter {
   /** Open brackets and braces: 1 between the elements. */
   #depth = 0
   #isEnded = false
-  #place: 'string' | 'escape' | null = null
+  #literal: 'string' | 'escape' | null = null
 
   protected override endedIn(text: string): string[] {
     const elements: string[] = []
@@ -81,11 +81,11 @@ class ElementSplitter extends LineSplitter {
       const character = text[at]!
       if (this.#isEnded) {
         if (character.trim() !== '') throw new SyntaxError('there is more text after the end of its JSON array')
-      } else if (this.#place === 'escape') this.#place = 'string'
-      else if (this.#place === 'string') {
-        if (character === '\\') this.#place = 'escape'
-        else if (character === '"') this.#place = null
-      } else if (character === '"') this.#place = 'string'
+      } else if (this.#literal === 'escape') this.#literal = 'string'
+      else if (this.#literal === 'string') {
+        if (character === '\\') this.#literal = 'escape'
+        else if (character === '"') this.#literal = null
+      } else if (character === '"') this.#literal = 'string'
       else if (character === '[' || character === '{') {
         this.#depth++
         if (this.#depth === 1) start = at + 1

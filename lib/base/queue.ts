@@ -3,7 +3,7 @@
 /** A power of two, as each later number of places. */
 const slotsMin = 4
 /** An empty queue with more places than this gives them back. */
-const keptPlacesMax = 1_024
+const keptSlotsMax = 1_024
 
 /** A first-in, first-out queue. */
 export class Queue<Item> {
@@ -31,7 +31,7 @@ export class Queue<Item> {
     const item = this.#slots[this.#first]
     this.#slots[this.#first] = undefined
     this.#first = this.#slotOf(1)
-    if (--this.#length === 0 && this.#slots.length > keptPlacesMax) this.clear()
+    if (--this.#length === 0 && this.#slots.length > keptSlotsMax) this.clear()
     return item
   }
 

@@ -20,9 +20,9 @@ interface ClientConduct {
 const ofLibrary: ClientConduct = { verifiesNode: true, warn: text => process.emitWarning(text) }
 
 export function connectInNode(conduct = ofLibrary): Connect {
-  const place = thisProcess()
+  const origin = thisProcess()
   return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}) => {
-    const client = connectOver(place, netFor(options, conduct))<V>(endpoints, withoutSecret(options))
+    const client = connectOver(origin, netFor(options, conduct))<V>(endpoints, withoutSecret(options))
     warnOfClientVariables(options)
     return client
   }

@@ -109,7 +109,7 @@ export function buildReadiness({
     const { status } = runtime.node.raft
     const { unsupportedVersion } = runtime.replicatedMachine
     const stateReason = runtime.node.stateSources.unusableReason ?? runtime.node.stateHashExchange.refusal?.message
-    if (runtime.copyReason !== null) reasons.push(runtime.copyReason)
+    if (runtime.backupReason !== null) reasons.push(runtime.backupReason)
     if (unsupportedVersion !== null) reasons.push(unsupportedVersionError(unsupportedVersion).message)
     if (status.leader === null) reasons.push('no leader is known')
     else if (stateReason !== undefined) reasons.push(stateReason)

@@ -24,7 +24,7 @@ export function QueuesView({ session, path }: ViewProps) {
     <>
       <section class="card">
         <h2>Job queues</h2>
-        <Fault text={error} place="card" />
+        <Fault text={error} variant="card" />
         {data === null && error === null && <p class="quiet">Loading …</p>}
         {data?.whyPartial !== undefined && (
           <div class="tools">
@@ -152,7 +152,7 @@ function QueueJobs({ session, row, changed }: QueueJobsProps) {
           </button>
         ))}
       </div>
-      <Fault text={fault ?? error} place="card" />
+      <Fault text={fault ?? error} variant="card" />
       <ul class="changes">
         {page?.jobs.map(job => (
           <JobItem key={job.id} queue={queue} job={job} act={act} />

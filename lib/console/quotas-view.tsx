@@ -36,7 +36,7 @@ export function QuotasView({ session: { db } }: ViewProps) {
   }
   return (
     <>
-      <Fault text={fault ?? error} place="card" />
+      <Fault text={fault ?? error} variant="card" />
       <section class="card">
         <h2>Quotas</h2>
         <p class="quiet">A write that would exceed the quota of its prefix is refused. Deletes always work.</p>

@@ -133,8 +133,8 @@ export class PeerLink implements LinkHandler {
 
   #send(bytes: number, urgent: boolean, done: Done<Uint8Array>, frameOf: (number: number) => PeerFrame): void {
     const { env, queueBytesMax, requestsMax } = this.#options
-    const placesMax = requestsMax + (urgent ? urgentRequestsMax : 0)
-    const full = this.#pendingRequests.size >= placesMax || this.#link.buffered > queueBytesMax * (urgent ? 0.75 : 0.5)
+    const pendingMax = requestsMax + (urgent ? urgentRequestsMax : 0)
+    const full = this.#pendingRequests.size >= pendingMax || this.#link.buffered > queueBytesMax * (urgent ? 0.75 : 0.5)
     if (full || this.#ended || bytes > peerMessageBytesMax - requestHeadBytes) {
       const error = full
         ? new StrettoError('OVERLOADED', `too many forwarded requests are waiting for ${this.peer}`)

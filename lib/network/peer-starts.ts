@@ -83,7 +83,7 @@ export class PeerStarts {
 }
 
 /** Returns the refusal for a member that is also running on a clone of its directory. */
-export function copyRefusal(member: MemberKey, address: string): LinkRefusal {
+export function cloneRefusal(member: MemberKey, address: string): LinkRefusal {
   const id = nodeIdOf(member)
   const text = `${id} runs on another copy of this data directory, at ${address}: stop this node and delete its directory`
   return { code: 'copied-directory', text: `${text}; to keep this one, stop the other one and start this node again` }

@@ -62,13 +62,13 @@ export interface ServerOptions {
   readonly memoryBytes: number
   /** Size of the log on disk that starts its compaction. */
   readonly logBytesMax: number
-  /** Where the cluster keeps a copy of itself, as a URL; null for nowhere. */
+  /** The URL of the continuous backup; null for none. */
   readonly copyTo: string | null
   /** The continuous backup is written with the first key, and read with all. Null stands for no encryption. */
   readonly backupKeys: readonly (Uint8Array | null)[]
-  /** Any time since then can be restored from the copy. */
+  /** Any time since then can be restored from the continuous backup. */
   readonly keepMs: number
-  /** A new cluster begins with what the copy has. */
+  /** A new cluster begins by restoring the continuous backup. */
   readonly restoreFromCopy: boolean
   /** Below three voters, a write is applied only when it is in the continuous backup. */
   readonly waitForCopy: boolean

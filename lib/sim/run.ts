@@ -295,12 +295,12 @@ class Run {
     await this.cluster.runAsync(healthyMsMax, () => core.every(isSound) && followOne())
     const terms = termsOf()
     const machines = core.map(({ machine }) => machine)
-    const damagesFound = (): string => core.map(({ node }) => node?.counters.damagesFound).join()
-    const foundBefore = damagesFound()
+    const corruptionsFound = (): string => core.map(({ node }) => node?.counters.damagesFound).join()
+    const foundBefore = corruptionsFound()
     await this.cluster.runAsync(stableTermsMs)
     const after = termsOf()
     const hasSameState = core.every(({ machine }, at) => machine === machines[at] && machine?.damage === null)
-    const isIntact = hasSameState && damagesFound() === foundBefore
+    const isIntact = hasSameState && corruptionsFound() === foundBefore
     check(
       terms.join() === after.join() || !isIntact,
       'IL2',
@@ -383,7 +383,7 @@ function describe(nodes: readonly SimNode[]): string {
       if (node === null) return `${id} ${diskLost ? 'disk lost' : processRun === null ? 'down' : 'opening'}`
       const { role, term, last, commit, logIntact } = node.raft.status
       const end = `${last.index}@${last.term}`
-      return `${id} ${role} of ${term} ends ${end} commit ${commit} applied ${node.applied}${logIntact ? '' : ' log damaged'}${corrupt ? ' damaged' : ''}`
+      return `${id} ${role} of ${term} ends ${end} commit ${commit} applied ${node.applied}${logIntact ? '' : ' log corrupt'}${corrupt ? ' corrupt' : ''}`
     })
     .join('; ')
 }

@@ -1,4 +1,4 @@
-// The copy of a cluster outside of it: written by the leader, listed, and restored at a time or revision.
+// The continuous backup of a cluster: written by the leader, listed, and restored at a time or revision.
 import { mkdirSync, readdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
@@ -24,10 +24,10 @@ async function listed(url: string): Promise<Listed[]> {
   return JSON.parse(out) as Listed[]
 }
 
-/** Resolves when the copy has all records that are applied now. */
-async function copied(url: string, node: { status(): { readonly appliedIndex: number } }): Promise<number> {
+/** Resolves when the backup has all records that are applied now. */
+async function uploaded(url: string, node: { status(): { readonly appliedIndex: number } }): Promise<number> {
   const { appliedIndex } = node.status()
-  const range = await until('the copy has all records', async () => {
+  const range = await until('the backup has all records', async () => {
     const last = (await listed(url)).at(-1)
     return last !== undefined && last.lastIndex >= appliedIndex && last
   })
@@ -43,15 +43,15 @@ async function restored(t: Test, url: string, ...args: string[]): Promise<Embedd
   return store
 }
 
-t.test('each moment of a store can be restored from its copy', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+t.test('each moment of a store can be restored from its backup', async t => {
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
   t.teardown(() => store.stop())
   await store.db.put('a', 'first')
-  await copied(copyTo, store)
+  await uploaded(copyTo, store)
   const { revision } = await store.db.put('a', 'second')
-  const between = await copied(copyTo, store)
+  const between = await uploaded(copyTo, store)
   for (let number = 0; number < 200; number++) await store.db.put('a', `bad ${number}`)
   const [together] = await Promise.all([store.db.put('b', '1'), store.db.delete('b')])
   // An orderly stop sends the last records.
@@ -74,9 +74,9 @@ t.test('each moment of a store can be restored from its copy', async t => {
 })
 
 for (const kind of ['memory', 'tables'] as const) {
-  t.test(`the copy of a state machine of an application is restored: ${kind}`, async t => {
-    const directory = t.testdir({ copy: {} })
-    const copyTo = `file://${directory}/copy`
+  t.test(`the backup of a state machine of an application is restored: ${kind}`, async t => {
+    const directory = t.testdir({ backup: {} })
+    const copyTo = `file://${directory}/backup`
     const machine = () => (kind === 'tables' ? new Notes() : new List())
     const text = async (node: EmbeddedNode): Promise<string> => Buffer.from(await node.query('')).toString('latin1')
     const start = (name: string, more: object): Promise<EmbeddedNode> =>
@@ -86,9 +86,9 @@ for (const kind of ['memory', 'tables'] as const) {
       })
     const node = await start('n1', { copyTo })
     await node.propose(command('put', 'a', '1'))
-    await copied(copyTo, node)
+    await uploaded(copyTo, node)
     await node.propose(command('put', 'b', '2'))
-    await copied(copyTo, node)
+    await uploaded(copyTo, node)
     const before = await text(node)
     await node.stop()
 
@@ -98,7 +98,7 @@ for (const kind of ['memory', 'tables'] as const) {
     const next = await start('n2', { copyTo, restoreFromCopy: true })
     t.equal(await text(next), before)
     await next.propose(command('put', 'c', '3'))
-    await until('the new cluster writes into the copy', async () => (await listed(copyTo)).length === 2)
+    await until('the new cluster writes into the backup', async () => (await listed(copyTo)).length === 2)
     await next.stop()
 
     const said = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(directory, 'n3')])
@@ -132,13 +132,13 @@ class List {
 }
 
 t.test('a second cluster does not write into the backup, and says so', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const start = (name: string, more: object) => startStore({ ...options, dataDir: join(directory, name), ...more })
   await (await start('second', {})).stop()
   const first = await start('first', { copyTo })
   t.teardown(() => first.stop())
-  await copied(copyTo, first)
+  await uploaded(copyTo, first)
   const second = await start('second', { copyTo })
   t.teardown(() => second.stop())
   await until('the second cluster is refused', () => second.status().backup!.refused)
@@ -153,9 +153,9 @@ t.test('a second cluster does not write into the backup, and says so', async t =
   t.match(await listed(copyTo), [{ clusterId: first.status().clusterId }])
 })
 
-t.test('a copy that was away goes on, and nothing waits for it', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+t.test('a backup that was away goes on, and nothing waits for it', async t => {
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo, logMax: '1MiB' })
   t.teardown(() => store.stop())
   const lag = async (): Promise<number> => {
@@ -163,23 +163,23 @@ t.test('a copy that was away goes on, and nothing waits for it', async t => {
     return Number(/^stretto_copy_lag_seconds (.+)$/m.exec(text)![1])
   }
   await store.db.put('a', '1')
-  await copied(copyTo, store)
-  renameSync(join(directory, 'copy'), join(directory, 'away'))
+  await uploaded(copyTo, store)
+  renameSync(join(directory, 'backup'), join(directory, 'away'))
   const value = 'x'.repeat(100_000)
   for (let number = 0; number < 60; number++) await store.db.put(`large/${number % 5}`, `${number}${value}`)
-  await until('the log is compacted beyond the copy', () => store.status().firstIndex > 20)
+  await until('the log is compacted beyond the backup', () => store.status().firstIndex > 20)
   t.ok((await lag()) > 0)
-  renameSync(join(directory, 'away'), join(directory, 'copy'))
-  await copied(copyTo, store)
-  t.match(await listed(copyTo), [{ backups: 1 }, { backups: 1 }], 'a new backup begins the copy anew')
-  await until('the copy is level', async () => (await lag()) === 0)
+  renameSync(join(directory, 'away'), join(directory, 'backup'))
+  await uploaded(copyTo, store)
+  t.match(await listed(copyTo), [{ backups: 1 }, { backups: 1 }], 'a new full backup begins a new range')
+  await until('the backup has caught up', async () => (await lag()) === 0)
   await store.stop()
   t.equal((await (await restored(t, copyTo)).db.get('large/4'))?.value, `59${value}`)
 })
 
 t.test('a backup with a missing object is refused, with the moment that it can restore', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   for (const step of ['1', '2', '3']) {
     const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
     await store.db.put('step', step)
@@ -190,8 +190,8 @@ t.test('a backup with a missing object is refused, with the moment that it can r
     code: 0,
     out: /^valid backup: it restores the data of cluster \w+ at \S+, record \d+, revision 4: 1 keys/
   })
-  const names = readdirSync(join(directory, 'copy'), { recursive: true, encoding: 'utf8' }).toSorted()
-  const last = join(directory, 'copy', names.findLast(name => /\/log\/\d/.test(name))!)
+  const names = readdirSync(join(directory, 'backup'), { recursive: true, encoding: 'utf8' }).toSorted()
+  const last = join(directory, 'backup', names.findLast(name => /\/log\/\d/.test(name))!)
   truncateSync(last, 40)
   t.match(await verify(), { code: 1, err: /is corrupt: .*\/log\// })
   rmSync(last)
@@ -203,8 +203,8 @@ t.test('a backup with a missing object is refused, with the moment that it can r
 })
 
 t.test('a recovered cluster continues the backup, and no restore repeats its revisions', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const write = async (name: string, value: string): Promise<number> => {
     const store = await startStore({ ...options, dataDir: join(directory, name), copyTo, restoreFromCopy: true })
     const { revision } = await store.db.put('written', value)
@@ -231,14 +231,14 @@ t.test('a recovered cluster continues the backup, and no restore repeats its rev
 })
 
 t.test("an application's backup is restored when a new term begins right after the full backup", async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const start = (name: string) =>
     startNode({ ...options, dataDir: join(directory, name), machine: new List(), copyTo, restoreFromCopy: true })
   for (const word of ['a', 'b']) {
     const node = await start('first')
     await node.propose(word)
-    await copied(copyTo, node)
+    await uploaded(copyTo, node)
     await node.stop()
   }
   const next = await start('second')
@@ -247,18 +247,18 @@ t.test("an application's backup is restored when a new term begins right after t
 })
 
 /** Stops an ephemeral node, and removes its full backups as if they had never been complete. */
-async function stopWithoutState(copy: string, node: EmbeddedStore | EmbeddedNode): Promise<void> {
-  const cluster = join(copy, node.status().clusterId)
+async function stopWithoutState(backup: string, node: EmbeddedStore | EmbeddedNode): Promise<void> {
+  const cluster = join(backup, node.status().clusterId)
   await node.stop()
   rmSync(join(cluster, readdirSync(cluster)[0]!, 'state'), { recursive: true, force: true })
 }
 
 t.test('generations without a full backup are restored from their logs', async t => {
   const directory = t.testdir({ store: {}, application: {} })
-  const terms = (copy: string, name: string) => ({
+  const terms = (backup: string, name: string) => ({
     ...options,
     dataDir: join(directory, name),
-    copyTo: `file://${directory}/${copy}`,
+    copyTo: `file://${directory}/${backup}`,
     ephemeral: true
   })
 
@@ -295,19 +295,19 @@ t.test('generations without a full backup are restored from their logs', async t
 })
 
 t.test('a node that starts before its backup is mounted writes nothing into the mount point', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copy = join(directory, 'copy')
-  const start = () => startStore({ ...options, dataDir: join(directory, 'n1'), copyTo: `file://${copy}` })
+  const directory = t.testdir({ backup: {} })
+  const backup = join(directory, 'backup')
+  const start = () => startStore({ ...options, dataDir: join(directory, 'n1'), copyTo: `file://${backup}` })
   const first = await start()
-  await copied(`file://${copy}`, first)
+  await uploaded(`file://${backup}`, first)
   await first.stop()
-  renameSync(copy, join(directory, 'share'))
-  mkdirSync(copy)
+  renameSync(backup, join(directory, 'share'))
+  mkdirSync(backup)
   const second = await start()
   await until('the node refuses the location', () => second.status().backup!.refused)
   t.match(second.status().backup, { restorableUpTo: null, problem: /no longer has the backup of this cluster/ })
   await second.stop()
-  t.same(readdirSync(copy), [])
+  t.same(readdirSync(backup), [])
 
   const share = join(directory, 'share')
   const [cluster] = readdirSync(share).filter(name => name.length === 32)

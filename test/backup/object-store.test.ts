@@ -1,4 +1,4 @@
-// The stores for copies of a cluster behave alike: a folder, and a real S3 server.
+// The stores of continuous backups behave alike: a directory, and a real S3 server.
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
@@ -29,7 +29,7 @@ async function checkStore(t: Test, store: ObjectStore, other: ObjectStore): Prom
   await store.put('a/x/y/1', bytesOf('deep'))
   t.strictSame(await store.directories('a/'), ['x'])
   await store.remove('a/x/y/1')
-  t.strictSame(await store.directories('a/'), [], 'a folder disappears with its last object')
+  t.strictSame(await store.directories('a/'), [], 'a directory disappears with its last object')
   t.equal((await store.get(names[0]!))!.length, 0)
   await store.remove(names[0]!)
   await store.remove(names[0]!)
@@ -37,7 +37,7 @@ async function checkStore(t: Test, store: ObjectStore, other: ObjectStore): Prom
   t.strictSame(await other.list(''), [], 'another prefix has its own objects')
 }
 
-t.test('a folder', async t => {
+t.test('a directory', async t => {
   const directory = t.testdir({ one: {}, two: {} })
   const open = (name: string) => openObjectStore(`file://${directory}/${name}`, {})
   await checkStore(t, open('one'), open('two'))
@@ -73,7 +73,7 @@ t.test('a bucket', { skip: withoutS3 }, async t => {
   await t.rejects(open('').get('a'), { message: /^s3:\/\/copies cannot be reached: .*ECONNREFUSED/ })
 })
 
-t.test('bad places and variables are refused in one line, without a secret', async t => {
+t.test('bad URLs and variables are refused in one line, without a secret', async t => {
   const usual = { AWS_ACCESS_KEY_ID: 'a', AWS_SECRET_ACCESS_KEY: 'b' }
   const refuses = (url: string, variables: object, message: RegExp): void => {
     const error = t.throws(() => openObjectStore(url, { ...usual, ...variables }), { name: 'UsageError', message }, url)

@@ -1,4 +1,4 @@
-// `stretto certs` in a folder that has certificates.
+// `stretto certs` in a directory that has certificates.
 import { X509Certificate } from 'node:crypto'
 import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { t } from 'tap'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 
-t.test('without --cluster, the nodes of the folder stay as they are', async t => {
+t.test('without --cluster, the nodes of the directory stay as they are', async t => {
   const cwd = t.testdir({})
   const certificate = (id: string) => new X509Certificate(readFileSync(join(cwd, 'certs', `${id}.crt`)))
   const cluster = 'n1=10.0.0.1:7001,n2=db2.example.org:7001'
@@ -45,7 +45,7 @@ t.test('nodes that DNS has share a certificate', async t => {
   t.match(certificate().subjectAltName, /^URI:stretto:node:\*, DNS:db\.example\.org, DNS:\*\.db\.example\.org, /)
 })
 
-t.test('--renew issues every certificate of the folder again, and no others', async t => {
+t.test('--renew issues every certificate of the directory again, and no others', async t => {
   const cwd = t.testdir({})
   const run = async (...args: string[]) =>
     t.match(await runCommand(['certs', '--dir', join(cwd, 'certs'), ...args]), { code: 0 })

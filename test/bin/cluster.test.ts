@@ -10,7 +10,7 @@ import { runCli } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 
-t.test('removed nodes are left out, also once their folders are deleted', async t => {
+t.test('removed nodes are left out, also once their directories are deleted', async t => {
   const state = () => ({ 'state-1': {} })
   const directory = t.testdir({
     'cluster.json': '{"nodes":5,"basePort":7101,"removed":["n2","n4"]}',

@@ -22,7 +22,7 @@ const isPure = (path: string): boolean => /^lib\/(base|raft|state)\/[^/]+$/.test
 const isSimulated = (path: string): boolean =>
   /^lib\/(base|raft|protocol|storage|state|node|client|sim|network|etcd|backup\/(objects|stores))\//.test(path) &&
   !['lib/backup/stores/open-store.ts', 'lib/node/status.ts'].includes(path) &&
-  !/^lib\/(base\/process|storage\/(files|leveldb)|network\/tls|node\/run|etcd\/(copy|http2|ports))\//.test(path)
+  !/^lib\/(base\/process|storage\/(files|leveldb)|network\/tls|node\/run|etcd\/(import|http2|ports))\//.test(path)
 /** The lower rooms call back instead of making promises, so that the simulator decides each step. */
 const mayMakePromises = (path: string): boolean =>
   !/^lib\/(base|raft|protocol|network|storage|state|node)\//.test(path) ||

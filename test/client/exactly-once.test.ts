@@ -252,21 +252,21 @@ class Run {
       return command.op === 'put' ? Number(new TextDecoder().decode(command.value)) : 0
     })
     if (new Set(numbers).size !== numbers.length) this.problems.push('a call was executed twice')
-    const at = new Map(numbers.map((number, place) => [number, place]))
+    const at = new Map(numbers.map((number, position) => [number, position]))
     let last = -1
     for (const { call, outcome } of this.written) {
-      const place = at.get(call)
+      const position = at.get(call)
       if (outcome instanceof StrettoError) {
-        if (outcome.fate === 'not-applied' && place !== undefined)
+        if (outcome.fate === 'not-applied' && position !== undefined)
           this.problems.push(`call ${call} was applied: ${outcome.code}`)
         continue
       }
-      if (place === undefined) {
+      if (position === undefined) {
         this.problems.push(`call ${call} was acknowledged and never applied`)
         continue
       }
-      if (place < last) this.problems.push(`call ${call} was applied before an earlier one`)
-      last = place
+      if (position < last) this.problems.push(`call ${call} was applied before an earlier one`)
+      last = position
     }
   }
 

@@ -6,7 +6,7 @@ import type { LockKind } from '../../lib/client/lock/holder.ts'
 import type { AcquireOptions } from '../../lib/client/lock/lease-guard.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
 
-const place = { host: 'web-3', pid: 4711 }
+const origin = { host: 'web-3', pid: 4711 }
 
 type Acquire = (db: Client, name: string, options?: AcquireOptions) => Promise<Held>
 
@@ -19,7 +19,7 @@ const kinds = Object.entries(acquiring) as [LockKind, Acquire][]
 
 void t.test('an error names the client that holds a lock, a permit or the leadership', async t => {
   const sim = await new SimClients(1).awaitBootstrap()
-  const [holder, other] = [sim.client(place), sim.client()]
+  const [holder, other] = [sim.client(origin), sim.client()]
   for (const [kind, acquire] of kinds) {
     const { fencingToken } = await sim.end(acquire(holder.db, 'job'))
     const who = `'${holder.name}' on web-3, process 4711`
@@ -33,7 +33,7 @@ void t.test('an error names the client that holds a lock, a permit or the leader
       fate: 'not-applied',
       message: `the ${kind} 'job' is still held by another client after 300 ms: ${who}`
     })
-    const found = { client: holder.name, ...place, fencingToken }
+    const found = { client: holder.name, ...origin, fencingToken }
     t.match(await sim.end(other.db.holders(kind, 'job')), [found])
     t.same(await sim.end(other.db.holders(kind, 'other')), [])
   }
@@ -57,7 +57,7 @@ void t.test('all holders of a semaphore are known, and an error names three', as
 
 void t.test('clients that describe themselves wait in one queue with those of older versions', async t => {
   const sim = await new SimClients(3).awaitBootstrap()
-  const clients = Array.from({ length: 6 }, (_, at) => sim.client(at % 2 === 0 ? undefined : place))
+  const clients = Array.from({ length: 6 }, (_, at) => sim.client(at % 2 === 0 ? undefined : origin))
   for (const [kind, acquire] of kinds) {
     const order: string[] = []
     const first = await sim.end(acquire(clients[0]!.db, 'job'))
@@ -86,7 +86,7 @@ void t.test('clients that describe themselves wait in one queue with those of ol
 
 void t.test('the name of a lock can be as long as before', async t => {
   const sim = await new SimClients(4).awaitBootstrap()
-  const { db } = sim.client(place)
+  const { db } = sim.client(origin)
   for (const length of [8000, 8100, 8170]) {
     const lock = await sim.end(db.lock('x'.repeat(length)))
     t.match(await sim.end(db.put('fenced', '1', { fencing: lock })), { revision: lock.fencingToken + 1 })

@@ -672,7 +672,7 @@ void t.test('a signal also ends a range whose entries have all arrived', async t
   await rig.settled(db.close())
 })
 
-void t.test('a range alternates between two nodes that have different damaged entries', async t => {
+void t.test('a range alternates between two nodes that have different corrupt entries', async t => {
   const rig = new ClientHarness()
   const db = await filled(rig, 4)
   const { revision } = rig.cluster.store

@@ -104,7 +104,7 @@ t.test('history that one node has compacted is requested from another one before
   }
 })
 
-t.test('a watch continues at another node when one has damaged data, and ends when both have', async t => {
+t.test('a watch continues at another node when one has corrupt data, and ends when both have', async t => {
   const corrupt = { number: 1, code: 'CORRUPT', fate: 'not-applied', text: '', retryAfterMs: null } as const
   const harness = new WatchClient()
   harness.other = new FakeConnection('n2')

@@ -1,4 +1,4 @@
-// LevelDB aborts the process because of a damaged state of an older version.
+// LevelDB aborts the process because of a corrupt state of an older version.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
@@ -16,7 +16,7 @@ function spoilKey(state: string): void {
   writeFileSync(table, bytes)
 }
 
-t.test('the next start discards the damaged state instead of aborting again', async t => {
+t.test('the next start discards the corrupt state instead of aborting again', async t => {
   const directory = join(directoryOf(t), 'n1')
   const { advertise } = await filledDirectory(directory, 4)
   // LevelDB merges four tables when it is opened.

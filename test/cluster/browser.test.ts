@@ -99,10 +99,16 @@ t.test(
   { skip: chromiumFile === null ? 'no Chromium here' : false },
   async t => {
     const page = await PageServer.start(t)
-    const folder = t.testdir({})
+    const directory = t.testdir({})
     const lines: string[] = []
     const log = { info: () => {}, error: () => {}, warn: (_: object, line: string) => void lines.push(line) }
-    const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', dataDir: join(folder, 'n1'), ballast: '0', log })
+    const store = await startStore({
+      id: 'n1',
+      listen: '127.0.0.1:0',
+      dataDir: join(directory, 'n1'),
+      ballast: '0',
+      log
+    })
     t.teardown(() => store.stop())
     page.serve((await bundle(`const endpoints = ['${store.address}']\n${refusedScript}`)).text)
     openPage(t, chromiumFile!, page.origin)
@@ -113,7 +119,7 @@ t.test(
     t.comment(`the page learned it after ${Math.round(ms)} ms`)
     const { text: script } = await bundle(`const endpoints = ['${store.address}']\n${refusedScript}`)
     const own = `<script type="module">${script.replace('"/told"', `"${page.origin}/told"`)}</script>`
-    const file = join(folder, 'page.html')
+    const file = join(directory, 'page.html')
     writeFileSync(file, own)
     openPage(t, chromiumFile!, pathToFileURL(file).href)
     const opened = (await page.nextValue()) as { readonly texts: readonly string[] }

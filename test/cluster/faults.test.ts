@@ -1,4 +1,4 @@
-// Stalled processes, and damaged, wiped and foreign data directories: the node reports them, and the others serve.
+// Stalled processes, and corrupt, wiped and foreign data directories: the node reports them, and the others serve.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -69,16 +69,16 @@ function flipBit(directory: string): void {
 
 /** Flips one bit of this text wherever the tables of a state hold it; returns at how many places. */
 function flipWithin(directory: string, text: string): number {
-  let places = 0
+  let flipped = 0
   for (const name of readdirSync(directory).filter(name => name.endsWith('.table'))) {
     const bytes = readFileSync(join(directory, name))
     for (let at = bytes.indexOf(text); at !== -1; at = bytes.indexOf(text, at + 1)) {
       bytes[at]! ^= 16
-      places++
+      flipped++
     }
     writeFileSync(join(directory, name), bytes)
   }
-  return places
+  return flipped
 }
 
 /** Both slots of the memory file as a later version might write them. */
@@ -127,11 +127,11 @@ async function corruptLog(t: Test, cluster: RealCluster): Promise<void> {
 async function corruptState(t: Test, cluster: RealCluster): Promise<void> {
   const db = cluster.client()
   const text = 'a value of which one bit will be flipped'
-  // So large that it has a block of its own: with a block, all rows in it are damaged.
+  // So large that it has a block of its own: with a block, all rows in it are corrupt.
   const value = text.padEnd(5_000, '.')
   // In one transaction, so in one table: in another, a Bloom filter leads one lookup in a hundred to
-  // the damaged block too.
-  const { revision } = await db.txn().then(op.put('state/sound', 'sound'), op.put('state/damaged', value)).commit()
+  // the corrupt block too.
+  const { revision } = await db.txn().then(op.put('state/sound', 'sound'), op.put('state/corrupt', value)).commit()
   await statusOnce(cluster.address('n3'), status => status.revision >= revision)
   // The first of these flushes writes the value. The second begins when the first has ended.
   for (const key of ['state/first', 'state/second']) {
@@ -143,17 +143,17 @@ async function corruptState(t: Test, cluster: RealCluster): Promise<void> {
   t.ok(flipWithin(join(cluster.dataDir('n3'), 'state-1'), text) > 0)
   await cluster.start('n3').ready()
   const corrupt = cluster.clientOf('n3')
-  await t.rejects(corrupt.get('state/damaged'), { code: 'CORRUPT' })
+  await t.rejects(corrupt.get('state/corrupt'), { code: 'CORRUPT' })
   t.equal((await corrupt.get('state/sound'))?.value, 'sound')
-  t.equal((await cluster.clientOf('n1').get('state/damaged'))?.value, value, 'the others have it')
+  t.equal((await cluster.clientOf('n1').get('state/corrupt'))?.value, value, 'the others have it')
 
   // To write the key anew its entry is needed: a node that cannot read it gets it from another one, and does not go on
   // as if there were none.
-  await db.put('state/damaged', 'new')
+  await db.put('state/corrupt', 'new')
   await cluster.node('n3').line(({ msg }) => msg === 'the state has been repaired')
-  t.match(await cluster.clientOf('n1').get('state/damaged'), { value: 'new', version: 2 }, 'the others serve on')
+  t.match(await cluster.clientOf('n1').get('state/corrupt'), { value: 'new', version: 2 }, 'the others serve on')
   await statusOnce(cluster.address('n3'), status => status.ready && status.revision > revision)
-  t.match(await cluster.clientOf('n3').get('state/damaged'), { value: 'new', version: 2 }, 'and it has it again')
+  t.match(await cluster.clientOf('n3').get('state/corrupt'), { value: 'new', version: 2 }, 'and it has it again')
 }
 
 async function flushesOf(cluster: RealCluster, id: string): Promise<number> {
@@ -174,7 +174,7 @@ async function refusals(t: Test, cluster: RealCluster): Promise<void> {
     kept.map((byte, at) => (at % 4096 === 40 ? byte ^ 1 : byte))
   )
   const forgetful = await refused(cluster.args('n2'))
-  t.match(forgetful.err, /^stretto start: [^\n]*members replace[^\n]*\n$/, 'both slots damaged')
+  t.match(forgetful.err, /^stretto start: [^\n]*members replace[^\n]*\n$/, 'both slots corrupt')
   t.not(forgetful.code, 0)
   writeFileSync(memory, kept)
 

@@ -1,4 +1,4 @@
-// All disks of a cluster are lost under load: a new cluster begins with the copy in a real S3 server.
+// All disks of a cluster are lost under load: a new cluster begins with the backup in a real S3 server.
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
 import type { Client } from '../../lib/client/client.ts'

@@ -30,9 +30,9 @@ t.test('members can be changed under load', async t => {
   t.teardown(() => Promise.all(outsiders.map(node => node.stop())))
   const knock = (id: string, ...more: string[]): InProcessNode => {
     const [listen, others] = [addresses.get(id)!, [...addresses.values()].filter(one => one !== addresses.get(id))]
-    const place = ['--id', id, '--listen', listen, '--data-dir', join(cluster.directory, id)]
+    const ownFlags = ['--id', id, '--listen', listen, '--data-dir', join(cluster.directory, id)]
     const args = ['--join', others.join(','), '--peer-secret-file', cluster.secretFile, ...more]
-    const node = new InProcessNode([...place, ...args])
+    const node = new InProcessNode([...ownFlags, ...args])
     outsiders.push(node)
     return node
   }

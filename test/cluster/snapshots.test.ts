@@ -75,7 +75,7 @@ t.test('the limits of log, history and memory can be changed while a node runs',
   t.match(refused.msg, /options not reloaded: --log-max '2KiB' is too small/)
 })
 
-t.test('a node whose files were damaged while it was stopped recovers all data', async t => {
+t.test('a node whose files were corrupted while it was stopped recovers all data', async t => {
   const [rotten, leader] = ['n3', 'n1']
   // Only the one that is killed has a process.
   const program = [builtProgram]
@@ -96,7 +96,7 @@ t.test('a node whose files were damaged while it was stopped recovers all data',
     await start().ready()
   }
   /** Kills it, flips bits, and says how it starts. */
-  const restarted = async (folder: string, kind: RegExp): Promise<NodeProcess> => {
+  const restarted = async (subdirectory: string, kind: RegExp): Promise<NodeProcess> => {
     for (;;) {
       // It is flushed, and its log begins above that.
       while ((await cluster.status(rotten)).firstIndex === 1) {
@@ -104,8 +104,8 @@ t.test('a node whose files were damaged while it was stopped recovers all data',
         await sleep(100)
       }
       await cluster.node(rotten).discard()
-      if (flip(directory, folder, kind) > 0) return start()
-      // There were no such files, or nothing in them that may be damaged.
+      if (flip(directory, subdirectory, kind) > 0) return start()
+      // There were no such files, or nothing in them that may be corrupted.
       await start().ready()
       await tabled()
     }
@@ -140,7 +140,7 @@ t.test('a node whose files were damaged while it was stopped recovers all data',
   }
 })
 
-/** A node that finds damage while it reads refuses for as long as it takes to have its state brought. */
+/** A node that finds corruption while it reads refuses for as long as it takes to have its state brought. */
 async function readAll(client: Client, keys: readonly string[]): Promise<unknown> {
   for (;;) {
     try {
@@ -151,9 +151,9 @@ async function readAll(client: Client, keys: readonly string[]): Promise<unknown
   }
 }
 
-/** The files of this kind in the folders of a data directory whose names begin so. */
-function filesOf(directory: string, folder: string, kind: RegExp): string[] {
-  const directories = readdirSync(directory).filter(name => name.startsWith(folder))
+/** The files of this kind in the directories of a data directory whose names begin so. */
+function filesOf(directory: string, subdirectory: string, kind: RegExp): string[] {
+  const directories = readdirSync(directory).filter(name => name.startsWith(subdirectory))
   return directories.flatMap(name => {
     const files = readdirSync(join(directory, name)).filter(file => kind.test(file))
     return files.map(file => join(directory, name, file))
@@ -162,11 +162,11 @@ function filesOf(directory: string, folder: string, kind: RegExp): string[] {
 
 /**
  * Flips a bit in each 4 KiB of these files; how many. Of tables in values alone: LevelDB ends the process when it
- * merges tables whose keys are damaged (docs/internals/recovery.md).
+ * merges tables whose keys are corrupt (docs/internals/recovery.md).
  */
-function flip(directory: string, folder: string, kind: RegExp): number {
+function flip(directory: string, subdirectory: string, kind: RegExp): number {
   let flips = 0
-  for (const path of filesOf(directory, folder, kind)) {
+  for (const path of filesOf(directory, subdirectory, kind)) {
     const bytes = readFileSync(path)
     for (let at = Math.min(2000, bytes.length >> 1); at < bytes.length; at += 4096) {
       if (path.endsWith('.ldb') && !bytes.subarray(at - 40, at + 40).every(byte => byte === 120)) continue

@@ -1,4 +1,4 @@
-// Real nodes whose states are all damaged, each at another place: they repair each other, and no call fails.
+// Real nodes whose states are all corrupt, each at another place: they repair each other, and no call fails.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
@@ -40,7 +40,7 @@ function corruption(dataDir: string, key: string): void {
   if (count === 0) throw new Error(`${key} is in no table`)
 }
 
-t.test('each of three nodes has a damaged block, and none is replaced', async t => {
+t.test('each of three nodes has a corrupt block, and none is replaced', async t => {
   const args = ['--log-max', '1MiB']
   const cluster = await RealCluster.startInProcess(t, { args })
   const client = cluster.client()
@@ -66,7 +66,7 @@ t.test('each of three nodes has a damaged block, and none is replaced', async t 
   }
 })
 
-t.test('damage that a read finds is counted at once, so that its alert fires', async t => {
+t.test('corruption that a read finds is counted at once, so that its alert fires', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1, args: ['--log-max', '1MiB'] })
   const [id] = cluster.ids as [string]
   const client = cluster.client()
@@ -75,7 +75,7 @@ t.test('damage that a read finds is counted at once, so that its alert fires', a
   }
   await statusOnce(cluster.address(id), ({ firstIndex }) => firstIndex > 1)
   await cluster.node(id).stop()
-  // On a busy machine merges are behind. One of them would find the damage first.
+  // On a busy machine merges are behind. One of them would find the corruption first.
   while (isMergeDue(cluster.dataDir(id))) {
     await cluster.startAll()
     await until('the end of merges', () => !isMergeDue(cluster.dataDir(id)))

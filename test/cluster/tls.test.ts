@@ -16,11 +16,11 @@ import { until } from '../helpers/time/awaited.ts'
 import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 
 const authority = await TestAuthority.create()
-const folder = new CertificateDirectory()
-t.teardown(() => folder.remove())
+const certificates = new CertificateDirectory()
+t.teardown(() => certificates.remove())
 
 async function tlsArgs(id: string): Promise<string[]> {
-  const files = folder.write(id, await authority.node(id))
+  const files = certificates.write(id, await authority.node(id))
   return ['--tls-cert', files.cert, '--tls-key', files.key, '--tls-ca', files.ca, '--etcd-api']
 }
 
@@ -143,7 +143,7 @@ t.test('with TLS a node joins with its certificate, and one without waits for an
 t.test('one certificate serves all nodes, also under addresses that it lacks', async t => {
   const ports = await freePorts(3)
   const cluster = ports.map((port, at) => `n${at + 1}=127.0.0.1:${port}`).join(',')
-  const files = folder.write('nodes', await authority.node('nodes', { node: '*', hosts: ['localhost'] }))
+  const files = certificates.write('nodes', await authority.node('nodes', { node: '*', hosts: ['localhost'] }))
   const tls = ['--tls-cert', files.cert, '--tls-key', files.key, '--tls-ca', files.ca]
   const directory = t.testdir({})
   const nodes = ports.map((_, at) => {

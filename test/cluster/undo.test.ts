@@ -6,8 +6,8 @@ import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 t.test('the keys of a wrong deletion come back, with their leases and ttls', async t => {
-  const directory = t.testdir({ copy: {} })
-  const copyTo = `file://${directory}/copy`
+  const directory = t.testdir({ backup: {} })
+  const copyTo = `file://${directory}/backup`
   const store = await startStore({
     id: 'n1',
     listen: '127.0.0.1:0',

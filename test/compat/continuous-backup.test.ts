@@ -16,14 +16,14 @@ t.test('a backup of 43e806fe', { skip: release === undefined && 'another release
   const { directory } = await releasedProgram(release!)
   const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
   const released = (await import(entry)) as { readonly startStore: typeof startStore }
-  const folder = t.testdir({ copy: {} })
-  const copyTo = `file://${folder}/copy`
-  const names = (): string[] => readdirSync(join(folder, 'copy'), { recursive: true, encoding: 'utf8' })
+  const root = t.testdir({ backup: {} })
+  const copyTo = `file://${root}/backup`
+  const names = (): string[] => readdirSync(join(root, 'backup'), { recursive: true, encoding: 'utf8' })
   const fullBackups = (): number => names().filter(name => name.endsWith('-end')).length
-  const terms = (name: string) => ({ ...options, dataDir: join(folder, name), copyTo, restoreFromCopy: true })
+  const terms = (name: string) => ({ ...options, dataDir: join(root, name), copyTo, restoreFromCopy: true })
   let restores = 0
   const restoredValue = async (...args: string[]): Promise<unknown> => {
-    const dataDir = join(folder, `restored-${++restores}`)
+    const dataDir = join(root, `restored-${++restores}`)
     t.match(await runCommand(['snapshot', 'restore', copyTo, '--data-dir', dataDir, ...args]), { code: 0 })
     const store = await startStore({ ...options, dataDir })
     const entry = await store.db.get('step')
@@ -73,11 +73,11 @@ t.test('an ephemeral cluster of 0e02a7e0', { skip }, async t => {
   const { directory } = await releasedProgram(ephemeralRelease!)
   const entry = pathToFileURL(join(directory, 'dist/lib/server/embed.js')).href
   const released = (await import(entry)) as { readonly startStore: typeof startStore }
-  const folder = t.testdir({ copy: {} })
+  const root = t.testdir({ backup: {} })
   let starts = 0
   const start = async (startWith: typeof startStore, more: { readonly join?: string[] } = {}) => {
     const id = `n${++starts}`
-    const terms = { id, dataDir: join(folder, id), ephemeral: true, copyTo: `file://${folder}/copy` }
+    const terms = { id, dataDir: join(root, id), ephemeral: true, copyTo: `file://${root}/backup` }
     const store = await startWith({ ...options, listen: `127.0.0.1:${await freeBasePort(1)}`, ...terms, ...more })
     t.teardown(() => store.stop())
     return store
@@ -105,7 +105,7 @@ t.test('an ephemeral cluster of 0e02a7e0', { skip }, async t => {
     const store = await start(startWith)
     t.equal(await count(store), 4 + at, 'each release restores what the other one has closed')
     await until('it has a full backup', () =>
-      readdirSync(join(folder, 'copy', store.status().clusterId), { recursive: true, encoding: 'utf8' }).some(name =>
+      readdirSync(join(root, 'backup', store.status().clusterId), { recursive: true, encoding: 'utf8' }).some(name =>
         name.endsWith('-end')
       )
     )

@@ -106,8 +106,8 @@ for (const release of releases) {
       t.match(JSON.parse(repaired.out), { mended: [], unmendable: [] })
 
       const directory = join(cluster.directory, 'recovered')
-      const place = [...member, directory, '--address', '127.0.0.1:1', '--yes']
-      t.match(await presentProgram.runHere(['recover', ...copies, ...place]), { code: 0 })
+      const targetFlags = [...member, directory, '--address', '127.0.0.1:1', '--yes']
+      t.match(await presentProgram.runHere(['recover', ...copies, ...targetFlags]), { code: 0 })
       const endpoints = await serve(t, directory)
       const [db, binary] = [connect(endpoints, { timeout }), connect(endpoints, { timeout, valueEncoding: 'bytes' })]
       const kept = (await entriesOf(binary)).filter(([key]) => !String(key).startsWith(loadName))

@@ -54,8 +54,8 @@ async function observe(t: Test, { launcher }: Program, directory: string): Promi
   const [config, environment] = [join(directory, 'options.yaml'), join(directory, 'environment')]
   const options = `allow-host: store.example.org\nallow-origin: [${origin}]\nhistory: 1h\nmemory: 64MiB\n`
   writeFileSync(config, options)
-  const place = { ID: 'n7', LISTEN: '127.0.0.1:0', DATA_DIR: join(directory, 'n7'), CONFIG: config }
-  const variables = { ...place, INSECURE: true, BALLAST: 0, PRIORITY: 7, SLOW: '1ms', LOG_MAX: '16MiB' }
+  const identity = { ID: 'n7', LISTEN: '127.0.0.1:0', DATA_DIR: join(directory, 'n7'), CONFIG: config }
+  const variables = { ...identity, INSECURE: true, BALLAST: 0, PRIORITY: 7, SLOW: '1ms', LOG_MAX: '16MiB' }
   const settings = Object.entries(variables).map(([name, value]) => `STRETTO_${name}=${value}\n`)
   writeFileSync(environment, settings.join(''))
   const node = new NodeProcess([], [`--env-file=${environment}`, launcher])
@@ -111,12 +111,10 @@ function seriesOf(metrics: string): string[] {
 
 /** What the built program calls the events of its log, and the variables that it reads besides those of its options. */
 function namesIn({ directory }: Program): string[] {
-  const folder = join(directory, 'dist')
-  const files = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(name =>
-    /^(bin|lib).*\.js$/.test(name)
-  )
+  const dist = join(directory, 'dist')
+  const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter(name => /^(bin|lib).*\.js$/.test(name))
   // The build removes spaces, and wraps long lines also within strings.
-  const code = files.map(name => readFileSync(join(folder, name), 'utf8').replaceAll('\\\n', ''))
+  const code = files.map(name => readFileSync(join(dist, name), 'utf8').replaceAll('\\\n', ''))
   const names = code.flatMap(text => text.match(/\bevent:\s*"[a-z-]+"|\bSTRETTO_[A-Z_]+/g) ?? [])
   return [...new Set(names.map(name => name.replaceAll(/\s/g, '')))]
 }

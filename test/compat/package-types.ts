@@ -178,10 +178,13 @@ export class TypeComparison {
     const [olds, nows] = [this.#membersOf(old), this.#membersOf(now)]
     const findings = [...olds].flatMap(([name, before]) => {
       const after = nows.get(name)
-      const place = `${path}.${name.replace(/^__@(\w+)@\d+$/, '[$1]')}`
-      if (after === undefined) return [`${place} is gone`]
+      const memberPath = `${path}.${name.replace(/^__@(\w+)@\d+$/, '[$1]')}`
+      if (after === undefined) return [`${memberPath} is gone`]
       const isLess = use === 'read' && isOptional(after) && !isOptional(before)
-      return [...(isLess ? [`${place} may be absent`] : []), ...this.#compareSymbols(before, after, use, place)]
+      return [
+        ...(isLess ? [`${memberPath} may be absent`] : []),
+        ...this.#compareSymbols(before, after, use, memberPath)
+      ]
     })
     if (use === 'read') return findings
     const needed = [...nows].filter(([name, after]) => {

@@ -170,7 +170,7 @@ async function build(release: string, directory: string): Promise<void> {
   await run('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: repository }).catch(() => {
     throw new Error(`this clone lacks the released commit ${release}: fetch the whole history by git fetch --unshallow`)
   })
-  // Outside of node_modules: the compiler emits nothing for sources below a folder of that name.
+  // Outside of node_modules: the compiler emits nothing for sources below a directory of that name.
   const source = mkdtempSync(join(tmpdir(), 'stretto-release-'))
   const finished = `${directory}-${process.pid}`
   try {

@@ -145,9 +145,9 @@ for (const release of releases) {
     const cluster = await RealCluster.start(t, { size: 1, programs: { n1: [launcher] } })
     await cluster.client().put('key', 'value')
     const address = `127.0.0.1:${(await freePorts(1))[0]}`
-    const place = ['--id', 'n2', '--data-dir', join(cluster.directory, 'n2'), '--listen', address, '--ballast', '0']
+    const ownFlags = ['--id', 'n2', '--data-dir', join(cluster.directory, 'n2'), '--listen', address, '--ballast', '0']
     const joins = ['--join', cluster.address('n1'), '--peer-secret-file', cluster.secretFile]
-    const node = new InProcessNode([...place, ...joins])
+    const node = new InProcessNode([...ownFlags, ...joins])
     t.teardown(() => node.stop())
     await node.ready()
     if (keepsVoterCount.test(release)) {

@@ -123,7 +123,7 @@ class Pods {
   }
 }
 
-t.test('commands in a pod have a folder for temporary files, which holds as much as the data volume', async t => {
+t.test('commands in a pod have a directory for temporary files, which holds as much as the data volume', async t => {
   const { template, volumeClaimTemplates } = statefulSet
   const { containers, volumes } = template.spec
   const mount = containers[0].volumeMounts.find(({ mountPath }) => mountPath === '/tmp')

@@ -204,7 +204,7 @@ t.test('a store that stops after a server loses no request, and waits for no unu
   await left
 })
 
-t.test('a node starts on a system that syncs no folder, such as Windows, and says what that means', async t => {
+t.test('a node starts on a system that syncs no directory, such as Windows, and says what that means', async t => {
   const platform = Object.getOwnPropertyDescriptor(process, 'platform')!
   t.teardown(() => Object.defineProperty(process, 'platform', platform))
   Object.defineProperty(process, 'platform', { ...platform, value: 'win32' })

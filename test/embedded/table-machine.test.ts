@@ -79,7 +79,7 @@ t.test('no acknowledged row is lost when the process is killed', async t => {
   )
 })
 
-t.test('a follower without its state, and with a damaged one, gets that of the leader', async t => {
+t.test('a follower without its state, and with a corrupt one, gets that of the leader', async t => {
   const directory = t.testdir({})
   const ports = await freePorts(3)
   const cluster = Object.fromEntries(ports.map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
@@ -97,7 +97,7 @@ t.test('a follower without its state, and with a damaged one, gets that of the l
   const lose = {
     'its state is missing': (state: string) => rmSync(state, { recursive: true }),
     'its rows are corrupt': (state: string) => {
-      for (const name of readdirSync(state)) if (name.endsWith('.table')) writeFileSync(join(state, name), 'damaged')
+      for (const name of readdirSync(state)) if (name.endsWith('.table')) writeFileSync(join(state, name), 'corrupt')
     }
   }
   for (const [title, corruption] of Object.entries(lose)) {

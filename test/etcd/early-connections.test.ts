@@ -6,8 +6,8 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { RequestMemory } from '../../lib/base/request-memory.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
-import { GrpcClient } from '../../lib/etcd/copy/grpc-client.ts'
 import { EtcdApi } from '../../lib/etcd/etcd-api.ts'
+import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 import { nothing } from '../../lib/etcd/wire/messages.ts'
 
 const preface = Buffer.concat([

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
-import { GrpcClient } from '../../lib/etcd/copy/grpc-client.ts'
+import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 
 export interface EtcdNode {
   readonly store: EmbeddedStore

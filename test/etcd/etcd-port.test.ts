@@ -8,7 +8,7 @@ import { WebSocket } from 'ws'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
-import { GrpcClient } from '../../lib/etcd/copy/grpc-client.ts'
+import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 import { memberIdOf } from '../../lib/etcd/node-view.ts'
 import { healthRequest, healthResponse } from '../../lib/etcd/services/health-service.ts'
 import {

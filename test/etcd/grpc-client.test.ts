@@ -4,7 +4,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { type Test, t } from 'tap'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { RequestMemory } from '../../lib/base/request-memory.ts'
-import { GrpcClient } from '../../lib/etcd/copy/grpc-client.ts'
+import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 import { GrpcServer } from '../../lib/etcd/ports/grpc-server.ts'
 import { nothing } from '../../lib/etcd/wire/messages.ts'
 

@@ -15,10 +15,10 @@ import { RequestMemory } from '../../lib/base/request-memory.ts'
 import { connect, StrettoError } from '../../lib/client/client.ts'
 import type { Store } from '../../lib/client/store.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
-import { EtcdCopy } from '../../lib/etcd/copy/etcd-copy.ts'
-import { GrpcClient, GrpcError } from '../../lib/etcd/copy/grpc-client.ts'
 import { type EtcdMethods, streaming, unary } from '../../lib/etcd/endpoint.ts'
 import { knownError } from '../../lib/etcd/errors.ts'
+import { GrpcClient, GrpcError } from '../../lib/etcd/import/grpc-client.ts'
+import { EtcdImporter } from '../../lib/etcd/import/importer.ts'
 import { GrpcServer } from '../../lib/etcd/ports/grpc-server.ts'
 import * as messages from '../../lib/etcd/wire/messages.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
@@ -113,7 +113,7 @@ t.test('values above 1 MiB, which etcd accepts, are copied and imported', async 
   await client.call('KV/Put', [messages.putRequest, messages.putResponse], { key: Buffer.from('big'), value })
   const db = connect([store.address], { valueEncoding: 'bytes' })
   t.teardown(() => db.close())
-  const copy = new EtcdCopy(client, db.namespace('copy/'))
+  const copy = new EtcdImporter(client, db.namespace('copy/'))
   await copy.copy(new AbortController().signal)
   t.ok(value.equals((await db.get('copy/big'))!.value))
 
@@ -148,7 +148,7 @@ t.test('large values are copied after many small ones, and when many change toge
     pending -= length
     written++
   }
-  const copy = new EtcdCopy(etcd as unknown as GrpcClient, { put } as unknown as Store<Uint8Array>)
+  const copy = new EtcdImporter(etcd as unknown as GrpcClient, { put } as unknown as Store<Uint8Array>)
   await copy.copy(new AbortController().signal)
   t.equal(written, 180)
   await copy.follow(AbortSignal.abort())
@@ -187,7 +187,7 @@ t.test('the keys of a lease whose copy has ended are copied again, also after a 
     if (++renewals === 1) throw new StrettoError('LEASE_NOT_FOUND', 'the lease has ended')
   }
   const db = { put, leases: { grantAs: async () => {}, renew } } as unknown as Store<Uint8Array>
-  const copy = new EtcdCopy(etcd, db)
+  const copy = new EtcdImporter(etcd, db)
   await copy.copy(new AbortController().signal)
   t.equal(puts, 1)
   await copy.follow(stop.signal)
@@ -207,7 +207,7 @@ t.test('a lease in its last second is copied, and an expired login ends the conn
   const granted: number[] = []
   const grantAs = async (_id: unknown, { ttl }: { readonly ttl: number }): Promise<void> => void granted.push(ttl)
   const db = { put: async () => {}, leases: { grantAs, renew: async () => {} } } as unknown as Store<Uint8Array>
-  const copy = new EtcdCopy(etcd, db)
+  const copy = new EtcdImporter(etcd, db)
   await copy.copy(new AbortController().signal)
   t.strictSame([granted, copy.leases], [[1_000], 1])
   const stop = new AbortController()
@@ -232,7 +232,7 @@ t.test('changes wait while the store is unavailable', async t => {
   }
   const leases = { grantAs: async () => {}, renew: async () => {} }
   const etcd = fakeEtcd([{ type: 0, kv: plain }], () => ({ kvs: [] }))
-  const copy = new EtcdCopy(etcd, { put, leases } as unknown as Store<Uint8Array>)
+  const copy = new EtcdImporter(etcd, { put, leases } as unknown as Store<Uint8Array>)
   await copy.copy(new AbortController().signal)
   const outages: string[] = []
   copy.onStoreOutage = ({ code }) => outages.push(code)
@@ -259,7 +259,7 @@ t.test('a key of a client that has moved outlives its lease at etcd', async t =>
   await Promise.all([put('renewed', 71n), put('moved', 72n), put('revoked', 72n), put('plain')])
   const db = connect([store.address], { valueEncoding: 'bytes' })
   t.teardown(() => db.close())
-  const copy = new EtcdCopy(client, db)
+  const copy = new EtcdImporter(client, db)
   await copy.copy(new AbortController().signal)
   // One client gets a new lease from the new cluster, and another one continues to renew its lease there.
   await db.put('moved', Buffer.from('new'), { ttl: '10m' })
@@ -291,7 +291,7 @@ t.test('a revoked lease deletes its keys also after an outage of the store', asy
   await client.call('KV/Put', [messages.putRequest, messages.putResponse], put)
   const db = connect([store.address], { valueEncoding: 'bytes' })
   t.teardown(() => db.close())
-  const copy = new EtcdCopy(client, db)
+  const copy = new EtcdImporter(client, db)
   await copy.copy(new AbortController().signal)
   const txn = db.txn.bind(db)
   db.txn = () => {
@@ -345,7 +345,7 @@ t.test('leases whose copies end during a long copy keep their keys', async t => 
     }
     return call(path, types, request)
   }
-  const copy = new EtcdCopy(client, db)
+  const copy = new EtcdImporter(client, db)
   await copy.copy(new AbortController().signal)
   t.equal(await db.count({ prefix: '' }), 103)
   t.equal((await db.get('a'))?.leaseId, 71)

@@ -1,7 +1,7 @@
 // What clients of etcd rely on in watches: ids, order, compaction, long responses and progress.
 import { type Test, t } from 'tap'
 import { op } from '../../lib/client/client.ts'
-import { GrpcClient } from '../../lib/etcd/copy/grpc-client.ts'
+import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 import {
   type WatchCreateRequest,
   type WatchResponse,

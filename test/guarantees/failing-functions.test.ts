@@ -18,7 +18,7 @@ import { until } from '../helpers/time/awaited.ts'
 /** Fits every signature, as an async function does in JavaScript. */
 type Failing = () => never
 
-interface Place {
+interface Fixture {
   readonly t: Test
   readonly db: Client
   readonly name: string
@@ -43,7 +43,7 @@ const failures: Readonly<Record<string, Failing>> = {
 const bytes = new Uint8Array(1)
 const nothing = (): void => {}
 
-async function runJob({ t, db, name }: Place, handler: () => unknown, options: WorkerOptions): Promise<void> {
+async function runJob({ t, db, name }: Fixture, handler: () => unknown, options: WorkerOptions): Promise<void> {
   const queue = createQueue(db, name)
   const worker = queue.work(handler, { attempts: 1, ...options })
   t.teardown(() => worker.stop())
@@ -51,7 +51,7 @@ async function runJob({ t, db, name }: Place, handler: () => unknown, options: W
   await until('the death of the job', async () => (await queue.counts()).dead === 1)
 }
 
-async function startMachine({ t, notice }: Place, machine: MemoryMachine) {
+async function startMachine({ t, notice }: Fixture, machine: MemoryMachine) {
   const node = await startNode({ id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0', machine })
   t.teardown(() => node.stop())
   return node.on('ended', notice)
@@ -61,8 +61,8 @@ const machine = { apply: nothing, query: () => bytes, save: () => bytes, load: n
 
 /** Calls a machine with one failing method. The command may wait for a node that has ended. */
 function machinePlaces(kind: string, wrap: (methods: typeof machine) => MemoryMachine) {
-  const use = (method: keyof typeof machine) => async (place: Place) => {
-    const node = await startMachine(place, wrap({ ...machine, [method]: place.fail }))
+  const use = (method: keyof typeof machine) => async (fixture: Fixture) => {
+    const node = await startMachine(fixture, wrap({ ...machine, [method]: fixture.fail }))
     const called = method === 'query' ? node.query('1') : node.propose('1', { timeout: 300 })
     await called
   }
@@ -70,7 +70,7 @@ function machinePlaces(kind: string, wrap: (methods: typeof machine) => MemoryMa
 }
 
 /** Each row hands `fail` to stretto, and makes it call the function. A rejection of the row counts as noticed. */
-const places: Readonly<Record<string, (place: Place) => Promise<unknown>>> = {
+const places: Readonly<Record<string, (fixture: Fixture) => Promise<unknown>>> = {
   'body of transact': ({ db, fail }) => db.transact(fail),
   'change of update': ({ db, name, fail }) => db.update(name, fail),
   'body of withLock': ({ db, name, fail }) => db.withLock(name, fail),
@@ -118,11 +118,12 @@ const places: Readonly<Record<string, (place: Place) => Promise<unknown>>> = {
     await db.put(`${name}m`, '1')
     await until('the next value', () => mirror.get('m') !== null)
   },
-  'handler of a job': place => runJob(place, place.fail, {}),
-  onError: place => runJob(place, rejecting(new Error('away')), { onError: place.fail }),
-  backoff: place =>
-    runJob(place, rejecting(new Error('away')), { attempts: 2, backoff: place.fail, onError: nothing }).then(async () =>
-      place.notice((await createQueue(place.db, place.name).dead()).jobs[0]!.error!.match(/backoff failed/)![0])
+  'handler of a job': fixture => runJob(fixture, fixture.fail, {}),
+  onError: fixture => runJob(fixture, rejecting(new Error('away')), { onError: fixture.fail }),
+  backoff: fixture =>
+    runJob(fixture, rejecting(new Error('away')), { attempts: 2, backoff: fixture.fail, onError: nothing }).then(
+      async () =>
+        fixture.notice((await createQueue(fixture.db, fixture.name).dead()).jobs[0]!.error!.match(/backoff failed/)![0])
     ),
   async 'body of job.complete'({ t, db, name, fail }) {
     const queue = createQueue(db, name)
@@ -147,12 +148,12 @@ const places: Readonly<Record<string, (place: Place) => Promise<unknown>>> = {
     t.teardown(() => io.close())
     io.serverSideEmit('event', fail)
   },
-  async 'listener of leader'(place) {
-    ;(await startMachine(place, machine)).on('leader', place.fail)
+  async 'listener of leader'(fixture) {
+    ;(await startMachine(fixture, machine)).on('leader', fixture.fail)
   },
-  async 'listener of ended'(place) {
-    const node = await startMachine({ ...place, notice: nothing }, { ...machine, apply: () => 'no bytes' as never })
-    void node.on('ended', place.fail).propose('1', { timeout: 300 }).catch(nothing)
+  async 'listener of ended'(fixture) {
+    const node = await startMachine({ ...fixture, notice: nothing }, { ...machine, apply: () => 'no bytes' as never })
+    void node.on('ended', fixture.fail).propose('1', { timeout: 300 }).catch(nothing)
   },
   ...machinePlaces('a machine', methods => methods),
   ...machinePlaces('a JSON machine', jsonMachine)

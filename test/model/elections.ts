@@ -33,7 +33,7 @@ export function requestVotes(state: State, name: string): Next {
 
 /**
  * The log of a candidate ends at `end`. It is as up to date as that of the voter, and as what the voter
- * had before a damage.
+ * had before it was corrupted.
  */
 export const isUpToDate = (end: LogId, { log, corruption }: Node): boolean =>
   !isBefore(end, log.end) && (corruption === null || !isBefore(end, corruption.acknowledged))

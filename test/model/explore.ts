@@ -99,7 +99,7 @@ function randomBehaviour(
 }
 
 /**
- * No system survives the damage of a majority: the other logs are whole in a quorum of each configuration
+ * No system survives the corruption of a majority: the other logs are whole in a quorum of each configuration
  * that can be in force.
  */
 function after(state: State, step: Step): Next {

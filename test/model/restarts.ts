@@ -1,4 +1,4 @@
-// The rules of restarts, with a whole log or a damaged one, and of the way back from damage.
+// The rules of restarts, with a whole log or a corrupt one, and of the way back from corruption.
 import type { LogId } from '../../lib/raft/types.ts'
 import { isBefore, type Log } from './log.ts'
 import {

@@ -4,7 +4,7 @@ import { runSeed } from '../../lib/sim/run.ts'
 import { CoreStepReporter } from '../../lib/sim/trace/core-steps.ts'
 import { RunFollower } from './follow-run.ts'
 
-/** Faults that lead to elections, restarts, other members and damaged logs. */
+/** Faults that lead to elections, restarts, other members and corrupt logs. */
 export const coreFaults: readonly FaultClass[] = [
   'crash',
   'partition',

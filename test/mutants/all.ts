@@ -1,7 +1,7 @@
 // All planted mutants, in the order in which `npm run mutants` lists them.
 import { clients } from './clients.ts'
-import { clusterCopies } from './cluster-copies.ts'
-import { copies } from './copies.ts'
+import { clonedDirectories } from './cloned-directories.ts'
+import { continuousBackups } from './continuous-backups.ts'
 import { diskSpace } from './disk-space.ts'
 import { divergence } from './divergence.ts'
 import { elections } from './elections.ts'
@@ -33,8 +33,8 @@ export const planted: readonly Mutant[] = [
   ...state,
   ...storage,
   ...clients,
-  ...copies,
-  ...clusterCopies,
+  ...clonedDirectories,
+  ...continuousBackups,
   ...smallClusters,
   ...leases,
   ...liveness,

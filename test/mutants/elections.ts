@@ -138,7 +138,7 @@ export const elections: readonly Mutant[] = [
     by: { scenario: 'vote-compares-term-before-length' }
   },
   {
-    name: 'campaigns-with-a-damaged-log',
+    name: 'campaigns-with-a-corrupt-log',
     invariant: 'IS5',
     also: [],
     patches: [

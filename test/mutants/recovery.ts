@@ -38,7 +38,7 @@ export const recovery: readonly Mutant[] = [
     invariant: 'IP3',
     also: ['IP2', 'IS6', 'IX1: no record is of a later term than the node'],
     patches: [without('lib/storage/log/metadata/metadata-store.ts', 'this.#target = this.#target === 0 ? 1 : 0')],
-    by: { scenario: 'vote-survives-one-damaged-slot' }
+    by: { scenario: 'vote-survives-one-corrupt-slot' }
   },
   {
     name: 'ignores-failed-writes-of-metadata',

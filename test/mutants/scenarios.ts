@@ -99,7 +99,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
     by: { scenario: 'log-truncation-keeps-log-intact' }
   },
   {
-    name: 'never-votes-with-a-damaged-log',
+    name: 'never-votes-with-a-corrupt-log',
     invariant: 'IL1',
     also: [],
     patches: [
@@ -109,10 +109,10 @@ let storedHardState: HardState = { term: 0, vote: null }`
         replace: "if (!state.logIntact || compareLogIds(request.last, state.log.last) < 0) return 'log'"
       }
     ],
-    by: { scenario: 'damaged-nodes-elect-intact-leader' }
+    by: { scenario: 'corrupt-nodes-elect-intact-leader' }
   },
   {
-    name: 'never-acknowledges-with-a-damaged-log',
+    name: 'never-acknowledges-with-a-corrupt-log',
     invariant: 'IL1',
     also: ['IL3'],
     patches: [
@@ -122,7 +122,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
         replace: 'if (state.owesReply && state.hardStateDurable && state.logIntact) {'
       }
     ],
-    by: { scenario: 'damaged-nodes-elect-intact-leader' }
+    by: { scenario: 'corrupt-nodes-elect-intact-leader' }
   },
   {
     name: 'ignores-the-acknowledged-id-when-voting',
@@ -135,10 +135,10 @@ let storedHardState: HardState = { term: 0, vote: null }`
       ),
       ...forgetsWhatIsCommitted
     ],
-    by: { scenario: 'damaged-node-votes-by-acknowledged-id' }
+    by: { scenario: 'corrupt-node-votes-by-acknowledged-id' }
   },
   {
-    name: 'treats-a-damaged-log-as-intact-before-catch-up',
+    name: 'treats-a-corrupt-log-as-intact-before-catch-up',
     invariant: 'IS5',
     also: ['IP3'],
     patches: [
@@ -149,7 +149,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
       },
       ...forgetsWhatIsCommitted
     ],
-    by: { scenario: 'damaged-node-recovers-after-catch-up' }
+    by: { scenario: 'corrupt-node-recovers-after-catch-up' }
   },
   {
     name: 'counts-a-leader-as-current-until-it-steps-down',
@@ -725,7 +725,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
     by: { scenario: 'malformed-command-is-rejected' }
   },
   {
-    name: 'lowers-the-acknowledged-id-of-a-damaged-log',
+    name: 'lowers-the-acknowledged-id-of-a-corrupt-log',
     invariant: 'IP3',
     also: ['IS5'],
     patches: [
@@ -735,7 +735,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
         replace: 'const lowers = low !== null && low.index < metadata.metadata.acknowledged.index'
       }
     ],
-    by: { scenario: 'damaged-log-keeps-acknowledged-id' }
+    by: { scenario: 'corrupt-log-keeps-acknowledged-id' }
   },
   {
     name: 'votes-at-once-after-a-restart',

@@ -221,22 +221,22 @@ export const snapshots: readonly Mutant[] = [
     by: { scenario: 'longest-log-without-state-replicates' }
   },
   {
-    name: 'discards-a-damaged-state-before-its-replacement-arrives',
+    name: 'discards-a-corrupt-state-before-its-replacement-arrives',
     invariant: 'ID4',
     also: ['IL1', 'IL5'],
     patches: [
       {
         file: 'lib/node/replication/state-repair.ts',
-        find: "    step({ kind: 'state-damaged', usable, requestsSnapshot: !isLogComplete })",
+        find: "    step({ kind: 'state-corrupt', usable, requestsSnapshot: !isLogComplete })",
         replace: `    const { install, newStateNumber } = this.#parts
     if (usable) return install({ ...log.base, state: newStateNumber() })
-    step({ kind: 'state-damaged', usable, requestsSnapshot: !isLogComplete })`
+    step({ kind: 'state-corrupt', usable, requestsSnapshot: !isLogComplete })`
       }
     ],
-    by: { scenario: 'damaged-state-kept-until-replaced' }
+    by: { scenario: 'corrupt-state-kept-until-replaced' }
   },
   {
-    name: 'repairs-damaged-rows-with-current-values',
+    name: 'repairs-corrupt-rows-with-current-values',
     invariant: 'IA3',
     also: ['IA6', 'IL3'],
     patches: [
@@ -247,10 +247,10 @@ export const snapshots: readonly Mutant[] = [
         replace: 'if (revision < 0)'
       }
     ],
-    by: { scenario: 'damaged-rows-come-from-the-last-flush' }
+    by: { scenario: 'corrupt-rows-come-from-the-last-flush' }
   },
   {
-    name: 'repairs-damaged-rows-with-those-of-any-member',
+    name: 'repairs-corrupt-rows-with-those-of-any-member',
     invariant: 'IA3',
     also: ['IA6', 'IL3'],
     patches: [
@@ -260,7 +260,7 @@ export const snapshots: readonly Mutant[] = [
         replace: 'same > 0'
       }
     ],
-    by: { scenario: 'damaged-rows-come-from-a-majority' }
+    by: { scenario: 'corrupt-rows-come-from-a-majority' }
   },
   {
     name: 'applies-entries-while-awaiting-a-snapshot',

@@ -308,13 +308,13 @@ t.test('a link that ends with a refusal is closed without a hint', async t => {
 
 t.test('frames that are not allowed on an authenticated link close it', async t => {
   const { rig, one, serves } = await memberAndPeer()
-  const places: PeerFrame[] = [
+  const carriers: PeerFrame[] = [
     { kind: 'proof', proof: new Uint8Array(32) },
     { kind: 'answer', number: 5, error: null, bytes: new Uint8Array(1) },
     { kind: 'report', report: { list: [], view: [] } },
     { kind: 'bootstrapped', membership }
   ]
-  for (const frame of places) {
+  for (const frame of carriers) {
     const peer = new ManualPeer(rig, 'n2', 'n1')
     await rig.until(() => peer.link !== null)
     peer.send(frame)

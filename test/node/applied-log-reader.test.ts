@@ -6,7 +6,7 @@ import { FakeLog, noopBlocks } from '../helpers/node/fake-node-parts.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 // It got no blocks and no error, and a watch that read older changes asked again without end.
-t.test('an applied entry that a damaged log has lost is an error', async t => {
+t.test('an applied entry that a corrupt log has lost is an error', async t => {
   const time = new VirtualTime()
   const log = new FakeLog()
   log.blocks.push(...noopBlocks(log.tail, 1, [2], 100))

@@ -292,26 +292,26 @@ t.test('an ended run compacts nothing, however late the machine or the log calls
   }
 })
 
-t.test('a damaged block is removed with what precedes it, and the log keeps the rest', async t => {
+t.test('a corrupt block is removed with what precedes it, and the log keeps the rest', async t => {
   const harness = new Harness()
   harness.append(15)
   harness.applied = { term: 1, index: 45 }
   harness.flushed(45)
   const removed: boolean[] = []
-  harness.compaction.removeCorruptBlock(new Error('damaged'), 6, result => removed.push(result))
+  harness.compaction.removeCorruptBlock(new Error('corrupt'), 6, result => removed.push(result))
   harness.time.run(100)
   t.same(removed, [true])
   t.equal(harness.log.base.index, 6)
   t.equal(harness.log.tail.index, 45)
   harness.unreadable = new Error('the state cannot be read now')
-  harness.compaction.removeCorruptBlock(new Error('damaged'), 12, result => removed.push(result))
+  harness.compaction.removeCorruptBlock(new Error('corrupt'), 12, result => removed.push(result))
   harness.time.run(100)
   t.same(removed, [true, false])
   t.equal(harness.log.base.index, 6)
   t.same(harness.failures, [])
 })
 
-t.test('neither a damaged log nor uncommitted entries are compacted', async t => {
+t.test('neither a corrupt log nor uncommitted entries are compacted', async t => {
   const harness = new Harness()
   harness.append(30)
   harness.raft.status.logIntact = false
@@ -319,7 +319,7 @@ t.test('neither a damaged log nor uncommitted entries are compacted', async t =>
   t.equal(harness.log.base.index, 0)
   harness.applied = { term: 1, index: 90 }
   const removed: boolean[] = []
-  harness.compaction.removeCorruptBlock(new Error('damaged'), 3, result => removed.push(result))
+  harness.compaction.removeCorruptBlock(new Error('corrupt'), 3, result => removed.push(result))
   t.same(removed, [false], 'nor where a block of it is corrupt')
   harness.raft.status.logIntact = true
   harness.raft.status.commit = 9

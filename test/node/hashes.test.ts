@@ -183,7 +183,7 @@ t.test('all hashes start again if one voter does not know its hash, unless that 
   harness.mark()
   harness.work(10)
   harness.inner.damage = new StrettoError('CORRUPT', 'a block is lost')
-  t.match(harness.ordered(600), { votes: [] }, 'a damaged state does not count as right')
+  t.match(harness.ordered(600), { votes: [] }, 'a corrupt state does not count as right')
 })
 
 t.test('a voter reports its hash to each leader once', async t => {

@@ -502,6 +502,6 @@ t.test('a leader that cannot read its log for a peer reports it and transfers le
   t.equal(play.sent('timeout-now')[0]!.to, keyOf(3))
   t.same([...new Set(play.warnings)], ['a block is corrupt'])
   t.ok(play.node.counters.coldFailures > 0)
-  t.same([...new Set(play.corruptFrom)], [1], 'the check of the log counts and removes the damage')
+  t.same([...new Set(play.corruptFrom)], [1], 'the check of the log counts and removes the corruption')
   t.same(play.failures, [], 'the node itself goes on')
 })

@@ -257,8 +257,8 @@ t.test('a failed read is reported and repeated after a second', async t => {
   harness.propose(2, 100)
   harness.log.hotFrom = 100
   harness.feed()
-  harness.log.coldReads[0]!.done(new Error('damaged'), null)
-  t.same(harness.corruption, ['damaged'])
+  harness.log.coldReads[0]!.done(new Error('corrupt'), null)
+  t.same(harness.corruption, ['corrupt'])
   harness.feed()
   harness.solo.now += 999
   harness.feed()

@@ -239,14 +239,14 @@ t.test('a former leader keeps no log for a follower that has received its snapsh
   t.ok(leader.log.bytes <= logBytesMax, `${leader.log.bytes} bytes`)
 })
 
-t.test('a state that cannot be read is reported as damaged only if data are lost', async t => {
+t.test('a state that cannot be read is reported as corrupt only if data are lost', async t => {
   const corruptions: StrettoError[] = []
   const leader = new Leader({ warn: () => {}, stateCorrupt: error => void corruptions.push(error) })
   const refusedWith = (code: string): StrettoError =>
     new StrettoError('UNAVAILABLE', `the state cannot be read: ${code}`, {
       cause: Object.assign(new Error(), { code })
     })
-  const corrupt = new StrettoError('CORRUPT', 'a damaged block')
+  const corrupt = new StrettoError('CORRUPT', 'a corrupt block')
   const lostSector = refusedWith('EIO')
   for (const error of [refusedWith('EMFILE'), corrupt, lostSector]) {
     leader.run(11_000)

@@ -40,7 +40,7 @@ function metaOf(bytes: Uint8Array, change: Partial<SnapshotMeta> = {}): Snapshot
 class Harness {
   readonly found: string[] = []
   readonly received: LogStart[] = []
-  readonly places: { readonly state: number; fate: 'open' | 'kept' | 'discarded' }[] = []
+  readonly targets: { readonly state: number; fate: 'open' | 'kept' | 'discarded' }[] = []
   readonly receiver: SnapshotReceiver
   written: Uint8Array[] = []
   contained = { term: last.term, index: last.index }
@@ -52,7 +52,7 @@ class Harness {
   constructor() {
     this.receiver = new SnapshotReceiver({
       newStateNumber: () => ++this.#state,
-      createSnapshotTarget: (state, done) => this.#later(() => done(null, this.#place(state))),
+      createSnapshotTarget: (state, done) => this.#later(() => done(null, this.#addTarget(state))),
       hasSpaceFor: bytes => bytes <= this.freeBytes,
       received: base => this.received.push(base),
       warn: line => this.found.push(line)
@@ -83,9 +83,9 @@ class Harness {
     return Buffer.concat(this.written)
   }
 
-  #place(state: number): SnapshotTarget {
-    const place: Harness['places'][number] = { state, fate: 'open' }
-    this.places.push(place)
+  #addTarget(state: number): SnapshotTarget {
+    const created: Harness['targets'][number] = { state, fate: 'open' }
+    this.targets.push(created)
     this.written = []
     const sink: SnapshotSink = {
       write: (bytes, done) =>
@@ -97,7 +97,7 @@ class Harness {
     }
     const ends = (fate: 'kept' | 'discarded') => (done: (error: Error | null) => void) =>
       this.#later(() => {
-        place.fate = fate
+        created.fate = fate
         done(null)
       })
     return {
@@ -158,7 +158,7 @@ t.test('the same snapshot continues after an interruption; another one starts fr
   harness.offer(other)
   harness.settle()
   t.same(
-    harness.places.map(({ state, fate }) => [state, fate]),
+    harness.targets.map(({ state, fate }) => [state, fate]),
     [
       [2, 'discarded'],
       [3, 'open']
@@ -170,7 +170,7 @@ t.test('the same snapshot continues after an interruption; another one starts fr
   t.match(harness.received, [
     { index: 50, term: 3, chain: 77, state: 3, machineVersion: 1, membership: membershipOf([1, 2]) }
   ])
-  t.equal(harness.places[1]!.fate, 'kept')
+  t.equal(harness.targets[1]!.fate, 'kept')
 })
 
 t.test('a snapshot of another leader starts from the beginning', async t => {
@@ -223,7 +223,7 @@ t.test('an invalid snapshot is deleted and reported', async t => {
     harness.settle()
     t.equal(answer(), 'CORRUPT')
     t.same(harness.found, [`a snapshot could not be received: ${text}`])
-    t.same([harness.received.length, harness.places[0]!.fate], [0, 'discarded'])
+    t.same([harness.received.length, harness.targets[0]!.fate], [0, 'discarded'])
     t.equal(harness.receiver.meta, null)
     t.equal(harness.send({ offset: 0, bytes: state })(), 'UNAVAILABLE', 'until it is announced again')
     Object.assign(harness, { fault: null, contained: { term: 3, index: 50 } })
@@ -243,7 +243,7 @@ t.test('a snapshot that does not fit on the disk is not received, and reported o
     harness.settle()
     t.equal(harness.send({ offset: 0, bytes: state })(), 'UNAVAILABLE')
   }
-  t.same(harness.places, [])
+  t.same(harness.targets, [])
   t.same(harness.found, ['this node needs a snapshot of its leader, and 1 MiB of free disk space for it'])
   harness.freeBytes = state.length
   harness.offer(state)
@@ -262,7 +262,7 @@ t.test('a larger snapshot may take the space of the one that it replaces, and no
   harness.freeBytes -= 100
   harness.offer(new Uint8Array(state.length + 1))
   harness.settle()
-  t.same(harness.places, [{ state: 2, fate: 'discarded' }])
+  t.same(harness.targets, [{ state: 2, fate: 'discarded' }])
   harness.freeBytes += 100
   harness.offer(state)
   harness.send({ offset: 0, bytes: state.subarray(0, 100) })
@@ -271,7 +271,7 @@ t.test('a larger snapshot may take the space of the one that it replaces, and no
   harness.offer(state, { last: { ...last, index: 60 } })
   harness.settle()
   t.same(
-    harness.places.map(({ fate }) => fate),
+    harness.targets.map(({ fate }) => fate),
     ['discarded', 'discarded', 'open']
   )
 })
@@ -298,7 +298,7 @@ t.test('a stop at any step leaves no open file and no partial snapshot', async t
     harness.receiver.stop(() => (stopped = true))
     harness.settle()
     t.ok(stopped, `after ${steps} steps`)
-    t.ok(harness.places.every(({ fate }) => fate === 'discarded'))
+    t.ok(harness.targets.every(({ fate }) => fate === 'discarded'))
     t.equal(harness.received.length, 0)
   }
 })
@@ -311,7 +311,7 @@ t.test('a stop waits until a snapshot that another one has replaced is removed',
   harness.offer(state.slice(0, 900))
   let fates: string[] = []
   // The next run may give a state the same number.
-  harness.receiver.stop(() => (fates = harness.places.map(({ fate }) => fate)))
+  harness.receiver.stop(() => (fates = harness.targets.map(({ fate }) => fate)))
   harness.settle()
   t.same(fates, ['discarded'])
 })

@@ -1,4 +1,4 @@
-// Which damage of the state is repaired in place, how often, and when the whole state is replaced.
+// Which corruption of the state is repaired in place, how often, and when the whole state is replaced.
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
@@ -49,7 +49,7 @@ function repairOf({ hasHelpers = true, logStart = 9 } = {}) {
       giveTarget = target => done(null, target)
     },
     canRepair: () => others.hasHelpers,
-    isOnlyCopy: () => !others.hasHelpers,
+    isOnlyReplica: () => !others.hasHelpers,
     install: () => {},
     step: input => raft.step(input),
     warn: line => void warnings.push(line)
@@ -98,7 +98,7 @@ t.test('a repair that came too early is repeated when the error says so', t => {
   t.end()
 })
 
-t.test('without other members, damage is repaired from copies on the same disk', t => {
+t.test('without other members, corruption is repaired from copies on the same disk', t => {
   const { repair, repairs, raft } = repairOf({ hasHelpers: false })
   repair.report(lostSector, true)
   t.equal(repairs.length, 1)
@@ -138,11 +138,11 @@ t.test('a failed repair is repeated after the next flush, before the whole state
   t.equal(repairs.length, 2)
   t.same(raft.inputs, [])
   repairs[1]!(noSource)
-  t.match(raft.inputs, [{ kind: 'state-damaged', usable: true, requestsSnapshot: true }])
+  t.match(raft.inputs, [{ kind: 'state-corrupt', usable: true, requestsSnapshot: true }])
   t.end()
 })
 
-t.test('an apply that meets damage does not wait for a flush, which would wait for the apply', t => {
+t.test('an apply that meets corruption does not wait for a flush, which would wait for the apply', t => {
   const { repair, repairs, raft, machine, pass } = repairOf()
   repair.report(lostSector, true)
   repairs[0]!(noSource)
@@ -167,7 +167,7 @@ t.test('a state that cannot be repaired in parts is replaced at once', t => {
   const { repair, repairs, raft } = repairOf()
   repair.report(lostSector, true)
   repairs[0]!(new StrettoError('CORRUPT', 'this state is only replaced as a whole'))
-  t.match(raft.inputs, [{ kind: 'state-damaged', usable: true, requestsSnapshot: true }])
+  t.match(raft.inputs, [{ kind: 'state-corrupt', usable: true, requestsSnapshot: true }])
   t.end()
 })
 
@@ -182,7 +182,7 @@ t.test('a state that is wrong from the start of the run on is built from the log
   t.end()
 })
 
-t.test('a complete log is kept until the damage is repaired, if no leader can send a snapshot', t => {
+t.test('a complete log is kept until the corruption is repaired, if no leader can send a snapshot', t => {
   const { repair, repairs, machine, raft, others, builds, failBuild, pass } = repairOf({
     hasHelpers: false,
     logStart: 0
@@ -191,7 +191,7 @@ t.test('a complete log is kept until the damage is repaired, if no leader can se
   raft.status.commit = 5
   t.equal(repair.pin, Number.POSITIVE_INFINITY, 'the state is intact')
   machine.damage = lostSector
-  t.equal(repair.pin, 0, 'before the damage is noticed')
+  t.equal(repair.pin, 0, 'before the corruption is noticed')
   pass(2_000)
   t.equal(repair.pin, 0, 'during the repair in place')
   repairs[0]!(noSource)
@@ -212,7 +212,7 @@ t.test('a complete log is kept until the damage is repaired, if no leader can se
   t.end()
 })
 
-t.test('a log that does not lead to the state is compacted in spite of damage', t => {
+t.test('a log that does not lead to the state is compacted in spite of corruption', t => {
   const { repair, repairs } = repairOf({ hasHelpers: false })
   repair.report(lostSector, true)
   repairs[0]!(noSource)
@@ -220,9 +220,9 @@ t.test('a log that does not lead to the state is compacted in spite of damage', 
   t.end()
 })
 
-t.test('new damage is counted once, whoever finds it, and a state that differs is none', t => {
+t.test('new corruption is counted once, whoever finds it, and a state that differs is none', t => {
   const { repair, repairs, counters, machine, pass } = repairOf()
-  const corrupt = new StrettoError('CORRUPT', 'a damaged block')
+  const corrupt = new StrettoError('CORRUPT', 'a corrupt block')
   t.ok(repair.report(corrupt, true))
   t.notOk(repair.report(corrupt, true), 'the next read of the same part')
   t.equal(counters.damagesFound, 1)
@@ -242,7 +242,7 @@ t.test('new damage is counted once, whoever finds it, and a state that differs i
 t.test('a stop waits until a state that was just created for a rebuild is removed', t => {
   const { repair, raft, repairs, builds, target, pass } = repairOf({ logStart: 0 })
   raft.status.commit = 5
-  repair.report(new StrettoError('CORRUPT', 'a damaged block'), true)
+  repair.report(new StrettoError('CORRUPT', 'a corrupt block'), true)
   repairs[0]!(new StrettoError('CORRUPT', 'this state is only replaced as a whole'))
   pass(1_250)
   t.equal(builds.length, 1)

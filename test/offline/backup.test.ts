@@ -1,4 +1,4 @@
-// Backups: saved from a running node, verified, refused if damaged, and restored to new clusters.
+// Backups: saved from a running node, verified, refused if corrupt, and restored to new clusters.
 import { spawnSync } from 'node:child_process'
 import {
   mkdirSync,
@@ -164,7 +164,7 @@ t.test('a restored node is a new cluster with all keys and much higher revisions
   const options = await optionsFor(directory, 'n7')
   const restored = await restoreBackup({ file, id: 'n7', directory, cluster: options.cluster })
   if (process.platform !== 'win32') {
-    const modes = [join(parent, '..'), parent, directory].map(folder => statSync(folder).mode & 0o777)
+    const modes = [join(parent, '..'), parent, directory].map(scratch => statSync(scratch).mode & 0o777)
     const open = 0o755 & ~process.umask()
     t.strictSame(modes, [open, open, 0o700], 'another user passes through the parents, and reads no data')
   }
@@ -216,18 +216,18 @@ t.test('three separately restored members form one cluster', async t => {
 
 t.test('a directory that is not empty is refused and not changed', async t => {
   const { options } = await saved
-  const folder = directoryOf(t)
+  const scratch = directoryOf(t)
   const refused = async (directory: string, message: RegExp) => {
     await t.rejects(restoreBackup({ file, id: 'n1', directory, cluster: options.cluster }), { message })
   }
   const before = pictureOf(join(home, 'n1'))
   await refused(join(home, 'n1'), /is not empty/)
   t.strictSame(pictureOf(join(home, 'n1')), before)
-  writeFileSync(join(folder, 'file'), '')
-  await refused(join(folder, 'file'), /is a file/)
-  mkdirSync(join(folder, 'empty'))
-  await restoreBackup({ file, id: 'n1', directory: join(folder, 'empty'), cluster: options.cluster })
-  t.match(await inspectDirectory(join(folder, 'empty')), { sound: true, id: 'n1' })
+  writeFileSync(join(scratch, 'file'), '')
+  await refused(join(scratch, 'file'), /is a file/)
+  mkdirSync(join(scratch, 'empty'))
+  await restoreBackup({ file, id: 'n1', directory: join(scratch, 'empty'), cluster: options.cluster })
+  t.match(await inspectDirectory(join(scratch, 'empty')), { sound: true, id: 'n1' })
 })
 
 t.test('an empty directory is filled, not replaced: it may be a mounted volume', async t => {

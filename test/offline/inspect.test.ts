@@ -1,4 +1,4 @@
-// `inspect` on directories written by a real node: it describes them, detects damage of every kind, and changes
+// `inspect` on directories written by a real node: it describes them, detects corruption of every kind, and changes
 // nothing.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -39,7 +39,7 @@ const home = mkdtempSync(join(tmpdir(), 'stretto-inspect-'))
 t.teardown(() => rmSync(home, { recursive: true, force: true }))
 const whole = join(home, 'n1')
 const filled = filledDirectory(whole).then(async options => {
-  // Opening removes tables that the last start has left, which would bear any damage.
+  // Opening removes tables that the last start has left, which would bear any corruption.
   const state = createStateFiles(join(whole, 'state-1'))
   await toPromise(opened => state.open(opened))
   await toPromise(closed => state.close(closed))
@@ -84,9 +84,9 @@ t.test('a state of an older version is described alike, and not changed', async 
 
 /** All rows of log and state. */
 async function contentOf(directory: string): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), 'stretto-content-'))
+  const scratch = mkdtempSync(join(tmpdir(), 'stretto-content-'))
   try {
-    const [logDirectory, stateDirectory] = [join(folder, 'log'), join(folder, 'state-1')]
+    const [logDirectory, stateDirectory] = [join(scratch, 'log'), join(scratch, 'state-1')]
     await linkDatabase(join(directory, 'log'), logDirectory)
     const log = createLogDatabase(logDirectory)
     await log.open()
@@ -99,7 +99,7 @@ async function contentOf(directory: string): Promise<string> {
     await toPromise(done => state.close(done))
     return rows.map(row => row.map(bytes => Buffer.from(bytes).toString('hex')).join(' ')).join('\n')
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(scratch, { recursive: true, force: true })
   }
 }
 
@@ -109,7 +109,9 @@ function flip(path: string, bit: number): void {
   writeFileSync(path, bytes)
 }
 
-/** Flips bits in the files of these folders, one after the other. Gives how often that was found, by kind of file. */
+/**
+ * Flips bits in the files of these directories, one after the other. Gives how often that was found, by kind of file.
+ */
 async function spoilAll(t: Test, whole: string, directories: readonly string[]): Promise<Map<string, number>> {
   const sound = await inspectDirectory(whole)
   const content = await contentOf(whole)
@@ -202,11 +204,11 @@ function manifestIn(directory: string): string {
 
 /** Empties the write-ahead file of the log, as if it had never been synced. */
 function cutLog(directory: string): void {
-  const folder = join(directory, 'log')
-  for (const name of readdirSync(folder)) if (name.endsWith('.log')) writeFileSync(join(folder, name), '')
+  const log = join(directory, 'log')
+  for (const name of readdirSync(log)) if (name.endsWith('.log')) writeFileSync(join(log, name), '')
 }
 
-t.test('unused and unfinished files after a crash are not reported as damage', async t => {
+t.test('unused and unfinished files after a crash are not reported as corruption', async t => {
   await filled
   const sound = await inspectDirectory(whole)
   const crashed = copyOf(t, whole)
@@ -238,7 +240,7 @@ t.test('a table that a crash has left is not overwritten, although LevelDB uses 
 })
 
 t.test('other directories, and those of nodes without a cluster, are refused', async t => {
-  const folder = directoryOf(t)
+  const scratch = directoryOf(t)
   const refused = async (directory: string, text: RegExp) => {
     const error = await inspectDirectory(directory).then(
       () => null,
@@ -247,10 +249,10 @@ t.test('other directories, and those of nodes without a cluster, are refused', a
     t.type(error, OpenError)
     t.match(error, { message: text })
   }
-  await refused(join(folder, 'nowhere'), /there is no directory/)
-  await refused(folder, /not a data directory/)
-  writeFileSync(join(folder, 'file'), '')
-  await refused(join(folder, 'file'), /is a file/)
+  await refused(join(scratch, 'nowhere'), /there is no directory/)
+  await refused(scratch, /not a data directory/)
+  writeFileSync(join(scratch, 'file'), '')
+  await refused(join(scratch, 'file'), /is a file/)
 })
 
 t.test('data without read permission do not count as absent', { skip: process.platform === 'win32' }, async t => {

@@ -145,7 +145,7 @@ t.test('voters are only to start again if they can elect a leader', async t => {
   t.equal(await advice(hurt1, n2, n3), true)
 })
 
-t.test('a current log with a damaged end is better than an intact one that lags', async t => {
+t.test('a current log with a corrupt end is better than an intact one that lags', async t => {
   await filled
   const hurt = copyOf(t, n1)
   const log = readdirSync(join(hurt, 'log')).find(name => name.endsWith('.log'))!
@@ -168,7 +168,7 @@ t.test('a current log with a damaged end is better than an intact one that lags'
   await runNode(options, async client => t.equal((await client.get('late/18'))?.value, '18'))
 })
 
-t.test('of a damaged directory only the intact part counts', async t => {
+t.test('of a corrupt directory only the intact part counts', async t => {
   await filled
   const hurt = copyOf(t, n1)
   const log = readdirSync(join(hurt, 'log')).find(name => name.endsWith('.log'))!
@@ -226,7 +226,7 @@ t.test('records after the last flush are kept if the log is corrupt before it', 
   }
 })
 
-t.test('a damaged state is salvaged if the log that begins at 1 is corrupt, too', async t => {
+t.test('a corrupt state is salvaged if the log that begins at 1 is corrupt, too', async t => {
   const corrupt = await withUnflushedWrite(t)
   await removeOldBlock(corrupt)
   const state = join(corrupt, 'state-1')
@@ -247,7 +247,7 @@ t.test('a damaged state is salvaged if the log that begins at 1 is corrupt, too'
   })
 })
 
-t.test('a damaged row from the state of an older version costs its own entry', async t => {
+t.test('a corrupt row from the state of an older version costs its own entry', async t => {
   const directory = join(directoryOf(t), 'n1')
   const options = { ...(await optionsFor(directory)), logBytesMax: 1_048_576 }
   const value = 'x'.repeat(10_000)
@@ -283,7 +283,7 @@ t.test('a log that LevelDB cannot open is rescued', async t => {
 
 t.test('the data of an only member whose metadata is lost are kept', async t => {
   const corrupt = await withUnflushedWrite(t)
-  writeFileSync(join(corrupt, 'memory'), 'damaged')
+  writeFileSync(join(corrupt, 'memory'), 'corrupt')
   const comparison = await compareSurvivors([corrupt])
   t.match(comparison, { voters: 1, missing: [], best: { id: '', trusted: false, unusable: null } })
   t.match(comparison.risks, [/the metadata of .* is lost/, /never acknowledged/])
@@ -313,7 +313,7 @@ t.test('the new cluster belongs to the owner of its directory', { skip: process.
   t.ok(names.every(name => lstatSync(join(directory, name)).uid === 12_345))
 })
 
-t.test('a new directory belongs to the owner of the folder above', { skip: process.getuid?.() !== 0 }, async t => {
+t.test('a new directory belongs to the owner of the directory above', { skip: process.getuid?.() !== 0 }, async t => {
   await filled
   const above = directoryOf(t)
   chownSync(above, 12_345, 12_345)

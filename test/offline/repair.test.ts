@@ -1,4 +1,4 @@
-// `repair`: after damage of any kind a real node starts again, without entries that were never written.
+// `repair`: after corruption of any kind a real node starts again, without entries that were never written.
 import {
   cpSync,
   lchownSync,
@@ -46,7 +46,7 @@ t.teardown(() => rmSync(home, { recursive: true, force: true }))
 const whole = join(home, 'n1')
 const filled = filledDirectory(whole)
 
-/** Damages a byte in the middle of a file, or of its first `within` bytes. */
+/** Corrupts a byte in the middle of a file, or of its first `within` bytes. */
 function hurt(path: string, within?: number): void {
   const bytes = readFileSync(path)
   const at = Math.floor((within ?? bytes.length) / 2)
@@ -144,7 +144,7 @@ function compactLog(directory: string): Promise<void> {
   })
 }
 
-t.test('a damaged block that the state contains stays, and the node compacts the log past it', async t => {
+t.test('a corrupt block that the state contains stays, and the node compacts the log past it', async t => {
   const options = await filled
   const before = await inspectDirectory(whole)
   const directory = copyOf(t, whole)
@@ -214,7 +214,7 @@ t.test('the log and the state of a learner are replaced although there is only o
   t.match(await repaired(t, directory), { mended: [/the log is rewritten/, /state is replaced/], unmendable: [] })
 })
 
-t.test('an empty state is no damage if a leader can send what the log no longer holds', async t => {
+t.test('an empty state is no corruption if a leader can send what the log no longer holds', async t => {
   await filled
   const directory = copyOf(t, whole)
   await compactLog(directory)
@@ -290,7 +290,7 @@ t.test('a sector that the disk refuses to read costs no more than what is in it'
   t.match((await inspectDirectory(directory)).findings, [/slot 1/, /was acknowledged/])
 })
 
-t.test('a damaged state is rebuilt from the log', async t => {
+t.test('a corrupt state is rebuilt from the log', async t => {
   const options = await filled
   const keys = await keysOf(options, copyOf(t, whole))
   t.ok(keys.size >= 300)
@@ -315,7 +315,7 @@ t.test('a damaged state is rebuilt from the log', async t => {
   }
 })
 
-t.test('a state with one damaged copy of what leads to its rows stays as it is', async t => {
+t.test('a state with one corrupt copy of what leads to its rows stays as it is', async t => {
   const options = await filled
   const directory = copyOf(t, whole)
   const keys = await keysOf(options, copyOf(t, whole))
@@ -326,7 +326,7 @@ t.test('a state with one damaged copy of what leads to its rows stays as it is',
   t.strictSame(await keysOf(options, directory), keys)
 })
 
-t.test('the next start repairs one damaged metadata slot, and two cannot be repaired', async t => {
+t.test('the next start repairs one corrupt metadata slot, and two cannot be repaired', async t => {
   const options = await filled
   const one = copyOf(t, whole)
   hurt(join(one, 'memory'), 80)
@@ -348,7 +348,7 @@ t.test('the next start repairs one damaged metadata slot, and two cannot be repa
   t.match(await repaired(t, both), { unmendable: [/members replace/] })
 })
 
-t.test('data of a later version are not treated as damage, and not changed', async t => {
+t.test('data of a later version are not treated as corruption, and not changed', async t => {
   await filled
   const directory = copyOf(t, whole)
   const store = createStateFiles(join(directory, 'state-1'))
@@ -419,7 +419,7 @@ t.test('a failed repair leaves nothing behind', async t => {
   await filled
   const directory = copyOf(t, whole)
   rmSync(join(directory, 'log', 'CURRENT'))
-  // The next number is rounded to the same one, so that the folder exists.
+  // The next number is rounded to the same one, so that the directory exists.
   mkdirSync(join(directory, `repaired-${2 ** 53}`))
   const picture = pictureOf(directory)
   await t.rejects(repairDirectory(directory), { code: 'EEXIST' })

@@ -1,4 +1,4 @@
-// A damaged state that no log and no other member can replace: `recover` keeps all entries that can be
+// A corrupt state that no log and no other member can replace: `recover` keeps all entries that can be
 // read, and names the rest.
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -34,13 +34,13 @@ t.teardown(() => rmSync(home, { recursive: true, force: true }))
 
 /** Flips a bit of the key in the newest table that has it. */
 function corruption(directory: string, key: string): void {
-  const folder = join(directory, 'state-1')
-  for (const name of readdirSync(folder).toSorted().toReversed()) {
-    const bytes = readFileSync(join(folder, name))
+  const stateDirectory = join(directory, 'state-1')
+  for (const name of readdirSync(stateDirectory).toSorted().toReversed()) {
+    const bytes = readFileSync(join(stateDirectory, name))
     const at = name.endsWith('.table') ? bytes.indexOf(key) : -1
     if (at < 0) continue
     bytes[at]! ^= 1
-    return writeFileSync(join(folder, name), bytes)
+    return writeFileSync(join(stateDirectory, name), bytes)
   }
   throw new Error(`${key} is in no table`)
 }
@@ -75,7 +75,7 @@ t.test('a single node with lost blocks becomes a new cluster with everything els
   t.match((await repairDirectory(corrupt)).unmendable, [/stretto recover keeps what can be read/])
   const target = await optionsFor(join(directoryOf(t), 'new'))
   await recoverCluster({ comparison, directory: target.dataDir, id: 'n1', address: target.advertise })
-  t.strictSame(pictureOf(corrupt), before, 'the damaged directory is not changed')
+  t.strictSame(pictureOf(corrupt), before, 'the corrupt directory is not changed')
   await runNode(target, async client => {
     const found = new Map<string, string>()
     for await (const { key, value } of client.range({ prefix: 'key/' })) found.set(key, value)
@@ -93,7 +93,7 @@ t.test('a single node with lost blocks becomes a new cluster with everything els
   })
 })
 
-t.test('a full folder for temporary files does not count as damage', async t => {
+t.test('a full directory for temporary files does not count as corruption', async t => {
   const { dataDir } = await filled
   const corrupt = copyOf(t, dataDir)
   corruption(corrupt, oldKey)
@@ -105,7 +105,7 @@ t.test('a full folder for temporary files does not count as damage', async t => 
   t.strictSame(pictureOf(corrupt), before)
 })
 
-/** A copy of the state in the form of an older version, with single damaged rows: of these kinds, and one entry. */
+/** A copy of the state in the form of an older version, with single corrupt rows: of these kinds, and one entry. */
 async function corruptOldState(t: Test, kinds: readonly number[]): Promise<string> {
   const { dataDir } = await filled
   const directory = copyOf(t, dataDir)
@@ -130,7 +130,7 @@ async function recovered(t: Test, directory: string): Promise<ServerOptions> {
   return target
 }
 
-t.test('damaged rows of leases and quotas in the state of an older version are lost alone', async t => {
+t.test('corrupt rows of leases and quotas in the state of an older version are lost alone', async t => {
   const kinds = [rowKind.lease, rowKind.leaseKey, rowKind.leaseSum, rowKind.requestedCompaction, rowKind.quotas]
   const directory = await corruptOldState(t, kinds)
   const { best } = await compareSurvivors([directory])

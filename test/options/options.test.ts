@@ -397,8 +397,8 @@ t.test('the peer secret: created once, readable by its owner only, with a minimu
   t.strictSame(readPeerSecret(path), secret, 'as a container mounts it')
   t.throws(() => readPeerSecret(file('short', 'too short\n')), { message: /shorter than 16 bytes/ })
   t.throws(() => readPeerSecret(file('long', 'x'.repeat(5_000))), { message: /larger than 4096 bytes/ })
-  mkdirSync(join(directory, 'folder'), { mode: 0o700 })
-  t.throws(() => readPeerSecret(join(directory, 'folder')), { name: 'UsageError' })
+  mkdirSync(join(directory, 'directory'), { mode: 0o700 })
+  t.throws(() => readPeerSecret(join(directory, 'directory')), { name: 'UsageError' })
 })
 
 t.test('a configuration file means the same in each encoding, or is refused', async t => {
@@ -484,7 +484,7 @@ t.test('a path that nothing has made ready is refused, unless it exists', async 
   for (const path of ['données', 'می\u200cخواهم', '👩\u200d🚀', "o'brien/a b", 'C#/100%', 'n~1', '#1', 'a #2'])
     t.equal((await read({ 'data-dir': path })).dataDir, join(directory, path), path)
   mkdirSync(join(directory, '${HOME}'))
-  t.equal((await read({ 'data-dir': '${HOME}' })).dataDir, join(directory, '${HOME}'), 'a folder of that name')
+  t.equal((await read({ 'data-dir': '${HOME}' })).dataDir, join(directory, '${HOME}'), 'a directory of that name')
 })
 
 t.test('a switch is any of the words for yes and no', async t => {

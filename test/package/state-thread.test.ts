@@ -22,8 +22,8 @@ t.test('the thread has its code in any place', async t => {
      syncBuiltinESMExports()`
   )
   const launcher = join(project.directory, 'node_modules/stretto/bin/stretto.js')
-  const place = ['--id', 'n1', '--data-dir', join(project.directory, 'data'), '--listen', '127.0.0.1:0']
-  const node = new NodeProcess([...place, '--ballast', '0'], [`--import=${pathToFileURL(preload).href}`, launcher])
+  const ownFlags = ['--id', 'n1', '--data-dir', join(project.directory, 'data'), '--listen', '127.0.0.1:0']
+  const node = new NodeProcess([...ownFlags, '--ballast', '0'], [`--import=${pathToFileURL(preload).href}`, launcher])
   t.teardown(() => node.kill())
   const { address } = await node.ready()
   const client = connectOnly(String(address))

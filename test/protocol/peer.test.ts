@@ -172,7 +172,7 @@ t.test('a negative zero is decoded as zero', async t => {
   )
 })
 
-t.test('damaged, missing, surplus and foreign blocks are refused', async t => {
+t.test('corrupt, missing, surplus and foreign blocks are refused', async t => {
   const blocks = blocksOf(3, 1, [10, 20])
   const header = (count: number) => [keyA, keyB, 3, 3, 0, 0, 0, 0, 0, count]
   const bytes = Buffer.concat(blocks.map(block => block.bytes))

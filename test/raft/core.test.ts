@@ -1,4 +1,4 @@
-// The consensus core, input by input: when messages are sent, which input it ignores, campaigns, reads, damaged logs
+// The consensus core, input by input: when messages are sent, which input it ignores, campaigns, reads, corrupt logs
 // and timers.
 import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
@@ -312,7 +312,7 @@ t.test('a member that refuses a vote for a shorter log campaigns at once, unless
 })
 
 t.test(
-  'a member with a damaged log votes by its last acknowledged id, and campaigns when it has the log again',
+  'a member with a corrupt log votes by its last acknowledged id, and campaigns when it has the log again',
   async t => {
     const node = new SingleCore({
       log: [1, 1],
@@ -343,7 +343,7 @@ t.test(
   }
 )
 
-t.test('a damaged log is recorded as intact before the entries that it holds are acknowledged', async t => {
+t.test('a corrupt log is recorded as intact before the entries that it holds are acknowledged', async t => {
   const node = new SingleCore({ log: [1, 1, 1], acknowledged: id(4, 1), logIntact: false })
   node.autoFlush = false
   node.append(2, 1, id(3, 1), [], 4)

@@ -9,7 +9,7 @@ const events = 200
 t.setTimeout(600_000 + runs * 100)
 
 for (const [name, options] of [
-  ['with damaged logs', { corruption: true }],
+  ['with corrupt logs', { corruption: true }],
   ['with leases', { leases: true, speeds: [0.9, 1, 1.1] }],
   ['with both', { corruption: true, leases: true }]
 ] as const) {

@@ -37,8 +37,8 @@ const operation = fc.oneof(
       count: fc.integer({ min: 1, max: 4 })
     })
   },
-  { weight: 2, arbitrary: fc.record({ kind: fc.constant('cut' as const), place: fc.nat(1000) }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant('compact' as const), place: fc.nat(1000) }) }
+  { weight: 2, arbitrary: fc.record({ kind: fc.constant('cut' as const), position: fc.nat(1000) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant('compact' as const), position: fc.nat(1000) }) }
 )
 
 t.test('the index gives the same terms as a log that keeps them for every entry', async t => {
@@ -52,7 +52,7 @@ t.test('the index gives the same terms as a log that keeps them for every entry'
           naive.terms.push(...Array.from({ length: step.count }, () => term))
           trail.append(term, naive.last)
         } else {
-          const index = naive.base + (step.place % naive.terms.length)
+          const index = naive.base + (step.position % naive.terms.length)
           if (step.kind === 'cut') {
             naive.terms.length = index - naive.base + 1
             trail.truncate(index)

@@ -80,7 +80,7 @@ export class ExportedTypes {
     return this.#checker
       .getPropertiesOfType(type)
       .filter(member => !member.name.startsWith('__') && !this.#isInternal(member))
-      .sort((a, b) => placeOf(a, ownFile) - placeOf(b, ownFile))
+      .sort((a, b) => positionOf(a, ownFile) - positionOf(b, ownFile))
       .map(member => this.#member(member, withShape))
   }
 
@@ -130,7 +130,7 @@ export class ExportedTypes {
 }
 
 /** Orders members as their file does, and inherited ones of other files last. */
-function placeOf(member: TypeSymbol, ownFile: string | undefined): number {
+function positionOf(member: TypeSymbol, ownFile: string | undefined): number {
   const declaration = member.declarations[0]
   if (declaration === undefined) return 0
   return declaration.index + (declaration.path === ownFile ? 0 : 1e9)

@@ -119,9 +119,9 @@ function print(outcome: Outcome, what: string): void {
 
 function describe(result: Result): string {
   const { at, source, stack, diff, ...rest } = result.diag ?? {}
-  const place = at?.fileName ? `at ${at.fileName}:${at.lineNumber}:${at.columnNumber}\n` : ''
+  const location = at?.fileName ? `at ${at.fileName}:${at.lineNumber}:${at.columnNumber}\n` : ''
   const more = Object.keys(rest).length > 0 ? stringify(rest) : ''
-  return [place, source ?? '', diff ?? '', stack ?? '', more]
+  return [location, source ?? '', diff ?? '', stack ?? '', more]
     .map(text => text.trimEnd())
     .filter(Boolean)
     .join('\n')

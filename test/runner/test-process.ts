@@ -17,7 +17,7 @@ const timeout = 600_000
 
 const [program, first] = process.argv.splice(1)
 const root = new URL('../../', pathToFileURL(program!))
-process.argv.push('tests') // tap names folders after the command
+process.argv.push('tests') // tap names directories after the command
 leavePromisesAlone()
 const umask = process.umask()
 const { t } = await import('tap')

@@ -1,4 +1,4 @@
-// Runs the scripts `*.txt` of this folder, and compares their output with the file. UPDATE=1 writes the files.
+// Runs the scripts `*.txt` of this directory, and compares their output with the file. UPDATE=1 writes the files.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'

@@ -707,10 +707,10 @@ t.test('no page is read for a client that does not receive what was sent', async
 t.test('a scan that fails is refused, and its source closed', async t => {
   const harness = new Harness().lead()
   const { link, scan } = scanning(harness)
-  scan.asked[0]!.done(new StrettoError('CORRUPT', 'damaged'), { bytes: nothing, last: false })
+  scan.asked[0]!.done(new StrettoError('CORRUPT', 'corrupt'), { bytes: nothing, last: false })
   harness.settle()
   t.match(link.take().map(readErrorReply), [{ number: 60, code: 'CORRUPT' }])
-  t.same(harness.findings, ['damaged'], 'and an operator is told')
+  t.same(harness.findings, ['corrupt'], 'and an operator is told')
   t.equal(scan.closes, 1)
   harness.machine.fault = new StrettoError('BAD_REQUEST', 'no such range')
   const { link: other, handler } = harness.connected()

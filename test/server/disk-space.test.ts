@@ -211,7 +211,7 @@ t.test('a full disk is recognized in any cause of an error', async t => {
   }
 })
 
-t.test('a folder that does not exist yet has the file system of its parent', async t => {
+t.test('a directory that does not exist yet has the file system of its parent', async t => {
   const directory = t.testdir({})
   const { sizeBytes: size, freeBytes } = await readFileSystemSpace(join(directory, 'not', 'there'))
   t.ok(freeBytes > 0 && freeBytes <= size)

@@ -16,8 +16,8 @@ t.test('a full pool is named, also by a node in a worker thread', options, async
   execFileSync('mkfifo', [pipe])
   const warnings: string[] = []
   const log = { ...silentLog, warn: (_: object, text: string) => warnings.push(text) }
-  const place = { id: 'n1', listen: '127.0.0.1:0', dataDir: join(directory, 'n1'), ballast: '0' }
-  await using store = await startStore({ ...place, log, thread: true, timeout: '3m' })
+  const identity = { id: 'n1', listen: '127.0.0.1:0', dataDir: join(directory, 'n1'), ballast: '0' }
+  await using store = await startStore({ ...identity, log, thread: true, timeout: '3m' })
   await store.db.put('key', 'before')
 
   // Each of these occupies a thread of the pool until the pipe has a writer, and uses no CPU.

@@ -176,7 +176,7 @@ t.test('a node that stops answers all pending calls', async t => {
   t.equal(refused, 1)
 })
 
-t.test('damage that a node reports on a healthy disk ends the simulation', async t => {
+t.test('corruption that a node reports on a healthy disk ends the simulation', async t => {
   const lost = clusterOf(3, 60)
   await write(lost, await elect(lost), proposalOf(['a'], { session: 1, serial: 1 }))
   await lost.runAsync(500)
@@ -185,7 +185,7 @@ t.test('damage that a node reports on a healthy disk ends the simulation', async
   loseEnd(node!, blocksOf(node!).at(-1)!.first - 1)
   node!.corrupt = false
   node!.start()
-  await t.rejects(lost.runAsync(1_000), { invariant: 'ID1', message: /reports a damaged log/ })
+  await t.rejects(lost.runAsync(1_000), { invariant: 'ID1', message: /reports a corrupt log/ })
 
   const gap = clusterOf(3, 61)
   const leader = await elect(gap)

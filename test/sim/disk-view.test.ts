@@ -1,4 +1,4 @@
-// What the checks read from a simulated disk, compared with what the next run of the node opens; and damaged disks.
+// What the checks read from a simulated disk, compared with what the next run of the node opens; and corrupt disks.
 import fc from 'fast-check'
 import { type Test, t } from 'tap'
 import type { Persist } from '../../lib/raft/interface.ts'
@@ -246,13 +246,13 @@ function settledLog(seed: number): SimDiskHarness {
 }
 
 for (const kind of ['log-hole', 'log-undo', 'log-tail', 'log-bit'] as const) {
-  t.test(`${kind}: the next opening detects the damage, and the log ends before it`, async t => {
+  t.test(`${kind}: the next opening detects the corruption, and the log ends before it`, async t => {
     let found = 0
     for (let seed = 0; seed < 30; seed++) {
       const harness = settledLog(seed)
       const corruption = harness.disk.injectBitRot(kind, harness.below)
       if (corruption === null) {
-        t.fail(`nothing to damage, seed ${seed}`)
+        t.fail(`nothing to corrupt, seed ${seed}`)
         continue
       }
       const { acknowledged } = harness.disk.view
@@ -268,11 +268,11 @@ for (const kind of ['log-hole', 'log-undo', 'log-tail', 'log-bit'] as const) {
   })
 }
 
-t.test('a damaged metadata slot is replaced by the other one', async t => {
+t.test('a corrupt metadata slot is replaced by the other one', async t => {
   for (let seed = 0; seed < 30; seed++) {
     const harness = settledLog(seed)
     const { hardState, acknowledged, last } = harness.disk.view
-    if (harness.disk.injectBitRot('slot', harness.below) === null) t.fail('nothing to damage')
+    if (harness.disk.injectBitRot('slot', harness.below) === null) t.fail('nothing to corrupt')
     const { opened } = harness.openLog()
     t.same([opened.restored.hardState, opened.restored.logIntact], [hardState, true])
     t.same(chained(opened.tail), last)
@@ -309,7 +309,7 @@ function stateWithFlippedBit(t: Test, seed: number): string {
   return 'read'
 }
 
-t.test('without a log, log damage has no effect', async t => {
+t.test('without a log, log corruption has no effect', async t => {
   const harness = new SimDiskHarness(4)
   const level = harness.level()
   harness.wait(level.batch(put('a'), synced))

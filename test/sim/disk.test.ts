@@ -567,7 +567,7 @@ machineSuite(t, 'the key-value machine on a simulated disk', async () => {
   const env = hurried(time, 'n1')
   const chance = new Random(9, 'crash')
   return kvRig({
-    store: place => disk.mount(env).state(place),
+    store: stateName => disk.mount(env).state(stateName),
     env,
     crash: () => {
       disk.settings.powerCut = true

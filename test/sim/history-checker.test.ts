@@ -81,7 +81,7 @@ t.test('only future revisions are refused as such', async t => {
   checker.checkError(at(present), new StrettoError('TIMED_OUT', 'no answer'))
 })
 
-t.test('CORRUPT is accepted only after damage', async t => {
+t.test('CORRUPT is accepted only after corruption', async t => {
   const corrupt = new StrettoError('CORRUPT', 'a row is none')
   t.throws(() => harness().checker.checkError(at(first), corrupt), broken)
   harness(0, true).checker.checkError(at(first), corrupt)

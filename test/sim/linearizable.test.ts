@@ -15,9 +15,9 @@ t.setTimeout(600_000 + runs * 20)
 
 type Recorded = HistoryOperation<StoreInput, StoreOutput>
 
-/** Tries every order of the operations up to `place`, with and without each unknown one. */
-function hasOrder(operations: readonly Recorded[], place = Number.POSITIVE_INFINITY): boolean {
-  const isCertain = (operation: Recorded): boolean => operation.outcome === 'ok' && operation.ended <= place
+/** Tries every order of the operations up to `position`, with and without each unknown one. */
+function hasOrder(operations: readonly Recorded[], position = Number.POSITIVE_INFINITY): boolean {
+  const isCertain = (operation: Recorded): boolean => operation.outcome === 'ok' && operation.ended <= position
   const goOn = (store: ReadonlyMap<ModelKey, Value>, left: readonly Recorded[]): boolean => {
     const certain = left.filter(isCertain)
     if (certain.length === 0) return true
@@ -33,7 +33,7 @@ function hasOrder(operations: readonly Recorded[], place = Number.POSITIVE_INFIN
   }
   return goOn(
     new Map(),
-    operations.filter(({ outcome, invoked }) => outcome !== 'fail' && invoked <= place)
+    operations.filter(({ outcome, invoked }) => outcome !== 'fail' && invoked <= position)
   )
 }
 

@@ -1,10 +1,10 @@
-// Damaged states: a node installs a snapshot of its leader, or rebuilds the state from its own log.
+// Corrupt states: a node installs a snapshot of its leader, or rebuilds the state from its own log.
 import { t } from 'tap'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { comesToRest, earlyCompaction, underLoad } from '../helpers/sim/cluster-under-load.ts'
 import { alterRows, withFlippedBit } from '../helpers/sim/state-image.ts'
 
-t.test('a node with a damaged state and a compacted log gets a snapshot from the leader', async t => {
+t.test('a node with a corrupt state and a compacted log gets a snapshot from the leader', async t => {
   for (const seed of [1, 2]) {
     const harness = await underLoad(seed, earlyCompaction)
     const { cluster, follower } = harness
@@ -20,7 +20,7 @@ t.test('a node with a damaged state and a compacted log gets a snapshot from the
   }
 })
 
-t.test('a node starts from the copy of a damaged block, serves, and writes the block anew', async t => {
+t.test('a node starts from the copy of a corrupt block, serves, and writes the block anew', async t => {
   const harness = await underLoad(3, earlyCompaction)
   const { cluster, follower } = harness
   t.ok(follower.log!.base.index > 0)
@@ -39,7 +39,7 @@ t.test('a node starts from the copy of a damaged block, serves, and writes the b
   await comesToRest(t, harness)
 })
 
-t.test('a node with a damaged state and a complete log rebuilds the state from its log', async t => {
+t.test('a node with a corrupt state and a complete log rebuilds the state from its log', async t => {
   const harness = await underLoad(4)
   const { cluster, follower } = harness
   follower.crash('killed')
@@ -51,13 +51,13 @@ t.test('a node with a damaged state and a complete log rebuilds the state from i
   t.ok(follower.log!.base.state > 1, 'the state is in another directory')
 })
 
-t.test('damage that is detected only by a read is repaired as well', async t => {
+t.test('corruption that is detected only by a read is repaired as well', async t => {
   let found = 0
   for (let seed = 10; seed < 13; seed++) {
     const harness = await underLoad(seed, earlyCompaction)
     const { cluster, follower } = harness
     follower.crash('killed')
-    // Damages every row except those that are read at opening.
+    // Corrupts every row except those that are read at opening.
     for (const state of follower.disk.states.values()) {
       alterRows(state, (key, value) => (isReadAtOpen(key) ? null : withFlippedBit(value)))
     }
@@ -69,7 +69,7 @@ t.test('damage that is detected only by a read is repaired as well', async t => 
   t.ok(found > 0, `${found} snapshots`)
 })
 
-t.test('a leader with a damaged state transfers leadership to an intact node', async t => {
+t.test('a leader with a corrupt state transfers leadership to an intact node', async t => {
   const harness = await underLoad(21, earlyCompaction)
   const { cluster } = harness
   const leader = cluster.leader!

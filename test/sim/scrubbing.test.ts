@@ -1,4 +1,4 @@
-// Damaged data that nothing reads: scrubbing finds it, the log is compacted past it or the state replaced, and nothing
+// Corrupt data that nothing reads: scrubbing finds it, the log is compacted past it or the state replaced, and nothing
 // is lost.
 
 import { t } from 'tap'
@@ -40,14 +40,14 @@ function corruption(database: SimDatabase, text: string): void {
   if (database.seen.has(text)) database.seen.set(text, { key, value: altered })
 }
 
-/** Damages the first block of each table. */
+/** Corrupts the first block of each table. */
 function corruptionState({ disk }: SimNode): void {
   for (const [name, file] of disk.states.get('state-1')!.files) {
     if (name.endsWith('.table')) file.flipBit(below => Math.min(40, below - 1), true)
   }
 }
 
-/** Damages the block with the entry of this key. */
+/** Corrupts the block with the entry of this key. */
 function corruptionRowOf({ disk }: SimNode, key: string): void {
   for (const file of disk.states.get('state-1')!.files.values()) {
     const at = file.bytes.indexOf(key)
@@ -55,7 +55,7 @@ function corruptionRowOf({ disk }: SimNode, key: string): void {
   }
 }
 
-/** Damages a log block whose entries the state contains, and returns its last index. */
+/** Corrupts a log block whose entries the state contains, and returns its last index. */
 function corruptionLog(node: SimNode): number {
   const { log } = node.disk
   const blocks = [...log.durable.entries()].flatMap(([text, { key }]) => {
@@ -126,7 +126,7 @@ t.test('a log block that is corrupt while the node runs is detected by a later s
   }
 })
 
-t.test('a damaged log block that a follower needs is compacted away long before the next scrub', async t => {
+t.test('a corrupt log block that a follower needs is compacted away long before the next scrub', async t => {
   const harness = await underLoad(12)
   const { cluster, follower } = harness
   follower.crash('killed')
@@ -151,7 +151,7 @@ t.test('a damaged log block that a follower needs is compacted away long before 
   await comesToRest(t, harness)
 })
 
-t.test('a cluster of one survives a damaged log block that its state contains', async t => {
+t.test('a cluster of one survives a corrupt log block that its state contains', async t => {
   const harness = await underLoad(6, scrubbed, 1)
   const { cluster, follower: only } = harness
   only.crash('killed')
@@ -162,7 +162,7 @@ t.test('a cluster of one survives a damaged log block that its state contains', 
   t.ok(await isWhole(harness, only))
 })
 
-t.test('a state with a damaged row that nothing reads is replaced by a snapshot of the leader', async t => {
+t.test('a state with a corrupt row that nothing reads is replaced by a snapshot of the leader', async t => {
   for (const seed of [7, 8]) {
     const harness = await underLoad(seed, scrubbed)
     const { cluster, follower } = harness
@@ -178,7 +178,7 @@ t.test('a state with a damaged row that nothing reads is replaced by a snapshot 
   }
 })
 
-t.test('a damaged state is replaced while clients write more than the log keeps', async t => {
+t.test('a corrupt state is replaced while clients write more than the log keeps', async t => {
   const harness = await underLoad(7, { ...scrubbed, logBytesMax: 16_384, snapshotBytesPerSecond: 100_000 })
   const { cluster, follower } = harness
   await fill(cluster, 200, 1000)
@@ -193,7 +193,7 @@ t.test('a damaged state is replaced while clients write more than the log keeps'
   await comesToRest(t, harness)
 })
 
-t.test('damage that a merge detects is repaired with the help of the other members, without a scrub', async t => {
+t.test('corruption that a merge detects is repaired with the help of the other members, without a scrub', async t => {
   const harness = await underLoad(11)
   const { cluster, follower } = harness
   for (const { limits } of cluster.nodes) limits.logBytesMax = 4096
@@ -203,7 +203,7 @@ t.test('damage that a merge detects is repaired with the help of the other membe
   t.ok(follower.log!.base.index > 0)
   corruptionRowOf(follower, 'filled 55')
   const repaired = 'the state has been repaired'
-  // None of these keys is in the damaged block.
+  // None of these keys is in the corrupt block.
   for (let round = 0; round < 30 && harness.warnings.get(follower.id)?.at(-1) !== repaired; round++) {
     await fill(cluster, 40, 1000)
     await cluster.runAsync(300)
@@ -216,7 +216,7 @@ t.test('damage that a merge detects is repaired with the help of the other membe
   await comesToRest(t, harness)
 })
 
-t.test('a leader with a damaged state transfers leadership before it gets a snapshot', async t => {
+t.test('a leader with a corrupt state transfers leadership before it gets a snapshot', async t => {
   const harness = await underLoad(9, scrubbed)
   const { cluster } = harness
   for (const { limits } of cluster.nodes) limits.logBytesMax = 4096
@@ -231,7 +231,7 @@ t.test('a leader with a damaged state transfers leadership before it gets a snap
   await comesToRest(t, harness)
 })
 
-t.test('a cluster of one keeps a damaged state, since there is no other copy', async t => {
+t.test('a cluster of one keeps a corrupt state, since there is no other copy', async t => {
   const harness = await underLoad(10, scrubbed, 1)
   const { cluster, follower: only } = harness
   only.limits.logBytesMax = 4096
@@ -240,6 +240,6 @@ t.test('a cluster of one keeps a damaged state, since there is no other copy', a
   await cluster.runAsync(1000)
   corruptionState(only)
   const { node } = only
-  t.ok(await cluster.runAsync(20_000, () => corruptionsOf(only) >= 2), 'it reports the damage each time')
+  t.ok(await cluster.runAsync(20_000, () => corruptionsOf(only) >= 2), 'it reports the corruption each time')
   t.equal(only.node, node, 'and keeps running')
 })

@@ -72,8 +72,8 @@ t.test('exactly the necessary faults remain, and each time the same', async t =>
   let runsMost = 0
   const needs = fc.uniqueArray(fc.nat(59), { minLength: 1, maxLength: 3 })
   const schedule = anySchedule({ nodes: 5, durationMs, eventsMin: 60, eventsMax: 60 })
-  const property = fc.asyncProperty(schedule, needs, async (schedule, places) => {
-    const needed = places.map(place => schedule[place]!.kind)
+  const property = fc.asyncProperty(schedule, needs, async (schedule, positions) => {
+    const needed = positions.map(position => schedule[position]!.kind)
     const count = (kind: FaultClass, { schedule }: Pick<Case, 'schedule'>): number =>
       schedule.filter(event => event.kind === kind).length
     // The number of faults needed of each kind.

@@ -1,4 +1,4 @@
-// Damaged blocks of the state are repaired in place with the help of the other members, also if each member has some.
+// Corrupt blocks of the state are repaired in place with the help of the other members, also if each member has some.
 import { t } from 'tap'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { Client } from '../../lib/client/kv-client.ts'
@@ -35,19 +35,22 @@ async function withFilledState(seed: number, limits = compactedLog): Promise<Loa
 const isRepaired = ({ warnings }: LoadedCluster, { id }: SimNode): boolean =>
   warnings.get(id)?.includes('the state has been repaired') === true
 
-t.test('each of three members has damage at another place: all of it is repaired, and nothing is replaced', async t => {
-  const harness = await withFilledState(1)
-  const { cluster } = harness
-  for (const [at, node] of cluster.nodes.entries()) corruption(node, `filled ${20 + 30 * at}`)
-  t.ok(await cluster.runAsync(30_000, () => cluster.nodes.every(node => isRepaired(harness, node))))
-  t.same(
-    cluster.nodes.map(({ snapshots }) => snapshots),
-    [0, 0, 0]
-  )
-  await comesToRest(t, harness)
-})
+t.test(
+  'each of three members has corruption at another place: all of it is repaired, and nothing is replaced',
+  async t => {
+    const harness = await withFilledState(1)
+    const { cluster } = harness
+    for (const [at, node] of cluster.nodes.entries()) corruption(node, `filled ${20 + 30 * at}`)
+    t.ok(await cluster.runAsync(30_000, () => cluster.nodes.every(node => isRepaired(harness, node))))
+    t.same(
+      cluster.nodes.map(({ snapshots }) => snapshots),
+      [0, 0, 0]
+    )
+    await comesToRest(t, harness)
+  }
+)
 
-t.test('a write to a key in a damaged block waits for the repair, and succeeds', async t => {
+t.test('a write to a key in a corrupt block waits for the repair, and succeeds', async t => {
   const harness = await withFilledState(2, { ...compactedLog, scrubAfterMs: 3_600_000, scrubEveryMs: 3_600_000 })
   const { cluster } = harness
   const leader = cluster.leader!
@@ -85,7 +88,7 @@ t.test('a repair waits for the next flush if the revision of the last one has be
   await cluster.runAsync(100)
   corruption(follower, 'filled 70')
   const flushes = follower.node!.counters.flushes
-  follower.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a damaged block'))
+  follower.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a corrupt block'))
   t.ok(await cluster.runAsync(10_000, () => isRepaired(harness, follower)))
   t.ok(follower.node!.counters.flushes > flushes)
   t.equal(follower.snapshots, 0)

@@ -50,7 +50,7 @@ function smallRun(): Trace {
   const lost = trace.sent(10, envelope(1, 3, vote))
   trace.dropped(10, lost, 'cut')
   trace.nodeStatus(10, keyOf(1), status('pre-candidate', 0, null, 0), 0)
-  const copy = trace.copied(10.25, first)
+  const copy = trace.duplicated(10.25, first)
   trace.delivered(11.5, first)
   trace.dropped(12, copy, 'no process')
   trace.nodeStatus(12, keyOf(1), status('leader', 1, 1, 0), 0)

@@ -1,4 +1,4 @@
-// The running hash of the state: equal on intact replicas, different after damage, and how the wrong replica is
+// The running hash of the state: equal on intact replicas, different after corruption, and how the wrong replica is
 // identified.
 import assert from 'node:assert/strict'
 import fc from 'fast-check'

@@ -24,9 +24,9 @@ async function createRig(): Promise<MachineRig> {
   const time = new VirtualTime()
   const vaults = new Map<string, InMemoryStateFile>()
   return {
-    create: (place = 'state-1') => {
-      const vault = vaults.get(place) ?? new InMemoryStateFile(time.env('vault'))
-      vaults.set(place, vault)
+    create: (stateName = 'state-1') => {
+      const vault = vaults.get(stateName) ?? new InMemoryStateFile(time.env('vault'))
+      vaults.set(stateName, vault)
       return fromMemoryMachine(new Tally(), vault, time.env('machine'))
     },
     crash: async () => {},
@@ -155,7 +155,7 @@ t.test('a state file of a later format asks for a newer release', async t => {
   ])
 })
 
-t.test('a damaged state file is repaired by a flush', async t => {
+t.test('a corrupt state file is repaired by a flush', async t => {
   const time = new VirtualTime()
   const file = new InMemoryStateFile(time.env('vault'))
   const machine = fromMemoryMachine(new Tally(), file, time.env('machine'))

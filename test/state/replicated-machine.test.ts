@@ -485,7 +485,7 @@ t.test('a state without its sidecar is CORRUPT', async t => {
     ['none at all', { term: 1, index: 1 }, null],
     ['of another record', { term: 1, index: 2 }, sidecar],
     ['of another term', { term: 2, index: 1 }, sidecar],
-    ['damaged', { term: 1, index: 1 }, sidecar.subarray(1)]
+    ['corrupt', { term: 1, index: 1 }, sidecar.subarray(1)]
   ]
   for (const [name, durable, bytes] of cases) {
     const env = bench.replica.time.env('other')

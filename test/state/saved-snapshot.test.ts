@@ -82,7 +82,7 @@ t.test('the bytes of format 1', async t => {
   t.equal(Number.parseInt(bytes.slice(8, 16), 16), crcOfNode(Buffer.from(bytes.slice(16), 'hex')))
 })
 
-t.test('a state file transfers a large state, and detects damage', async t => {
+t.test('a state file transfers a large state, and detects corruption', async t => {
   const directory = mkdtempSync(join(tmpdir(), 'stretto-vault-'))
   t.teardown(() => rmSync(directory, { recursive: true, force: true }))
   const path = join(directory, 'machine')

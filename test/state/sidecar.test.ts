@@ -158,7 +158,7 @@ t.test('other bytes are refused', async t => {
   for (const [name, corruption] of cases) {
     const bytes = new Uint8Array(good)
     corruption(bytes)
-    t.notSame(bytes, good, `${name}: the damage is done`)
+    t.notSame(bytes, good, `${name}: the corruption is done`)
     t.equal(decodeSidecar(bytes), null, name)
   }
   for (let length = 0; length < good.length; length++) {

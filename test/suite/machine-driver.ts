@@ -9,7 +9,7 @@ import type { SnapshotSource } from '../../lib/storage/snapshot.ts'
 
 export interface MachineRig {
   /** A new machine on this storage. An earlier one there must have been closed or crashed. */
-  create(place?: string): StateMachine
+  create(stateName?: string): StateMachine
   /** Ends the machine as in a crash, or closes it if crashes cannot be simulated. */
   crash(machine: StateMachine): Promise<void>
   /** The packed commands of record `number`. Each changes the result of `question`. */
@@ -32,10 +32,10 @@ export class Driver {
   #index = 0
   #calls = 0
 
-  constructor(t: Test, rig: MachineRig, place?: string) {
+  constructor(t: Test, rig: MachineRig, stateName?: string) {
     this.#t = t
     this.#rig = rig
-    this.machine = rig.create(place)
+    this.machine = rig.create(stateName)
   }
 
   async call<T>(call: (done: Done<T>) => void): Promise<T> {

@@ -29,7 +29,7 @@ export interface ChunkResult {
 
 /** Chunk number `at` of a snapshot whose chunks all have the maximum size. */
 export function chunkOf(at: number, end = false): Omit<Chunk, 'number'> {
-  const bytes = new Uint8Array(chunkBytesMax).map((_, place) => (place * 31 + at) & 0xff)
+  const bytes = new Uint8Array(chunkBytesMax).map((_, position) => (position * 31 + at) & 0xff)
   return { last: { term: 3, index: 1_000 }, offset: at * chunkBytesMax, end, bytes }
 }
 

@@ -95,9 +95,9 @@ export function snapshotSuite(test: SuiteTest): void {
 
   test('altered, shortened and extended snapshots are refused', async (t, driver, rig) => {
     const whole = await frozenBytes(driver)
-    let place = 0
+    let stateName = 0
     const refused = async (bytes: Uint8Array, pieceBytes: number): Promise<void> => {
-      const other = new Driver(t, rig, `refused-${place++}`)
+      const other = new Driver(t, rig, `refused-${stateName++}`)
       await assert.rejects(other.restore(bytes, pieceBytes), { code: /^(CORRUPT|BAD_REQUEST)$/ })
       await other.close()
     }
@@ -127,13 +127,13 @@ export function snapshotSuite(test: SuiteTest): void {
     const asked = await empty.ask()
     await empty.close()
     for (let part = 0; part <= 8; part++) {
-      const place = `broken-${part}`
-      const other = new Driver(t, rig, place)
+      const stateName = `broken-${part}`
+      const other = new Driver(t, rig, stateName)
       const sink = other.machine.restore()
       const length = Math.floor((whole.length * part) / 8)
       await other.call<void>(done => sink.write(whole.subarray(0, length), done))
       await rig.crash(other.machine)
-      other.machine = rig.create(place)
+      other.machine = rig.create(stateName)
       const opened = await other.open().catch((error: unknown) => error)
       if (opened instanceof Error) {
         t.match(opened, { code: 'CORRUPT' })

@@ -81,7 +81,7 @@ RequestVotes(n) ==
   /\ Promise(n, <<>>)
   /\ UNCHANGED <<memory, votes, led, acks, confs>>
 
-\* Once in a term, and only for a log that is as up to date as its own, and as what it had before its log was damaged.
+\* Once in a term, and only for a log that is as up to date as its own, and as what it had before its log was corrupted.
 Grant(n, bid) ==
   /\ bid \in bids
   /\ bid.term > term[n] \/ (bid.term = term[n] /\ vote[n] \in {Nobody, bid.from})
@@ -143,7 +143,7 @@ Follow(n, t, prev, last) ==
      /\ term' = [term EXCEPT ![n] = t] /\ vote' = [vote EXCEPT ![n] = IF t > term[n] THEN Nobody ELSE @]
      /\ role' = [role EXCEPT ![n] = "follower"]
      /\ log' = [log EXCEPT ![n] = IF kept THEN @ ELSE new]
-     \* After damage, n may get back a part of what it was sure of.
+     \* After corruption, n may get back a part of what it was sure of.
      /\ sure' = IF kept \/ BeginsWith(sure[n].log, new) THEN sure ELSE [sure EXCEPT ![n].log = Common(@, new)]
      /\ UNCHANGED <<commit, facts>>
 
@@ -193,7 +193,7 @@ Restart(n, t, v, of, last, c) ==
 
 \* The log has lost entries that n was sure of. Others rely on them, so it votes as before. It does not campaign until it has
 \* them again, which only a trace can tell.
-RestartDamaged(n, t, v, of, last, c) ==
+RestartCorrupt(n, t, v, of, last, c) ==
   LET kept == Cut(led[of].log, last)
   IN /\ sure[n].term <= t /\ t <= term[n]
      /\ t = sure[n].term /\ sure[n].vote # Nobody => v = sure[n].vote

@@ -20,7 +20,7 @@ Agrees(n, line) ==
   /\ role[n] = RoleOf(line.role) /\ Last(log[n]) = line.log
   /\ LET conf == ConfOf(log[n]) IN conf.voters = Set(line.conf[1]) /\ conf.old = Set(line.conf[2])
 
-\* What others rely on is on the disk of n, unless it has been damaged there.
+\* What others rely on is on the disk of n, unless it has been corrupted there.
 Written(n, line) ==
   LET new == sure'[n]
   IN /\ line.intact => Last(new.log) <= line.disk.log
@@ -75,7 +75,7 @@ Begun(n, line) ==
      ELSE /\ at' = at + 1 /\ pending' = [pending EXCEPT ![n] = 0]
           /\ \E of \in Term :
                IF line.intact THEN Restart(n, s.term, s.vote, of, line.log, s.commit)
-               ELSE RestartDamaged(n, s.term, s.vote, of, line.log, s.commit)
+               ELSE RestartCorrupt(n, s.term, s.vote, of, line.log, s.commit)
 
 TraceInit == Init /\ at = 1 /\ pending = [n \in Node |-> 0]
 

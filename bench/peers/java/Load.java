@@ -93,8 +93,8 @@ public final class Load {
 
   private static int leader(String[] endpoints) throws Exception {
     for (int at = 0; at < endpoints.length; at++) {
-      String[] place = endpoints[at].split(":");
-      try (Socket socket = new Socket(place[0], Integer.parseInt(place[1]))) {
+      String[] address = endpoints[at].split(":");
+      try (Socket socket = new Socket(address[0], Integer.parseInt(address[1]))) {
         socket.getOutputStream().write("srvr".getBytes(StandardCharsets.US_ASCII));
         if (new String(socket.getInputStream().readAllBytes(), StandardCharsets.US_ASCII).contains("Mode: leader")) return at;
       } catch (IOException down) {
@@ -139,14 +139,14 @@ public final class Load {
     room.acquire(16);
   }
 
-  private static String scanned(int place, int count) {
-    return String.format("/s%d-%02d", count, place);
+  private static String scanned(int position, int count) {
+    return String.format("/s%d-%02d", count, position);
   }
 
   private static void fillScans() throws Exception {
     for (int count : new int[] {100, 1000}) {
-      for (int place = 0; place < 10; place++) {
-        String directory = scanned(place, count);
+      for (int position = 0; position < 10; position++) {
+        String directory = scanned(position, count);
         fill(directory, count, at -> String.format("%s/%08d", directory, at));
       }
     }

@@ -1,4 +1,4 @@
-// The place of a continuous backup: named objects that are written whole, in a bucket or a directory.
+// The store of a continuous backup: named objects that are written whole, in a bucket or a directory.
 
 export interface ListRange {
   /** Only names that sort after this one are listed. */

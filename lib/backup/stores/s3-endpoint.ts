@@ -105,10 +105,10 @@ interface ProviderPackage {
 export function platformCredentials(url: string): S3Endpoint['credentials'] {
   const { createRequire } = process.getBuiltinModule('node:module')
   const { realpathSync } = process.getBuiltinModule('node:fs')
-  for (const place of [() => realpathSync(process.argv[1]!), () => `${process.cwd()}/`]) {
+  for (const importer of [() => realpathSync(process.argv[1]!), () => `${process.cwd()}/`]) {
     let provide: S3Endpoint['credentials']
     try {
-      provide = (createRequire(place())(providerPackage) as ProviderPackage).defaultProvider()
+      provide = (createRequire(importer())(providerPackage) as ProviderPackage).defaultProvider()
     } catch {
       continue
     }

@@ -22,7 +22,7 @@ export class MemberLimit {
   }
 
   /** A node with the id of a member always has a place: it is that member, or replaces it. */
-  hasPlace(id: NodeId, { raft, voters, limits }: Pick<Node, 'raft' | 'voters' | 'limits'>): boolean {
+  hasRoom(id: NodeId, { raft, voters, limits }: Pick<Node, 'raft' | 'voters' | 'limits'>): boolean {
     const now = this.#env.now()
     for (const [key, at] of this.#admittedAt) if (now - at > limits.voterAwayMs) this.#admittedAt.delete(key)
     const { self, membership } = raft.status

@@ -239,7 +239,7 @@ export class MembershipService {
     }
     if (this.#parts.env.now() < pending.notBefore) return
     const mayStandBy = request.op === 'join' && request.mayStandBy === true && !pending.needsOperator
-    if (mayStandBy && !this.#memberLimit.hasPlace(request.id, node)) return this.#defer(pending)
+    if (mayStandBy && !this.#memberLimit.hasRoom(request.id, node)) return this.#defer(pending)
     if (request.op === 'transfer') this.#transfer(pending, request)
     else if (isSettled(node) && !this.#pending.some(other => other.underWay)) this.#change(pending, request)
   }

@@ -83,7 +83,7 @@ export class MembershipUpkeep {
   start(): void {
     const { survival, seeds = [] } = this.#parts
     const tasks = [
-      this.#findPlace(),
+      this.#awaitPlacement(),
       this.#repeat(0, checkEveryMs, async () => {
         await this.#checkMembership()
         if (this.#isSettled) await this.#awaitActivity()
@@ -102,7 +102,7 @@ export class MembershipUpkeep {
   }
 
   /** Once placed, the node stays ready when another one fails: it does not ask again. */
-  async #findPlace(): Promise<void> {
+  async #awaitPlacement(): Promise<void> {
     const { env, runtime, standing } = this.#parts
     const { signal } = this.#halt
     while (standing.placementReason !== null) {

@@ -1,8 +1,8 @@
 // Says what has failed, if anything has.
 
-export function Fault({ text, place = '' }: { readonly text: string | null; readonly place?: 'card' | '' }) {
+export function Fault({ text, variant = '' }: { readonly text: string | null; readonly variant?: 'card' | '' }) {
   return text === null ? null : (
-    <p class={`bad ${place}`} role="alert">
+    <p class={`bad ${variant}`} role="alert">
       {text}
     </p>
   )

@@ -40,7 +40,7 @@ export function EntryView({ session, name }: EntryViewProps) {
   return (
     <>
       <Breadcrumbs prefix={text.slice(0, slash)} name={text.slice(slash)} />
-      <Fault text={fault} place="card" />
+      <Fault text={fault} variant="card" />
       {entry === undefined && fault === null && <p class="quiet">Loading …</p>}
       {entry !== undefined && <Editor session={session} name={name} entry={entry} />}
       {entry !== undefined && (

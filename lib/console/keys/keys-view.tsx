@@ -61,7 +61,7 @@ function TableDirectory({ session, prefix }: FolderProps) {
           <button class="plain">Open</button>
         </form>
       </div>
-      <Fault text={fault} place="card" />
+      <Fault text={fault} variant="card" />
       {search !== '' ? (
         <SearchResults key={search} session={session} prefix={prefix} text={search} />
       ) : page === null ? (

@@ -39,9 +39,9 @@ export async function loadQueues(db: Client<Uint8Array>, namespace: string): Pro
     { kind: LockKind; name: string; entries: { entry: Entry<Uint8Array>; group: string }[] }
   >()
   for await (const entry of db.range({ prefix: `${namespace}\0`, limit: entriesMax })) {
-    const place = lockOfKey(entry.key.slice(namespace.length))
-    if (place === null) continue
-    const { kind, name, rest } = place
+    const lockKey = lockOfKey(entry.key.slice(namespace.length))
+    if (lockKey === null) continue
+    const { kind, name, rest } = lockKey
     const id = `${kind} ${name}`
     const queue = queues.get(id) ?? { kind, name, entries: [] }
     queue.entries.push({ entry, group: rest.slice(0, 2) })

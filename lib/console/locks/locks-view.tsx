@@ -54,7 +54,7 @@ function Queues({ session, namespace }: { readonly session: ConsoleSession; read
                 {waiting.length} waiting:{' '}
                 {waiting
                   .slice(0, 5)
-                  .map(place => (place.value.length > 0 ? previewOf(place.value, 20) : formatHolder(place)))
+                  .map(waiter => (waiter.value.length > 0 ? previewOf(waiter.value, 20) : formatHolder(waiter)))
                   .join(', ')}
                 {waiting.length > 5 && ' …'}
               </span>

@@ -29,7 +29,7 @@ interface StateRepairParts
   /** Another member may help to repair the state. */
   readonly canRepair: () => boolean
   /** Neither the log nor another member leads to the state. */
-  readonly isOnlyCopy: () => boolean
+  readonly isOnlyReplica: () => boolean
   /** Installs the state with the number `base.state`, which contains the log up to `base`. */
   readonly install: (base: LogStart) => void
 }
@@ -127,7 +127,7 @@ export class StateRepair {
   #halt(): void {
     this.#phase = 'halted'
     this.#parts.warn(haltedText)
-    this.#parts.step({ kind: 'state-damaged', usable: false, requestsSnapshot: false })
+    this.#parts.step({ kind: 'state-corrupt', usable: false, requestsSnapshot: false })
   }
 
   get #isRepairable(): boolean {
@@ -144,7 +144,7 @@ export class StateRepair {
       if (!this.#usable) return
       if (error !== null) return this.#repairFailed(corruption, error, isFirst)
       this.#corruption = null
-      if (raft.status.requestsSnapshot) step({ kind: 'state-damaged', usable: true, requestsSnapshot: false })
+      if (raft.status.requestsSnapshot) step({ kind: 'state-corrupt', usable: true, requestsSnapshot: false })
       warn('the state has been repaired')
     })
     const { inner } = machine
@@ -170,18 +170,18 @@ export class StateRepair {
 
   /** Has the whole state replaced. */
   #replace(error: StrettoError): void {
-    const { step, warn, env, log, raft, isOnlyCopy } = this.#parts
+    const { step, warn, env, log, raft, isOnlyReplica } = this.#parts
     const usable = this.#usable
     this.#phase = 'replaces'
     const isCorrupt = error.code !== 'NO_SPACE' && this.unusableReason === null
     const fault = isCorrupt ? 'the state is corrupt' : 'the state cannot be used'
     const outlook =
-      isOnlyCopy() && this.unusableReason === null
+      isOnlyReplica() && this.unusableReason === null
         ? 'and no other copy exists: corrupt keys are refused, and `stretto recover` keeps all others'
         : 'and kept until it can be replaced'
     warn(`${fault}, ${outlook}: ${error.message}`)
     const isLogComplete = log.base.index === 0 && raft.status.logIntact
-    step({ kind: 'state-damaged', usable, requestsSnapshot: !isLogComplete })
+    step({ kind: 'state-corrupt', usable, requestsSnapshot: !isLogComplete })
     this.#startRebuild(env.now())
   }
 
@@ -246,7 +246,7 @@ export class StateRepair {
     this.#retryAt = env.now() + retryMs
     if (this.#stopped !== null) return
     warn(`the state cannot be built from the log: ${error.message}`)
-    step({ kind: 'state-damaged', usable: this.#usable, requestsSnapshot: true })
+    step({ kind: 'state-corrupt', usable: this.#usable, requestsSnapshot: true })
   }
 }
 

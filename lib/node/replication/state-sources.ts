@@ -47,8 +47,8 @@ export class StateSources {
     this.requests = new RepairRequests(parts)
     parts.machine.inner.connect?.(this.requests)
     const canRepair = (): boolean => this.requests.helpers.length > 0
-    const isOnlyCopy = (): boolean => this.requests.none
-    this.repair = new StateRepair({ ...parts, newStateNumber, install, canRepair, isOnlyCopy })
+    const isOnlyReplica = (): boolean => this.requests.none
+    this.repair = new StateRepair({ ...parts, newStateNumber, install, canRepair, isOnlyReplica })
   }
 
   /**

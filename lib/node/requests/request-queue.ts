@@ -105,23 +105,23 @@ export function withRemainingTimeout(
   return copy
 }
 
-interface Placed extends LogId {
+interface AppendedProposal extends LogId {
   readonly done: WriteDone
   readonly bytes: number
 }
 
 /** Replaces an entry whose caller has been answered. */
-const answered: Placed = { term: 0, index: 0, done: () => {}, bytes: 0 }
+const answered: AppendedProposal = { term: 0, index: 0, done: () => {}, bytes: 0 }
 
 /** Callers whose records are in the log of this leader and not applied yet, in order of index. */
 export class PendingProposals {
-  #placed: Placed[] = []
+  #appended: AppendedProposal[] = []
   #head = 0
   /** The total size of the pending records. Only this class changes it. */
   bytes = 0
 
   get count(): number {
-    return this.#placed.length - this.#head
+    return this.#appended.length - this.#head
   }
 
   get memory(): number {
@@ -129,7 +129,7 @@ export class PendingProposals {
   }
 
   add(id: LogId, bytes: number, done: WriteDone): void {
-    this.#placed.push({ term: id.term, index: id.index, done, bytes })
+    this.#appended.push({ term: id.term, index: id.index, done, bytes })
     this.bytes += bytes
   }
 
@@ -139,27 +139,27 @@ export class PendingProposals {
    */
   take(index: Index, term: Term, gone: Refusal): WriteDone | null {
     for (;;) {
-      const placed = this.#placed[this.#head]
-      if (placed === undefined || placed.index > index) return null
+      const appended = this.#appended[this.#head]
+      if (appended === undefined || appended.index > index) return null
       // The entry holds the callback, and through it the client's message.
-      this.#placed[this.#head++] = answered
-      this.bytes -= placed.bytes
-      if (this.#head > 1024 && this.#head * 2 > this.#placed.length) {
-        this.#placed = this.#placed.slice(this.#head)
+      this.#appended[this.#head++] = answered
+      this.bytes -= appended.bytes
+      if (this.#head > 1024 && this.#head * 2 > this.#appended.length) {
+        this.#appended = this.#appended.slice(this.#head)
         this.#head = 0
       }
-      if (placed.index === index && placed.term === term) return placed.done
-      placed.done(gone)
-      if (placed.index === index) return null
+      if (appended.index === index && appended.term === term) return appended.done
+      appended.done(gone)
+      if (appended.index === index) return null
     }
   }
 
   /** Refuses all, because this node no longer leads: the next leader may commit their records or truncate them. */
   refuseAll(reason: Refusal): void {
-    const all = this.#placed.slice(this.#head)
-    this.#placed = []
+    const all = this.#appended.slice(this.#head)
+    this.#appended = []
     this.#head = 0
     this.bytes = 0
-    for (const placed of all) placed.done(reason)
+    for (const appended of all) appended.done(reason)
   }
 }

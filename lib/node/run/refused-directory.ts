@@ -85,7 +85,7 @@ export class RefusedDirectory {
       else if (code === 'outdated-directory') this.#outdated()
     }
     const next = succession ?? null
-    if (code === 'copied-directory') store.saveCopied(saved)
+    if (code === 'copied-directory') store.saveCloned(saved)
     else store.saveOutdated(next && { ...next, acknowledged: { ...next.acknowledged, chain: 0 } }, saved)
     return true
   }

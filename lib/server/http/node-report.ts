@@ -43,7 +43,7 @@ interface NodeReportParts {
   readonly observers: Pick<RequestObservers, 'requestTimes' | 'slowLog'>
   readonly clientService: Pick<ClientService, 'count' | 'logins'>
   readonly lastBackup: Pick<LastBackup, 'at'>
-  /** Null without a copy outside the cluster. */
+  /** Null without a continuous backup. */
   readonly uploader: Pick<BackupUploader, 'lagMs' | 'status'> | null
   readonly backupRequests: Pick<OpenRequests, 'reason'>
 }

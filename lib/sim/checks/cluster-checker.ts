@@ -191,13 +191,13 @@ export class ClusterChecker {
       throw new Violation('IP3', `${id}: starts in term ${status.term}, with ${durable.hardState.term} on disk`)
     if (!status.logIntact) {
       if (node.corrupt) return
-      throw new Violation('ID1', `${id} reports a damaged log, and nothing has damaged its disk`)
+      throw new Violation('ID1', `${id} reports a corrupt log, and nothing has corrupted its disk`)
     }
     const last = { term: status.last.term, index: status.last.index }
     for (const acknowledged of [lastAcknowledged, durable.acknowledged]) {
       if (compareLogIds(last, acknowledged) >= 0) continue
       const text = `${acknowledged.index}@${acknowledged.term}, and its log ends at ${last.index}@${last.term}`
-      throw new Violation('IP3', `${id} has acknowledged ${text} without reported damage`)
+      throw new Violation('IP3', `${id} has acknowledged ${text} without reported corruption`)
     }
   }
 

@@ -61,12 +61,12 @@ export class Executions {
     return expected === undefined
   }
 
-  #first({ index, kind, count, skip, block, at: place }: CommandBatch, digest: number): void {
+  #first({ index, kind, count, skip, block, at: offset }: CommandBatch, digest: number): void {
     this.#order.push(index)
     this.#digests.push(digest)
     if (kind !== 'command') return
-    const session = latinTextOf(block.bytes.subarray(place + commandOffset.session, place + commandOffset.count))
-    const serial = readU64(block.bytes, place + commandOffset.serial)
+    const session = latinTextOf(block.bytes.subarray(offset + commandOffset.session, offset + commandOffset.count))
+    const serial = readU64(block.bytes, offset + commandOffset.serial)
     let serials = this.#calls.get(session)
     if (serials === undefined) this.#calls.set(session, (serials = new Map()))
     for (let at = 0; at < count; at++) {

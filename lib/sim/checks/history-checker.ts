@@ -61,7 +61,7 @@ export class HistoryChecker {
     if (code === 'FUTURE_REVISION')
       check(revision > known, 'IK1', () => text(query, `fails as a future revision, and ${known} is known`))
     check(code !== 'CORRUPT' || this.#corrupt(), 'IK1', () =>
-      text(query, `fails because of damage, and there is none: ${message}`)
+      text(query, `fails because of corruption, and there is none: ${message}`)
     )
     if (code !== 'COMPACTED') return
     check(revision < compacted, 'IK1', () =>

@@ -69,12 +69,12 @@ export class SimulatedMessages implements NonNullable<MemoryNetwork['observer']>
   }
 
   #release(envelope: Envelope, bytes: Uint8Array, end: MemoryLink): void {
-    const { lost, overtakes, delayMs, copyMs } = this.#links.planDelivery(end.remote, end.host, bytes.length)
+    const { lost, overtakes, delayMs, duplicateMs } = this.#links.planDelivery(end.remote, end.host, bytes.length)
     const isCut = this.#links.isCut(end.remote, end.host)
     if (lost || isCut) return this.#observer.dropped?.(envelope, isCut ? 'cut' : 'lost')
     if (overtakes) end.arriveAlone(bytes, delayMs)
     else end.arrive(bytes, delayMs)
-    if (copyMs > 0) end.arriveAlone(bytes, delayMs + copyMs)
+    if (duplicateMs > 0) end.arriveAlone(bytes, delayMs + duplicateMs)
   }
 
   #answered(node: SimNode, bytes: Uint8Array): void {

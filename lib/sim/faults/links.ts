@@ -13,7 +13,7 @@ interface Disturbance {
 interface DeliveryPlan {
   lost: boolean
   /** Delay of a second copy after the first; 0 for none. */
-  copyMs: number
+  duplicateMs: number
   delayMs: number
   /** The message may overtake earlier ones. */
   overtakes: boolean
@@ -115,7 +115,7 @@ export class NetworkLinks {
   planDelivery(from: string, to: string, bytes: number, ordered = false): DeliveryPlan {
     const link = this.#link(from, to)
     const { faults } = link
-    const plan = { lost: false, copyMs: 0, delayMs: this.#delay(link.random), overtakes: false }
+    const plan = { lost: false, duplicateMs: 0, delayMs: this.#delay(link.random), overtakes: false }
     if (this.#disturbances.size === 0) return plan
     for (const { kind, amount } of this.#disturbances) {
       if (kind === 'delay') plan.delayMs += (faults.next() / 0x1_0000_0000) * amount
@@ -129,7 +129,7 @@ export class NetworkLinks {
       } else if ((ordered && kind !== 'drop') || !faults.chance(amount)) continue
       else if (kind === 'drop' && ordered) plan.delayMs += retransmissionMs
       else if (kind === 'drop') plan.lost = true
-      else if (kind === 'duplicate') plan.copyMs = 0.01 + this.#delay(faults) * 3
+      else if (kind === 'duplicate') plan.duplicateMs = 0.01 + this.#delay(faults) * 3
       else plan.overtakes = true
       this.count(kind)
     }

@@ -80,20 +80,20 @@ function readSteps(value: unknown): readonly unknown[] {
 }
 
 function readStep(step: unknown, at: number): TransactionStep {
-  const place = `step ${at + 1}`
-  if (!Array.isArray(step)) throw new MalformedLine(`${place} ${wrong(step)} a list such as ["put", "k", 1]`)
+  const label = `step ${at + 1}`
+  if (!Array.isArray(step)) throw new MalformedLine(`${label} ${wrong(step)} a list such as ["put", "k", 1]`)
   const [f, key, value, ...more] = step as readonly unknown[]
-  if (more.length > 0) throw new MalformedLine(`${place} has more than a name, a key and a value`)
+  if (more.length > 0) throw new MalformedLine(`${label} has more than a name, a key and a value`)
   switch (f) {
     case 'get':
-      if ((value ?? null) !== null) throw new MalformedLine(`${place}: a get has no value`)
-      return [f, readKey(`the key of ${place}`, key), null]
+      if ((value ?? null) !== null) throw new MalformedLine(`${label}: a get has no value`)
+      return [f, readKey(`the key of ${label}`, key), null]
     case 'put':
-      return [f, readKey(`the key of ${place}`, key), readContent(`the value of ${place}`, value)]
+      return [f, readKey(`the key of ${label}`, key), readContent(`the value of ${label}`, value)]
     case 'delete':
-      return [f, readKey(`the key of ${place}`, key)]
+      return [f, readKey(`the key of ${label}`, key)]
     default:
-      throw new MalformedLine(`${place}: its name ${wrong(f)} one of get, put, delete`)
+      throw new MalformedLine(`${label}: its name ${wrong(f)} one of get, put, delete`)
   }
 }
 

@@ -25,8 +25,8 @@ interface SmallLimits {
 export function drawSmallLimits(random: Random, ofStateOnly: boolean): SmallLimits {
   /** Half of the values lie in the lowest quarter. */
   const from = (min: number, max: number): number => {
-    const place = random.next() / 0x1_0000_0000
-    return min + Math.floor((max - min + 1) * place * place)
+    const fraction = random.next() / 0x1_0000_0000
+    return min + Math.floor((max - min + 1) * fraction * fraction)
   }
   const baseTableBytes = from(512, 8_192)
   const state: StateLimits = {

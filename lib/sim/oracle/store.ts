@@ -69,7 +69,7 @@ export class OracleStore {
 
   /** Executes a record in log order and compares the result with that of the first machine that executed it. */
   execute(
-    { index, time, kind, commands, count, skip, block, at: place }: CommandBatch,
+    { index, time, kind, commands, count, skip, block, at: offset }: CommandBatch,
     { revision, each }: Outcomes
   ): void {
     if (kind === 'expiry') {
@@ -89,7 +89,7 @@ export class OracleStore {
       const before = this.revisions.length
       this.#runAccepted(command, index * commandCountMax + at, time)
       const changed = this.revisions.slice(before).flatMap(({ changes }) => changes.map(({ key }) => key))
-      if (changed.length > 0) this.users.changed(callerOf(block.bytes, place), changed)
+      if (changed.length > 0) this.users.changed(callerOf(block.bytes, offset), changed)
       if (outcome !== null && outcome !== undefined) this.#check(command.op, outcome.revision)
     }
   }

@@ -33,7 +33,7 @@ export class ClusterTracer implements ClusterObserver, FaultListener {
     const message = this.#inTransit.get(envelope)
     if (message === undefined) return
     const second = message.fate !== 'under way'
-    this.#sink.delivered(this.#now, second ? this.#sink.copied(this.#now, message) : message)
+    this.#sink.delivered(this.#now, second ? this.#sink.duplicated(this.#now, message) : message)
   }
 
   dropped(envelope: Envelope, why: string): void {

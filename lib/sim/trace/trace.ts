@@ -77,7 +77,7 @@ export class Trace {
   /**
    * The network duplicates a message. The copy has the same sender and time, and is delivered or dropped on its own.
    */
-  copied(at: number, message: TracedMessage): TracedMessage {
+  duplicated(at: number, message: TracedMessage): TracedMessage {
     assert(at >= message.at, 'a message is doubled after it was sent', { at, sentAt: message.at })
     const { number } = this.#stamp(at)
     const copy: TracedMessage = { ...message, number, copy: true, ...underWay }
@@ -287,7 +287,7 @@ class MessageClassifier {
   }
 
   /** A message without records is new only if its log position, commit index or read round has changed. */
-  #classifyAppend(envelope: Envelope, place: Index, commit: Index, brings: boolean): MessageKind {
+  #classifyAppend(envelope: Envelope, position: Index, commit: Index, brings: boolean): MessageKind {
     const { from, to, term, message } = envelope
     assert(
       message.kind === 'append' || message.kind === 'append-reply',
@@ -297,9 +297,9 @@ class MessageClassifier {
     const pair = `${from}>${to}`
     const before = this.#lastAppends.get(pair)
     const { kind, round } = message
-    this.#lastAppends.set(pair, { kind, term, round, logPosition: place, commit })
+    this.#lastAppends.set(pair, { kind, term, round, logPosition: position, commit })
     if (brings || before === undefined || before.term !== term || before.kind !== kind) return 'append'
-    if (before.logPosition !== place || before.commit !== commit) return 'append'
+    if (before.logPosition !== position || before.commit !== commit) return 'append'
     return before.round === round ? 'heartbeat' : 'read'
   }
 }

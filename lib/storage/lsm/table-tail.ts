@@ -8,7 +8,7 @@ import { keyLengthAt, u32At } from './row.ts'
 import type { FileReader } from './table-directory.ts'
 import {
   checksum,
-  copiedFlag,
+  clonedFlag,
   corruptTable,
   footerBytes,
   indexHeaderBytes,
@@ -172,7 +172,7 @@ class RowBlockIndex {
   }
 
   #isCopied(block: number): boolean {
-    return (this.#bytes[this.#entries[block]! + 2]! & copiedFlag) !== 0
+    return (this.#bytes[this.#entries[block]! + 2]! & clonedFlag) !== 0
   }
 
   /** The first key of the block, not copied. */

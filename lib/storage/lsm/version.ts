@@ -185,8 +185,8 @@ function manifestOf({ runs, partitions }: TreeVersion, next: number): TreeManife
     runs: runs.map(({ table, bytes }): RunRecord => ({ table: table.number, bytes })),
     partitions: partitions.map((partition): PartitionRecord => {
       const { from, base, baseBytes, baseRows, runs, newerBytes, newerDeletions } = partition
-      const place = { from: from.toString('hex'), base: base?.number ?? 0 }
-      return { baseBytes, baseRows, runs, newerBytes, newerDeletions, ...place }
+      const identity = { from: from.toString('hex'), base: base?.number ?? 0 }
+      return { baseBytes, baseRows, runs, newerBytes, newerDeletions, ...identity }
     })
   }
 }

@@ -22,7 +22,7 @@ interface Outside {
 }
 
 /** Nodes of one test, each with a directory and an address of its own. */
-class Place {
+class Site {
   readonly #t: Test
   readonly #directory: string
   readonly #ports: number[]
@@ -35,10 +35,10 @@ class Place {
     this.#ports = ports
   }
 
-  static async of(t: Test): Promise<Place> {
+  static async of(t: Test): Promise<Site> {
     const directory = mkdtempSync(join(tmpdir(), 'stretto-join-'))
     t.teardown(() => rmSync(directory, { recursive: true, force: true }))
-    return new Place(t, directory, await freePorts(6))
+    return new Site(t, directory, await freePorts(6))
   }
 
   address(id: string): string {
@@ -80,119 +80,119 @@ function roleOf(server: Server, id: string): string | undefined {
 }
 
 t.test('a single node grows into a cluster and keeps its data', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
-  const db = place.client('n1')
+  const site = await Site.of(t)
+  const first = await site.start('n1')
+  const db = site.client('n1')
   await db.put('key', 'value')
-  const second = await place.start('n2', { join: [place.address('n1')] })
+  const second = await site.start('n2', { join: [site.address('n1')] })
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && second.readiness().ready))
   t.equal(second.status().clusterId, first.status().clusterId)
-  t.equal((await place.client('n2').get('key'))?.value, 'value')
+  t.equal((await site.client('n2').get('key'))?.value, 'value')
   await db.put('key', 'both')
   t.equal(second.status().role, 'learner', 'two voters would survive no failure')
-  const third = await place.start('n3', { join: [place.address('n1')] })
+  const third = await site.start('n3', { join: [site.address('n1')] })
   t.ok(await eventually(() => ['n2', 'n3'].every(id => roleOf(third, id) === 'voter')))
   await second.stop()
-  const again = await place.start('n2', { join: [place.address('n1')] })
+  const again = await site.start('n2', { join: [site.address('n1')] })
   t.ok(await eventually(() => again.readiness().ready))
-  t.ok(await eventually(() => place.lines.some(line => line.includes('--join has no effect'))))
-  t.equal((await place.client('n2').get('key'))?.value, 'both')
+  t.ok(await eventually(() => site.lines.some(line => line.includes('--join has no effect'))))
+  t.equal((await site.client('n2').get('key'))?.value, 'both')
 })
 
 t.test('a node that finds no cluster waits with a reason, can be stopped, and joins when there is one', async t => {
-  const place = await Place.of(t)
-  const early = await place.start('n2', { join: [place.address('n1')] })
+  const site = await Site.of(t)
+  const early = await site.start('n2', { join: [site.address('n1')] })
   t.match(early.readiness(), { ready: false, reasons: [/^waiting to be admitted to the cluster at 127/] })
   t.match(early.status(), { clusterId: '', members: [] })
   await early.stop()
-  const waiting = await place.start('n2', { join: [place.address('n1')] })
-  const first = await place.start('n1')
+  const waiting = await site.start('n2', { join: [site.address('n1')] })
+  const first = await site.start('n1')
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && waiting.readiness().ready))
 })
 
 t.test('a new node whose list names members of a cluster joins them, also after it has lost its disk', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
+  const site = await Site.of(t)
+  const first = await site.start('n1')
   const found = ['n1', 'n2']
-  const second = await place.start('n2', { found })
+  const second = await site.start('n2', { found })
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && second.readiness().ready))
   t.equal(second.status().clusterId, first.status().clusterId)
-  await place.client('n1').cluster.removeMember('n2')
+  await site.client('n1').cluster.removeMember('n2')
   await second.ended
   await second.stop()
-  const learner = await place.start('n3', { join: [place.address('n1')], learner: true })
+  const learner = await site.start('n3', { join: [site.address('n1')], learner: true })
   t.ok(await eventually(() => learner.readiness().ready))
   await learner.stop()
-  place.wipe('n3')
-  const wiped = await place.start('n3', { found: ['n1', 'n3'] })
+  site.wipe('n3')
+  const wiped = await site.start('n3', { found: ['n1', 'n3'] })
   t.ok(await eventually(() => wiped.readiness().ready))
   t.equal(first.status().members.length, 2, 'in place of its earlier incarnation')
 })
 
 t.test('a node that is not in its list joins those that are', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
-  const list = { cluster: `n1=${place.address('n1')},n9=${place.address('n9')}` }
-  const second = await place.start('n2', list)
+  const site = await Site.of(t)
+  const first = await site.start('n1')
+  const list = { cluster: `n1=${site.address('n1')},n9=${site.address('n9')}` }
+  const second = await site.start('n2', list)
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && second.readiness().ready))
   await second.stop()
-  const again = await place.start('n2', list)
+  const again = await site.start('n2', list)
   t.ok(await eventually(() => again.readiness().ready), 'and starts again with it')
 })
 
 t.test('a learner stays one until it is promoted', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
-  const learner = await place.start('n2', { join: [place.address('n1')], learner: true })
+  const site = await Site.of(t)
+  const first = await site.start('n1')
+  const learner = await site.start('n2', { join: [site.address('n1')], learner: true })
   t.ok(await eventually(() => learner.readiness().ready))
-  const db = place.client('n1')
+  const db = site.client('n1')
   t.equal(roleOf(first, 'n2'), 'learner')
   await db.put('key', 'value')
-  t.equal((await place.client('n2').get('key'))?.value, 'value', 'it serves reads')
+  t.equal((await site.client('n2').get('key'))?.value, 'value', 'it serves reads')
   await db.cluster.promote('n2')
   t.equal(roleOf(first, 'n2'), 'voter')
 })
 
 t.test('a member that starts at a new address is reachable there', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
-  const second = await place.start('n2', { join: [place.address('n1')] })
+  const site = await Site.of(t)
+  const first = await site.start('n1')
+  const second = await site.start('n2', { join: [site.address('n1')] })
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && second.readiness().ready))
   await second.stop()
-  const elsewhere = place.address('another place')
-  const moved = await place.start('n2', { advertise: elsewhere })
+  const elsewhere = site.address('another place')
+  const moved = await site.start('n2', { advertise: elsewhere })
   t.ok(await eventually(() => first.status().members.some(({ address }) => address === elsewhere)))
   t.ok(await eventually(() => moved.readiness().ready))
-  t.match(await place.client('n1').put('key', 'value'), { revision: Number }, 'a call at the cluster')
+  t.match(await site.client('n1').put('key', 'value'), { revision: Number }, 'a call at the cluster')
 })
 
 t.test('a node that was admitted with a wrong address joins after a restart with the right one', async t => {
-  const place = await Place.of(t)
-  const first = await place.start('n1')
-  const others = { join: [place.address('n1')] }
-  const second = await place.start('n2', { ...others, listen: place.address('n2'), advertise: place.address('typo') })
+  const site = await Site.of(t)
+  const first = await site.start('n1')
+  const others = { join: [site.address('n1')] }
+  const second = await site.start('n2', { ...others, listen: site.address('n2'), advertise: site.address('typo') })
   t.ok(await eventually(() => second.status().clusterId === first.status().clusterId))
   await second.stop()
-  const corrected = await place.start('n2', others)
+  const corrected = await site.start('n2', others)
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && corrected.readiness().ready))
-  t.ok(place.lines.includes(`the address of this node in the cluster is now ${place.address('n2')}`))
+  t.ok(site.lines.includes(`the address of this node in the cluster is now ${site.address('n2')}`))
 })
 
 const places = ['at its address', 'at another address'] as const
 for (const where of places)
   t.test(`a member that was removed while it was stopped ends when it starts ${where}`, async t => {
-    const place = await Place.of(t)
-    const first = await place.start('n1')
-    const learner = { join: [place.address('n1')], learner: true }
-    const second = await place.start('n2', learner)
+    const site = await Site.of(t)
+    const first = await site.start('n1')
+    const learner = { join: [site.address('n1')], learner: true }
+    const second = await site.start('n2', learner)
     t.ok(await eventually(() => second.readiness().ready))
     await second.stop()
-    await place.client('n1').cluster.removeMember('n2')
+    await site.client('n1').cluster.removeMember('n2')
     await first.stop()
-    const leader = await place.start('n1')
+    const leader = await site.start('n1')
     t.ok(await eventually(() => leader.readiness().ready), 'it knows of the removed one no more')
-    const moved = where === places[0] ? {} : { advertise: place.address('elsewhere') }
-    const back = await place.start('n2', { ...learner, ...moved })
+    const moved = where === places[0] ? {} : { advertise: site.address('elsewhere') }
+    const back = await site.start('n2', { ...learner, ...moved })
     t.match(await back.ended, {
       code: 'STOPPED',
       message: /^n2 has been removed from the cluster: .*empty data directory/
@@ -202,18 +202,18 @@ for (const where of places)
   })
 
 t.test('a member of one cluster does not join another', async t => {
-  const place = await Place.of(t)
-  const [first] = await Promise.all([place.start('n1'), place.start('other')])
-  const second = await place.start('n2', { join: [place.address('n1')] })
+  const site = await Site.of(t)
+  const [first] = await Promise.all([site.start('n1'), site.start('other')])
+  const second = await site.start('n2', { join: [site.address('n1')] })
   t.ok(await eventually(() => roleOf(first, 'n2') === 'learner' && second.readiness().ready))
   await second.stop()
-  const astray = await place.start('n2', { join: [place.address('other')] })
+  const astray = await site.start('n2', { join: [site.address('other')] })
   t.match(await astray.ended, {
     fault: 'foreign-cluster',
     message: /belongs to cluster [0-9a-f]{32}, and --join names/
   })
   await astray.stop()
-  const members = await place.client('other').cluster.members()
+  const members = await site.client('other').cluster.members()
   t.same(
     members.map(({ id }) => id),
     ['other'],

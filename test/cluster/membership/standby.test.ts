@@ -14,8 +14,8 @@ t.test('the third instance of a cluster with two places', async t => {
   const directory = t.testdir({})
   const addresses = (await freePorts(3)).map(port => `127.0.0.1:${port}`)
   const start = async (at: number) => {
-    const place = { listen: addresses[at], ...(at > 0 && { join: addresses.slice(0, 1) }) }
-    const store = await startStore({ id: `n${at}`, dataDir: join(directory, `n${at}`), thread: false, ...place })
+    const addressing = { listen: addresses[at], ...(at > 0 && { join: addresses.slice(0, 1) }) }
+    const store = await startStore({ id: `n${at}`, dataDir: join(directory, `n${at}`), thread: false, ...addressing })
     t.teardown(() => store.stop())
     await until(`n${at} is ready`, () => store.status().ready)
     return store

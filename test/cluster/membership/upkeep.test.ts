@@ -116,7 +116,7 @@ t.test('a member that is missing in its log was removed, unless this run has nev
   const { seen, close } = startUpkeep(hurried(time, 'n3'), net, runtime)
   const pass = (): Promise<void> => passUntil(time, 3_000, () => seen.ends.length > 0)
   await pass()
-  t.same(seen.ends, [], 'damage of the log may have cost the entry that admitted the node')
+  t.same(seen.ends, [], 'corruption of the log may have cost the entry that admitted the node')
   for (const voters of [
     [1, 2, 3],
     [1, 2]

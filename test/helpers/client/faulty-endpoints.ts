@@ -84,7 +84,7 @@ export class FaultyCluster {
   }
 
   #gone(): void {
-    for (const id of endpointIds) this.net.forget(placeOf(id))
+    for (const id of endpointIds) this.net.forget(listenAddressOf(id))
     this.#ports = []
   }
 
@@ -109,7 +109,7 @@ export class FaultyCluster {
     }
     const port = new ClientService(parts, { ...clientServiceLimits, pageBytesMax: this.#pageBytesMax })
     const accept = (link: Link): LinkHandler => new FaultyLink(link, port, () => this.#faultOf(id))
-    this.net.listen(placeOf(id), accept, error => {
+    this.net.listen(listenAddressOf(id), accept, error => {
       if (error !== null) throw error
     })
     return port
@@ -214,6 +214,6 @@ function addressOf(id: string): string {
   return `127.0.0.1:700${id.slice(1)}`
 }
 
-function placeOf(id: string): string {
+function listenAddressOf(id: string): string {
   return `${addressOf(id)}/v1`
 }

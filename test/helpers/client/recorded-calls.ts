@@ -129,20 +129,20 @@ export class Calls {
 
   /** Checks all results. Call it when no call is pending. */
   checkOutcomes(): void {
-    const places = new Map<string, number>()
-    for (const [place, executed] of this.#history.executed.entries()) {
+    const positions = new Map<string, number>()
+    for (const [position, executed] of this.#history.executed.entries()) {
       const name = nameOf(executed.command)
-      if (places.has(name)) this.problems.push(`${name} was executed twice`)
-      places.set(name, place)
+      if (positions.has(name)) this.problems.push(`${name} was executed twice`)
+      positions.set(name, position)
     }
     const last = this.#clients.map(() => -1)
     for (const written of this.#written) {
-      const place = places.get(written.command)
-      if (place !== undefined) {
-        if (place < last[written.client]!) this.problems.push(`${written.command} came before an earlier call`)
-        last[written.client] = place
+      const position = positions.get(written.command)
+      if (position !== undefined) {
+        if (position < last[written.client]!) this.problems.push(`${written.command} came before an earlier call`)
+        last[written.client] = position
       }
-      this.#checkOutcome(written, place === undefined ? null : this.#history.executed[place]!)
+      this.#checkOutcome(written, position === undefined ? null : this.#history.executed[position]!)
     }
     const fates = new Map(this.#history.executed.map(one => [`${one.session}-${one.serial}`, one.said]))
     for (const [id, resolution] of this.#resolved) {
@@ -218,7 +218,7 @@ export class Calls {
     } else if (call.kind === 'many') {
       const names = ['k0', 'n0', 'k1']
       this.#see(caller, client.getMany(names, options), least, (entries, state) =>
-        names.every((name, place) => same(entries[place]!, state.get(name)))
+        names.every((name, position) => same(entries[position]!, state.get(name)))
       )
     } else if (call.kind === 'count') {
       const promise = client.count({ ...options, prefix: 'k' })

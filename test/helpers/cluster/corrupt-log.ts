@@ -1,4 +1,5 @@
-// Damages the log of a stopped node through LevelDB, so that the files stay sound and only the blocks show the damage.
+// Corrupts the log of a stopped node through LevelDB, so that the files stay sound and only the blocks show the
+// corruption.
 import { join } from 'node:path'
 import { createLogDatabase } from '../../../lib/storage/leveldb/create-database.ts'
 import { blockBound, blocksEnd } from '../../../lib/storage/log/block-index.ts'

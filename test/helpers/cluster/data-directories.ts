@@ -25,7 +25,7 @@ export function directoryOf(t: Test): string {
   return directory
 }
 
-/** A copy that a test may damage. */
+/** A copy that a test may corrupt. */
 export function copyOf(t: Test, directory: string): string {
   const copy = join(directoryOf(t), 'copy')
   cpSync(directory, copy, { recursive: true })
@@ -71,7 +71,7 @@ export async function filledDirectory(directory: string, starts = 3): Promise<Se
       }
     })
   }
-  // Opening removes the tables that the last run no longer used: damage of these would change nothing.
+  // Opening removes the tables that the last run no longer used: corruption of these would change nothing.
   const state = createStateFiles(join(directory, 'state-1'))
   await toPromise(done => state.open(done))
   await toPromise(done => state.close(done))
@@ -102,14 +102,14 @@ export async function toOldState(directory: string, starts = 2): Promise<void> {
   }
 }
 
-/** Every file below a folder: its size, when it was changed, and a hash of its bytes. */
+/** Every file below a directory: its size, when it was changed, and a hash of its bytes. */
 export function pictureOf(directory: string): Record<string, string> {
   const picture: Record<string, string> = {}
   for (const entry of readdirSync(directory, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name)
     const { size, mtimeMs } = statSync(path)
     const hash = entry.isFile() ? createHash('sha256').update(readFileSync(path)).digest('hex') : ''
-    picture[relative(directory, path)] = `${entry.isFile() ? size : 'folder'} ${mtimeMs} ${hash}`
+    picture[relative(directory, path)] = `${entry.isFile() ? size : 'directory'} ${mtimeMs} ${hash}`
   }
   return picture
 }

@@ -215,13 +215,13 @@ export class RandomTraffic {
   #grpcCall(id: number): readonly Buffer[] {
     const random = this.#random
     const name = this.pick([...callOfPath.values(), 'Health/Check', 'Health/Watch', '__proto__/x', ''])
-    const place = { Lock: 'v3lockpb', Election: 'v3electionpb', Health: 'grpc.health.v1' }[name.split('/')[0]!]
+    const packageName = { Lock: 'v3lockpb', Election: 'v3electionpb', Health: 'grpc.health.v1' }[name.split('/')[0]!]
     const timeout = random.chance(0.3) && { 'grpc-timeout': this.pick(['1m', 'x', '99999999H', '0n']) }
     const other = random.chance(0.2) && {
       [this.pick(['token', 'authorization', 'hasleader'])]: this.pick(['x', '', 'true'])
     }
     const type = { 'content-type': this.pick(['application/grpc', 'application/grpc', 'x']) }
-    const path = `/${place ?? 'etcdserverpb'}.${name}`
+    const path = `/${packageName ?? 'etcdserverpb'}.${name}`
     const headers = { ':method': 'POST', ':scheme': 'http', ':path': path, ...type, ...timeout, ...other }
     const block = random.chance(0.95) ? encodeHeaders(headers) : this.#bytes(30)
     const message = this.#protobuf().subarray(0, 255)

@@ -88,7 +88,7 @@ interface NodeSettings {
 
 interface RealClusterSettings {
   readonly size?: number
-  /** Data directories of nodes that do not use the folder of the cluster. */
+  /** Data directories of nodes that do not use the directory of the cluster. */
   readonly dataDirs?: Readonly<Record<string, string>>
   /** Arguments of all nodes. */
   readonly args?: readonly string[]

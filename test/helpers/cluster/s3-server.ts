@@ -27,11 +27,11 @@ export class S3Server {
     }
   }
 
-  /** Keeps its objects in the folder. */
+  /** Keeps its objects in the directory. */
   static async start(directory: string): Promise<S3Server> {
     const [port] = await freePorts(1)
     const server = new S3Server(directory, port!)
-    // A folder is a bucket.
+    // A directory is a bucket.
     mkdirSync(join(directory, bucket), { recursive: true })
     await server.start()
     return server

@@ -24,7 +24,7 @@ export const noContainers: string | false =
 export interface Image {
   /** COPY and RUN, in their order. */
   readonly steps: readonly (readonly ['COPY' | 'RUN', string])[]
-  /** The folders of node_modules that the first stage leaves. */
+  /** The directories of node_modules that the first stage leaves. */
   readonly packages: readonly string[]
   readonly environment: readonly string[]
   readonly user: string
@@ -75,7 +75,7 @@ export interface ContainerOptions {
   readonly environment?: Readonly<Record<string, string>>
   /** Files of the container besides those of the image, with their content. */
   readonly files?: Readonly<Record<string, string>>
-  /** Folder of this machine for /data; default: one that ends with the container. */
+  /** Directory of this machine for /data; default: one that ends with the container. */
   readonly volume?: string
 }
 
@@ -244,7 +244,7 @@ function startScript(image: Image, options: ContainerOptions, directory: string)
   ].join('\n')
 }
 
-/** Shows a file or folder of this repository in the container, in place of a copy from the first stage. */
+/** Shows a file or directory of this repository in the container, in place of a copy from the first stage. */
 function copy({ packages }: Image, text: string): string {
   const [, from = '', to = ''] = /^--from=build \/src\/(\S+) \.\/(\S*)$/.exec(text) ?? []
   if (from === 'node_modules') {
@@ -253,8 +253,8 @@ function copy({ packages }: Image, text: string): string {
   }
   const source = join(root, from)
   const target = `app/${to === '' ? from : to}`
-  const place = `mkdir -p $(dirname ${target}) && if [ -d ${source} ]; then mkdir ${target}; else touch ${target}; fi`
-  return `${place} && mount --bind ${source} ${target}`
+  const createTarget = `mkdir -p $(dirname ${target}) && if [ -d ${source} ]; then mkdir ${target}; else touch ${target}; fi`
+  return `${createTarget} && mount --bind ${source} ${target}`
 }
 
 function quote(text: string): string {

@@ -22,7 +22,7 @@ import type { ReadAppliedId } from '../../../lib/storage/log/recovery.ts'
 
 const hotBytesMaxDefault = 33_554_432
 
-/** The durable content, which survives a crash. Tests may damage it between two runs. */
+/** The durable content, which survives a crash. Tests may corrupt it between two runs. */
 export class LogImage {
   base: LogStart
   blocks: Block[] = []
@@ -202,7 +202,7 @@ export class InMemoryLog implements Log {
     return left
   }
 
-  /** Lowers the last acknowledged log id to the end of a truncation; not while the log is damaged. */
+  /** Lowers the last acknowledged log id to the end of a truncation; not while the log is corrupt. */
   #lower(image: LogImage, cut: ChainedLogId): void {
     if (this.#logIntact && cut.index < image.acknowledged.index) image.acknowledged = cut
   }

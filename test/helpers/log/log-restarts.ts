@@ -39,7 +39,7 @@ export function simParts(disk: SimDisk, env: Env): Parts {
   return { level: () => mounted.log(), slots: mounted.metadataSlots(), directory: mounted.directory, env }
 }
 
-/** A new folder, removed by `remove`. */
+/** A new directory, removed by `remove`. */
 export function temporaryDirectory(): { readonly directory: string; readonly remove: () => void } {
   const directory = mkdtempSync(join(tmpdir(), 'stretto-log-'))
   return { directory, remove: () => rmSync(directory, { recursive: true, force: true }) }

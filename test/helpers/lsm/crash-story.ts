@@ -1,5 +1,5 @@
-// A tree on a simulated folder that is killed, loses power and meets errors at any file operation, and a model of what
-// it may hold afterwards.
+// A tree on a simulated directory that is killed, loses power and meets errors at any file operation, and a model of
+// what it may hold afterwards.
 import type { Env } from '../../../lib/base/env.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Random } from '../../../lib/base/random.ts'
@@ -142,7 +142,7 @@ export class CrashStory {
     })
   }
 
-  /** Flips a bit of a file. Opening the folder must then report an error, or find all rows. */
+  /** Flips a bit of a file. Opening the directory must then report an error, or find all rows. */
   #corruption(): void {
     const files = [...this.#image.files.values()].filter(({ bytes }) => bytes.length > 0)
     if (files.length === 0) return
@@ -153,7 +153,7 @@ export class CrashStory {
     try {
       const directory = new SimTableDirectory({ ...this.#parts, alive: () => false })
       const tree = new Tree({ directory, runner: new StepRunner(directory, () => {}), env: this.#env })
-      this.#compare(contentOf(tree.view()), [this.#content, ...this.#possible], 'a reader of a damaged state')
+      this.#compare(contentOf(tree.view()), [this.#content, ...this.#possible], 'a reader of a corrupt state')
     } catch (error) {
       if ((error as { code?: string }).code !== 'CORRUPT') throw error
     }
@@ -218,7 +218,7 @@ export class CrashStory {
     }
   }
 
-  /** Closes the view. Nothing is damaged, so an error is a fault as well. */
+  /** Closes the view. Nothing is corrupt, so an error is a fault as well. */
   #read(view: TreeView, expected: readonly Content[], reader: string): Content {
     let found: Content
     try {

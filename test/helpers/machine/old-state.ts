@@ -10,7 +10,9 @@ import type { RowStore } from '../../../lib/storage/rows/row-store.ts'
 
 type OldDatabase = ReturnType<typeof createStateDatabase>
 
-/** `path`: the folder of LevelDB. The tables lie in a folder beside it, so that the machine can go on with them. */
+/**
+ * `path`: the directory of LevelDB. The tables lie in a directory beside it, so that the machine can go on with them.
+ */
 export function createOldState(path: string): RowStore {
   const tables = createStateFiles(tablesOf(path))
   const old = createStateDatabase(path)

@@ -83,7 +83,7 @@ export class HarnessLink implements WatchSink {
       if (watch === undefined) throw new Error('a watch that is not there is told of events')
       if (watch.credit <= 0) throw new Error('a watch without credit is told of events')
       const { previous = false } = watch.asked
-      const mine = positions === null ? changes : positions.map(place => changes[place]!)
+      const mine = positions === null ? changes : positions.map(position => changes[position]!)
       for (const { entry, previous: before } of mine) {
         watch.credit -= costOfChange(
           entry.key.length,

@@ -111,7 +111,7 @@ export class ScriptedNode {
   readonly trace: string[] = []
   readonly failures: Error[] = []
   readonly warnings: string[] = []
-  /** Where the node has met damaged blocks of its log. */
+  /** Where the node has met corrupt blocks of its log. */
   readonly corruptFrom: Index[] = []
   readonly tally = new Tally()
   peers: 'none' | 'votes' | 'all'

@@ -1,4 +1,4 @@
-// A project of a user: the packed package in a fresh folder, with nothing but the packages that it declares.
+// A project of a user: the packed package in a fresh directory, with nothing but the packages that it declares.
 import { execFile } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

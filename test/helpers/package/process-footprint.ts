@@ -1,5 +1,5 @@
 // A program that uses the built library step by step, and prints as JSON what each step has changed in its process.
-// It must end by itself. Its only argument is an empty folder.
+// It must end by itself. Its only argument is an empty directory.
 import { createHook } from 'node:async_hooks'
 import { hasSubscribers } from 'node:diagnostics_channel'
 import { once } from 'node:events'

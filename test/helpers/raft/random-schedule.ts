@@ -94,7 +94,7 @@ export class RandomSchedule {
   }
 
   #restart(member: Member): void {
-    // A node accepts nothing of an earlier run, and a damaged log depends on that.
+    // A node accepts nothing of an earlier run, and a corrupt log depends on that.
     const isOfOthers = ({ from, to }: Envelope): boolean => from !== member.key && to !== member.key
     if (this.#corruption) {
       this.cluster.network = this.cluster.network.filter(isOfOthers)

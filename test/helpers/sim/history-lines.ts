@@ -25,7 +25,7 @@ export function* historyLines(operations: readonly StoreOperation[]): Generator<
 interface HistoryEvent {
   readonly operation: StoreOperation
   readonly type: 'invoke' | OperationOutcome
-  readonly place: number
+  readonly position: number
   readonly time: number
 }
 
@@ -33,12 +33,12 @@ function eventsOf(operations: readonly StoreOperation[]): HistoryEvent[] {
   const events: HistoryEvent[] = []
   for (const operation of operations) {
     const { invoked, ended, invokedTime, endedTime, outcome } = operation
-    events.push({ operation, type: 'invoke', place: invoked, time: invokedTime })
+    events.push({ operation, type: 'invoke', position: invoked, time: invokedTime })
     if (endedTime !== undefined && outcome !== 'info') {
-      events.push({ operation, type: outcome, place: ended, time: endedTime })
+      events.push({ operation, type: outcome, position: ended, time: endedTime })
     }
   }
-  return events.sort((a, b) => a.place - b.place)
+  return events.sort((a, b) => a.position - b.position)
 }
 
 /** Assigns process names so that each process has one operation at a time. */

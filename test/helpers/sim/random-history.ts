@@ -159,7 +159,9 @@ export function spoil(random: Random, operations: readonly HistoryOperation<Stor
   } else {
     const steps = output as readonly TransactionStep[]
     const at = random.below(steps.length)
-    operation.output = steps.map((step, place) => (place === at && step[0] === 'get' ? ['get', step[1], value] : step))
+    operation.output = steps.map((step, position) =>
+      position === at && step[0] === 'get' ? ['get', step[1], value] : step
+    )
   }
   return true
 }

@@ -1,4 +1,4 @@
-// A simulated cluster that keeps a copy of itself in an unreliable store, and the check of what can
+// A simulated cluster that keeps a continuous backup in an unreliable store, and the check of what can
 // be restored from it.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -30,11 +30,11 @@ import { SimBucket } from './object-store.ts'
 const pace = { ...usualPace, uploadMs: 300, headMs: 600, logBytesMin: 20_000, partBytes: 1 }
 const pageBytes = 1_048_576
 
-export class CopiedSimCluster {
+export class BackedUpSimCluster {
   readonly cluster: SimCluster
   readonly store: SimBucket
   readonly workload: KvWorkload
-  readonly #copying = new Map<SimNode, ProcessRun>()
+  readonly #uploading = new Map<SimNode, ProcessRun>()
 
   constructor(seed: number) {
     this.cluster = new SimCluster({
@@ -55,8 +55,8 @@ export class CopiedSimCluster {
     const { processRun, env } = node
     if (processRun === null || env === null) return
     processRun.awaits = true
-    if (this.#copying.get(node) === processRun) return
-    this.#copying.set(node, processRun)
+    if (this.#uploading.get(node) === processRun) return
+    this.#uploading.set(node, processRun)
     const { world } = this.cluster
     const requests = new AbortController()
     new BackupUploader({
@@ -79,8 +79,8 @@ export class CopiedSimCluster {
     return (await listRestorableRanges(store, await readLineage(store))).at(-1)?.lastIndex ?? 0
   }
 
-  /** Without further calls, the copy soon has all records. */
-  async awaitLevel(): Promise<void> {
+  /** Without further calls, the backup soon has all records. */
+  async awaitUploaded(): Promise<void> {
     const { cluster } = this
     const limit = cluster.world.now + 20_000
     let lacking = ''
@@ -91,11 +91,11 @@ export class CopiedSimCluster {
       if (last >= applied) return
       lacking = `it ends at ${last} instead of ${applied}`
     }
-    throw new Violation('ID7', `the copy does not get the last records: ${lacking}`)
+    throw new Violation('ID7', `the backup does not get the last records: ${lacking}`)
   }
 
   /**
-   * Restores the copy up to this record, which it has had once, and compares all entries with those that
+   * Restores the backup up to this record, which it has had once, and compares all entries with those that
    * the cluster had then.
    */
   async checkRestored(index: Index): Promise<void> {
@@ -104,8 +104,8 @@ export class CopiedSimCluster {
       const lineage = await readLineage(store)
       const plan = await planBranch(store, lineage, { cluster: lineage[0]!.cluster, generation: 1, index })
       const { applied, contents } = await restoredContents(store, plan)
-      check(applied === index, 'ID7', () => `the copy restores ${applied} and not ${index}, which it had`)
-      compareContents(`the copy up to ${index}`, contents, this.cluster.checks.store!)
+      check(applied === index, 'ID7', () => `the backup restores ${applied} and not ${index}, which it had`)
+      compareContents(`the backup up to ${index}`, contents, this.cluster.checks.store!)
     } catch (error) {
       throw error instanceof Violation ? new Violation('ID7', error.message) : corruptionOf(error as Error)
     }

@@ -192,7 +192,7 @@ export class Scenario {
 
   /**
    * Waits until the metadata on each disk name the last acknowledged entry, by which a node detects
-   * that its log is damaged.
+   * that its log is corrupt.
    */
   async awaitMetadata(): Promise<void> {
     await this.pass(100)
@@ -210,7 +210,7 @@ export class Scenario {
     const describe = ({ id, node }: SimNode): string => {
       if (node === null) return `${id} is down`
       const { role, term, last, commit, logIntact } = node.raft.status
-      return `${id} ${role} of ${term} ends ${last.index}@${last.term} commits ${commit}${logIntact ? '' : ' log damaged'}`
+      return `${id} ${role} of ${term} ends ${last.index}@${last.term} commits ${commit}${logIntact ? '' : ' log corrupt'}`
     }
     return this.cluster.nodes.map(describe).join('; ')
   }

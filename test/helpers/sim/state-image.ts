@@ -18,7 +18,7 @@ export function rowsOnDisk(image: DirectoryImage): Row[] {
 
 /**
  * Gives each row the value that `alter` returns, null to leave it. The node must not run. The checksums of the files
- * are right afterwards, so only the row itself can tell of the damage. Returns how many rows have changed.
+ * are right afterwards, so only the row itself can tell of the corruption. Returns how many rows have changed.
  */
 export function alterRows(image: DirectoryImage, alter: (key: Buffer, value: Buffer) => Uint8Array | null): number {
   const { tree, turns } = openTree(image, true)

@@ -1,4 +1,4 @@
-// The folder that `stretto certs` creates: it works for nodes and clients, and a second run adds what is missing.
+// The directory that `stretto certs` creates: it works for nodes and clients, and a second run adds what is missing.
 import { chmodSync, chownSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { t } from 'tap'
 import { readTlsFiles } from '../../../lib/network/tls/credentials.ts'

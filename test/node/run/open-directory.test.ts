@@ -1,4 +1,4 @@
-// A state that is damaged or missing is replaced if the latest membership has another voter, whatever the
+// A state that is corrupt or missing is replaced if the latest membership has another voter, whatever the
 // base of the log says.
 import { t } from 'tap'
 import { StrettoError } from '../../../lib/base/errors.ts'

@@ -32,7 +32,7 @@ function refuse(voters: string[], refusal: LinkRefusal, from: string, committed?
       seen.push(name)
       ;(args.at(-1) as (error: null) => void)(null)
     }
-  const store = { metadata, saveOutdated: mark('marked'), saveCopied: mark('marked') } as unknown as MetadataStore
+  const store = { metadata, saveOutdated: mark('marked'), saveCloned: mark('marked') } as unknown as MetadataStore
   const membership = {
     voters,
     outgoing: null,

@@ -1,4 +1,4 @@
-// The daily check of the state: which errors count as damage.
+// The daily check of the state: which errors count as corruption.
 import { t } from 'tap'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Counters } from '../../../lib/node/counters.ts'
@@ -8,7 +8,7 @@ import type { Log } from '../../../lib/storage/log/log.ts'
 import { HandMachine, quickLimits } from '../../helpers/node/fake-node-parts.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
-t.test('a state that cannot be read is reported as damaged only if data are lost', async t => {
+t.test('a state that cannot be read is reported as corrupt only if data are lost', async t => {
   const time = new VirtualTime()
   const machine = new HandMachine()
   const counters = new Counters()
@@ -36,9 +36,9 @@ t.test('a state that cannot be read is reported as damaged only if data are lost
   for (const code of ['EMFILE', 'EIO']) {
     failWith(new StrettoError('UNAVAILABLE', code, { cause: Object.assign(new Error(code), { code }) }))
   }
-  failWith(new StrettoError('CORRUPT', 'a damaged block'))
+  failWith(new StrettoError('CORRUPT', 'a corrupt block'))
   scrubber.stop()
-  t.same(reported, ['EIO', 'a damaged block'])
+  t.same(reported, ['EIO', 'a corrupt block'])
   t.same(warnings, reported)
   t.equal(counters.damagesFound, 2)
 })

@@ -32,9 +32,9 @@ async function nodesOf(t: Test, count = 1) {
   const keep = (facts: object, text: string): void => void lines.push({ ...facts, text })
   const log = { info: keep, warn: keep, error: keep }
   const start = async (more: Partial<StoreOptions> = {}, at = 0) => {
-    const place = { id: `n${at}`, listen: addresses[at], dataDir: join(directory, `n${at}`) }
+    const identity = { id: `n${at}`, listen: addresses[at], dataDir: join(directory, `n${at}`) }
     const terms = { ballast: '0', timeout: '60s', thread: false, log, peerSecret, requireAuth: true }
-    const store = await startStore<string>({ ...place, ...terms, ...more })
+    const store = await startStore<string>({ ...identity, ...terms, ...more })
     t.teardown(() => store.stop())
     return store
   }

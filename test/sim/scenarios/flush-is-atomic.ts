@@ -24,7 +24,7 @@ export async function scenario(): Promise<void> {
       follower!.crash('killed')
       follower!.start()
       await scene.until('IX1', 'it starts', () => follower!.node !== null)
-      check(follower!.node!.raft.status.logIntact, 'IA2', () => `the log of ${follower!.id} is reported as damaged`)
+      check(follower!.node!.raft.status.logIntact, 'IA2', () => `the log of ${follower!.id} is reported as corrupt`)
     }
     await scene.awaitConvergence()
   }

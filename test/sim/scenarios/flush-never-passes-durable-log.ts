@@ -23,7 +23,7 @@ async function killDuringFlush(seed: number): Promise<void> {
   leader.disk.settings.hungUntil = 0
   leader.start()
   await scene.until('IX1', 'it starts', () => leader.node !== null)
-  check(leader.node!.raft.status.logIntact, 'IA2', () => `the log of ${leader.id} is reported as damaged`)
+  check(leader.node!.raft.status.logIntact, 'IA2', () => `the log of ${leader.id} is reported as corrupt`)
   await scene.elect()
   await scene.awaitConvergence()
 }

@@ -1,5 +1,5 @@
 // The last acknowledged id is lowered durably before a truncation. Otherwise a correctly truncated log would look
-// damaged.
+// corrupt.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 
@@ -40,5 +40,5 @@ async function cut(seed: number): Promise<void> {
   await scene.until('IX1', 'it starts', () => b!.node !== null)
   const { logIntact, last } = b!.node!.raft.status
   check(last.term === term, 'IS8', () => `${b!.id} has lost acknowledged entries`)
-  check(logIntact, 'IL1', () => `${b!.id} reports a truncation as damage: ${scene.lines.join('; ')}`)
+  check(logIntact, 'IL1', () => `${b!.id} reports a truncation as corruption: ${scene.lines.join('; ')}`)
 }

@@ -1,4 +1,4 @@
-// A node with two damaged metadata slots does not know its vote, and refuses to start.
+// A node with two corrupt metadata slots does not know its vote, and refuses to start.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 import { voted } from '../../helpers/sim/vote-scenario.ts'
@@ -10,7 +10,7 @@ const chainAt = 40
 const voteAt = 72
 
 /**
- * B votes for A and crashes. Both of its slots are damaged, so that the vote is lost. C, which has received no message
+ * B votes for A and crashes. Both of its slots are corrupt, so that the vote is lost. C, which has received no message
  * of A, requests the vote of B.
  */
 export async function scenario(): Promise<void> {

@@ -1,12 +1,12 @@
 // A member returns with its own directory from the time when it was the only voter, and has not been started since. It
 // does not lead beside its cluster, and the leader brings it up to date.
-import { CopiedDirectories } from '../../helpers/sim/copied-directories.ts'
+import { ClonedDirectories } from '../../helpers/sim/cloned-directories.ts'
 
 export async function scenario(seed = 1): Promise<void> {
-  const scene = new CopiedDirectories(seed, ['n1'])
+  const scene = new ClonedDirectories(seed, ['n1'])
   const n1 = scene.machine('n1')
   await scene.write()
-  const snapshot = scene.copy(n1, 'snapshot')
+  const snapshot = scene.clone(n1, 'snapshot')
   await scene.join('n2', 'voter')
   await scene.join('n3', 'voter')
   await scene.write()

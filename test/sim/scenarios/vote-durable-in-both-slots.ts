@@ -1,4 +1,4 @@
-// A vote is announced only once both metadata slots hold it: damage of one slot must not make a node
+// A vote is announced only once both metadata slots hold it: corruption of one slot must not make a node
 // vote twice in a term.
 
 import { SlotImage } from '../../../lib/sim/disk/sim-slots.ts'
@@ -6,7 +6,7 @@ import { check } from '../../../lib/sim/oracle/violation.ts'
 import { openedMetadata } from '../../helpers/log/opened-metadata.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
 
-/** After each vote that is reported durable, either slot is damaged in turn. */
+/** After each vote that is reported durable, either slot is corrupt in turn. */
 export function scenario(): void {
   for (const corrupt of [0, 1] as const) {
     const time = new VirtualTime()

@@ -26,7 +26,7 @@ import { env, promised, temporaryDirectory } from '../kv/harness.ts'
 const runs = Number(process.env['FC_RUNS'] ?? 60)
 
 interface RigParts {
-  readonly store: (place: string) => RowStore
+  readonly store: (stateName: string) => RowStore
   readonly env: Env
   readonly remove: () => void
   readonly machine?: TableMachine
@@ -38,8 +38,8 @@ function tableRig({ store, env, remove, machine: rules = new Notes() }: RigParts
     if (open.delete(machine)) await promised<void>(done => machine.close(done))
   }
   return {
-    create: (place = 'state-1') => {
-      const machine = fromTableMachine(rules, store(place), env)
+    create: (stateName = 'state-1') => {
+      const machine = fromTableMachine(rules, store(stateName), env)
       open.add(machine)
       return machine
     },
@@ -64,7 +64,7 @@ function tableRig({ store, env, remove, machine: rules = new Notes() }: RigParts
 
 async function createRig(): Promise<MachineRig> {
   const { path, remove } = temporaryDirectory()
-  return tableRig({ store: place => createStateFiles(join(path, place)), env, remove })
+  return tableRig({ store: stateName => createStateFiles(join(path, stateName)), env, remove })
 }
 
 machineSuite(t, 'a machine in tables', createRig)
@@ -93,7 +93,7 @@ t.test('it has the rows and the answers of a sorted map, whatever is flushed', a
   await fc.assert(
     fc.asyncProperty(steps, ranges, fc.nat(), async (all, range, seed) => {
       const { path, remove } = temporaryDirectory()
-      const rig = tableRig({ store: place => storeWith(join(path, place), seed), env, remove })
+      const rig = tableRig({ store: stateName => storeWith(join(path, stateName), seed), env, remove })
       const driver = new Driver(t, rig)
       await driver.open()
       let model = tableModel(new Notes())
@@ -175,8 +175,8 @@ function withoutMerges(directory: TableDirectory): JobRunner {
   }
 }
 
-for (const place of ['in memory', 'on disk']) {
-  t.test(`a range passes many rows that were deleted ${place} in several turns`, async t => {
+for (const stateName of ['in memory', 'on disk']) {
+  t.test(`a range passes many rows that were deleted ${stateName} in several turns`, async t => {
     const { path, remove } = temporaryDirectory()
     let turns = 0
     const defer = (turn: () => void): void => {
@@ -199,7 +199,7 @@ for (const place of ['in memory', 'on disk']) {
     await apply('put', [...deleted, 'e', 'g'])
     await driver.flush('')
     await apply('delete', deleted)
-    if (place === 'on disk') await driver.flush('')
+    if (stateName === 'on disk') await driver.flush('')
 
     const query = async (): Promise<number> => {
       turns = 0

@@ -1,4 +1,5 @@
-// Compaction of history after log compaction: which rows are deleted, and that crashes, flushes and damage do no harm.
+// Compaction of history after log compaction: which rows are deleted, and that crashes, flushes and corruption do no
+// harm.
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
@@ -406,7 +407,7 @@ void t.test('a start reads a long history only to finish an interrupted compacti
   t.equal(story.machine.compactedRevision, 1401)
 })
 
-void t.test('damaged rows do not prevent a compaction, and a failed write ends the machine', async t => {
+void t.test('corrupt rows do not prevent a compaction, and a failed write ends the machine', async t => {
   const story = new Story()
   threeFlushes(story)
   const spoilt = [historyKey('a', 2 + 2), flushRowKey(5)]

@@ -66,7 +66,7 @@ t.test('a converted state has all rows, also those that the older version writes
   t.equal(await countOf(path), 11_000)
 })
 
-t.test('old files are looked for again after a compaction of the log that could not read the folder', async t => {
+t.test('old files are looked for again after a compaction of the log that could not read the directory', async t => {
   const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   writeFileSync(join(path, 'CURRENT'), '')
@@ -102,7 +102,7 @@ t.test('without space for both forms nothing changes, and the error names the re
   t.equal(await countOf(path), 3001)
 })
 
-t.test('a damaged state of the older version is refused and not changed', async t => {
+t.test('a corrupt state of the older version is refused and not changed', async t => {
   const { path, remove } = temporaryDirectory()
   t.teardown(remove)
   await writeOld(path, new Records(), 0, 100)

@@ -80,7 +80,7 @@ void t.test('after a flipped bit in a write-ahead file the state is one that was
   const [wal] = readdirSync(copy.path).filter(name => name.endsWith('.log')) as [string]
   const sound = readFileSync(join(copy.path, wal))
   const outcomes = new Map<string, number>()
-  for (const at of placesIn(sound)) {
+  for (const at of offsetsIn(sound)) {
     const bytes = new Uint8Array(sound)
     bytes[at]! ^= 1 << (at % 8)
     const outcome = await opened(copy.path, wal, bytes, states)
@@ -92,21 +92,29 @@ void t.test('after a flipped bit in a write-ahead file the state is one that was
 })
 
 /** Of each record of LevelDB's write-ahead file: its check value, length, type, and some of its content. */
-function placesIn(wal: Uint8Array): number[] {
+function offsetsIn(wal: Uint8Array): number[] {
   const blockBytes = 32_768
   const headBytes = 7
-  const places: number[] = []
+  const offsets: number[] = []
   for (let at = 0; at + headBytes < wal.length; ) {
     const left = blockBytes - (at % blockBytes)
     if (left < headBytes) at += left
     const length = wal[at + 4]! + 256 * wal[at + 5]!
-    places.push(at, at + 4, at + 5, at + 6, at + headBytes, at + headBytes + (length >> 1), at + headBytes + length - 1)
+    offsets.push(
+      at,
+      at + 4,
+      at + 5,
+      at + 6,
+      at + headBytes,
+      at + headBytes + (length >> 1),
+      at + headBytes + length - 1
+    )
     at += headBytes + length
   }
-  return places.filter((at, number) => at < wal.length && (number % 8 === 0 || number >= places.length - 4))
+  return offsets.filter((at, number) => at < wal.length && (number % 8 === 0 || number >= offsets.length - 4))
 }
 
-/** Opens the folder with another write-ahead file: which state it shows, or why it does not open. */
+/** Opens the directory with another write-ahead file: which state it shows, or why it does not open. */
 async function opened(path: string, wal: string, content: Uint8Array, states: ReadonlyMap<string, string>) {
   const directory = temporaryDirectory()
   try {

@@ -39,7 +39,7 @@ export const env: Env = {
   random: below => Math.floor(Math.random() * below)
 }
 
-/** A folder of its own, removed by `remove`. */
+/** A directory of its own, removed by `remove`. */
 export function temporaryDirectory(): { readonly path: string; readonly remove: () => void } {
   const path = mkdtempSync(join(tmpdir(), 'stretto-kv-'))
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) }
@@ -112,7 +112,7 @@ function batchesOf(
   }))
 }
 
-/** A machine over a folder, with promises. */
+/** A machine over a directory, with promises. */
 export class Harness {
   readonly store: RowStore
   readonly machine: KvMachine
@@ -162,7 +162,7 @@ export class Harness {
 }
 
 export interface KvRigParts {
-  readonly store: (place: string) => RowStore
+  readonly store: (stateName: string) => RowStore
   readonly env: Env
   /** What a crash does to the disk, where it can be played. */
   readonly crash?: () => void
@@ -177,8 +177,8 @@ export function kvRig({ store, env, crash, remove }: KvRigParts): MachineRig {
     await promised<void>(done => machine.close(done))
   }
   return {
-    create: (place = 'state-1') => {
-      const machine = new KvMachine(store(place), env)
+    create: (stateName = 'state-1') => {
+      const machine = new KvMachine(store(stateName), env)
       open.add(machine)
       return machine
     },

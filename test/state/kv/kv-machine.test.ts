@@ -1,4 +1,5 @@
-// The key-value machine: command results, crashes, damage, memory limits, and random commands compared with a model.
+// The key-value machine: command results, crashes, corruption, memory limits, and random commands compared with a
+// model.
 
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -83,7 +84,7 @@ void t.test('the revision and the result of each command', async t => {
     const directory = temporaryDirectory()
     t.teardown(directory.remove)
     const harness = await new Harness(directory.path).open()
-    t.same(harness.opened, { durable: logOrigin, sidecar: null }, 'an empty folder is the origin')
+    t.same(harness.opened, { durable: logOrigin, sidecar: null }, 'an empty directory is the origin')
     t.equal(harness.machine.revision, 1, 'an empty store is at revision 1')
     const log = new Records()
     const commands = table.map(([, command]) => command)
@@ -444,7 +445,7 @@ void t.test('a flush skips pauses that take too long, as on a node with limited 
   await promised<void>(done => machine.close(done))
 })
 
-void t.test('every read of a damaged row fails', async t => {
+void t.test('every read of a corrupt row fails', async t => {
   const directory = temporaryDirectory()
   t.teardown(directory.remove)
   const log = new Records()
@@ -471,7 +472,11 @@ void t.test('every read of a damaged row fails', async t => {
   harness = await new Harness(directory.path).open()
   await t.rejects(harness.apply(log.commands([put('a', '1'), put('b', '1')])), { code: 'CORRUPT' })
   await t.rejects(harness.apply(log.commands([put('a', '1')])), { code: 'CORRUPT' }, 'nothing is applied any more')
-  await t.rejects(harness.get('a'), { code: 'UNAVAILABLE' }, 'a late read does not report the damage to the next run')
+  await t.rejects(
+    harness.get('a'),
+    { code: 'UNAVAILABLE' },
+    'a late read does not report the corruption to the next run'
+  )
   await harness.close()
 })
 

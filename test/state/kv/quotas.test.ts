@@ -14,7 +14,7 @@ import { bytes, Harness, increment, promised, put, Records, temporaryDirectory }
 const exceeded = numberOfCode('QUOTA_EXCEEDED')
 const directory = temporaryDirectory()
 t.teardown(directory.remove)
-let places = 0
+let stateCount = 0
 
 const quota = (prefix: string, bytesMax: number | null, keysMax: number | null): Command => {
   return { op: 'quota', prefix: bytes(prefix), bytesMax, keysMax }
@@ -26,7 +26,7 @@ class QuotaHarness extends Harness {
   readonly records = new Records()
 
   static create(): Promise<QuotaHarness> {
-    return new QuotaHarness(join(directory.path, `state-${++places}`)).open()
+    return new QuotaHarness(join(directory.path, `state-${++stateCount}`)).open()
   }
 
   async run(...commands: readonly Command[]): Promise<number[]> {
@@ -194,7 +194,7 @@ t.test('the use is that of the entries, and a copy of the state refuses the same
 
 /** A machine that has received a snapshot. */
 async function copyOf(harness: Harness): Promise<Harness> {
-  const copy = new Harness(join(directory.path, `state-${++places}`))
+  const copy = new Harness(join(directory.path, `state-${++stateCount}`))
   const source = (await promised<SnapshotSource | null>(done => harness.machine.snapshot(done)))!
   const sink = copy.machine.restore()
   for (let offset = 0; offset < source.size; offset += 65_536) {

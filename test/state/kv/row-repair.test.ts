@@ -1,4 +1,4 @@
-// Damaged rows of the state come from another replica, and a command that needs one of them waits, or is refused alone.
+// Corrupt rows of the state come from another replica, and a command that needs one of them waits, or is refused alone.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
@@ -16,7 +16,7 @@ import { RowStore } from '../../../lib/storage/rows/row-store.ts'
 import { bytes, clock, env, Harness, increment, promised, put, Records, temporaryDirectory } from './harness.ts'
 
 const keys = Array.from({ length: 300 }, (_, at) => `${'key'.repeat(30)}/${String(at).padStart(3, '0')}`)
-const [early, damaged, late] = [keys[10]!, keys[150]!, keys[290]!]
+const [early, corruptKey, late] = [keys[10]!, keys[150]!, keys[290]!]
 
 interface Replica {
   readonly path: string
@@ -26,14 +26,14 @@ interface Replica {
 /** Two machines with the same rows on disk, of which each value has been replaced once. */
 async function replicas(t: Test): Promise<{ readonly log: Records; readonly pair: readonly [Replica, Replica] }> {
   const log = new Records()
-  const places = [temporaryDirectory(), temporaryDirectory()] as const
+  const directories = [temporaryDirectory(), temporaryDirectory()] as const
   const open = async ({ path }: { readonly path: string }): Promise<Replica> => {
     return { path, machine: await new Harness(path).open() }
   }
-  const pair = [await open(places[0]), await open(places[1])] as const
+  const pair = [await open(directories[0]), await open(directories[1])] as const
   t.teardown(async () => {
     for (const { machine } of pair) await machine.close()
-    for (const { remove } of places) remove()
+    for (const { remove } of directories) remove()
   })
   for (const value of ['1', '2']) {
     const batch = log.commands(keys.map(key => put(key, value)))
@@ -76,14 +76,14 @@ function helpedBy({ machine }: Replica): Replicas {
   return { none: false, canReplace: true, ask: (request, done) => machine.machine.answerRepair(request, done) }
 }
 
-t.test('a write to a damaged row waits until another replica has sent it', async t => {
+t.test('a write to a corrupt row waits until another replica has sent it', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   one.machine.machine.connect(helpedBy(other))
-  await t.rejects(one.machine.get(damaged), { code: 'CORRUPT' })
+  await t.rejects(one.machine.get(corruptKey), { code: 'CORRUPT' })
   const first = log.commands([put(early, '3')])
-  const second = log.commands([put(early, '4'), put(damaged, '3', { previous: true }), put(late, '3')])
+  const second = log.commands([put(early, '4'), put(corruptKey, '3', { previous: true }), put(late, '3')])
   // The other one is ahead: the rows come from an earlier revision of it.
   await other.machine.apply(first)
   const applied = one.machine.apply(first, second)
@@ -99,7 +99,7 @@ t.test('a write to a damaged row waits until another replica has sent it', async
 t.test('an expiry that has waited for a row counts the keys of a quota once', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
-  const rewritten = keys.map(key => ({ ...put(key, '3'), ttlMs: key === damaged ? 1000 : 0 }) as Command)
+  const rewritten = keys.map(key => ({ ...put(key, '3'), ttlMs: key === corruptKey ? 1000 : 0 }) as Command)
   const counted = Array.from({ length: 3500 }, (_, at) => put(`n/${at}`, 'x'))
   const quota: Command = { op: 'quota', prefix: bytes('n/'), bytesMax: null, keysMax: 9 }
   const batch = log.commands([...rewritten, ...counted, quota])
@@ -107,22 +107,22 @@ t.test('an expiry that has waited for a row counts the keys of a quota once', as
     await machine.apply(batch)
     await machine.flush(log.last)
   }
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   one.machine.machine.connect(helpedBy(other))
   const expiry = log.cut([[]], { expiry: true, time: 5000 })
   const applied = one.machine.apply(...expiry)
   while (one.machine.machine.damage === null) await new Promise(setImmediate)
   await promised<void>(done => one.machine.machine.repair(done))
   t.same(await applied, await other.machine.apply(...expiry))
-  t.equal(await one.machine.get(damaged), null)
+  t.equal(await one.machine.get(corruptKey), null)
   t.match(other.machine.machine.quotas, [{ keys: 2000, isCounting: true }])
   t.same(one.machine.machine.quotas, other.machine.machine.quotas)
 })
 
-t.test('a count of keys in a damaged part fails, and nothing else', async t => {
+t.test('a count of keys in a corrupt part fails, and nothing else', async t => {
   const { pair } = await replicas(t)
   const [one] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   await t.rejects(one.machine.ask({ op: 'count', from: bytes(''), to: null }), { code: 'CORRUPT' })
   t.equal((await one.machine.get(early))?.value, '2')
 })
@@ -197,7 +197,7 @@ t.test('errors that no check finds count together only if they come soon after e
   }
 })
 
-t.test('what the disk refuses to read only for a moment is not damaged', async t => {
+t.test('what the disk refuses to read only for a moment is not corrupt', async t => {
   const range = { from: entryKey('a'), to: entryKey('b'), table: 1, message: 'lost', unread: true }
   let checks = 0
   const repair = repairOf(() => (checks++ === 0 ? { ...sound, ranges: [range] } : sound), {
@@ -224,12 +224,12 @@ t.test('an apply fails only if a repair has not helped with the same row', async
   )
 })
 
-/** Opens the machine again on a disk that refuses to read the newest row of the key `damaged`, with this error. */
+/** Opens the machine again on a disk that refuses to read the newest row of the key `corruptKey`, with this error. */
 async function loseSector(one: Replica, code = 'EIO'): Promise<void> {
   await one.machine.close()
   const directory = new FileTableDirectory(one.path)
-  const refused = readdirSync(one.path).findLast(name => readFileSync(join(one.path, name)).includes(damaged))!
-  const at = readFileSync(join(one.path, refused)).indexOf(damaged)
+  const refused = readdirSync(one.path).findLast(name => readFileSync(join(one.path, name)).includes(corruptKey))!
+  const at = readFileSync(join(one.path, refused)).indexOf(corruptKey)
   const open = (name: string): FileReader => {
     const file = directory.open(name)
     const read = (into: Uint8Array, offset: number): number => {
@@ -248,24 +248,24 @@ t.test('a sector that the disk refuses to read is repaired too', async t => {
   const { pair } = await replicas(t)
   const [one, other] = pair
   await loseSector(one)
-  await t.rejects(one.machine.get(damaged), { code: 'UNAVAILABLE' })
+  await t.rejects(one.machine.get(corruptKey), { code: 'UNAVAILABLE' })
   one.machine.machine.connect(helpedBy(other))
   await promised<void>(done => one.machine.machine.repair(done))
   t.same(await one.machine.all({}), await other.machine.all({}))
 })
 
-t.test('damaged history is left out, and earlier revisions are refused instead of wrong', async t => {
+t.test('corrupt history is left out, and earlier revisions are refused instead of wrong', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
   const { revision } = one.machine.machine
-  await corruption(one, historyKey(damaged, 0).subarray(0, -8))
+  await corruption(one, historyKey(corruptKey, 0).subarray(0, -8))
   one.machine.machine.connect(helpedBy(other))
   await promised<void>(done => one.machine.machine.repair(done))
   t.same(await one.machine.all({}), await other.machine.all({}))
-  await t.rejects(one.machine.get(damaged, revision - 1), { code: 'COMPACTED' })
+  await t.rejects(one.machine.get(corruptKey, revision - 1), { code: 'COMPACTED' })
   await one.machine.close()
   one.machine = await new Harness(one.path).open()
-  await t.rejects(one.machine.get(damaged, revision - 1), { code: 'COMPACTED' }, 'also after a restart')
+  await t.rejects(one.machine.get(corruptKey, revision - 1), { code: 'COMPACTED' }, 'also after a restart')
   await one.machine.apply(log.commands([put(early, '3')]))
   await one.machine.flush(log.last)
   t.equal((await one.machine.get(early))?.value, '3')
@@ -308,10 +308,10 @@ async function repairInVain(t: Test, { machine }: Harness): Promise<void> {
 t.test('a repair that nobody can help with fails, and so does the write', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   const alone = new StrettoError('UNAVAILABLE', 'nobody', { fate: 'not-applied' })
   one.machine.machine.connect({ none: false, canReplace: true, ask: (_request, done) => done(alone, Buffer.alloc(0)) })
-  const applied = t.rejects(one.machine.apply(log.commands([put(damaged, '3')])), { code: 'CORRUPT' })
+  const applied = t.rejects(one.machine.apply(log.commands([put(corruptKey, '3')])), { code: 'CORRUPT' })
   while (one.machine.machine.damage === null) await new Promise(setImmediate)
   await repairInVain(t, one.machine)
   await applied
@@ -320,7 +320,7 @@ t.test('a repair that nobody can help with fails, and so does the write', async 
 t.test('a write waits while the other replicas cannot help yet', async t => {
   const { log, pair } = await replicas(t)
   const [one, other] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   const { ask } = helpedBy(other)
   const others: { none: boolean; canReplace: boolean; ask: Replicas['ask'] } = {
     none: false,
@@ -328,13 +328,13 @@ t.test('a write waits while the other replicas cannot help yet', async t => {
     ask: (_request, done) => done(refused, Buffer.alloc(0))
   }
   one.machine.machine.connect(others)
-  const applied = one.machine.apply(log.commands([put(damaged, '3')]))
+  const applied = one.machine.apply(log.commands([put(corruptKey, '3')]))
   while (one.machine.machine.damage === null) await new Promise(setImmediate)
   await t.rejects(promised<void>(done => one.machine.machine.repair(done)))
   others.ask = ask
   await promised<void>(done => one.machine.machine.repair(done))
   t.equal((await applied)[0]?.each, null)
-  t.match(await one.machine.get(damaged), { value: '3', version: 3 })
+  t.match(await one.machine.get(corruptKey), { value: '3', version: 3 })
 })
 
 for (const [code, expected, result] of [
@@ -350,7 +350,7 @@ for (const [code, expected, result] of [
       canReplace: true,
       ask: (_request, done) => done(refused, Buffer.alloc(0))
     })
-    const applied = t.rejects(one.machine.apply(log.commands([put(damaged, '3')])), { code: expected })
+    const applied = t.rejects(one.machine.apply(log.commands([put(corruptKey, '3')])), { code: expected })
     while (one.machine.machine.damage === null) await new Promise(setImmediate)
     await repairInVain(t, one.machine)
     await applied
@@ -360,14 +360,14 @@ for (const [code, expected, result] of [
 t.test('a write that waits for a row is refused once no other copy of the state is left', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   const others = {
     none: false,
     canReplace: true,
     ask: (_request: Uint8Array, done: Done<Uint8Array>) => done(refused, Buffer.alloc(0))
   }
   one.machine.machine.connect(others)
-  const applied = one.machine.apply(log.commands([increment(damaged), put(late, '3')]))
+  const applied = one.machine.apply(log.commands([increment(corruptKey), put(late, '3')]))
   while (one.machine.machine.damage === null) await new Promise(setImmediate)
   Object.assign(others, { none: true, canReplace: false })
   await t.rejects(promised<void>(done => one.machine.machine.repair(done)))
@@ -378,13 +378,15 @@ t.test('a write that waits for a row is refused once no other copy of the state 
   )
 })
 
-t.test('without any other copy, only the commands that need the damaged row are refused', async t => {
+t.test('without any other copy, only the commands that need the corrupt row are refused', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
   const quota: Command = { op: 'quota', prefix: bytes(''), bytesMax: null, keysMax: 9 }
-  const [outcomes] = await one.machine.apply(log.commands([put(early, '3'), increment(damaged), quota, put(late, '3')]))
+  const [outcomes] = await one.machine.apply(
+    log.commands([put(early, '3'), increment(corruptKey), quota, put(late, '3')])
+  )
   const corrupt = 18
   t.same(
     outcomes?.each?.map(outcome => outcome?.status),
@@ -402,7 +404,7 @@ t.test(
     const [one] = pair
     await loseSector(one)
     one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
-    const [outcomes] = await one.machine.apply(log.commands([put(early, '3'), increment(damaged), put(late, '3')]))
+    const [outcomes] = await one.machine.apply(log.commands([put(early, '3'), increment(corruptKey), put(late, '3')]))
     const corrupt = 18
     t.same(
       outcomes?.each?.map(outcome => outcome?.status),
@@ -421,14 +423,14 @@ t.test(
   async t => {
     const { log, pair } = await replicas(t)
     const [one] = pair
-    await corruption(one, Buffer.from(damaged))
+    await corruption(one, Buffer.from(corruptKey))
     const learners = {
       none: false,
       canReplace: false,
       ask: (_request: Uint8Array, done: Done<Uint8Array>) => done(refused, Buffer.alloc(0))
     }
     one.machine.machine.connect(learners)
-    const applied = one.machine.apply(log.commands([increment(damaged), put(late, '3')]))
+    const applied = one.machine.apply(log.commands([increment(corruptKey), put(late, '3')]))
     while (one.machine.machine.damage === null) await new Promise(setImmediate)
     for (const minute of [1, 2, 3]) {
       await t.rejects(promised<void>(done => one.machine.machine.repair(done)))
@@ -448,33 +450,33 @@ t.test(
 t.test('without any other copy, a put replaces a lost entry', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  const leased = keys.map(key => ({ ...put(key, '3'), ttlMs: key === damaged ? 1000 : 0 }) as Command)
+  const leased = keys.map(key => ({ ...put(key, '3'), ttlMs: key === corruptKey ? 1000 : 0 }) as Command)
   await one.machine.apply(log.commands(leased))
   await one.machine.flush(log.last)
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
-  t.equal((await one.machine.apply(log.commands([put(damaged, 'new')])))[0]?.each, null)
+  t.equal((await one.machine.apply(log.commands([put(corruptKey, 'new')])))[0]?.each, null)
   t.equal(one.machine.machine.dueAt, Number.POSITIVE_INFINITY, 'the lease of the old value is gone')
   await one.machine.flush(log.last)
   await one.machine.close()
   one.machine = await new Harness(one.path).open()
-  t.match(await one.machine.get(damaged), { value: 'new', version: 1 })
+  t.match(await one.machine.get(corruptKey), { value: 'new', version: 1 })
 })
 
 t.test('without any other copy, an expired key is deleted although its row is lost', async t => {
   const { log, pair } = await replicas(t)
   const [one] = pair
-  const batch = log.commands(keys.map(key => ({ ...put(key, '3'), ttlMs: key === damaged ? 1000 : 0 }) as Command))
+  const batch = log.commands(keys.map(key => ({ ...put(key, '3'), ttlMs: key === corruptKey ? 1000 : 0 }) as Command))
   await one.machine.apply(batch)
   await one.machine.flush(log.last)
   const { revision } = one.machine.machine
-  await corruption(one, Buffer.from(damaged))
+  await corruption(one, Buffer.from(corruptKey))
   one.machine.machine.connect({ none: true, canReplace: false, ask: () => t.fail('there is nobody to ask') })
   await one.machine.apply(...log.cut([[]], { expiry: true, time: 5000 }))
   t.equal(one.machine.machine.dueAt, Number.POSITIVE_INFINITY)
   for (const time of ['before the flush', 'after the flush', 'after a restart']) {
-    t.equal(await one.machine.get(damaged), null, time)
-    await t.rejects(one.machine.get(damaged, revision), { code: /COMPACTED|CORRUPT/ }, time)
+    t.equal(await one.machine.get(corruptKey), null, time)
+    await t.rejects(one.machine.get(corruptKey, revision), { code: /COMPACTED|CORRUPT/ }, time)
     if (time === 'before the flush') {
       await one.machine.flush(log.last)
       continue
@@ -482,6 +484,6 @@ t.test('without any other copy, an expired key is deleted although its row is lo
     await one.machine.close()
     one.machine = await new Harness(one.path).open()
   }
-  await one.machine.apply(log.commands([put(damaged, 'new')]))
-  t.match(await one.machine.get(damaged), { value: 'new', version: 1 })
+  await one.machine.apply(log.commands([put(corruptKey, 'new')]))
+  t.match(await one.machine.get(corruptKey), { value: 'new', version: 1 })
 })

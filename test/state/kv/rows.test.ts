@@ -1,4 +1,4 @@
-// The rows of a state on disk: fixed bytes, detection of damage, and the rows that a flush writes.
+// The rows of a state on disk: fixed bytes, detection of corruption, and the rows that a flush writes.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
@@ -110,9 +110,9 @@ void t.test('a flipped bit, a missing end and a row under another key are detect
   const row = writeEntry(key, version)
   let found = 0
   for (let bit = 0; bit < row.length * 8; bit++) {
-    const damaged = Buffer.from(row)
-    damaged[bit >>> 3]! ^= 1 << (bit & 7)
-    if (corrupt(() => verifyRow(key, damaged))) found++
+    const flipped = Buffer.from(row)
+    flipped[bit >>> 3]! ^= 1 << (bit & 7)
+    if (corrupt(() => verifyRow(key, flipped))) found++
   }
   t.equal(found, row.length * 8)
   for (let length = 0; length < row.length; length++) {
@@ -231,7 +231,7 @@ void t.test('a flush writes entries, history, effects and a flush record, and no
   await harness.flush(log.last)
   const busy = (await rows(2))
     .slice(-3)
-    .map(([, places]) => (places as readonly number[]).filter((_, at) => at % 6 === 0))
+    .map(([, positions]) => (positions as readonly number[]).filter((_, at) => at % 6 === 0))
   t.same(
     busy.map(revisions => revisions.length),
     [499, 1000, 1000],

@@ -28,7 +28,7 @@ import {
 
 async function createRig(): Promise<MachineRig> {
   const directory = temporaryDirectory()
-  return kvRig({ store: place => createStateFiles(join(directory.path, place)), env, remove: directory.remove })
+  return kvRig({ store: stateName => createStateFiles(join(directory.path, stateName)), env, remove: directory.remove })
 }
 
 machineSuite(t, 'the key-value machine', createRig)
@@ -212,7 +212,7 @@ void t.test('a scan or a machine can be closed while a page is read', async t =>
   for (const one of await settled) t.ok(one.status === 'fulfilled' || one.reason instanceof Error)
 })
 
-void t.test('a scan that outlives its machine reports no damage, although the files are gone', async t => {
+void t.test('a scan that outlives its machine reports no corruption, although the files are gone', async t => {
   const directory = temporaryDirectory()
   const { harness, log } = await filledBed(directory.path)
   await harness.flush(log.last)

@@ -1,4 +1,4 @@
-// Snapshots of the key-value machine: the bytes of the stream, detection of damage, and power failures during a
+// Snapshots of the key-value machine: the bytes of the stream, detection of corruption, and power failures during a
 // restore.
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -222,7 +222,7 @@ void t.test('a snapshot is restored only into an empty state', async t => {
   await again.close()
 })
 
-/** A state that gives the value of one row damaged, as long as `spoiled` names its key. */
+/** A state that gives the value of one row corrupt, as long as `spoiled` names its key. */
 class SpoiledStore {
   readonly store: RowStore
   spoiled: Uint8Array | null = null
@@ -268,7 +268,7 @@ function replacing<T extends object>(inner: T, members: Partial<T>): T {
   })
 }
 
-void t.test('a snapshot with a damaged row fails, when it is created or read', async t => {
+void t.test('a snapshot with a corrupt row fails, when it is created or read', async t => {
   const directory = temporaryDirectory()
   t.teardown(directory.remove)
   const spoiler = new SpoiledStore(createStateFiles(directory.path))

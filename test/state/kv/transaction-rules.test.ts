@@ -31,7 +31,7 @@ function txn(onTrue: readonly TxnOperation[], compares: readonly PackedCompariso
   return { op: 'txn', compares, onTrue, onFalse: [] }
 }
 
-/** A machine that is closed and opened over its folder. */
+/** A machine that is closed and opened over its directory. */
 class Machine {
   readonly #directory = temporaryDirectory()
   readonly #log = new Records()
@@ -78,16 +78,16 @@ t.test('only deletions with `mayRepeat` may name a key twice', async t => {
   const machine = await Machine.open(t)
   const remove = (key: string): TxnOperation => ({ ...del(key), mayRepeat: true })
   const clear: TxnOperation = { op: 'deleteRange', from: bytes('a'), to: bytes('c'), mayRepeat: true }
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     await machine.run(txn([put('a', '1'), put('b', '2')]))
-    if (place === 'on disk') await machine.restart()
+    if (where === 'on disk') await machine.restart()
     const { revision } = machine.harness.machine
     const refused = [numberOfCode('BAD_REQUEST'), revision, null]
     t.same(await machine.run(txn([remove('a'), put('a', '2')])), refused)
     t.same(await machine.run(txn([put('a', '2'), clear])), refused)
     t.same(await machine.run(txn([remove('a'), del('a')])), refused, 'both need the option')
     const twice = txn([remove('a'), remove('a'), clear, remove('b'), clear, remove('x')])
-    t.same(await machine.run(twice), [0, revision + 1, [1, [[1, null], [0, null], 1, [0, null], 0, [0, null]]]], place)
+    t.same(await machine.run(twice), [0, revision + 1, [1, [[1, null], [0, null], 1, [0, null], 0, [0, null]]]], where)
   }
 })
 
@@ -143,8 +143,8 @@ t.test('a transaction stores values of 1.5 MiB', async t => {
   const machine = await Machine.open(t)
   const value = 'v'.repeat(largeValueBytesMax)
   t.match(await machine.run(txn([put('a', value)])), [0, 2])
-  for (const place of ['in memory', 'on disk']) {
-    t.ok((await machine.harness.get('a'))?.value === value, place)
+  for (const where of ['in memory', 'on disk']) {
+    t.ok((await machine.harness.get('a'))?.value === value, where)
     await machine.restart()
   }
   const check = (command: Command) => machine.harness.machine.check(pack([packCommand(command)]), 1)

@@ -43,7 +43,7 @@ function isVersion(key: string, operand: number): PackedComparison {
   return { target: 'version', relation: 'eq', from: bytes(key), to: undefined, operand }
 }
 
-/** A machine that is closed and opened over its folder, and the log that it applies. */
+/** A machine that is closed and opened over its directory, and the log that it applies. */
 class Store {
   readonly #directory = temporaryDirectory()
   readonly log = new Records()
@@ -110,8 +110,8 @@ t.test('etcd #18667: a failed operation undoes all earlier ones of its transacti
     ['a value beyond its limit', [put('a', '1'), append('w', 'x'.repeat(1_048_571))], 'TOO_LARGE']
   ]
   for (const [name, list, code] of lists) {
-    for (const place of ['in memory', 'on disk']) {
-      t.same(await store.run(txn(list)), [refused(code, 3)], `${name}, ${place}`)
+    for (const where of ['in memory', 'on disk']) {
+      t.same(await store.run(txn(list)), [refused(code, 3)], `${name}, ${where}`)
       await store.restart()
     }
   }
@@ -220,10 +220,10 @@ t.test('comparisons', async t => {
     ['values of a range', all('value', 'ne', 'a', 'n'), false],
     ['a range without keys', all('version', 'eq', 'd', 7), true]
   ]
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     for (const [name, compare, holds] of table) {
       const [answer] = await store.run(txn([], [compare], []))
-      t.same(answer, [0, 5, [holds ? 1 : 0, []]], `${name}, ${place}`)
+      t.same(answer, [0, 5, [holds ? 1 : 0, []]], `${name}, ${where}`)
     }
     await store.restart()
   }
@@ -289,9 +289,9 @@ t.test('a command may change or read at most 10,000 keys', async t => {
   for (const commands of records) await store.run(...commands)
   const total = touchedKeysMax + 1
   t.equal(store.harness.machine.revision, 1 + total)
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     const before = store.harness.machine.revision
-    t.same(await store.run(clear('', null)), [refused('TOO_LARGE', before)], place)
+    t.same(await store.run(clear('', null)), [refused('TOO_LARGE', before)], where)
     t.same(await store.run(txn([put('x', '1'), read('k/', null, { countOnly: true })])), [refused('TOO_LARGE', before)])
     const limited = read('k/', null, { limit: touchedKeysMax, keysOnly: true })
     const [answer] = await store.run(txn([{ ...limited, countOnly: true }]))
@@ -310,7 +310,7 @@ t.test('a command may read or change at most 4 MiB, in memory and on disk', asyn
   for (const key of ['a', 'b', 'c', 'd', 'e']) await store.run(put(key, value))
   const before = store.harness.machine.revision
   const isValue = (key: string): PackedComparison => ({ ...isVersion(key, 0), target: 'value', operand: bytes(value) })
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     const lists: [string, TxnCommand, boolean][] = [
       ['four values', txn(['a', 'b', 'c', 'd'].map(get)), true],
       ['five', txn(['a', 'b', 'c', 'd', 'e'].map(get)), false],
@@ -322,7 +322,7 @@ t.test('a command may read or change at most 4 MiB, in memory and on disk', asyn
     ]
     for (const [name, command, fits] of lists) {
       const [answer] = await store.run(command)
-      t.same(answer!.slice(0, 2), fits ? [0, before] : [numberOfCode('TOO_LARGE'), before], `${name}, ${place}`)
+      t.same(answer!.slice(0, 2), fits ? [0, before] : [numberOfCode('TOO_LARGE'), before], `${name}, ${where}`)
     }
     await store.restart()
   }
@@ -345,9 +345,9 @@ t.test('a fenced write succeeds while the key of its token exists, and fails aft
     previous: false,
     fencing: { key: bytes('lock'), token }
   })
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     const revision = store.harness.machine.revision
-    t.same(await store.run(fenced('a', 3)), [refused('FENCED', revision)], `another token, ${place}`)
+    t.same(await store.run(fenced('a', 3)), [refused('FENCED', revision)], `another token, ${where}`)
     t.same(await store.run(fenced('a', 2)), [[0, revision + 1, null]])
     await store.restart()
   }

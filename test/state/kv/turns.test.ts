@@ -57,15 +57,15 @@ void t.test('the first range or count takes several turns to pass many deleted k
     list: (story: HistoryHarness) => range(story, false),
     'list in reverse': (story: HistoryHarness) => range(story, true)
   }
-  for (const place of ['in memory', 'on disk']) {
+  for (const where of ['in memory', 'on disk']) {
     for (const [name, read] of Object.entries(readings)) {
       const story = new HistoryHarness()
       story.apply([...keys.map(key => put(key, 'v')), put('last', 'v')])
       story.flush()
       story.apply(keys.map(key => del(key)))
-      if (place === 'on disk') story.flush()
+      if (where === 'on disk') story.flush()
       const [first, second] = [turnsOf(story, () => read(story)), turnsOf(story, () => read(story))]
-      t.ok(first >= 8 && second < 8, `${first} turns to ${name} ${place}, then ${second}`)
+      t.ok(first >= 8 && second < 8, `${first} turns to ${name} ${where}, then ${second}`)
     }
   }
   t.end()

@@ -86,7 +86,7 @@ t.test('no beginning of a listing is a page', async t => {
   fc.assert(fc.property(corruption(text), corrupt => void readListPage(corrupt)))
 })
 
-t.test('a damaged record or head is refused, or still has valid fields', async t => {
+t.test('a corrupt record or head is refused, or still has valid fields', async t => {
   const bucket = new MemoryBucket()
   const store = bucket.reader(realEnv())
   const parent = { cluster: 'b'.repeat(32), generation: 2, index: 5 }

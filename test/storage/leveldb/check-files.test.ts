@@ -22,7 +22,7 @@ t.test('a flipped bit in the filter of a table is detected', async t => {
   t.match((await checkLevelFiles(directory)).faults, [{ kind: 'structure', text: /its filter is corrupt/ }])
 })
 
-t.test('blocks whose keys are not in order are told from those with damaged values', async t => {
+t.test('blocks whose keys are not in order are told from those with corrupt values', async t => {
   const directory = t.testdir({})
   const level = createStateDatabase(directory)
   await level.open()
@@ -52,5 +52,5 @@ t.test('blocks whose keys are not in order are told from those with damaged valu
     bytes => (bytes[sound.indexOf('key 1000')]! ^= 0x80),
     bytes => bytes.fill(0xff, sound.lastIndexOf('vvvv', 4200) + 4, sound.lastIndexOf('vvvv', 4200) + 8)
   ]
-  for (const [at, corruption] of corruptions.entries()) t.ok((await blocksAfter(corruption))! > 0, `damage ${at}`)
+  for (const [at, corruption] of corruptions.entries()) t.ok((await blocksAfter(corruption))! > 0, `corruption ${at}`)
 })

@@ -1,5 +1,5 @@
-// One flipped bit in a real LevelDB folder: the log is complete, or reports the damage. It is never shorter without a
-// report.
+// One flipped bit in a real LevelDB directory: the log is complete, or reports the corruption. It is never shorter
+// without a report.
 import { copyFileSync, cpSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
@@ -44,7 +44,7 @@ function walOf(directory: string): string {
 }
 
 /**
- * Opens a copy that `hurt` has damaged, and checks that the log reports what is missing and returns no altered block.
+ * Opens a copy that `hurt` has corrupted, and checks that the log reports what is missing and returns no altered block.
  */
 async function checkCorrupt(
   t: Test,
@@ -66,7 +66,7 @@ async function checkCorrupt(
     const { logIntact } = opened.restored
     const full = opened.tail.index === blocksCount * 4
     if (logIntact && (!full || opened.tail.chain !== blocks.at(-1)!.chain)) t.fail(`${about}: shorter, and trusted`)
-    if (!logIntact && opened.warnings.length === 0) t.fail(`${about}: a damaged log without a warning`)
+    if (!logIntact && opened.warnings.length === 0) t.fail(`${about}: a corrupt log without a warning`)
     // Whatever is left must be what was written.
     for (let from = 1; from <= opened.tail.index; ) {
       const read = await call<readonly Block[] | null>(done => log.readFromDisk(from, 100_000, done))
@@ -76,7 +76,7 @@ async function checkCorrupt(
       }
     }
     await call<void>(done => log.close(done))
-    return logIntact ? 'whole' : 'damaged'
+    return logIntact ? 'whole' : 'corrupt'
   } finally {
     remove()
   }
@@ -97,7 +97,7 @@ t.test('a changed bit in the write-ahead file', async t => {
     })
     outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1)
   }
-  t.ok((outcomes.get('damaged') ?? 0) > 12, JSON.stringify([...outcomes]))
+  t.ok((outcomes.get('corrupt') ?? 0) > 12, JSON.stringify([...outcomes]))
 })
 
 t.test('a missing end or middle of the write-ahead file', async t => {
@@ -107,14 +107,14 @@ t.test('a missing end or middle of the write-ahead file', async t => {
     const outcome = await checkCorrupt(t, directory, blocks, `cut to ${keep}`, wal =>
       truncateSync(wal, Math.floor(size * keep))
     )
-    t.equal(outcome, 'damaged')
+    t.equal(outcome, 'corrupt')
   }
   const outcome = await checkCorrupt(t, directory, blocks, 'zeros', wal => {
     const bytes = readFileSync(wal)
     bytes.fill(0, Math.floor(size / 2), Math.floor(size / 2) + 4096)
     writeFileSync(wal, bytes)
   })
-  t.equal(outcome, 'damaged')
+  t.equal(outcome, 'corrupt')
 })
 
 t.test('a changed bit in a table, which LevelDB does not detect', async t => {

@@ -1,4 +1,4 @@
-// Folders on a real disk: permissions, order and removal.
+// Directories on a real disk: permissions, order and removal.
 import { mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
@@ -7,9 +7,9 @@ import { call } from '../../helpers/log/log-blocks.ts'
 import { temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 
 t.test('creates, lists and removes', async t => {
-  const { directory: folder, remove } = temporaryDirectory()
+  const { directory: root, remove } = temporaryDirectory()
   t.teardown(remove)
-  const path = join(folder, 'a', 'b')
+  const path = join(root, 'a', 'b')
   await call<void>(done => makeDirectory(path, done))
   await call<void>(done => makeDirectory(path, done))
   t.equal(statSync(path).mode & 0o777, 0o700)

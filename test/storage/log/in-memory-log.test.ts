@@ -73,7 +73,7 @@ t.test(
   }
 )
 
-t.test('a damaged log is not trusted, and a truncation does not lower the mark', async t => {
+t.test('a corrupt log is not trusted, and a truncation does not lower the mark', async t => {
   const image = new LogImage(base)
   const first = new InMemoryLog({ image, env: realEnv })
   await call<OpenedLog>(done => first.open(done))

@@ -363,7 +363,7 @@ t.test('the log of the only voter stays as it is if acknowledged entries follow 
   )
   t.same([...disk.disk.log.durable.keys()], keys, 'nothing is deleted')
 
-  // The latest membership counts, also if it follows the damage.
+  // The latest membership counts, also if it follows the corruption.
   const key = blockKey(next)
   durable.set(latinTextOf(key), { key, value: next.bytes })
   const member = await mountLog(disk.mount(), (_, done) => done(null, flushed))
@@ -429,7 +429,7 @@ t.test('an untrusted log stays so after a restart, even if it has come further t
   }
 })
 
-t.test('damaged entries that were never acknowledged are truncated and reported, and the rest is trusted', async t => {
+t.test('corrupt entries that were never acknowledged are truncated and reported, and the rest is trusted', async t => {
   const disk = new CrashDisk(5)
   const log = await mountLog(disk.mount())
   await call<OpenedLog>(done => log.open(done))
@@ -553,7 +553,7 @@ t.test('old blocks are not read when the log opens, but by the scrubber', async 
   t.equal(
     read,
     before.reduce((sum, { bytes }) => sum + bytes.length, 0),
-    'up to the damage'
+    'up to the corruption'
   )
 })
 
@@ -586,20 +586,20 @@ t.test('state directories that the base record does not name are removed', async
 })
 
 t.test('a directory that cannot be opened is refused with one line', async t => {
-  const { directory: folder, remove } = temporaryDirectory()
+  const { directory: dataDir, remove } = temporaryDirectory()
   t.teardown(remove)
-  const unfounded = await openMetadataOf(fileParts(folder))
+  const unfounded = await openMetadataOf(fileParts(dataDir))
   t.equal(unfounded.metadata.clusterId, null)
-  const { level, directory } = fileParts(folder)
+  const { level, directory } = fileParts(dataDir)
   const bare = new LevelLog({ level, metadata: unfounded, directory, env: realEnv, stateOf: null })
   await t.rejects(
     call<OpenedLog>(done => bare.open(done)),
     { fault: 'unfounded', code: 'BAD_REQUEST' }
   )
 
-  const log = await mountLog(fileParts(folder))
+  const log = await mountLog(fileParts(dataDir))
   await call<OpenedLog>(done => log.open(done))
-  const second = await mountLog(fileParts(folder))
+  const second = await mountLog(fileParts(dataDir))
   await t.rejects(
     call<OpenedLog>(done => second.open(done)),
     { fault: 'locked', message: /in use by another node of this process/ }
@@ -608,7 +608,7 @@ t.test('a directory that cannot be opened is refused with one line', async t => 
   await call<void>(done => log.close(done))
 
   await t.rejects(
-    call<MetadataStore>(done => openMetadata(fileParts(folder).slots, realEnv, { ...identity, id: 'n2' }, done)),
+    call<MetadataStore>(done => openMetadata(fileParts(dataDir).slots, realEnv, { ...identity, id: 'n2' }, done)),
     { fault: 'foreign-id', message: 'the data directory belongs to node n1, not to n2' }
   )
 

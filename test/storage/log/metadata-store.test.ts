@@ -55,7 +55,7 @@ t.test('each start is counted, and saved data is restored', async t => {
   t.match(memoryIn(image.durable[1])?.hardState, hard)
 })
 
-t.test('a save is reported when both slots have it, so damage of one loses no vote', async t => {
+t.test('a save is reported when both slots have it, so corruption of one loses no vote', async t => {
   const image = new SlotImage()
   const keeper = await open(image)
   for (const term of [3, 4, 5]) {
@@ -64,7 +64,7 @@ t.test('a save is reported when both slots have it, so damage of one loses no vo
   }
 })
 
-t.test('one damaged slot is replaced by the other; two damaged slots are refused', async t => {
+t.test('one corrupt slot is replaced by the other; two corrupt slots are refused', async t => {
   const image = new SlotImage()
   const keeper = await open(image)
   await call<void>(done => keeper.save({ hardState: { term: 3, vote } }, done))

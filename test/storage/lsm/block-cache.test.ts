@@ -49,11 +49,11 @@ t.test('lookups and ranges share blocks in memory, and a view reads the disk', a
   t.equal(harness.tree.get(Buffer.from(key(200)))?.toString(), value, 'a lookup within the range')
   t.equal(disk.reads, reads, 'nothing was read from disk again')
   const view = harness.tree.view()
-  t.throws(() => read(view), { code: 'CORRUPT' }, 'a view meets damage of blocks that are in memory')
+  t.throws(() => read(view), { code: 'CORRUPT' }, 'a view meets corruption of blocks that are in memory')
   t.throws(() => harness.tree.get(Buffer.from(key(1900))), { code: 'CORRUPT' }, 'a block is checked when it is read')
   view.close()
   disk.spoil = false
-  t.equal(harness.tree.get(Buffer.from(key(1900)))?.toString(), value, 'a damaged block is not kept')
+  t.equal(harness.tree.get(Buffer.from(key(1900)))?.toString(), value, 'a corrupt block is not kept')
   await harness.end()
 })
 

@@ -5,7 +5,7 @@ import { CrashStory } from '../../helpers/lsm/crash-story.ts'
 const runs = Number(process.env['FC_RUNS'] ?? 60)
 
 t.test(
-  'after a crash, power cut, error or damage at any step, the last write is complete, or reported as failed',
+  'after a crash, power cut, error or corruption at any step, the last write is complete, or reported as failed',
   async t => {
     const sum = { writes: 0, kills: 0, cuts: 0, merges: 0, errors: 0, corruptions: 0 }
     const add = (story: CrashStory): void => {

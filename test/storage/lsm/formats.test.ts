@@ -41,7 +41,7 @@ t.test('the files of a tree after its first write', async t => {
   t.equal(lines.join(''), golden)
 })
 
-t.test('the files are read, and damage names its file', async t => {
+t.test('the files are read, and corruption names its file', async t => {
   const harness = createHarness()
   t.teardown(() => harness.end())
   await toPromise(done => harness.tree.close(done))
@@ -76,7 +76,7 @@ t.test('the files are read, and damage names its file', async t => {
   t.match(checkTreeFiles(directory), { faults: [], harmless: [] })
 })
 
-t.test('tables without a manifest are a damaged state', async t => {
+t.test('tables without a manifest are a corrupt state', async t => {
   const path = mkdtempSync(join(tmpdir(), 'stretto-lsm-'))
   t.teardown(() => rmSync(path, { recursive: true, force: true }))
   const directory = new FileTableDirectory(path)

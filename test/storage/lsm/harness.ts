@@ -1,4 +1,4 @@
-// What the tests of the tree share: a tree in a temporary folder, and a naive model beside it.
+// What the tests of the tree share: a tree in a temporary directory, and a naive model beside it.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -22,7 +22,7 @@ export interface Harness {
   end(): Promise<void>
 }
 
-/** The folder with some of its operations replaced. */
+/** The directory with some of its operations replaced. */
 export function withOperations(directory: TableDirectory, replaced: Partial<TableDirectory>): TableDirectory {
   return {
     names: () => directory.names(),
@@ -35,7 +35,7 @@ export function withOperations(directory: TableDirectory, replaced: Partial<Tabl
   }
 }
 
-/** `wrap` may change what the tree sees of its folder. `storedOnce`: as in `TreeParts`. */
+/** `wrap` may change what the tree sees of its directory. `storedOnce`: as in `TreeParts`. */
 export function createHarness(
   wrap: (directory: TableDirectory) => TableDirectory = directory => directory,
   storedOnce: KeySpan | null = null

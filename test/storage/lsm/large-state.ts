@@ -35,7 +35,7 @@ interface ModelTable {
  * The share of a write that belongs to a slice, given where the slice lies between 0 and 1.
  * All shares together are 1 on average.
  */
-export type Spread = (place: number) => number
+export type Spread = (position: number) => number
 
 export interface Costs {
   /** Most bytes that merges have read while one write waited. */

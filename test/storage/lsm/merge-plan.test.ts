@@ -13,7 +13,7 @@ const writeBytes = 16 * mebibyte
 
 const spreads: Readonly<Record<string, Spread>> = {
   'all keys': () => 1,
-  'mostly a tenth of the keys': place => (place < 0.1 ? 9 : 1 / 9)
+  'mostly a tenth of the keys': position => (position < 0.1 ? 9 : 1 / 9)
 }
 
 for (const [name, spread] of Object.entries(spreads)) {
@@ -72,8 +72,8 @@ function versionOf(
   return { ...all, bytes } as unknown as TreeVersion
 }
 
-t.test('what a damaged part of the state needs does not keep all newer rows on disk', async t => {
-  const corruption = { table: 99, error: new StrettoError('CORRUPT', 'damaged') }
+t.test('what a corrupt part of the state needs does not keep all newer rows on disk', async t => {
+  const corruption = { table: 99, error: new StrettoError('CORRUPT', 'corrupt') }
   const part = { runs: 6, newerBytes: mebibyte }
   const planFor = (first: Partial<TreePartition>) =>
     new MergePlanner().next(versionOf(6, 20 * mebibyte, [first, {}, {}], 144 * mebibyte))

@@ -1,4 +1,4 @@
-// Damaged blocks are replaced by rows from elsewhere, and until then hold up only the merges that need them.
+// Corrupt blocks are replaced by rows from elsewhere, and until then hold up only the merges that need them.
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
@@ -32,7 +32,7 @@ function check(harness: Harness, key: string): Promise<PartitionCheck> {
   return toPromise(done => harness.tree.check(Buffer.from(key), done))
 }
 
-/** Checks everything, and replaces what is damaged by what `model` holds. Gives the number of damaged ranges. */
+/** Checks everything, and replaces what is corrupt by what `model` holds. Gives the number of corrupt ranges. */
 async function repairAll(harness: Harness, model: ReadonlyMap<string, string>): Promise<number> {
   let count = 0
   for (let key: Buffer | null = Buffer.alloc(0); key !== null; ) {
@@ -54,7 +54,7 @@ async function repairAll(harness: Harness, model: ReadonlyMap<string, string>): 
   return count
 }
 
-t.test('damage in base tables and in newer ones is repaired in place, and newer rows stay', async t => {
+t.test('corruption in base tables and in newer ones is repaired in place, and newer rows stay', async t => {
   const harness = createHarness()
   t.teardown(() => harness.end())
   await harness.write(rows(0, 10_000))
@@ -76,7 +76,7 @@ t.test('damage in base tables and in newer ones is repaired in place, and newer 
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
   await harness.reopen()
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
-  t.equal(await repairAll(harness, harness.model), 0, 'nothing damaged is left')
+  t.equal(await repairAll(harness, harness.model), 0, 'nothing corrupt is left')
 })
 
 t.test('a lost table is replaced as a whole', async t => {
@@ -94,7 +94,7 @@ t.test('a lost table is replaced as a whole', async t => {
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
 })
 
-t.test('a table whose damage a copy has made good is replaced in all parts that read it', async t => {
+t.test('a table whose corruption a copy has made good is replaced in all parts that read it', async t => {
   const harness = createHarness(undefined, { from: Buffer.from('key '), to: Buffer.from('kez') })
   t.teardown(() => harness.end())
   await harness.write(rows(0, 10_000))
@@ -150,7 +150,7 @@ t.test('writes do not wait for the end of a long check', async t => {
   t.equal(contentOf(harness.tree), digest(expected(harness.model)))
 })
 
-t.test('damage that is gone at the next check delays nothing', async t => {
+t.test('corruption that is gone at the next check delays nothing', async t => {
   const harness = createHarness()
   t.teardown(() => harness.end())
   await harness.write(rows(0, 100))
@@ -164,7 +164,7 @@ t.test('damage that is gone at the next check delays nothing', async t => {
   await toPromise(done => harness.tree.compact(done))
 })
 
-t.test('a table that cannot be opened at present is not damaged, one with a lost sector is', async t => {
+t.test('a table that cannot be opened at present is not corrupt, one with a lost sector is', async t => {
   let refusal: string | null = null
   const harness = createHarness(directory =>
     withOperations(directory, {

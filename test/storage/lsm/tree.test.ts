@@ -1,4 +1,4 @@
-// The tree holds what was written last, in order, through merges, restarts, damage and a full disk.
+// The tree holds what was written last, in order, through merges, restarts, corruption and a full disk.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import fc from 'fast-check'
@@ -97,8 +97,8 @@ t.test('a flipped bit makes only the rows in its block unreadable, or changes no
     const whole = readFileSync(path)
     const spoiled = Buffer.from(whole)
     // Half of them at the end, where the index, the filter and the footer are.
-    const place = at % 2 === 0 ? Math.floor((at / 60) * whole.length) : Math.max(0, whole.length - 1 - at * 7)
-    spoiled[place]! ^= 1 << (at % 8)
+    const position = at % 2 === 0 ? Math.floor((at / 60) * whole.length) : Math.max(0, whole.length - 1 - at * 7)
+    spoiled[position]! ^= 1 << (at % 8)
     writeFileSync(path, spoiled)
     try {
       const tree = unmerged()
@@ -113,7 +113,7 @@ t.test('a flipped bit makes only the rows in its block unreadable, or changes no
   t.ok(found.errors > 10 && found.reported > 10, `${found.errors} errors, ${found.reported} reported`)
 })
 
-t.test('damage found by a merge is reported, and all other rows can be read and written', async t => {
+t.test('corruption found by a merge is reported, and all other rows can be read and written', async t => {
   const harness = createHarness()
   t.teardown(() => harness.end())
   const value = 'v'.repeat(1000)

@@ -10,7 +10,7 @@ interface Position {
 }
 
 /** With fewer places than this, former ones are not worth a search. */
-const placesMin = 64
+const positionsMin = 64
 
 /** A priority queue of leases by deadline, with lazy deletion. */
 export class LeaseOrder {
@@ -28,7 +28,7 @@ export class LeaseOrder {
     const position = { deadline: lease.deadline, lease }
     lease.position = position
     this.#positions.push(position)
-    if (this.#positions.size > placesMin + 2 * this.#count) this.#positions.keep(isValid)
+    if (this.#positions.size > positionsMin + 2 * this.#count) this.#positions.keep(isValid)
   }
 
   remove(lease: GrantedLease): void {

@@ -193,7 +193,7 @@ export class MetadataStore {
    * Records that this directory is a clone of one that is in use. It forgets the ids of the earlier starts, which both
    * share, so that no peer mistakes its next start for a successor of the original.
    */
-  saveCopied(done: Done): void {
+  saveCloned(done: Done): void {
     const unknownId = 1 + this.#env.random(0xffff_ffff)
     const startIds = this.#metadata.startIds.map((id, position) => (position === 0 ? id : unknownId))
     this.save({ acknowledged: unknownLogId, startIds }, done)

@@ -353,8 +353,8 @@ class Platform {
       const hasVotes = this.#case.isEphemeral
         ? voting.length + kept.length === membership.voters.length && voting.length >= possible - 1 + (possible % 2)
         : voting.length === possible && membership.voters.length === this.#case.voters
-      const places = Math.min(fleet.instances.length, this.#case.membersMax ?? Number.POSITIVE_INFINITY)
-      return hasVotes && fleet.instances.filter(isListed).length >= places
+      const expectedMembers = Math.min(fleet.instances.length, this.#case.membersMax ?? Number.POSITIVE_INFINITY)
+      return hasVotes && fleet.instances.filter(isListed).length >= expectedMembers
     })
     if (this.#case.namesZones) await this.#checkSpread()
   }

@@ -132,9 +132,9 @@ function drawCalmCase(seed: number, stepCount: number): PlatformCase {
     losesFounder: random.chance(0.2),
     steps: Array.from({ length: stepCount }, () => drawStep(random, voters))
   }
-  const placed = { ...lasting, namesZones: random.chance(0.5), readers: random.chance(0.2) ? 1 + random.below(3) : 0 }
+  const zoned = { ...lasting, namesZones: random.chance(0.5), readers: random.chance(0.2) ? 1 + random.below(3) : 0 }
   const isEphemeral = !random.chance(0.7)
-  const drawn = random.chance(0.15) ? { ...placed, membersMax: voters + 1 + random.below(4) } : placed
+  const drawn = random.chance(0.15) ? { ...zoned, membersMax: voters + 1 + random.below(4) } : zoned
   if (!isEphemeral) return { ...drawn, isEphemeral }
   return {
     ...drawn,

@@ -77,9 +77,9 @@ class AuthHarness extends Harness {
 
 const directory = temporaryDirectory()
 t.teardown(directory.remove)
-let places = 0
-const newBed = (place = `state-${++places}`): Promise<AuthHarness> =>
-  new AuthHarness(join(directory.path, place)).open()
+let stateCount = 0
+const newBed = (stateName = `state-${++stateCount}`): Promise<AuthHarness> =>
+  new AuthHarness(join(directory.path, stateName)).open()
 
 t.test(
   'without users everything is allowed, and they can be enabled only with a user that has the role root',
@@ -288,9 +288,9 @@ t.test('users survive a flush, a restart and a snapshot', async t => {
   source.close()
   await copy.close()
   await harness.close()
-  for (const place of ['kept', 'copy']) {
-    const again = await newBed(place)
-    t.same(await again.read(root, ...questions), before, place)
+  for (const stateName of ['kept', 'copy']) {
+    const again = await newBed(stateName)
+    t.same(await again.read(root, ...questions), before, stateName)
     await t.rejects(again.read(eve, { op: 'authRoles', name: 'own' }), { code: 'PERMISSION_DENIED' })
     await again.close()
   }

@@ -21,7 +21,7 @@ import { packReadRequest } from '../../../helpers/machine/pack-read-request.ts'
 import { deleteRow, putRow } from '../../../helpers/machine/state-rows.ts'
 import { bytes, Harness, Records, temporaryDirectory } from '../harness.ts'
 
-/** A machine over a folder, and a log of one record after the other. */
+/** A machine over a directory, and a log of one record after the other. */
 class Machine {
   readonly directory: ReturnType<typeof temporaryDirectory>
   readonly log = new Records()

@@ -76,7 +76,7 @@ class Pair {
   readonly model = new Model()
   readonly #log = new Records()
   readonly #directory: string
-  #place = 0
+  #stateNumber = 0
   #harness!: Harness
   #time = 1_000
 
@@ -85,7 +85,7 @@ class Pair {
   }
 
   async open(): Promise<this> {
-    this.#harness = await new Harness(join(this.#directory, `${this.#place}`)).open()
+    this.#harness = await new Harness(join(this.#directory, `${this.#stateNumber}`)).open()
     this.#harness.machine.version(3)
     return this
   }
@@ -138,7 +138,7 @@ class Pair {
   async #snapshot(): Promise<void> {
     await this.#harness.flush(this.#log.last)
     const source = (await promised<SnapshotSource | null>(done => this.#harness.machine.snapshot(done)))!
-    const next = new Harness(join(this.#directory, `${++this.#place}`))
+    const next = new Harness(join(this.#directory, `${++this.#stateNumber}`))
     const sink = next.machine.restore()
     const all = await promised<Uint8Array>(done => source.read(0, source.size, done))
     await promised<void>(done => sink.write(all, done))

@@ -43,8 +43,8 @@ void t.test('replicas with the same log have the same leases, regardless of batc
   const property = fc.asyncProperty(fc.array(step, { maxLength: 12, size: 'max' }), async steps => {
     const directory = temporaryDirectory()
     const log = new Records()
-    const open = async (place: string): Promise<Harness> => {
-      const harness = await new Harness(`${directory.path}/${place}`, {
+    const open = async (stateName: string): Promise<Harness> => {
+      const harness = await new Harness(`${directory.path}/${stateName}`, {
         tableBytesMax: 500,
         cleanCacheBytesMax: 200
       }).open()

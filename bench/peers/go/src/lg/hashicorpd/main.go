@@ -29,12 +29,12 @@ const (
 )
 
 func main() {
-	place, _ := strconv.Atoi(os.Args[1])
+	position, _ := strconv.Atoi(os.Args[1])
 	dir, clients, peers := os.Args[2], strings.Split(os.Args[3], ","), strings.Split(os.Args[4], ",")
 	state := &store{values: map[string][]byte{}}
-	node, err := begin(place, dir, peers, state)
+	node, err := begin(position, dir, peers, state)
 	check(err)
-	listener, err := net.Listen("tcp", clients[place])
+	listener, err := net.Listen("tcp", clients[position])
 	check(err)
 	for {
 		conn, err := listener.Accept()
@@ -49,9 +49,9 @@ func check(err error) {
 	}
 }
 
-func begin(place int, dir string, peers []string, state raft.FSM) (*raft.Raft, error) {
+func begin(position int, dir string, peers []string, state raft.FSM) (*raft.Raft, error) {
 	config := raft.DefaultConfig()
-	config.LocalID = raft.ServerID(strconv.Itoa(place))
+	config.LocalID = raft.ServerID(strconv.Itoa(position))
 	config.LogLevel = "ERROR"
 	disk, err := raftboltdb.NewBoltStore(filepath.Join(dir, "raft.db"))
 	if err != nil {
@@ -65,7 +65,7 @@ func begin(place int, dir string, peers []string, state raft.FSM) (*raft.Raft, e
 	if err != nil {
 		return nil, err
 	}
-	transport, err := raft.NewTCPTransport(peers[place], nil, 3, timeout, io.Discard)
+	transport, err := raft.NewTCPTransport(peers[position], nil, 3, timeout, io.Discard)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func begin(place int, dir string, peers []string, state raft.FSM) (*raft.Raft, e
 		return nil, err
 	}
 	node, err := raft.NewRaft(config, state, cache, disk, snapshots, transport)
-	if err == nil && !known && place == 0 {
+	if err == nil && !known && position == 0 {
 		var servers []raft.Server
 		for at, address := range peers {
 			servers = append(servers, raft.Server{ID: raft.ServerID(strconv.Itoa(at)), Address: raft.ServerAddress(address)})

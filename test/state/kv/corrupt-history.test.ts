@@ -1,4 +1,4 @@
-// A damaged block of the history costs the rows in it: the log can still be compacted, and other revisions be read.
+// A corrupt block of the history costs the rows in it: the log can still be compacted, and other revisions be read.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'

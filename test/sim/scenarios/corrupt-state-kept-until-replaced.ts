@@ -1,4 +1,4 @@
-// A damaged state is discarded only when there is an intact one. Until then its node serves all readable rows.
+// A corrupt state is discarded only when there is an intact one. Until then its node serves all readable rows.
 import { Client } from '../../../lib/client/kv-client.ts'
 import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
@@ -12,7 +12,7 @@ import { alterRows } from '../../helpers/sim/state-image.ts'
 const keys = ['a', 'b', 'c']
 const lost = 'b'
 
-/** Damages only the row of this key on disk. */
+/** Corrupts only the row of this key on disk. */
 function corruption(node: SimNode, key: string): void {
   const corrupt = alterRows([...node.disk.states.values()].at(-1)!, row => {
     return row[2] === 1 && row.subarray(3).toString() === key ? corruptionMarker : null
@@ -21,7 +21,7 @@ function corruption(node: SimNode, key: string): void {
 }
 
 /**
- * The same row is damaged on each of three nodes, so that none can help another. Every key is read at every node, and
+ * The same row is corrupt on each of three nodes, so that none can help another. Every key is read at every node, and
  * by a client that reaches all of them.
  */
 export async function scenario(): Promise<void> {

@@ -1,4 +1,4 @@
-// A repair puts the rows of the last flush in place of damaged ones, since the log completes the state from there.
+// A repair puts the rows of the last flush in place of corrupt ones, since the log completes the state from there.
 import { Client } from '../../../lib/client/kv-client.ts'
 import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
@@ -10,7 +10,7 @@ import { alterRows } from '../../helpers/sim/state-image.ts'
 
 const keys = ['a', 'b', 'c']
 
-/** A counter is damaged on a follower, which has missed some of its increments when it repairs the row. */
+/** A counter is corrupt on a follower, which has missed some of its increments when it repairs the row. */
 export async function scenario(): Promise<void> {
   const scene = new Scenario({ seed: 282, nodes: 3, machine: keyValueMachines })
   const { cluster } = scene
@@ -24,7 +24,7 @@ export async function scenario(): Promise<void> {
   const corrupt = alterRows([...follower!.disk.states.values()].at(-1)!, row => {
     return row[2] === 1 && row.subarray(3).toString() === 'b' ? corruptionMarker : null
   })
-  check(corrupt === 1, 'IX1', () => `${corrupt} rows were damaged`)
+  check(corrupt === 1, 'IX1', () => `${corrupt} rows were corrupted`)
   for (let at = 21; at <= 30; at++) await scene.write(leader, incrementsOf(keys, at))
   follower!.start()
   await scene.awaitConvergence()

@@ -1,10 +1,10 @@
-// Term and vote are soon in both metadata slots, so that damage of one slot loses nothing.
+// Term and vote are soon in both metadata slots, so that corruption of one slot loses nothing.
 
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { readMetadata } from '../../../lib/storage/log/metadata/format.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 
-/** B restarts and learns of another term. It crashes, and the slot that was written last is damaged. */
+/** B restarts and learns of another term. It crashes, and the slot that was written last is corrupt. */
 export async function scenario(): Promise<void> {
   const scene = new Scenario({ seed: 14, nodes: 3 })
   const a = await scene.elect()

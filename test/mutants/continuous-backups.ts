@@ -11,7 +11,7 @@ const restore = 'lib/backup/restore/restore-cluster.ts'
 
 /** A bug that one cluster shows while its leaders change. */
 function inOneCluster(name: string, ...patches: readonly Patch[]): Mutant {
-  return { name, invariant: 'ID7', also: [], patches, by: { scenario: 'copy-restores-each-moment' } }
+  return { name, invariant: 'ID7', also: [], patches, by: { scenario: 'backup-restores-each-moment' } }
 }
 
 /** A bug that shows when clusters follow each other. */
@@ -24,8 +24,8 @@ function inEncryption(name: string, ...patches: readonly Patch[]): Mutant {
   return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'encrypted-backups-refuse-forgeries' } }
 }
 
-export const clusterCopies: readonly Mutant[] = [
-  inOneCluster('copies-records-before-they-are-committed', {
+export const continuousBackups: readonly Mutant[] = [
+  inOneCluster('uploads-records-before-they-are-committed', {
     file: leader,
     find: 'await (this.#commitsAfterUpload ? this.#awaitUploadable() : appliedAfterReadIndex(runtime))',
     replace: 'runtime.log.tail.index'

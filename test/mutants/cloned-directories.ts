@@ -1,7 +1,7 @@
-// Bugs in the handling of copied data directories.
+// Bugs in the handling of cloned data directories.
 import { type Mutant, without } from './mutant.ts'
 
-export const copies: readonly Mutant[] = [
+export const clonedDirectories: readonly Mutant[] = [
   {
     name: 'accepts-an-outdated-data-directory',
     invariant: 'ID5',
@@ -13,30 +13,30 @@ export const copies: readonly Mutant[] = [
         replace: 'return null'
       }
     ],
-    by: { scenario: 'copied-directory-returns-outdated' }
+    by: { scenario: 'cloned-directory-returns-outdated' }
   },
   {
     name: 'forgets-the-starts-of-its-peers-when-it-restarts',
     invariant: 'ID5',
     also: ['IX1: no committed record is truncated'],
     patches: [without('lib/network/peer-starts.ts', 'this.#options.peerStarted?.(start)')],
-    by: { scenario: 'copied-directory-returns-outdated' }
+    by: { scenario: 'cloned-directory-returns-outdated' }
   },
   {
-    name: 'replaces-a-running-member-by-its-copy',
+    name: 'replaces-a-running-member-by-its-clone',
     invariant: 'ID5',
     also: ['IX2'],
     patches: [
       without('lib/network/peer-link.ts', 'if (this.#claimant === claimant && !this.#ended) this.#hasAnswered = true')
     ],
-    by: { scenario: 'copy-of-a-running-member-refused' }
+    by: { scenario: 'clone-of-a-running-member-refused' }
   },
   {
-    name: 'leads-in-a-copy-of-the-only-voter',
+    name: 'leads-in-a-clone-of-the-only-voter',
     invariant: 'ID5',
     also: [],
     patches: [without('lib/node/run/refused-directory.ts', "this.#failed(new OpenError('copied', text))")],
-    by: { scenario: 'copy-of-an-only-voter-ends' }
+    by: { scenario: 'clone-of-a-sole-voter-ends' }
   },
   {
     name: 'ends-with-an-outdated-directory-of-a-first-voter',
@@ -62,6 +62,6 @@ export const copies: readonly Mutant[] = [
     invariant: 'ID5',
     also: ['IX1: no committed record is truncated'],
     patches: [without('lib/raft/core.ts', 'state.committedElsewhere = committed')],
-    by: { scenario: 'copy-without-last-writes-elects-no-leader' }
+    by: { scenario: 'clone-without-last-writes-elects-no-leader' }
   }
 ]

@@ -1,5 +1,5 @@
-// A node with a damaged log compares candidates with its last acknowledged id, and so votes as it would have before the
-// damage.
+// A node with a corrupt log compares candidates with its last acknowledged id, and so votes as it would have before the
+// corruption.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { loseEnd, Scenario } from '../../helpers/sim/scenario.ts'
 

@@ -46,7 +46,7 @@ interface CopiedLease {
 }
 
 /** One migration from an etcd cluster. */
-export class EtcdCopy {
+export class EtcdImporter {
   keys = 0
   /** Changes that came after the first copy. */
   changes = 0

@@ -1,23 +1,23 @@
-// Copies of the data directory of a member start and stop in any order, some at the same time, and nothing
+// Clones of the data directory of a member start and stop in any order, some at the same time, and nothing
 // acknowledged is lost.
 import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
-import { CopiedDirectories } from '../helpers/sim/copied-directories.ts'
+import { ClonedDirectories } from '../helpers/sim/cloned-directories.ts'
 import { scenario as onlyVoterReturns } from './scenarios/only-voter-returns-without-restart.ts'
 
 const seeds = Math.min(1_000, Number(process.env['FC_RUNS'] ?? 25))
 const steps = 25
-const copiesMax = 4
+const clonesMax = 4
 
 /**
- * Copies of n2, and copies of those, are made of running and of stopped members. n3 is missing at times, n1 restarts.
- * In the end one of the copies is left, with n1 and n3.
+ * Clones of n2, and clones of those, are made of running and of stopped members. n3 is missing at times, n1 restarts.
+ * In the end one of the clones is left, with n1 and n3.
  */
 async function run(seed: number): Promise<void> {
   const random = new Random(seed, 'steps')
-  const scene = new CopiedDirectories(seed)
-  const copies = [scene.machine('n2')]
+  const scene = new ClonedDirectories(seed)
+  const clones = [scene.machine('n2')]
   const toggle = (node: SimNode): void => {
     if (node.processRun === null) node.start()
     else node.crash(random.chance(0.5) ? 'killed' : 'power')
@@ -28,24 +28,24 @@ async function run(seed: number): Promise<void> {
   }
   await scene.write()
   for (let step = 0; step < steps; step++) {
-    const one = copies[random.below(copies.length)]!
+    const one = clones[random.below(clones.length)]!
     const action = random.below(12)
     if (action < 3) scene.beginWrite()
-    else if (action < 5 && copies.length <= copiesMax) copies.push(scene.copy(one, `copy${copies.length}`))
+    else if (action < 5 && clones.length <= clonesMax) clones.push(scene.clone(one, `copy${clones.length}`))
     else if (action < 10) toggle(one)
     else if (action < 11) toggle(scene.machine('n3'))
     else restart(scene.machine('n1'))
     await scene.pass(random.below(random.chance(0.25) ? 6_000 : 300))
   }
-  for (const each of copies) each.crash('killed')
-  const last = copies[random.below(copies.length)]!
+  for (const each of clones) each.crash('killed')
+  const last = clones[random.below(clones.length)]!
   last.start()
   scene.machine('n3').start()
   await scene.write()
   await scene.checkNothingLost(['n1', last.host, 'n3'])
 }
 
-t.test('copies of a directory run in any order, and nothing acknowledged is lost', async t => {
+t.test('clones of a directory run in any order, and nothing acknowledged is lost', async t => {
   for (let seed = 1; seed <= seeds; seed++) {
     try {
       await run(seed)
@@ -56,25 +56,25 @@ t.test('copies of a directory run in any order, and nothing acknowledged is lost
   t.ok(seeds > 0)
 })
 
-t.test('of two voters, a refused copy takes the place of the other one once that has stopped', async t => {
-  const scene = new CopiedDirectories(3, ['n1', 'n2'])
+t.test('of two voters, a refused clone takes the place of the other one once that has stopped', async t => {
+  const scene = new ClonedDirectories(3, ['n1', 'n2'])
   await scene.write()
   const n2 = scene.machine('n2')
-  const copy = scene.copy(n2, 'copy')
-  copy.start()
+  const clone = scene.clone(n2, 'copy')
+  clone.start()
   await scene.pass(5_000)
   n2.crash('killed')
-  copy.crash('killed')
-  copy.start()
+  clone.crash('killed')
+  clone.start()
   await scene.checkNothingLost(['n1', 'copy'])
-  copy.crash('killed')
+  clone.crash('killed')
   n2.start()
   await scene.checkNothingLost(['n1', 'n2'])
   t.ok(scene.leader)
 })
 
-t.test('of two voters, an older copy returns that has the longer log', async t => {
-  const scene = new CopiedDirectories(1, ['n1', 'n2'])
+t.test('of two voters, an older clone returns that has the longer log', async t => {
+  const scene = new ClonedDirectories(1, ['n1', 'n2'])
   await scene.write()
   const leader = scene.leader!
   const other = scene.machine(leader.host === 'n1' ? 'n2' : 'n1')
@@ -82,7 +82,7 @@ t.test('of two voters, an older copy returns that has the longer log', async t =
   scene.beginWrite()
   await scene.pass(100)
   leader.crash('killed')
-  const copy = scene.copy(leader, 'copy')
+  const clone = scene.clone(leader, 'copy')
   leader.start()
   other.start()
   const isKnown = (): boolean => {
@@ -92,7 +92,7 @@ t.test('of two voters, an older copy returns that has the longer log', async t =
   await scene.until('the members are connected', isKnown)
   await scene.pass(20)
   leader.crash('killed')
-  copy.start()
+  clone.start()
   await scene.checkNothingLost([other.host, 'copy'])
   t.ok(scene.leader)
 })

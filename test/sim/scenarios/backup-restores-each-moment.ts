@@ -1,6 +1,6 @@
-// The copy of a cluster is written by one leader after the other into an unreliable store. Each state that it restores
-// is that of its record.
-import { CopiedSimCluster } from '../../helpers/sim/restored-backups.ts'
+// The backup of a cluster is written by one leader after the other into an unreliable store. Each state that it
+// restores is that of its record.
+import { BackedUpSimCluster } from '../../helpers/sim/restored-backups.ts'
 
 const seeds = [1, 2]
 
@@ -13,8 +13,8 @@ export async function scenario(): Promise<void> {
  * has the next records.
  */
 async function run(seed: number): Promise<void> {
-  const copied = new CopiedSimCluster(seed)
-  const { cluster, store, workload } = copied
+  const backedUp = new BackedUpSimCluster(seed)
+  const { cluster, store, workload } = backedUp
   await cluster.runAsync(5_000, () => cluster.leader !== null)
   workload.start()
   store.faultChance = 0.1
@@ -32,14 +32,14 @@ async function run(seed: number): Promise<void> {
       await cluster.runAsync(500)
       leader?.start()
     }
-    ends.add(await copied.end())
+    ends.add(await backedUp.end())
   }
   store.isAway = true
   await cluster.runAsync(4_000)
   workload.stop()
   store.isAway = false
   store.faultChance = 0
-  await copied.awaitLevel()
-  ends.add(await copied.end())
-  for (const end of ends) if (end > 0) await copied.checkRestored(end)
+  await backedUp.awaitUploaded()
+  ends.add(await backedUp.end())
+  for (const end of ends) if (end > 0) await backedUp.checkRestored(end)
 }

@@ -42,7 +42,7 @@ function lostKeys(directory: TableDirectory, rows: Rows): { readonly lost: strin
   return { lost, reported: tree.corruption !== null }
 }
 
-/** The folder with a disk that refuses to read one sector. */
+/** The directory with a disk that refuses to read one sector. */
 function refusing(directory: TableDirectory, name: string, sector: number): TableDirectory {
   const open: TableDirectory['open'] = each => {
     const file = directory.open(each)
@@ -104,7 +104,7 @@ for (const [size, keys] of [
   })
 }
 
-t.test('a cursor that passes damage does not pass a table that cannot be opened for a moment', async t => {
+t.test('a cursor that passes corruption does not pass a table that cannot be opened for a moment', async t => {
   let code: string | null = null
   const harness = createHarness(directory => {
     const open = directory.open.bind(directory)

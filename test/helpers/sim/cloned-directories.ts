@@ -1,5 +1,5 @@
-// A simulated cluster, of three nodes if not said otherwise, and machines with copies of their data directories. Any
-// number of copies may run at the same time, as the same member.
+// A simulated cluster, of three nodes if not said otherwise, and machines with clones of their data directories. Any
+// number of clones may run at the same time, as the same member.
 
 import { MemoryNetwork } from '../../../lib/network/memory-net.ts'
 import { type Membership, memberKey, type NodeId } from '../../../lib/raft/types.ts'
@@ -17,7 +17,7 @@ const unobserved: ExecutionObserver = { opened: () => {}, executed: () => {}, fl
 const secret = new TextEncoder().encode('a secret of simulated peers')
 const firstPort = 7001
 
-export class CopiedDirectories {
+export class ClonedDirectories {
   readonly world: Scheduler
   readonly links: NetworkLinks
   /** The warnings in the logs, with the name of the machine. */
@@ -40,7 +40,7 @@ export class CopiedDirectories {
   }
 
   /** A copy of the data directory of this machine, on a machine of its own that does not run yet. */
-  copy(from: SimNode, name: string): SimNode {
+  clone(from: SimNode, name: string): SimNode {
     const node = this.#addMachine(from.id, name)
     node.disk.copyFrom(from.disk)
     return node

@@ -1,4 +1,4 @@
-// A folder of a user: the packed project, with packages from the registry beside it.
+// A directory of a user: the packed project, with packages from the registry beside it.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 
-export class UserFolder {
+export class UserDirectory {
   path = mkdtempSync(join(realpathSync(tmpdir()), 'stretto-installed-'))
 
   /** @param packages such as `next@16` */

@@ -1,4 +1,4 @@
-// A truncation lowers the last acknowledged id only if the log is intact. Otherwise a damaged node would forget what it
+// A truncation lowers the last acknowledged id only if the log is intact. Otherwise a corrupt node would forget what it
 // has acknowledged.
 import type { Envelope } from '../../../lib/raft/message.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'

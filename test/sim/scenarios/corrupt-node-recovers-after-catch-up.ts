@@ -1,4 +1,4 @@
-// A damaged node counts as intact only when its disk has all entries again that it may have acknowledged.
+// A corrupt node counts as intact only when its disk has all entries again that it may have acknowledged.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { loseEnd, Scenario } from '../../helpers/sim/scenario.ts'
 

@@ -1,23 +1,23 @@
-// Original and copy of a data directory run in turn. Each lacks what the other one has acknowledged.
+// Original and clone of a data directory run in turn. Each lacks what the other one has acknowledged.
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { CopiedDirectories } from '../../helpers/sim/copied-directories.ts'
+import { ClonedDirectories } from '../../helpers/sim/cloned-directories.ts'
 
 /**
- * The directory of n2 is copied. The copy runs in place of the original, and acknowledges a write with n1 that n3 does
+ * The directory of n2 is copied. The clone runs in place of the original, and acknowledges a write with n1 that n3 does
  * not have. Then only n3 and the original are there.
  */
 export async function scenario(): Promise<void> {
-  const scene = new CopiedDirectories(11)
+  const scene = new ClonedDirectories(11)
   await scene.write()
   const [n1, n2, n3] = ['n1', 'n2', 'n3'].map(name => scene.machine(name))
-  const copy = scene.copy(n2!, 'copy')
+  const clone = scene.clone(n2!, 'copy')
   n2!.crash('killed')
-  copy.start()
+  clone.start()
   await scene.write()
   await scene.checkNothingLost(['n1', 'copy', 'n3'])
   n3!.crash('killed')
   await scene.write()
-  copy.crash('killed')
+  clone.crash('killed')
   n1!.crash('killed')
   n2!.start()
   n3!.start()

@@ -1,15 +1,15 @@
-// A copy that was made of a running member starts in its place. It lacks what the member has acknowledged since, which
+// A clone that was made of a running member starts in its place. It lacks what the member has acknowledged since, which
 // no start id tells: but another member knows that it is committed.
 import { check } from '../../../lib/sim/oracle/violation.ts'
-import { CopiedDirectories } from '../../helpers/sim/copied-directories.ts'
+import { ClonedDirectories } from '../../helpers/sim/cloned-directories.ts'
 
-/** n1 and n2 commit a write that neither the copy of n2 nor n3 have. These two are a majority. */
+/** n1 and n2 commit a write that neither the clone of n2 nor n3 have. These two are a majority. */
 export async function scenario(): Promise<void> {
   for (let seed = 1; seed <= 5; seed++) {
-    const scene = new CopiedDirectories(seed)
+    const scene = new ClonedDirectories(seed)
     await scene.write()
     const n2 = scene.machine('n2')
-    const copy = scene.copy(n2, 'copy')
+    const clone = scene.clone(n2, 'copy')
     const n3 = scene.machine('n3')
     n3.crash('killed')
     await scene.write()
@@ -18,7 +18,7 @@ export async function scenario(): Promise<void> {
     await scene.pass(3_000)
     check(scene.leader === null, 'IS4', () => 'n1 leads alone')
     n3.start()
-    copy.start()
+    clone.start()
     await scene.checkNothingLost(['n1', 'copy', 'n3'])
   }
 }

@@ -1,4 +1,4 @@
-// Nodes with damaged logs vote and acknowledge. Otherwise a power failure that damages two of three nodes would stop
+// Nodes with corrupt logs vote and acknowledge. Otherwise a power failure that corrupts two of three nodes would stop
 // the cluster for ever.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { loseEnd, Scenario } from '../../helpers/sim/scenario.ts'

@@ -30,7 +30,7 @@ export async function scenario(): Promise<void> {
     })
     changeRow(corrupt, () => corruptionMarker)
     await scene.until('IL3', 'it takes part again', () => corrupt.node !== null)
-    corrupt.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a damaged row'))
+    corrupt.node!.reportStateCorruption(new StrettoError('CORRUPT', 'a corrupt row'))
     const repaired = (): boolean => scene.lines.some(line => line.includes('the state has been repaired'))
     await scene.until('IL3', 'its state is repaired', repaired, 30_000)
     const [, row] = rowsOnDisk([...corrupt.disk.states.values()].at(-1)!).find(([key]) => isChanged(key))!
