@@ -87,18 +87,23 @@ void t.test('the concurrency and the rate of a group hold across workers, and ar
     { name: 'slow', rate: { max: 5, per: '1s' } }
   ]
   const narrow = { now: 0, most: 0 }
+  let release = (): void => {}
+  const released = new Promise<void>(resolve => (release = resolve))
   for (const _ of numbers(3)) {
     q.work(
-      async ({ data }, { sleep }) => {
+      async ({ data }) => {
         if (data !== 'narrow') return
         narrow.most = Math.max(narrow.most, ++narrow.now)
-        await sleep(300)
+        await released
         narrow.now--
       },
       { concurrency: 4 }
     )
   }
   for (const _ of numbers(20)) await q.sim.end(Promise.all(groups.map(group => q.queue.add(group.name, { group }))))
+  // The narrow group stays full until all jobs of the slow one have started, while other slots are free.
+  await q.untilStarted(23, 4000)
+  release()
   await q.untilStarted(40, 4000)
   const times = q.runs.filter(({ job }) => job.data === 'slow').map(({ at }) => at)
   const shortest = Math.min(...times.slice(5).map((time, at) => time - times[at]!))
