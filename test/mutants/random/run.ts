@@ -17,20 +17,22 @@ const usage = `npm run mutants:random -- SOURCE... [options]
   --count N     the size of the sample (40)
   --seed N      which sample (1)
   --tests PATH  only test files whose paths begin like this; may be repeated (all)
-  --after FILE  leaves out the mutants that are found in this output of an earlier run
+  --after FILE  counts as found what this output of an earlier run has found; may be repeated
   --list        prints the sample and runs nothing`
 
-const { values, positionals } = parseArgs({
-  allowPositionals: true,
-  options: {
-    count: { type: 'string', default: '40' },
-    seed: { type: 'string', default: '1' },
-    tests: { type: 'string', multiple: true, default: ['test/'] },
-    after: { type: 'string' },
-    list: { type: 'boolean', default: false },
-    help: { type: 'boolean', default: false }
-  }
-})
+const { values, positionals } = orRefuse(() =>
+  parseArgs({
+    allowPositionals: true,
+    options: {
+      count: { type: 'string', default: '40' },
+      seed: { type: 'string', default: '1' },
+      tests: { type: 'string', multiple: true, default: ['test/'] },
+      after: { type: 'string', multiple: true, default: [] },
+      list: { type: 'boolean', default: false },
+      help: { type: 'boolean', default: false }
+    }
+  })
+)
 
 /** These read the text of the sources or the history, which the copy does not keep. */
 const unsuitable = /^test\/(check|compat)\//
@@ -45,6 +47,14 @@ function hangMs(usualMs = 0): number {
 function refuse(text: string): never {
   console.error(text)
   process.exit(2)
+}
+
+function orRefuse<T>(read: () => T): T {
+  try {
+    return read()
+  } catch (error) {
+    return refuse((error as Error).message)
+  }
 }
 
 function filesAt(directory: string, suffix: string, paths: readonly string[]): string[] {
@@ -106,6 +116,7 @@ async function run(): Promise<boolean> {
   const [count, seed] = [Number(values.count), Number(values.seed)]
   if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(seed))
     refuse('--count and --seed take whole numbers, and --count at least 1')
+  const earlier = values.after.map(file => orRefuse(() => readFileSync(file, 'utf8'))).join('\n')
   const paths = positionals.map(source => source.split(':')[0]!)
   const { sources, mutants: all } = await instrument(filesAt('lib', '.ts', paths))
   const wanted = positionals.map(source => (source.includes(':') ? `${source}:` : source))
@@ -128,11 +139,11 @@ async function run(): Promise<boolean> {
   const { bundle } = (await import(pathToFileURL(join(directory, 'test/runner/bundle.ts')).href)) as typeof Bundle
   const { program } = await bundle(files)
 
-  const earlier = values.after === undefined ? '' : readFileSync(values.after, 'utf8')
   const alive = new Set(mutants.filter(({ location, change }) => !earlier.includes(`found ${location}  ${change}\n`)))
   const everReached = new Set<RandomMutant>()
   for (const file of files) {
     if (alive.size === 0) break
+    const begunAt = performance.now()
     const usual = await survey({ program, directory, file })
     if (usual.outcome !== 'passed') {
       console.log(`left out: ${file} has ${usual.outcome} without a mutant in '${usual.test}'`)
@@ -147,7 +158,7 @@ async function run(): Promise<boolean> {
       alive.delete(mutant)
       console.log(`found ${mutant.location}  ${mutant.change}\n    by ${file} > ${test}`)
     }
-    console.log(`${alive.size} left after ${file}`)
+    console.log(`${alive.size} left after ${file} (${Math.round((performance.now() - begunAt) / 1000)} s)`)
   }
   for (const mutant of alive)
     console.log(`${everReached.has(mutant) ? 'SURVIVED' : 'NOT REACHED'} ${mutant.location}  ${mutant.change}`)
