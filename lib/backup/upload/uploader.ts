@@ -73,7 +73,8 @@ export class BackupUploader implements BackupGate {
     const { time = 0, index = 0 } = this.#heads.reported ?? {}
     const { tenure } = this
     const barred = tenure?.name === 'barred' ? tenure.reason : null
-    const [problem = barred] = this.#problems.values()
+    // A barred node commits nothing, so its other problems are only effects of that.
+    const [problem = null] = barred === null ? this.#problems.values() : [barred]
     return {
       restorableUpTo: time === 0 ? null : time,
       restorableIndex: index,

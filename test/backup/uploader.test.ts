@@ -1,0 +1,135 @@
+// What the uploader of a node writes and reports, in virtual time.
+import { t } from 'tap'
+import { assembleContinuousBackup } from '../../lib/backup/continuous-backup.ts'
+import { listLogs } from '../../lib/backup/objects/catalog.ts'
+import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
+import { usualPace } from '../../lib/backup/pace.ts'
+import type { BackupUploader } from '../../lib/backup/upload/uploader.ts'
+import { Client } from '../../lib/client/kv-client.ts'
+import { MemoryNet } from '../../lib/network/memory-net.ts'
+import { SimCluster } from '../../lib/sim/cluster.ts'
+import { keyValueMachines } from '../../lib/sim/node/machines.ts'
+import type { SimNodeParts } from '../../lib/sim/node/sim-node.ts'
+import { ProcessRun } from '../../lib/sim/world/scheduler.ts'
+import { stateDiskOf } from '../helpers/sim/backups/backed-up-node.ts'
+import { SimBucket } from '../helpers/sim/object-store.ts'
+import { epoch, keepMs } from '../helpers/sim/platform/instance-backup.ts'
+
+const hourMs = 3_600_000
+
+/** A cluster whose backup can be restored. */
+async function backedUp(count: number, ephemeral: boolean) {
+  const cluster = new SimCluster({ seed: 1, nodes: 0, machine: keyValueMachines })
+  const { world } = cluster
+  const bucket = new SimBucket(world)
+  const uploaders = new Map<string, BackupUploader>()
+  const clock = { offset: epoch }
+  const warnings: string[] = []
+  const losses: Error[] = []
+  const backup: SimNodeParts['backup'] = (node, env) => {
+    const { uploader, ...parts } = assembleContinuousBackup({
+      env,
+      options: { id: node.id, keepMs, restoreFromCopy: ephemeral, ephemeral },
+      open: signal => bucket.connect(env, signal, node.host),
+      wallTime: () => clock.offset + Math.floor(world.now),
+      runtime: () => node.runtime,
+      machine: () => node.machine,
+      completed: () => {},
+      warn: line => warnings.push(line),
+      waits: reason => node.supervisor?.restores(reason),
+      restart: run => node.supervisor?.restart(run, 'restore'),
+      halt: new AbortController().signal
+    })
+    uploaders.set(node.id, uploader)
+    parts.start()
+    return {
+      ephemeral: parts.ephemeral,
+      runParts: (disk, hasServed) => parts.runParts(stateDiskOf(disk, env), hasServed),
+      halt: () => {},
+      stop: () => uploader.stop().then(loss => void (loss === null || losses.push(loss)))
+    }
+  }
+  const addresses = new Map(Array.from({ length: count }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]))
+  const options = { ephemeral, copyTo: 's3://simulated' }
+  for (const [id, address] of addresses) cluster.add(id, address, { cluster: addresses, options, backup }).start()
+  const until = async (isMet: () => boolean): Promise<void> => {
+    if (!(await cluster.runAsync(180_000, isMet))) throw new Error(`never: ${isMet.toString()}`)
+  }
+  const end = async <T>(promise: Promise<T>): Promise<T> => {
+    let isOver = false
+    const watched = promise.finally(() => (isOver = true))
+    await until(() => isOver)
+    return watched
+  }
+  const env = world.env(new ProcessRun('client'), world.random('client'))
+  const endpoints = cluster.endpoints.map(address => `ws://${address}`)
+  const db = new Client<string>({ env, net: new MemoryNet(cluster.memoryNetwork, env, 'client') }, endpoints, {})
+  const statusOf = (id: string) => uploaders.get(id)!.status
+  await until(() => cluster.leader !== null && statusOf(cluster.leader.id).restorableUpTo !== null)
+  return { cluster, bucket, store: bucket.reader(env), clock, warnings, losses, db, statusOf, until, end }
+}
+
+t.test('followers report what the head says, and nothing once another cluster has taken over', async t => {
+  const { cluster, store, db, statusOf, until, end } = await backedUp(3, false)
+  const reported = (): number[] => cluster.nodes.map(({ id }) => statusOf(id).restorableIndex)
+  await end(db.put('a', '1'))
+  const { applied } = cluster.leader!.node!
+  await cluster.runAsync(usualPace.uploadMs + 3 * usualPace.headMs)
+  t.ok(Math.min(...reported()) >= applied)
+  await claimGeneration(store, 2, { cluster: 'b'.repeat(32), parent: null, revision: 0, time: 1 })
+  await until(() => Math.max(...reported()) === 0)
+})
+
+t.test('a jump of the wall clock makes only the time of the records around it uncertain', async t => {
+  const { cluster, bucket, store, clock, db, statusOf, until, end } = await backedUp(1, false)
+  const write = async (): Promise<number> => {
+    await end(db.put('a', '1'))
+    const { applied } = cluster.leader!.node!
+    // The leader compares the clocks in each attempt to upload, also in one that fails.
+    await cluster.runAsync(60_000)
+    return applied
+  }
+  // All records wait for the same upload.
+  bucket.isAway = true
+  const indexes = [await write()]
+  clock.offset += hourMs
+  indexes.push(await write(), await write())
+  clock.offset += hourMs
+  await cluster.runAsync(60_000)
+  indexes.push(await write())
+  bucket.isAway = false
+  await until(() => statusOf('n1').restorableIndex >= indexes.at(-1)!)
+  const logs = await listLogs(store, (await readLineage(store))[0]!, 0)
+  const hoursOf = (index: number): number[] => {
+    const { time, slackMs } = logs.find(log => log.index >= index)!
+    return [time - epoch, slackMs].map(ms => Math.round(ms / hourMs))
+  }
+  t.strictSame(indexes.map(hoursOf), [
+    [0, 0],
+    [1, 1],
+    [1, 0],
+    [2, 0]
+  ])
+})
+
+t.test('the last ephemeral voter reports a loss only if its writes may be missing from the backup', async t => {
+  for (const isUploaded of [true, false]) {
+    const { cluster, bucket, warnings, losses, db, end } = await backedUp(1, true)
+    bucket.isAway = !isUploaded
+    bucket.onRequest = ({ method, key }) => (method === 'PUT' && key.endsWith('/last-head') ? hourMs : 0)
+    await end(db.put('a', '1'))
+    await end(cluster.nodes[0]!.stop())
+    t.match(warnings.at(-1), isUploaded ? /^the backup was not closed/ : /may be missing the last writes/)
+    t.equal(losses.length, isUploaded ? 0 : 1)
+  }
+})
+
+t.test('an ephemeral node whose backup has disappeared says so after a restart, and begins no new one', async t => {
+  const { cluster, bucket, statusOf } = await backedUp(1, true)
+  cluster.nodes[0]!.crash('killed')
+  bucket.objects.clear()
+  cluster.nodes[0]!.start()
+  await cluster.runAsync(3 * usualPace.headMs)
+  t.match(statusOf('n1'), { refused: true, problem: /no longer has the backup of this cluster/ })
+  t.equal(bucket.objects.size, 0)
+})
