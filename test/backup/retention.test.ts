@@ -1,4 +1,5 @@
 // What is removed from a continuous backup, and what every moment since the limit still needs.
+import { setMaxListeners } from 'node:events'
 import { t } from 'tap'
 import { type Branch, claimGeneration } from '../../lib/backup/objects/lineage.ts'
 import {
@@ -49,11 +50,13 @@ async function leftOf(
 ): Promise<{ readonly left: string[]; readonly listings: number }> {
   const bucket = new MemoryBucket()
   let listings = 0
+  const { signal } = new AbortController()
+  setMaxListeners(0, signal)
   const store = new S3Store({
     url: 's3://test',
     prefix: '',
     env: realEnv(),
-    signal: new AbortController().signal,
+    signal,
     send: async request => {
       if (request.query !== undefined) listings++
       return bucket.answer(request)
@@ -146,4 +149,10 @@ t.test('the number of listings does not grow with the objects that are kept', as
     return (await leftOf([[first, null]], [...backup(first, 10), ...backup(first, 20), ...logs], first, 300)).listings
   }
   t.equal(await listingsWith(20_000), await listingsWith(100))
+})
+
+t.test('the anchor is found behind more full backups than one page of a listing has', async t => {
+  const backups = Array.from({ length: 600 }, (_, at) => backup(first, at + 1))
+  const { left } = await leftOf([[first, null]], backups.flat(), first, 5_905)
+  t.strictSame(left, [...backups.slice(589).flat(), ...recordsOf(first)].toSorted())
 })

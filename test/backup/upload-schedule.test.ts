@@ -87,3 +87,16 @@ t.test('one full backup and one removal run at a time', async t => {
   t.equal(leader.after(sent, { kind: 'head-failed' }, due, stateIsDue), 'send-log')
   t.equal(leader.after(sent, { kind: 'removal-ended' }, due, stateIsDue), 'remove-old, send-log')
 })
+
+t.test('a complete full backup is checked soon, and the next one may follow; a failed one waits', async t => {
+  const stateIsDue = [due, confirmed, { ...granted, isStateDue: true }] as const
+  const ended = (hasFailed: boolean) => ({ kind: 'state-ended', hasFailed }) as const
+  const leader = new Leader()
+  t.equal(leader.after(...stateIsDue, sent, ended(false)), `wait ${pace.uploadMs / 8}`)
+  t.equal(leader.after(...stateIsDue), 'send-log')
+  leader.now += pace.uploadMs
+  t.equal(leader.after(sent, due, { ...confirmed, isStateDue: true }), 'send-state, send-log')
+  t.equal(leader.after(ended(false)), '', 'a turn in progress sets the next wait itself')
+  t.equal(new Leader(true).after(...stateIsDue, sent, ended(false)), 'wait 0')
+  t.equal(new Leader().after(...stateIsDue, sent, ended(true)), '')
+})
