@@ -7,19 +7,19 @@
 /** A violated invariant: always a bug in this code. Only the code that stops the node catches it. */
 export class AssertionError extends Error {
   override readonly name = 'AssertionError'
+}
 
-  /** The properties of `values` are appended to the message, as in `the term never falls (from: 7, to: 6)`. */
-  constructor(invariant: string, values?: object) {
-    super(values === undefined ? invariant : `${invariant} (${formatProperties(values, depthMax)})`)
-  }
+/** The properties of `values` are appended to the message, as in `the term never falls (from: 7, to: 6)`. */
+export function assertionError(invariant: string, values?: object): AssertionError {
+  return new AssertionError(values === undefined ? invariant : `${invariant} (${formatProperties(values, depthMax)})`)
 }
 
 /**
  * Throws `AssertionError` unless `condition` holds. In code that runs for every command, pass an object that already
- * exists as `values`, or throw the error directly, so that a passing check allocates nothing.
+ * exists as `values`, or throw an `assertionError`, so that a passing check allocates nothing.
  */
 export function assert(condition: boolean, invariant: string, values?: object): asserts condition {
-  if (!condition) throw new AssertionError(invariant, values)
+  if (!condition) throw assertionError(invariant, values)
 }
 
 /** Marks code that is unreachable according to the types. */

@@ -42,7 +42,8 @@ export function isExactU64(bytes: Uint8Array, at: number): boolean {
 
 export function writeU64(bytes: Uint8Array, at: number, value: number): void {
   const fits = value >= 0 && value <= integerMax
-  if (!fits) throw new AssertionError('a 64-bit field holds a safe, non-negative integer', { value })
+  // `assertionError` would bring the formatting of values into the bundle of a web page.
+  if (!fits) throw new AssertionError(`a 64-bit field holds a safe, non-negative integer (value: ${value})`)
   writeU32(bytes, at, Math.floor(value / 0x1_0000_0000))
   writeU32(bytes, at + 4, value % 0x1_0000_0000)
 }

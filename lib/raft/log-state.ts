@@ -76,7 +76,7 @@ export class LogState {
   /** Removes all records above `index`, the end of a block. */
   truncate(index: Index): void {
     if (index < this.commit)
-      throw new CommittedEntriesLost('no committed record is truncated', { index, commit: this.commit })
+      throw new CommittedEntriesLost(`no committed record is truncated (index: ${index}, commit: ${this.commit})`)
     this.trail.truncate(index)
     while ((this.#blocks.at(-1)?.first ?? 0) > index) this.#blocks.pop()
     for (const write of this.#writes) write.index = Math.min(write.index, index)

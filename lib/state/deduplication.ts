@@ -11,7 +11,7 @@
 //
 // The last condition is sufficient because, while the table has room for the largest possible growth of all batches,
 // settling them drops no session. The order of settling and of other changes to the table then does not matter.
-import { AssertionError, assert } from '../base/assert.ts'
+import { assert, assertionError } from '../base/assert.ts'
 import { readU16, readU64 } from '../base/bytes.ts'
 import {
   type CommandResult,
@@ -247,7 +247,7 @@ export class Deduplicator {
       assert(outcome !== null && outcome !== undefined, 'each command that is executed has an outcome')
       const { status } = outcome
       if (!(status >= 0 && status <= statusMax))
-        throw new AssertionError('a status is the number of an error code', { status })
+        throw assertionError('a status is the number of an error code', { status })
       result.each[number] = outcome
       this.#table.store(session, serial + number, outcome)
     }

@@ -8,7 +8,7 @@
 // The result depends on the log alone, not on how blocks are grouped into calls of `apply`. If a record depends on a
 // pending command, the inner machine first executes the batches collected so far, and then the loop continues. A client
 // sends such a record only after an answer, or as a retry, so this rarely splits a block.
-import { AssertionError, assert } from '../base/assert.ts'
+import { assert, assertionError } from '../base/assert.ts'
 import { readU16, readU32, readU64 } from '../base/bytes.ts'
 import type { Cancel, Done } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -295,7 +295,7 @@ export class ReplicatedMachine {
       case recordKind.noop:
         return true
       default:
-        throw new AssertionError('a record of a kind this program does not know: it would leave this replica behind', {
+        throw assertionError('a record of a kind this program does not know: it would leave this replica behind', {
           index,
           kind
         })

@@ -1,7 +1,7 @@
 // Bytes, seeded random numbers, errors and assertions.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { AssertionError, assert, unreachable } from '../../lib/base/assert.ts'
+import { AssertionError, assert, assertionError, unreachable } from '../../lib/base/assert.ts'
 import {
   compareBytes,
   concatBytes,
@@ -103,7 +103,7 @@ t.test('a failed assertion throws', async t => {
 })
 
 t.test('a failed assertion names its values in one short line, and only the length of bytes', async t => {
-  const messageOf = (values: object): string => new AssertionError('holds', values).message
+  const messageOf = (values: object): string => assertionError('holds', values).message
   const values = { commit: 7, vote: null, last: { term: 2, index: 5 }, value: Buffer.from('secret') }
   t.throws(() => assert(false, 'holds', values), {
     message: 'holds (commit: 7, vote: null, last: { term: 2, index: 5 }, value: 6 bytes)'

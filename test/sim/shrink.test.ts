@@ -1,7 +1,7 @@
 // Shrinking of failing cases: only the necessary faults remain, in a limited number of runs, and always the same ones.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { AssertionError } from '../../lib/base/assert.ts'
+import { assertionError } from '../../lib/base/assert.ts'
 import type { StrettoError } from '../../lib/base/errors.ts'
 import type { FaultClass, FaultEvent } from '../../lib/sim/faults/schedule.ts'
 import type { Case } from '../../lib/sim/shrink/case.ts'
@@ -130,7 +130,7 @@ t.test('only the same failure counts as a reproduction', async t => {
   t.equal(assertion.case.schedule.length, 10)
   const stack = await shrinkCase(large, { run: twoOf('IX1', 'a text\n at 1:2', 'a text\n at 3:4') })
   t.equal(stack.case.schedule.length, 0)
-  const [at7, at3] = [7, 3].map(index => new AssertionError('a text', { index }).message)
+  const [at7, at3] = [7, 3].map(index => assertionError('a text', { index }).message)
   const values = await shrinkCase(large, { run: twoOf('IX1', at7!, at3!) })
   t.equal(values.case.schedule.length, 0, 'an assertion is the same with other values')
 })

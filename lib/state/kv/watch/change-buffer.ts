@@ -1,6 +1,6 @@
 // A buffer of the latest revisions, bounded in bytes: watches that lag a little catch up from it without reading the
 // history.
-import { AssertionError } from '../../../base/assert.ts'
+import { assertionError } from '../../../base/assert.ts'
 import type { StoredEntry } from '../../../protocol/kv/queries.ts'
 import { changeKind, costOfChange, packChange } from '../../../protocol/kv/watches.ts'
 import { type MsgpackValue, pack } from '../../../protocol/msgpack.ts'
@@ -57,7 +57,7 @@ export class ChangeBuffer {
 
   #begin(revision: number, cause: ChangeCause, first: KeyChange): void {
     const { last } = this
-    if (revision !== last + 1) throw new AssertionError('every revision has a change', { last, revision })
+    if (revision !== last + 1) throw assertionError('every revision has a change', { last, revision })
     this.#each.push(new PackedRevision(revision, cause, [first]))
   }
 }
