@@ -41,39 +41,66 @@ export function withUnknownFields(
   }
   // If the schema has dropped elements, the indexes of `known` are not those of `stored`.
   if (!Array.isArray(known) || known.length !== (stored as unknown[]).length) return changed
-  const origins = originsOf(known, changed)
-  const found = new Set(origins)
-  return changed.map((value, at) => {
-    // Without an id, a new element in the place of an old one may also be the old one with another first field.
-    const isUnclear = origins[at] === undefined && !found.has(at) && known[at]?.id === undefined
-    if (isUnclear && hasUnknownFields((stored as Fields)[at], known[at])) {
-      const element = shorten(identityOf(known[at]) ?? '', quotedLengthMax)
-      refuseInput(`the array element ${element} has unknown fields: keep its first field, or remove it first`)
-    }
-    return merge(origins[at], value)
+  const origins = originsOf(known, changed, at => {
+    if (!hasUnknownFields((stored as Fields)[at], known[at])) return
+    const element = shorten(firstOf(known[at]), quotedLengthMax)
+    refuseInput(`the array element ${element} has unknown fields and is not recognized: give it an \`id\``)
   })
+  return changed.map((value, at) => merge(origins[at], value))
 }
 
-/** For each element of `changed`, the index of the same one in `known`: an equal one, or else one with its identity. */
-function originsOf(known: readonly unknown[], changed: readonly unknown[]): (number | undefined)[] {
+/**
+ * For each element of `changed`, the index of the same one in `known`: an equal one, or one with its `id`, or else the
+ * only one with its first field. `unclear` gets each element of `known` for which that would be a guess.
+ */
+function originsOf(known: unknown[], changed: unknown[], unclear: (at: number) => void): (number | undefined)[] {
   const origins: (number | undefined)[] = []
-  for (const describe of [JSON.stringify, identityOf]) {
-    const found = new Set(origins)
-    const free = new Map<unknown, number[]>()
-    for (let at = known.length - 1; at >= 0; at--) {
-      const text = describe(known[at])
-      if (!found.has(at))
-        free
-          .set(text, free.get(text) ?? [])
-          .get(text)!
-          .push(at)
-    }
-    for (const [at, value] of changed.entries()) origins[at] ??= free.get(describe(value))?.pop()
+  const free = new Set(known.keys())
+  const added = new Set(changed.keys())
+  const match = (from: number, at: number): void => {
+    origins[at] = from
+    free.delete(from)
+    added.delete(at)
   }
+  for (const describe of [JSON.stringify, idOf]) {
+    const same = indexBy(describe, known, [...free].reverse())
+    for (const at of added) {
+      const from = same.get(describe(changed[at]))?.pop()
+      if (from !== undefined) match(from, at)
+    }
+  }
+  const twins = indexBy(JSON.stringify, changed, changed.keys())
+  const rivals = indexBy(firstOf, known, free)
+  const heirs = indexBy(firstOf, changed, added)
+  const rests = indexBy(restOf, known, free)
+  for (const from of free) {
+    if (idOf(known[from]) !== undefined) continue
+    const first = firstOf(known[from])
+    const [at, ...others] = rivals.get(first)!.length > 1 ? [] : (heirs.get(first) ?? [])
+    // An element that has moved may instead be another one whose first field has changed, as a count does.
+    const isSame = at === from || (at !== undefined && first[0] === '"' && !rests.has(restOf(changed[at])))
+    if (twins.has(JSON.stringify(known[from]))) unclear(from)
+    else if (isSame && others.length === 0) match(from, at)
+    else if (heirs.has(first)) unclear(from)
+  }
+  // A new element in the place of an old one may be the old one with another first field.
+  for (const from of free) if (added.has(from) && idOf(known[from]) === undefined) unclear(from)
   return origins
 }
 
-/** The `id` of an object, or else its first field, which is where schemas have a name, a number or a code. */
-function identityOf(value: unknown): string | undefined {
-  return JSON.stringify(hasFields(value) ? (value['id'] ?? Object.values(value)[0]) : value)
+/** Leaves out the elements without a description. */
+function indexBy(describe: (value: unknown) => string | undefined, values: unknown[], indexes: Iterable<number>) {
+  const found = new Map<unknown, number[]>()
+  for (const at of indexes) {
+    const text = describe(values[at])
+    if (text === undefined) continue
+    found.set(text, found.get(text) ?? [])
+    found.get(text)!.push(at)
+  }
+  return found
 }
+
+const idOf = (value: unknown): string | undefined => JSON.stringify((value as Fields | null)?.['id'] ?? undefined)
+/** The first field is where schemas have a name, a number or a code. */
+const firstOf = (value: unknown): string => JSON.stringify(Object.values(value ?? {})[0] ?? null)
+const restOf = (value: unknown): string => JSON.stringify(Object.values(value ?? {}).slice(1))

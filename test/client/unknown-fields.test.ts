@@ -154,6 +154,38 @@ void t.test('elements keep their own unknown fields when they are changed, moved
   t.pass('for all plans')
 })
 
+void t.test('elements without an id keep their own unknown fields, or the write is refused', async t => {
+  const schema = v.array(v.object({ a: v.unknown(), b: v.unknown() }))
+  /** Each element is a string of its two fields, and its unknown field is its first index. */
+  const notes = (before: string, after: string): string => {
+    const elements = (text: string) => text.split(' ').map(([a, b]) => ({ a: Number(a) || a, b }))
+    const stored = JSON.stringify(elements(before).map((each, note) => ({ ...each, note })))
+    try {
+      return JSON.parse(merged(schema, stored, elements(after)))
+        .map(({ note = '-' }) => note)
+        .join('')
+    } catch (error) {
+      return (error as { code: string }).code
+    }
+  }
+  const cases = [
+    ['x1 y2', 'x2 y3', '01', 'changed in place'],
+    ['x1 y2 z3', 'z4 y5', '21', 'changed, sorted and filtered'],
+    ['x1 y1', 'y1 z1', '1-', 'the first removed, and one appended'],
+    ['x1 x2', 'x1 x3', '01', 'one of two with the same first field changed'],
+    ['x1 x1', 'x1 x1 y1', '01-', 'equal ones kept'],
+    ['1p 2q', '1r 2s', '01', 'numbered ones changed in place'],
+    ['x1 x2', 'x3', 'BAD_REQUEST', 'either may have been removed'],
+    ['x1 x2', 'x3 x4', 'BAD_REQUEST', 'they may have been swapped'],
+    ['x1', 'x2 x3', 'BAD_REQUEST', 'either may be the new one'],
+    ['x1 x1', 'x1', 'BAD_REQUEST', 'one of two equal ones removed'],
+    ['1p 2q', '2r 3s', 'BAD_REQUEST', 'the first field is a count'],
+    ['xp yq', 'yp xq', 'BAD_REQUEST', 'the first fields may have been swapped'],
+    ['x1', 'y1', 'BAD_REQUEST', 'renamed or replaced']
+  ] as const
+  for (const [before, after, expected, what] of cases) t.equal(notes(before, after), expected, what)
+})
+
 void t.test('values that the schema rejects can be skipped and repaired', async t => {
   const stored = db.sub('old/', 'json')
   const users = db.sub('old/', v.object({ name: v.string(), plan: v.string() }))
