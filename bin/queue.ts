@@ -213,6 +213,7 @@ async function fetchAllQueues(
 
 async function printQueues(rows: readonly QueueRow[], options: QueueOptions): Promise<void> {
   const output = outputOf(options)
+  if (rows.length === 0) process.stderr.write('there is no queue with jobs, workers or remembered ids\n')
   if (output === 'json') for (const row of rows) printJson(row)
   else if (output === 'value') for (const { queue: name } of rows) printValue(name)
   else {

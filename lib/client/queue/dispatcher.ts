@@ -62,8 +62,8 @@ export class Dispatcher implements HeadReader {
   #changes = 0
   /** `#changes` before the last read of the head, if the worker has left no due job of it behind; otherwise -1. */
   #drainedAt = -1
-  /** The head had due entries that this worker leaves to others, so it looks again without a report. */
-  #hasLeftJobs = false
+  /** The due entries of the head that this worker leaves to others. It reads past them, and looks again unasked. */
+  #leftInHead = 0
   #isRunningSuspect = false
   /** Until then a suspect waits for the other jobs of the worker, which may never end; null if none waits. */
   #suspectWaitsUntil: number | null = null
@@ -106,16 +106,18 @@ export class Dispatcher implements HeadReader {
     this.#ahead = []
     this.nextAt = Infinity
     const inOrder = Math.max(candidatesMin, settings.concurrency * roundsAhead)
-    const limit = Math.min(candidatesMax, this.#spread === 1 ? inOrder : Math.ceil(this.#slots.free * this.#spread))
+    const wanted = this.#spread === 1 ? inOrder : Math.ceil(this.#slots.free * this.#spread)
+    const limit = Math.min(candidatesMax, wanted + 2 * this.#leftInHead)
     const changes = this.#changes
     const head = await readQueueHead(jobs, limit, { signal })
     const now = jobs.now()
     const allDue = head.entries.filter(entry => isDue(entry, now))
     const due = allDue.filter(entry => !this.#isLeft(entry))
-    this.#hasLeftJobs = due.length < allDue.length
-    const leftDue = this.#hasLeftJobs && this.#lookout.isWatching ? allDue.filter(entry => this.#isLeft(entry)) : []
+    this.#leftInHead = allDue.length - due.length
+    const leftDue = this.#leftInHead > 0 && this.#lookout.isWatching ? allDue.filter(entry => this.#isLeft(entry)) : []
     if (leftDue.filter(entry => left.announce(entry)).length > 0) this.#lookout.stepBack()
     if (due.length === 0) {
+      if (allDue.length >= limit && limit < candidatesMax) return
       this.idleHead = head
       this.#lookout.enter()
     } else {
@@ -134,13 +136,13 @@ export class Dispatcher implements HeadReader {
     }
     this.#drainedAt = changes
     const times = head.entries.filter(entry => !isDue(entry, now)).map(({ time }) => time)
-    this.nextAt = Math.min(this.#hasLeftJobs ? now + pauseMs : Infinity, ...times)
+    this.nextAt = Math.min(this.#leftInHead > 0 ? now + pauseMs : Infinity, ...times)
     if (head === this.idleHead) await this.#sleep(signal)
   }
 
   async #sleep(signal: AbortSignal): Promise<void> {
     for (;;) {
-      const ms = this.#lookout.isWatching || this.#hasLeftJobs ? this.nextAt - this.#context.jobs.now() : Infinity
+      const ms = this.#lookout.isWatching || this.#leftInHead > 0 ? this.nextAt - this.#context.jobs.now() : Infinity
       if (ms <= 0 || (await this.#wakeup.wait(signal, ms === Infinity ? ms : Math.min(ms, clockCheckMs)))) return
     }
   }
@@ -242,8 +244,8 @@ export class Dispatcher implements HeadReader {
 
   /** What cannot be written must not hold up the other jobs, whose completion may make room for it. */
   #skip(entries: readonly HeadEntry[], error: unknown): void {
-    const { jobs, settings, left } = this.#context
-    settings.report(error, null)
+    const { jobs, left } = this.#context
+    this.#context.reportStep(error)
     for (const entry of entries) left.leave(entry, jobs.now() + pauseMs)
   }
 

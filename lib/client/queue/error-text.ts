@@ -17,8 +17,8 @@ export function describeFailure(thrown: unknown): Pick<JobHeader, 'stack'> & { r
     for (const each of chain) {
       // A failed connection to a name with several addresses has its reasons in `errors`.
       const { cause, errors } = Object(each) as { cause?: unknown; errors?: unknown }
-      const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined)
-      if (next !== undefined && chain.size <= causesMax) chain.add(next)
+      for (const next of [cause, ...(Array.isArray(errors) ? (errors as unknown[]) : [])])
+        if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
     }
     // A long message must not displace its causes.
     const texts = Array.from(chain, each => textOf(each).slice(0, errorLengthMax / chain.size))

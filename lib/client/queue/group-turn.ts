@@ -106,7 +106,7 @@ export function planTurn(
   if (jobs.length === 0 && next !== undefined && mayStart(next)) return null
 
   // The new ticket must not be the old one, which this turn deletes.
-  const later = stamp.time === ticket.time ? { ...stamp, time: stamp.time + 1 } : stamp
+  const later = stamp.revision === ticket.time ? { ...stamp, revision: ticket.time + 1 } : stamp
   const again = issueTicket(group, (next ?? ticket).priority, later)
   const operations: Operation[] = [op.delete(ticket.key)]
   // The turn has read fewer jobs than the window and claims them all, so only a later one can be left.
@@ -129,8 +129,9 @@ export function planTurn(
   return { jobs, group, conditions: [isUnchanged, cmp(turn.key).modRevision.eq(turn.modRevision)], operations }
 }
 
-/** Makes a timed ticket whose time has come an ordinary one, unless another worker was faster. */
+/** Makes a timed ticket whose time has come an ordinary one, unless another worker or a wake was faster. */
 export async function promoteTicket(jobs: JobTable, { id: group, key, modRevision, terms }: Candidate): Promise<void> {
-  const operations = [op.delete(key), ...issueTicket(group, terms.priority ?? 0, jobs.stamp())]
+  const isValid = cmp(turnKey(group)).value.eq(encodeText(key))
+  const operations = [op.delete(key), when([isValid], issueTicket(group, terms.priority ?? 0, jobs.stamp()))]
   await jobs.commit([when([cmp(key).modRevision.eq(modRevision)], operations)])
 }

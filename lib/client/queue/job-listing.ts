@@ -9,6 +9,7 @@ import {
   isClaimKey,
   isDue,
   lanes,
+  lines,
   parseWaiting,
   pausedKey,
   rankPrefix,
@@ -32,7 +33,6 @@ interface KeyRange {
 type Snapshot = CallOptions & { readonly atRevision?: number }
 
 export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'active', 'dead']
-const lines = { from: 'line/', to: 'line0' }
 const scanPage = 64
 
 /** The positions of the jobs in a state, in the order of their keys. @param now - Unix milliseconds. */

@@ -7,6 +7,7 @@ import {
   deadKey,
   dueTimeOf,
   frontPriority,
+  groupOfLine,
   heldKey,
   jobKey,
   lanes,
@@ -74,7 +75,9 @@ export function addingMove(id: string, job: JobRecord, stamp: Stamp, time: numbe
 /** The writes that take a job from a position other than a claim. */
 export function leaving(position: string, { holds }: Terms): Move {
   const writes = [{ key: position, value: null }]
-  return holds === undefined ? { writes } : { writes: [...writes, { key: heldKey(holds), value: null }], wakes: holds }
+  if (holds !== undefined) return { writes: [...writes, { key: heldKey(holds), value: null }], wakes: holds }
+  // The group may be waiting for the limits of this job.
+  return { writes, wakes: groupOfLine(position) }
 }
 
 /** Makes a delayed job due. */
@@ -91,11 +94,21 @@ export function completingMove(id: string, job: JobRecord, stamp: Stamp): Move {
 }
 
 /** A repeating job goes on, and its run becomes a dead job of its own. `token` makes the id of that job unique. */
+export function deadIdOf(id: string, job: JobRecord, token: number): string {
+  return job.everyMs ? `${id}@${token}` : id
+}
+
 export function dyingMove(id: string, job: JobRecord, stamp: Stamp, token: number): Move {
-  const deadId = job.everyMs ? `${id}@${token}` : id
+  const deadId = deadIdOf(id, job, token)
   const dead = { ...job, position: deadKey(deadId), time: stamp.time, everyMs: undefined, plannedAt: undefined }
   const move = job.everyMs ? nextRunMove(id, job, stamp) : { writes: [], priority: job.priority }
   return withWrites(move, writesOf(deadId, dead, {}))
+}
+
+/** A repeating job whose run begins before its planned time keeps that time for the next run. */
+export function aheadOfPlan(job: JobRecord): JobRecord {
+  const { everyMs, plannedAt, time } = job
+  return everyMs && plannedAt === time ? { ...job, plannedAt: Math.max(0, time - everyMs) } : job
 }
 
 /** The job as it was before its first attempt. */
@@ -129,10 +142,12 @@ export function operationsOf({ writes, wakes, priority = 0 }: Move, stamp: Stamp
   return operations
 }
 
-/** Gives a group a ticket, unless it has one that is as urgent or waits for its rate limit. It needs no read. */
+/** Gives a group a ticket, unless it has one that is as urgent and not timed. It needs no read. */
 export function wake(group: string, priority: number, stamp: Stamp): Step {
-  const hasTicket = cmp(turnKey(group)).value.lt(encodeText(`${lanes.ticket.from}${rankPrefix(priority)}~`))
-  return when([hasTicket], [], [...issueTicket(group, priority, stamp), op.delete(restKey(group))])
+  const { value } = cmp(turnKey(group))
+  const { from } = lanes.ticket
+  const hasTicket = [value.gt(encodeText(from)), value.lt(encodeText(`${from}${rankPrefix(priority)}~`))]
+  return when(hasTicket, [], [...issueTicket(group, priority, stamp), op.delete(restKey(group))])
 }
 
 /** Gives a group a ticket if it rests. Each end of one of its claims includes this or `wake`. */
@@ -141,8 +156,8 @@ export function wakeIfResting(group: string, priority: number, stamp: Stamp): St
   return when([isResting], [...issueTicket(group, priority, stamp), op.delete(restKey(group))])
 }
 
-export function issueTicket(group: string, priority: number, stamp: Stamp): Operation[] {
-  const ticket = lanes.ticket.from + rankOf(priority, stamp) + group
+export function issueTicket(group: string, priority: number, { revision = 0, order }: Stamp): Operation[] {
+  const ticket = lanes.ticket.from + rankOf(priority, { time: revision, order }) + group
   return [op.put(ticket, emptyValue), op.put(turnKey(group), encodeText(ticket))]
 }
 

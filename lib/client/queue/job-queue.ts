@@ -44,7 +44,7 @@ import {
 import { awaitResult, type JobEnd } from './job-result.ts'
 import type { JobHandler } from './job-run.ts'
 import { JobTable } from './job-table.ts'
-import { idOfPosition, jobKey, lanes, pausedKey, rankOf } from './queue-keys.ts'
+import { idOfPosition, jobKey, lanes, pausedKey, rankOf, reservePrefix } from './queue-keys.ts'
 import {
   type AddOptions,
   addOptionNames,
@@ -56,6 +56,7 @@ import {
   type ResultOptions,
   type WorkerOptions
 } from './queue-options.ts'
+import { keepReserve } from './reserve.ts'
 import { StagedJobs } from './staged-jobs.ts'
 import { type QueueWorker, RunningWorker } from './worker.ts'
 import { WorkerContext } from './worker-context.ts'
@@ -154,8 +155,10 @@ export class JobQueue<V = unknown, In = V> {
   ): Promise<{ readonly id: string; readonly added: boolean }> {
     rejectUnknownOptions(options, [...addOptionNames, ...knownOptions.write])
     const { timeout, signal, notAfter } = options
-    const { id, move } = this.#addition(data, options)
-    const addition = when([cmp(jobKey(id)).absent()], operationsOf(move, this.#jobs.stamp()))
+    const { id, move, group } = this.#addition(data, options)
+    const operations = operationsOf(move, this.#jobs.stamp())
+    if (group !== undefined) operations.push(keepReserve(group))
+    const addition = when([cmp(jobKey(id)).absent()], operations)
     const { responses } = await this.#jobs.store.txn().then(addition).commit({ timeout, signal, notAfter })
     return { id, added: responses[0]!.succeeded }
   }
@@ -166,8 +169,9 @@ export class JobQueue<V = unknown, In = V> {
     return {
       add: (data, options = {}) => {
         rejectUnknownOptions(options, addOptionNames)
-        const { id, move } = this.#addition(data, options)
+        const { id, move, group } = this.#addition(data, options)
         staged.add(id, move)
+        if (group !== undefined) attempt.include(this.#jobs.namespace, reservePrefix, keepReserve(group))
         return id
       },
       remove: async (id, options = {}) => {
@@ -298,19 +302,25 @@ export class JobQueue<V = unknown, In = V> {
   }
 
   /**
-   * Retries the jobs that are dead at the time of the call, and returns their number. It takes several transactions,
-   * to each of which `timeout` applies.
+   * Retries the jobs that are dead at the time of the call, in the order in which they died, and returns their number.
+   * It takes several transactions, to each of which `timeout` applies.
    *
    * @example
    * const retried = await mails.retryAll()
    */
   async retryAll(options: CallOptions = {}): Promise<number> {
     rejectUnknownOptions(options, knownOptions.call)
-    return await this.#changeAll(['dead'], options, positions =>
-      Promise.all(
-        positions.map(({ key }) => StagedJobs.transact(this.#jobs, staged => staged.retry(idOfPosition(key)), options))
-      )
-    )
+    const dead: { readonly id: string; readonly modRevision: number }[] = []
+    for await (const positions of this.#presentPositions(['dead'], options))
+      dead.push(...positions.map(({ key, modRevision }) => ({ id: idOfPosition(key), modRevision })))
+    dead.sort((a, b) => a.modRevision - b.modRevision)
+    let count = 0
+    for (let at = 0; at < dead.length; at += batchSize) {
+      const batch = dead.slice(at, at + batchSize)
+      const retries = batch.map(({ id }) => StagedJobs.transact(this.#jobs, staged => staged.retry(id), options))
+      count += (await Promise.all(retries)).filter(Boolean).length
+    }
+    return count
   }
 
   /**
@@ -355,15 +365,17 @@ export class JobQueue<V = unknown, In = V> {
     rejectUnknownOptions(options, knownOptions.call)
     // Delayed jobs become waiting ones as time passes, so they go first.
     const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
-    return await this.#changeAll(ordered, options, async positions => {
+    let count = 0
+    for await (const positions of this.#presentPositions(ordered, options)) {
       const steps = positions.map(({ key, value, modRevision }) => {
         const move = withWrites(leaving(key, decodeTerms(value)), [{ key: jobKey(idOfPosition(key)), value: null }])
         return when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, this.#jobs.stamp()))
       })
       // A transaction may delete only a few large records, and commits of one tick share a log entry anyway.
       const answers = await Promise.all(steps.map(step => this.#jobs.commit([step], options)))
-      return answers.map(([answer]) => answer!.succeeded)
-    })
+      count += answers.filter(([answer]) => answer!.succeeded).length
+    }
+    return count
   }
 
   /**
@@ -393,25 +405,20 @@ export class JobQueue<V = unknown, In = V> {
   #addition(data: In, options: AddOptions) {
     const stamp = this.#jobs.stamp()
     const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
-    return { id, move: addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time) }
+    const move = addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time)
+    return { id, move, group: header.group }
   }
 
-  /** Passes the positions that are older than the call to `change`, and counts those that it has changed. */
-  async #changeAll(
-    states: readonly JobState[],
-    options: CallOptions,
-    change: (positions: readonly Entry<Uint8Array>[]) => Promise<readonly boolean[]>
-  ): Promise<number> {
+  /** Yields the positions that are older than the call, in batches. */
+  async *#presentPositions(states: readonly JobState[], options: CallOptions): AsyncGenerator<Entry<Uint8Array>[]> {
     const { revision } = await readPauseState(this.#jobs, options)
-    let count = 0
     for (const state of states) {
       for (let after: string | undefined = ''; after !== undefined; ) {
         const positions: Entry<Uint8Array>[] = await readPositions(this.#jobs, state, after, batchSize, options)
-        count += (await change(positions.filter(({ modRevision }) => modRevision <= revision))).filter(Boolean).length
+        yield positions.filter(({ modRevision }) => modRevision <= revision)
         after = positions[batchSize - 1]?.key
       }
     }
-    return count
   }
 
   readonly #decode = (data: Uint8Array): V => this.#values.codec.decode(data) as V

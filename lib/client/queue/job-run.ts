@@ -175,7 +175,7 @@ export class JobRun {
     let hasReturned = false
     const run = async (staged: StagedJobs): Promise<T> => {
       hasReturned = false
-      const result = await body(staged.tx)
+      const result = await body(staged.forHandler)
       hasReturned = true
       staged.apply({ writes: resultWrites(claim, result) })
       return result

@@ -116,7 +116,8 @@ export class JobTable {
 
   stamp(): Stamp {
     const time = this.now()
-    this.#lastStamp = { time, order: time === this.#lastStamp.time ? this.#lastStamp.order + 1 : 0 }
+    const order = time === this.#lastStamp.time ? this.#lastStamp.order + 1 : 0
+    this.#lastStamp = { time, order, revision: this.session.context.seenRevision }
     return this.#lastStamp
   }
 

@@ -24,12 +24,14 @@
 // The rest:
 //
 //   due!paused                       no worker may claim a job
+//   reserve/<number>                 keeps room for groups within a quota (`reserve.ts`)
 //   result/<id>                      what the handler has returned, with a ttl
 //   cancel/<worker>/<token>/<id>     tells a worker that one of its claims is gone, with a ttl
 //
 // A rank is `#`, 255 minus the priority, the Unix milliseconds, an order within them, and `!`. A time is the Unix
 // milliseconds, an order, and `@`. All numbers are hexadecimal, and both have 18 characters. So ready jobs never stand
-// behind delayed ones, whatever the clock of their producer says.
+// behind delayed ones, whatever the clock of their producer says. The rank of a ticket has a revision in place of the
+// milliseconds, because it stands for the jobs of all producers.
 //
 // All that a worker may act on begins with `due`, so one read and one watch cover it. Workers of 0.2.1 know only
 // `due/`, `active/` and `dead/`: they run ready and timed jobs in the right order, and never touch a group. Producers
@@ -46,6 +48,8 @@ export const lanes = {
 
 export type QueueLane = keyof typeof lanes
 
+export const lines = { from: 'line/', to: 'line0' }
+export const reservePrefix = 'reserve/'
 export const duePrefix = 'due'
 export const pausedKey = 'due!paused'
 export const claimPrefixes = ['active/', 'running/']
@@ -60,6 +64,8 @@ const sortLength = 18
 export interface Stamp {
   readonly time: number
   readonly order: number
+  /** The latest revision that the process has seen. Unlike a clock, it is never ahead. */
+  readonly revision?: number
 }
 
 /** What a key with a rank or a time says. */
@@ -93,6 +99,11 @@ export function parseClaimKey(key: string): { worker: string; id: string; group:
   const rest = key.slice(group === undefined ? 'active/'.length : runningPrefix(group).length)
   const worker = rest.split('/', 1)[0]!
   return { worker, id: rest.slice(worker.length + 1), group }
+}
+
+/** Undefined unless the key is in a line. */
+export function groupOfLine(key: string): string | undefined {
+  return key.startsWith(lines.from) ? key.slice(lines.from.length, key.indexOf('\0')) : undefined
 }
 
 /** All ranks of this priority begin with it. */

@@ -1,7 +1,7 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
 import { StrettoError } from '../../base/errors.ts'
 import { describeFailure, hasCode } from './error-text.ts'
-import { dyingMove, type Move, waitingMove } from './job-moves.ts'
+import { deadIdOf, dyingMove, type Move, waitingMove } from './job-moves.ts'
 import { infoOf, isMalformed, type JobRecord } from './job-record.ts'
 import type { JobClaim } from './job-table.ts'
 import { parseWaiting } from './queue-keys.ts'
@@ -92,12 +92,12 @@ async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord):
   const { onDead, ttlMs } = settings
   const moveOf = (dead: JobRecord): Move => dyingMove(claim.id, dead, jobs.stamp(), claim.token)
   if (onDead === undefined) return await jobs.endClaim(claim, moveOf(record))
-  const job = infoOf(claim.id, { ...record, time: jobs.now() }, 'dead', context.decode)
+  const job = infoOf(deadIdOf(claim.id, record, claim.token), { ...record, time: jobs.now() }, 'dead', context.decode)
   // A function that hangs must not keep the job active forever.
-  const run = ({ tx }: StagedJobs): Promise<unknown> =>
+  const run = ({ forHandler }: StagedJobs): Promise<unknown> =>
     new Promise((resolve, reject) => {
       const cancel = jobs.env.after(ttlMs, () => reject(new Error(`it took longer than ${ttlMs} ms`)))
-      void (async () => await onDead(tx, job))().then(resolve, reject).finally(cancel)
+      void (async () => await onDead(forHandler, job))().then(resolve, reject).finally(cancel)
     })
   try {
     await StagedJobs.endClaim(jobs, claim, moveOf(record), run, {})

@@ -8,6 +8,7 @@ import type { Transaction } from '../txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../txn/transaction-attempt.ts'
 import { findPosition } from './job-listing.ts'
 import {
+  aheadOfPlan,
   leaving,
   type Move,
   operationsOf,
@@ -22,6 +23,7 @@ import {
 import { decodeTerms, emptyValue, isMalformed, recordOf } from './job-record.ts'
 import type { Claim, JobTable } from './job-table.ts'
 import { cancelKey, deadKey, isClaimKey, isDue, jobKey, parseClaimKey, parseWaiting, turnKey } from './queue-keys.ts'
+import type { JobTransaction } from './queue-options.ts'
 
 /** What a transaction has written to the key of a record: whether the id is free after it. */
 type FreedIds = Map<string, boolean>
@@ -33,15 +35,20 @@ const noticeTtlMs = 10_000
 
 /** The jobs of one queue in one attempt of a transaction. */
 export class StagedJobs {
-  readonly tx: Transaction<Uint8Array>
+  /** For the functions of the application, which must not reach the keys of the queue. */
+  readonly forHandler: JobTransaction = { in: participant => this.#tx.in(participant) }
+  readonly #tx: Transaction<Uint8Array>
   readonly #jobs: JobTable
   readonly #attempt: TransactionAttempt
+  readonly #freedIds: FreedIds
 
   /** @throws StrettoError BAD_REQUEST if the transaction belongs to another client */
   constructor(jobs: JobTable, attempt: TransactionAttempt) {
-    this.tx = jobs.store.joinTransaction(attempt)
+    this.#tx = jobs.store.joinTransaction(attempt)
     this.#jobs = jobs
     this.#attempt = attempt
+    this.#freedIds = freedIds.get(attempt) ?? new Map()
+    freedIds.set(attempt, this.#freedIds)
   }
 
   static transact<T>(
@@ -77,25 +84,26 @@ export class StagedJobs {
 
   apply(move: Move): void {
     for (const { key, value, ttl } of move.writes) {
-      if (value === null) this.tx.delete(key)
-      else this.tx.put(key, value, { ttl })
-      if (!key.startsWith(jobKey(''))) continue
-      const freed = freedIds.get(this.#attempt) ?? new Map<string, boolean>()
-      freedIds.set(this.#attempt, freed)
-      if (value === null || value.length === 0) freed.set(this.#fullName(key), value === null)
-      else freed.delete(this.#fullName(key))
+      if (value === null) this.#tx.delete(key)
+      else this.#tx.put(key, value, { ttl })
+      if (key.startsWith(jobKey(''))) this.#freedIds.set(this.#fullName(key), value === null)
     }
     this.#wake(move)
   }
 
   /** Adds a job unless its id is taken at the commit. It reads nothing, so it causes no conflict. */
   add(id: string, move: Move): void {
-    const isFreed = freedIds.get(this.#attempt)?.get(this.#fullName(jobKey(id)))
-    if (isFreed === true) return this.apply(move)
+    const name = this.#fullName(jobKey(id))
+    const isFreed = this.#freedIds.get(name)
+    if (isFreed === true) {
+      this.apply(move)
+      // A second addition of this id is ignored, as it is outside of a transaction.
+      return void this.#freedIds.delete(name)
+    }
     if (isFreed === false) {
       refuseInput(
-        `the job ${quote(id)} cannot add its own id, which stays taken after its completion; ` +
-          'use `job.postpone`, `every`, `remember: 0` or another id'
+        `the job ${quote(id)} cannot add its own id, which stays taken while it is remembered, repeats or is dead; ` +
+          'remove it first, or use `job.postpone`, `remember: 0` or another id'
       )
     }
     const addition = when([cmp(jobKey(id)).absent()], operationsOf({ writes: move.writes }, this.#jobs.stamp()))
@@ -105,16 +113,16 @@ export class StagedJobs {
 
   /** False if the job is completed or unknown, or active without `force`. */
   async remove(id: string, force: boolean): Promise<boolean> {
-    const record = recordOf(await this.tx.get(jobKey(id)))
+    const record = recordOf(await this.#tx.get(jobKey(id)))
     if (record === null) return false
-    const known = isMalformed(record) ? null : await this.tx.get(record.position)
+    const known = isMalformed(record) ? null : await this.#tx.get(record.position)
     if (known === null && !isMalformed(record) && !force) return false
     // The search is no part of the snapshot. If the job has moved since then, its record or its position conflicts.
     const position = known ?? (await findPosition(this.#jobs, id, isMalformed(record)))
     const deletion = [{ key: jobKey(id), value: null }]
     if (position === null) this.apply({ writes: deletion })
     else if (!isClaimKey(position.key)) {
-      if (known === null) await this.tx.get(position.key)
+      if (known === null) await this.#tx.get(position.key)
       this.apply(withWrites(leaving(position.key, decodeTerms(position.value)), deletion))
     } else if (force) {
       const { worker, group } = parseClaimKey(position.key)
@@ -126,7 +134,7 @@ export class StagedJobs {
 
   /** Makes a dead job due, with all its attempts. False if no dead job has this id. */
   async retry(id: string): Promise<boolean> {
-    const [job = null, dead = null] = await this.tx.getMany([jobKey(id), deadKey(id)])
+    const [job = null, dead = null] = await this.#tx.getMany([jobKey(id), deadKey(id)])
     const record = recordOf(job)
     if (record === null || dead === null) return false
     const move = waitingMove(id, withoutFailures(record), this.#jobs.stamp(), null)
@@ -136,11 +144,12 @@ export class StagedJobs {
 
   /** Makes a delayed job due. False if no delayed job has this id. */
   async runNow(id: string): Promise<boolean> {
-    const record = recordOf(await this.tx.get(jobKey(id)))
+    const record = recordOf(await this.#tx.get(jobKey(id)))
     if (record?.position.startsWith('due') !== true || isDue(parseWaiting(record.position), this.#jobs.now()))
       return false
-    const position = await this.tx.get(record.position)
-    if (position !== null) this.apply(promotingMove(id, record, decodeTerms(position.value), this.#jobs.stamp()))
+    const position = await this.#tx.get(record.position)
+    if (position !== null)
+      this.apply(promotingMove(id, aheadOfPlan(record), decodeTerms(position.value), this.#jobs.stamp()))
     return position !== null
   }
 

@@ -19,6 +19,7 @@ import {
   registrationsPrefix
 } from './registration.ts'
 import { decideRelease, storeRelease } from './release.ts'
+import { dropUnusedReserve } from './reserve.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
 
@@ -226,6 +227,8 @@ export class RunningWorker implements QueueWorker, Slots {
     const registrations = [this.#registration, this.#provisional].filter(each => each !== null)
     this.#registration = null
     this.#provisional = null
-    await Promise.all(registrations.map(each => letExpireSoon(each.release(), this.#context.jobs.env)))
+    const { jobs } = this.#context
+    const ends = [...registrations.map(each => each.release()), jobs.commit([dropUnusedReserve()]).then(() => {})]
+    await Promise.all(ends.map(end => letExpireSoon(end, jobs.env)))
   }
 }

@@ -8,6 +8,7 @@
 // `fencing` is a guard. So are the revisions of the counters in a namespace with a schema: nodes compute the new value
 // of a counter and know no schema, so the client validates the value in advance. It also reads the values that the
 // transaction compares and replaces, to keep the fields that the schema does not know.
+
 import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { quotedLengthMax, shorten } from '../../base/message-text.ts'
 import {
@@ -20,6 +21,7 @@ import {
 } from '../../protocol/kv/commands.ts'
 import { checkSize } from '../../protocol/kv/fields.ts'
 import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
+import { recordSeenRevision } from '../connection/seen-state.ts'
 import { decodeText, type Namespace, ResultDiscarded, toBinaryString } from '../encoding.ts'
 import type { CommitOptions } from '../options.ts'
 import { fencingOf } from '../request-options.ts'
@@ -44,6 +46,7 @@ export function sendTxn(
 ): Promise<never> {
   const txn = packTxn(parts, namespace)
   return sendPackedTxn(session, namespace, txn, options, (revision, answer) => {
+    recordSeenRevision(session.context, revision)
     const { succeeded, responses } = readTxn(parts, answer ?? knownAnswer(txn, options), namespace)
     return { succeeded, responses, revision }
   })

@@ -262,3 +262,61 @@ void t.test('a computed time that has passed means now, and seconds since 1970 a
   await q.untilStarted(6, 1000)
   t.same(await q.sim.end(queue.counts()), noJobs)
 })
+
+void t.test('a group does not wait for the rate of a job that is removed', async t => {
+  for (const isAddedFirst of [true, false]) {
+    const q = await SimQueue.start(t)
+    const group = { name: 'g', rate: { max: 1, per: '1h' } }
+    await q.sim.end(Promise.all(['a', 'b'].map(id => q.queue.add(id, { id, group }))))
+    if (isAddedFirst) await q.sim.end(q.queue.add('c', { group: 'g' }))
+    q.work()
+    await q.untilStarted(1)
+    await q.sim.end(q.queue.remove('b'))
+    if (!isAddedFirst) await q.sim.end(q.queue.add('c', { group: 'g' }))
+    await q.untilStarted(2, 1000)
+    t.same(q.started, ['a', 'c'])
+  }
+})
+
+void t.test('runNow adds a run to a repeating job, and leaves its plan', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add(1, { id: 'r', every: '1h', delay: '1h' }))
+  const { time } = (await q.sim.end(q.queue.get('r')))!
+  q.work()
+  for (const runs of [1, 2, 3]) {
+    await q.sim.end(q.queue.runNow('r'))
+    await q.untilStarted(runs)
+  }
+  t.match(await q.sim.end(q.queue.get('r')), { state: 'delayed', time })
+})
+
+void t.test('retryAll keeps the order of an ordered group', async t => {
+  const q = await SimQueue.start(t)
+  const group = { name: 'g', concurrency: 1 }
+  await q.sim.end(Promise.all(numbers(12).map(at => q.queue.add(at, { id: `e${at}`, group }))))
+  q.work(() => q.runs.length <= 12 && fail(), { attempts: 1 })
+  await q.untilStarted(12)
+  t.equal(await q.sim.end(q.queue.retryAll()), 12)
+  await q.untilStarted(24)
+  t.same(q.started, [...numbers(12), ...numbers(12)])
+})
+
+void t.test('complete and onDead offer only `in`, and refuse an id that the job keeps', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(Promise.all([q.queue.add('dies', { id: 'd' }), q.queue.add('repeats', { id: 'r', every: '1h' })]))
+  const seen: unknown[] = []
+  const addAgain = (tx: JobTransaction, id: string): void => {
+    try {
+      tx.in(q.queue).add(1, { id })
+    } catch (error) {
+      seen.push([id.replace(/\d+/, 'N'), Object.keys(tx), (error as { code: string }).code])
+    }
+  }
+  const options = { attempts: 1, onDead: (tx: JobTransaction, { id }: JobInfo<unknown>) => addAgain(tx, id) }
+  q.queue.work(job => job.complete(tx => (job.id === 'r' && addAgain(tx, 'r'), fail())), { ...options, onError() {} })
+  await q.sim.rest(2000)
+  t.same(
+    seen.map(String).toSorted(),
+    ['d', 'r', 'r@N'].map(id => `${id},in,BAD_REQUEST`)
+  )
+})

@@ -132,6 +132,70 @@ void t.test('the clock of a producer neither hides its jobs behind delayed ones 
   )
 })
 
+void t.test('a producer whose clock is ahead does not put its group behind busy ones', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.producer(3_600_000).add('early', { group: 'g' }))
+  await q.sim.end(Promise.all(Array.from({ length: 200 }, (_, at) => q.queue.add('other', { group: `${at % 40}` }))))
+  q.work()
+  await q.untilStarted(201)
+  t.ok(q.started.indexOf('early') <= 40, 'it starts in the first round')
+})
+
+void t.test('groups that have had their turn do not pass those that wait for theirs', async t => {
+  const q = await SimQueue.start(t)
+  const groups = ['z', 'm', 'a']
+  for (const group of groups) await q.sim.end(Promise.all([1, 2].map(() => q.queue.add(group, { group }))))
+  q.work()
+  await q.untilStarted(6)
+  t.same(q.started, [...groups, ...groups])
+})
+
+void t.test('jobs that a worker leaves to a busy one do not hide those behind them', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('long'))
+  q.work(() => never)
+  await q.untilStarted(1)
+  await q.sim.end(Promise.all(Array.from({ length: 100 }, () => q.queue.add('unknown'))))
+  await q.sim.end(q.queue.add(1))
+  q.work(undefined, {}, v.number())
+  await q.untilStarted(2, 15_000)
+  t.same(q.started, ['long', 1])
+})
+
+void t.test('a worker that has recovered runs the retries that it has left to a busy one', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('long'))
+  q.work(() => never)
+  await q.untilStarted(1)
+  await q.sim.end(Promise.all(Array.from({ length: 45 }, () => q.queue.add('x'))))
+  q.work(({ attempt }) => attempt === 1 && fail(), { backoff: 10 })
+  await q.untilStarted(91, 10_000)
+  t.same(await q.sim.end(q.queue.counts()), { ...noJobs, active: 1 })
+})
+
+void t.test('groups that need further keys drain a quota that they have filled, and leave no reserve', async t => {
+  const limited = { name: 'g', concurrency: 1, rate: { max: 50, per: '1s' } }
+  for (const limits of [{ maxKeys: 40 }, { maxBytes: 5000 }]) {
+    for (const options of [{ group: limited }, { group: 'g', delay: 500 }, { group: limited, delay: 500 }]) {
+      const q = await SimQueue.start(t)
+      await q.sim.end(q.db.quotas.set('', limits))
+      await q.sim.rest(500)
+      const fits = (write: Promise<unknown>): Promise<unknown> => q.sim.end(write.catch(() => null))
+      const add = () =>
+        'maxKeys' in limits ? q.queue.add(1, options) : q.db.transact(tx => tx.in(q.queue).add(1, options))
+      let count = 0
+      while ((await fits(add())) !== null) count++
+      for (let at = 0; (await fits(q.db.put(`${at}`, ''))) !== null; ) at++
+      const workers = [1, 2].map(() => q.work(({ attempt }) => attempt === 1 && fail(), { backoff: 10 }).worker)
+      await q.untilStarted(2 * count, 120_000)
+      await q.sim.rest(3000)
+      await q.sim.end(Promise.all(workers.map(worker => worker.stop())))
+      const left = await q.sim.end(q.db.namespace('\0jobqueue\0').count())
+      t.same([count > 5, left], [true, 0], JSON.stringify([limits, options]))
+    }
+  }
+})
+
 void t.test('a queue that has filled its quota drains, although its worker starts later and jobs fail', async t => {
   const loads = [{}, { delay: 2000 }, { group: { name: 'g', concurrency: 1 } }]
   for (const [limits, options] of [{ maxKeys: 10 }, { maxBytes: 100 }].flatMap(each =>

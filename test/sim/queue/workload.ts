@@ -130,7 +130,8 @@ class ModelWorkload implements Workload {
       try {
         await Promise.all([queue.resume(), queue.retryAll(), this.#remove(process, 'tick', true, false)])
         const entries = await db.namespace(queuePrefix).range().toArray()
-        left = entries.filter(({ leaseId }) => leaseId === 0).map(({ key }) => key)
+        // The reserve lasts until a worker stops.
+        left = entries.filter(({ key, leaseId }) => leaseId === 0 && !key.startsWith('reserve/')).map(({ key }) => key)
       } catch (error) {
         this.#onError(error)
       }
