@@ -63,7 +63,7 @@ function originsOf(known: unknown[], changed: unknown[], unclear: (at: number) =
     added.delete(at)
   }
   for (const describe of [JSON.stringify, idOf]) {
-    const same = indexBy(describe, known, [...free].reverse())
+    const same = indexBy(describe, known, [...free].toReversed())
     for (const at of added) {
       const from = same.get(describe(changed[at]))?.pop()
       if (from !== undefined) match(from, at)
