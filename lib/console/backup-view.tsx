@@ -5,7 +5,7 @@ import { isError } from '../base/errors.ts'
 import { formatSize } from '../base/size-text.ts'
 import { errorText } from '../base/usage-error.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
-import { Fault } from './elements/fault.tsx'
+import { Fault } from './elements/components.tsx'
 import type { ViewProps } from './session/session.ts'
 
 interface Task {

@@ -6,7 +6,7 @@ import { jobStates } from '../client/queue/job-listing.ts'
 import { listQueues } from '../client/queue/queue-names.ts'
 import { createQueue, type JobInfo, type JobQueue, type JobState } from '../client/queue.ts'
 import type { QueueRow } from '../server/http/queue-row.ts'
-import { Fault } from './elements/fault.tsx'
+import { Fault, NamespaceInput, Table } from './elements/components.tsx'
 import { countText, formatNumber, previewOf } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, type StoredKey, toPath } from './keys/key-path.ts'
@@ -28,12 +28,7 @@ export function QueuesView({ session, path }: ViewProps) {
         {data === null && error === null && <p class="quiet">Loading …</p>}
         {data?.whyPartial !== undefined && (
           <div class="tools">
-            <input
-              type="search"
-              placeholder="namespace, such as team-a/"
-              aria-label="Namespace"
-              onInput={event => setNamespace(event.currentTarget.value)}
-            />
+            <NamespaceInput changed={setNamespace} />
             <span class="quiet">Only one namespace is shown: {data.whyPartial}.</span>
           </div>
         )}
@@ -79,31 +74,22 @@ function pathOf(row: QueueRow): string {
 function QueueTable({ rows }: { readonly rows: readonly QueueRow[] }) {
   return (
     <div class="wide">
-      <table>
-        <thead>
-          <tr>
-            {['Queue', 'Namespace', 'Waiting', 'Delayed', 'Active', 'Dead', 'Oldest waiting'].map(title => (
-              <th key={title}>{title}</th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map(row => (
-            <tr key={pathOf(row)}>
-              <td>
-                <a href={`#/queues/${pathOf(row)}`}>{row.queue}</a> {row.paused && <span class="badge">paused</span>}
+      <Table columns={['Queue', 'Namespace', 'Waiting', 'Delayed', 'Active', 'Dead', 'Oldest waiting']}>
+        {rows.map(row => (
+          <tr key={pathOf(row)}>
+            <td>
+              <a href={`#/queues/${pathOf(row)}`}>{row.queue}</a> {row.paused && <span class="badge">paused</span>}
+            </td>
+            <td>{displayKey(namespaceOf(row))}</td>
+            {jobStates.map(state => (
+              <td key={state} class={state === 'dead' && row.dead > 0 ? 'bad' : undefined}>
+                {formatNumber(row[state])}
               </td>
-              <td>{displayKey(namespaceOf(row))}</td>
-              {jobStates.map(state => (
-                <td key={state} class={state === 'dead' && row.dead > 0 ? 'bad' : undefined}>
-                  {formatNumber(row[state])}
-                </td>
-              ))}
-              <td>{row.waiting > 0 && formatDuration(row.oldestWaitingMs)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+            ))}
+            <td>{row.waiting > 0 && formatDuration(row.oldestWaitingMs)}</td>
+          </tr>
+        ))}
+      </Table>
     </div>
   )
 }

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import { formatSize, parseSize } from '../base/size-text.ts'
 import { errorText } from '../base/usage-error.ts'
 import type { QuotaInfo } from '../client/client.ts'
-import { Fault } from './elements/fault.tsx'
+import { Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, toPath } from './keys/key-path.ts'
@@ -41,25 +41,15 @@ export function QuotasView({ session: { db } }: ViewProps) {
         <h2>Quotas</h2>
         <p class="quiet">A write that would exceed the quota of its prefix is refused. Deletes always work.</p>
         {data !== null && data.length > 0 && (
-          <table>
-            <thead>
-              <tr>
-                <th>Keys below</th>
-                <th>Size</th>
-                <th>Number</th>
-                <th />
-              </tr>
-            </thead>
-            <tbody>
-              {data.map(quota => (
-                <Row
-                  key={toPath(quota.prefix)}
-                  quota={quota}
-                  remove={() => change(() => db.quotas.delete(quota.prefix))}
-                />
-              ))}
-            </tbody>
-          </table>
+          <Table columns={['Keys below', 'Size', 'Number', '']}>
+            {data.map(quota => (
+              <Row
+                key={toPath(quota.prefix)}
+                quota={quota}
+                remove={() => change(() => db.quotas.delete(quota.prefix))}
+              />
+            ))}
+          </Table>
         )}
         <form class="tools" onSubmit={save}>
           <input name="prefix" placeholder="prefix, empty for all keys" aria-label="Prefix" />

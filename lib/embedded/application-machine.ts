@@ -15,7 +15,7 @@ import { type MemoryMachine, newestForm } from '../state/application/memory-mach
 import { memoryStateName } from '../state/application/state-file.ts'
 import { isTableMachine, type TableMachine } from '../state/application/table-machine.ts'
 import { fromTableMachine, tableMachineDefaults } from '../state/application/table-machine-adapter.ts'
-import { withCurrentNames } from '../state/former-names.ts'
+import { withCurrentNames } from '../state/compat/former-names.ts'
 import type { AuthTable } from '../state/kv/auth/auth-table.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { AtomicStateFile } from '../storage/files/atomic-state-file.ts'

@@ -1,12 +1,15 @@
 // Creates the node of `startStore`: in a worker thread where it should and can have one, or else in this thread.
 import { maySync, requireSync } from '../base/process/permissions.ts'
-import { errorText } from '../base/usage-error.ts'
+import { errorText, UsageError } from '../base/usage-error.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { linksInMemory, type OwnLinks } from '../server/clients/own-node-net.ts'
 import type { ControlledServer } from './embedded-server.ts'
-import { nodeWorkerCode, placeNode } from './thread/placement.ts'
+import { nodeWorkerCode } from './thread/node-thread.ts'
 import { ThreadedServer } from './thread/threaded-server.ts'
+
+/** A node without a thread takes up to 215 MiB of a container of 256 MiB, which leaves no room for a second heap. */
+const memoryLimitMin = 335_544_320
 
 /** A node that has not started yet. */
 interface StoreServer {
@@ -21,8 +24,8 @@ interface StoreServer {
  * @throws UsageError
  */
 export async function createStoreServer(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
-  const placement = placeNode(thread, options, { memoryLimit: process.constrainedMemory(), maySync: maySync() })
-  if (!placement.isThread) return inThisThread(options, log, placement.reason)
+  const choice = chooseThread(thread, options, { memoryLimit: process.constrainedMemory(), maySync: maySync() })
+  if (!choice.isThread) return inThisThread(options, log, choice.reason)
   try {
     const server = await ThreadedServer.load(nodeWorkerCode(), options, log)
     return { server, links: server, mainThreadReason: null }
@@ -37,4 +40,34 @@ async function inThisThread(options: ServerOptions, log: NodeLog, reason: string
   const { createKvServer } = await import('./local-server.ts')
   const server = createKvServer(options, log)
   return { server, links: linksInMemory(server), mainThreadReason: reason }
+}
+
+/** What the default depends on, besides the options. */
+interface Surroundings {
+  /** The memory limit of the container or service; 0 for none. */
+  readonly memoryLimit: number
+  /** Whether the thread of the application may flush files to the disk. */
+  readonly maySync: boolean
+}
+
+/** `reason`: why the node stays in the thread of the application although it has other nodes to protect. */
+type ThreadChoice = { readonly isThread: true } | { readonly isThread: false; readonly reason: string | null }
+
+/**
+ * Chooses the thread for a node. By default, it gets a thread if other nodes depend on it. A single node keeps the
+ * faster reads of the main thread, if it can run there.
+ * @throws UsageError if `thread` is not a boolean
+ */
+export function chooseThread(
+  thread: unknown,
+  { id, cluster, join: joined, dnsCluster }: Pick<ServerOptions, 'id' | 'cluster' | 'join' | 'dnsCluster'>,
+  { memoryLimit, maySync }: Surroundings
+): ThreadChoice {
+  if (thread !== undefined && typeof thread !== 'boolean') throw new UsageError('`thread` must be true or false')
+  if (thread ?? !maySync) return { isThread: true }
+  const hasOthers = dnsCluster !== null || joined.length > 0 || [...cluster.keys()].some(each => each !== id)
+  if (thread === false || !hasOthers) return { isThread: false, reason: null }
+  if (memoryLimit > 0 && memoryLimit < memoryLimitMin)
+    return { isThread: false, reason: 'the process is limited to less than 320 MiB of memory' }
+  return { isThread: true }
 }

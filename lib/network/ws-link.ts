@@ -17,7 +17,6 @@ export interface WsLinkOptions {
   readonly roundTripEveryMs: number
   /** Runs all calls of the handler. */
   readonly guard: Guard
-  /** The link has ended. */
   readonly onEnded: (link: WsLink) => void
 }
 

@@ -30,7 +30,6 @@ import { type EarlierLog, writeInitialLog } from './initial-log.ts'
 import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
 import { namingDirectory } from './temporary-directory.ts'
 
-/** A member of the new cluster. */
 export interface InitialMember {
   readonly id: NodeId
   readonly address: string

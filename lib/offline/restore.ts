@@ -87,14 +87,18 @@ async function measure(machine: StateMachine): Promise<{ readonly size: number; 
   }
 }
 
-interface RestoreOptions {
-  readonly file: string
-  readonly keys?: BackupKeys
+/** The member of a new cluster whose data directory a restore creates. */
+export interface RestoredMember {
   readonly id: NodeId
   readonly directory: string
   /** Node id -> `host:port`: all members of the new cluster. */
   readonly cluster: ReadonlyMap<NodeId, string>
   readonly withoutUsers?: boolean
+}
+
+interface RestoreOptions extends RestoredMember {
+  readonly file: string
+  readonly keys?: BackupKeys
 }
 
 /**

@@ -21,7 +21,7 @@ import {
   writeLeasedKey,
   writeLeaseSum
 } from '../state/kv/table/lease-rows.ts'
-import { isConversionDue } from '../storage/files/convert-state.ts'
+import { isConversionDue } from '../storage/files/compat/convert-state.ts'
 import { FileTableDirectory } from '../storage/files/file-table-directory.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
 import { RowBatch } from '../storage/lsm/batch.ts'

@@ -1,6 +1,8 @@
-// Validates the options that place a node in its cluster: its id and address, --cluster and --join.
+// Validates the options that make a node part of its cluster: id, address, --cluster, --join, --priority and --zone.
 import { UsageError, usageError } from '../base/usage-error.ts'
+import { defaultPriority } from '../node/health/leadership-transfer.ts'
 import { nodeIdPattern } from '../protocol/membership.ts'
+import { priorityMax, zonePattern } from '../protocol/peer.ts'
 import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress, refuseCredentials } from './address.ts'
 import { closestName } from './closest-name.ts'
@@ -101,4 +103,18 @@ export function refuseExposure(addresses: readonly string[]): void {
   if (open === undefined) return
   const fault = `${open} can be reached from other machines, and traffic is not encrypted`
   throw usageError`${fault}: add --tls-cert (see 'stretto certs'), or --insecure on a trusted network`
+}
+
+export function readPriority(text: string | undefined): number {
+  if (text === undefined) return defaultPriority
+  const priority = /^\d{1,4}$/.test(text) ? Number(text) : Number.NaN
+  if (priority <= priorityMax) return priority
+  throw usageError`invalid --priority '${text}': use a whole number from 0 to ${priorityMax}`
+}
+
+/** A platform that does not know the zone passes an empty one. */
+export function readZone(text = ''): string | null {
+  if (text === '' || zonePattern.test(text)) return text || null
+  const shown = JSON.stringify(text.slice(0, 70))
+  throw usageError`invalid --zone ${shown}: use 1 to 63 letters, digits and . _ : / -, such as eu-west-1a`
 }

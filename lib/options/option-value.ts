@@ -1,4 +1,5 @@
-// Parses the value of an option with a parser that does not know the option, so that its error can name it.
+// Parses the kinds of values that several options share, with errors that name the option.
+import type { TextPart } from '../base/option-text.ts'
 import { optionNamed } from '../base/option-text.ts'
 import { UsageError, usageError } from '../base/usage-error.ts'
 
@@ -17,4 +18,23 @@ export function listOf(text: string | undefined): string[] {
     .split(/[,\n]/)
     .map(item => item.trim())
     .filter(item => item !== '')
+}
+
+/** YAML and env files have several words for `true` and `false`. */
+const words: ReadonlyMap<string, boolean> = new Map([
+  ['true', true],
+  ['1', true],
+  ['yes', true],
+  ['on', true],
+  ['false', false],
+  ['0', false],
+  ['no', false],
+  ['off', false]
+])
+
+/** Case does not matter. `source` says where the text comes from. @throws UsageError */
+export function readSwitch(source: TextPart, text: string): boolean {
+  const value = words.get(text.trim().toLowerCase())
+  if (value === undefined) throw usageError`invalid ${source} '${text}': use true or false`
+  return value
 }

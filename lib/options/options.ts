@@ -14,17 +14,23 @@ import type { NodeId } from '../raft/types.ts'
 import { type Address, formatAddress, parseAddress, refuseCredentials } from './address.ts'
 import { readBackupKeys } from './backup-keys.ts'
 import { readBackupUrl } from './backup-url.ts'
-import { parseCluster, readAdvertise, readId, readJoin, refuseExposure } from './cluster-options.ts'
+import {
+  parseCluster,
+  readAdvertise,
+  readId,
+  readJoin,
+  readPriority,
+  readZone,
+  refuseExposure
+} from './cluster-options.ts'
 import { readConfig } from './config-file.ts'
 import { type DnsCluster, takeDnsCluster } from './dns-cluster.ts'
 import { environmentNameOf } from './environment.ts'
 import { secretOptions, serverOptionTexts } from './option-texts.ts'
-import { listOf, parseOption } from './option-value.ts'
+import { listOf, parseOption, readSwitch } from './option-value.ts'
 import { readOptionPath } from './paths.ts'
 import { readPeerSecrets, refuseUnprovenPeers } from './peer-secret.ts'
-import { readSwitch } from './switches.ts'
 import { readTls, type ServerTls } from './tls-options.ts'
-import { readPriority, readZone } from './voter-options.ts'
 
 /** Validated options of a node. */
 export interface ServerOptions {

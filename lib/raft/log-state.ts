@@ -10,6 +10,7 @@
 // index that it makes durable, and a truncation lowers that index. Otherwise its completion would count for the records
 // that replaced the truncated ones, and the node would acknowledge data that is not on its disk.
 import { AssertionError, assert } from '../base/assert.ts'
+import { partitionPoint } from '../base/binary-search.ts'
 import type { Persist } from './interface.ts'
 import type { Block, HardState, Index, LogId, Term } from './types.ts'
 import { lastIndexOf } from './types.ts'
@@ -240,15 +241,8 @@ export class TermTrail {
     assert(this.#starts.length > 0 || this.last.index === this.base.index, 'each record has a term', this)
   }
 
-  /** Binary search: number of leading terms that satisfy `holds`, which is true up to one term and false after it. */
+  /** Number of leading terms that satisfy `holds`, which is true up to one term and false after it. */
   #countUntil(holds: (start: LogId) => boolean): number {
-    let low = 0
-    let high = this.#starts.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (holds(this.#starts[middle]!)) low = middle + 1
-      else high = middle
-    }
-    return low
+    return partitionPoint(this.#starts.length, at => holds(this.#starts[at]!))
   }
 }

@@ -61,7 +61,6 @@ export function memberKey(id: NodeId, incarnation: string): MemberKey {
   return `${id}.${incarnation}`
 }
 
-/** The node id in a member key. */
 export function nodeIdOf(key: MemberKey): NodeId {
   return key.slice(0, key.lastIndexOf('.'))
 }

@@ -13,7 +13,7 @@ import type { Index } from '../raft/types.ts'
 import { memoryStateName } from '../state/application/state-file.ts'
 import { KvMachine, type KvOptions, kvDefaults } from '../state/kv/kv-machine.ts'
 import type { LogReader } from '../state/state-machine.ts'
-import { hasOldState, removeOldState } from '../storage/files/convert-state.ts'
+import { hasOldState, removeOldState } from '../storage/files/compat/convert-state.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
 import type { RowStore } from '../storage/rows/row-store.ts'
 

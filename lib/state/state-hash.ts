@@ -55,7 +55,6 @@ export interface StoredHash {
   readonly divergedAt: Index
 }
 
-/** The hash of an empty state. */
 export const emptyHash: StoredHash = {
   running: 0,
   known: true,

@@ -213,7 +213,7 @@ export interface Repairing {
   answerRepair?(request: Uint8Array, done: Done<Uint8Array>): void
 }
 
-/** Other names for four members. `startNode` accepts both (`former-names.ts`). */
+/** Other names for four members. `startNode` accepts both (`compat/former-names.ts`). */
 export interface FormerNames {
   /** Another name for `attachLog`. */
   lend?(log: LogReader): void

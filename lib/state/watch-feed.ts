@@ -16,7 +16,6 @@ export interface WatchSink {
   entries(number: number, page: { readonly anew: boolean; readonly last: boolean; readonly body: Uint8Array }): void
   /** These watches have received all changes up to this revision. */
   progress(revision: number, numbers: readonly number[]): void
-  /** This watch has ended. */
   ended(number: number, error: StrettoError): void
 }
 

@@ -5,6 +5,7 @@ import { writeU32 } from '../../base/bytes.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { ServerMachine } from '../../node/server-machine.ts'
@@ -141,6 +142,6 @@ function createThrottle(env: Env, bytesPerSecond: number): (bytes: number) => Pr
   let free = env.now()
   return bytes => {
     free = Math.max(free, env.now()) + (1000 * bytes) / bytesPerSecond
-    return new Promise(resolve => env.after(Math.max(0, free - env.now()), resolve))
+    return sleep(env, Math.max(0, free - env.now()))
   }
 }

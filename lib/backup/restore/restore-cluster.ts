@@ -16,6 +16,7 @@ import {
   requireEmptyDirectory
 } from '../../offline/new-cluster.ts'
 import { piecesOf, replayLog } from '../../offline/replay-log.ts'
+import type { RestoredMember } from '../../offline/restore.ts'
 import { membersFrom } from '../../offline/restore.ts'
 import type { TakeBlocks } from '../../offline/rewrite-log.ts'
 import {
@@ -28,7 +29,7 @@ import {
 import { clusterTimeOf, recordOffsets } from '../../protocol/block.ts'
 import { readMembership } from '../../protocol/membership.ts'
 import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../protocol/record.ts'
-import { type Block, type ChainedLogId, type Index, lastIndexOf, type NodeId } from '../../raft/types.ts'
+import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../raft/types.ts'
 import type { ClusterOrigin } from '../../state/cluster-origin.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { BackupHeader } from '../../storage/backup/backup-format.ts'
@@ -221,14 +222,9 @@ async function earlierLog(
   return null
 }
 
-interface ClusterRestoreOptions {
+interface ClusterRestoreOptions extends RestoredMember {
   readonly store: ObjectStore
   readonly limit: RestoreLimit
-  readonly id: NodeId
-  readonly directory: string
-  /** Node id -> `host:port`: all members of the new cluster. */
-  readonly cluster: ReadonlyMap<NodeId, string>
-  readonly withoutUsers?: boolean
   readonly progress?: RestoreProgress
 }
 

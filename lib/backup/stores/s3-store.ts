@@ -65,7 +65,6 @@ const firstPauseMs = 100
 const uploadBytesPerMs = 250
 const pageKeysMax = 1_000
 
-/** One page of a listing. */
 interface ListPage {
   /** Keys of objects, and common prefixes, which end with `/`. */
   readonly keys: readonly string[]

@@ -1,6 +1,7 @@
 // The uploads of a leader in one term. It carries out the actions of `upload-schedule.ts`, and decides nothing about
 // their order.
 import type { Cancel } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { fewestVoters, quorumValue } from '../../raft/membership.ts'
@@ -152,7 +153,7 @@ export class LeaderUploads {
   async #awaitUploadable(): Promise<Index> {
     const { env, pace, heads } = this.#parts
     while (heads.lease!.keptIndex === null && this.runtime.node.applied === 0 && this.isCurrent && !this.#isPaused)
-      await new Promise<void>(resolve => env.after(pace.uploadMs / 64, resolve))
+      await sleep(env, pace.uploadMs / 64)
     return replicatedIndex(this.runtime)
   }
 

@@ -2,17 +2,17 @@
 import type { Env } from '../env.ts'
 
 /** Resolves after `ms`, or rejects with the reason of `signal` as soon as that aborts. */
-export function sleep(env: Pick<Env, 'after'>, ms: number, signal: AbortSignal): Promise<void> {
+export function sleep(env: Pick<Env, 'after'>, ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
-    signal.throwIfAborted()
+    signal?.throwIfAborted()
     const abort = (): void => {
       cancel()
-      reject(signal.reason)
+      reject(signal!.reason)
     }
     const cancel = env.after(ms, () => {
-      signal.removeEventListener('abort', abort)
+      signal?.removeEventListener('abort', abort)
       resolve()
     })
-    signal.addEventListener('abort', abort, { once: true })
+    signal?.addEventListener('abort', abort, { once: true })
   })
 }

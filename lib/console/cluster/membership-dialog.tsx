@@ -3,8 +3,7 @@ import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import type { PlannedChange } from '../../client/cluster/cluster.ts'
 import type { Plan } from '../../protocol/admin.ts'
-import { Dialog } from '../elements/dialog.tsx'
-import { Fault } from '../elements/fault.tsx'
+import { Dialog, Fault, Table } from '../elements/components.tsx'
 import type { ConsoleSession } from '../session/session.ts'
 
 interface MembershipDialogProps {
@@ -35,32 +34,23 @@ export function MembershipDialog({ session, change, close }: MembershipDialogPro
     <Dialog title={titleOf(change)} close={close}>
       {plan === null && fault === null && <p class="quiet">Checking …</p>}
       {plan !== null && (
-        <table>
-          <thead>
-            <tr>
-              <th />
-              <th>Now</th>
-              <th>After</th>
-            </tr>
-          </thead>
-          <tbody>
-            <tr>
-              <th>Voters</th>
-              <td>{plan.voters.join(', ')}</td>
-              <td>{plan.votersAfter.join(', ')}</td>
-            </tr>
-            <tr>
-              <th>Failures survived</th>
-              <td>{plan.tolerates}</td>
-              <td>{plan.toleratesAfter}</td>
-            </tr>
-            <tr>
-              <th>With the reachable nodes</th>
-              <td>{plan.toleratesNow}</td>
-              <td>{plan.toleratesNowAfter}</td>
-            </tr>
-          </tbody>
-        </table>
+        <Table columns={['', 'Now', 'After']}>
+          <tr>
+            <th>Voters</th>
+            <td>{plan.voters.join(', ')}</td>
+            <td>{plan.votersAfter.join(', ')}</td>
+          </tr>
+          <tr>
+            <th>Failures survived</th>
+            <td>{plan.tolerates}</td>
+            <td>{plan.toleratesAfter}</td>
+          </tr>
+          <tr>
+            <th>With the reachable nodes</th>
+            <td>{plan.toleratesNow}</td>
+            <td>{plan.toleratesNowAfter}</td>
+          </tr>
+        </Table>
       )}
       {plan?.risks.map(risk => (
         <p class="warn" key={risk}>

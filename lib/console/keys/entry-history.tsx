@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import type { Change, Entry } from '../../client/client.ts'
-import { Fault } from '../elements/fault.tsx'
+import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf, textOrNull } from '../elements/format.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { prettyText } from './edited-text.ts'

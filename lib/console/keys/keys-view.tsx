@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
-import { Fault } from '../elements/fault.tsx'
+import { Fault } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import type { Change } from '../../client/client.ts'
-import { Fault } from '../elements/fault.tsx'
+import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'
 import type { ConsoleSession } from '../session/session.ts'
 import { displayKey, storedKeyOf, toPath } from './key-path.ts'

@@ -2,6 +2,7 @@
 import { useState } from 'preact/hooks'
 import { formatDuration } from '../../base/duration-text.ts'
 import { formatHolder } from '../../client/lock/holder.ts'
+import { NamespaceInput } from '../elements/components.tsx'
 import { previewOf } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
@@ -13,12 +14,7 @@ export function LocksView({ session }: ViewProps) {
     <section class="card">
       <h2>Locks, semaphores and elections</h2>
       <div class="tools">
-        <input
-          type="search"
-          placeholder="namespace, such as team-a/"
-          aria-label="Namespace"
-          onInput={event => setNamespace(event.currentTarget.value)}
-        />
+        <NamespaceInput changed={setNamespace} />
       </div>
       <Queues key={namespace} session={session} namespace={namespace} />
     </section>

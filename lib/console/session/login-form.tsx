@@ -1,6 +1,6 @@
 // Asks for a user and password, or a token.
 import { useState } from 'preact/hooks'
-import { Fault } from '../elements/fault.tsx'
+import { Fault } from '../elements/components.tsx'
 import type { ConsoleLogin } from './session.ts'
 
 interface LoginFormProps {

@@ -2,7 +2,6 @@
 import { type Client, connect } from '../../client/browser.ts'
 import { endpointOf } from './node-endpoint.ts'
 
-/** A user with a password, or a token. */
 export type ConsoleLogin = { readonly user: string; readonly password: string } | { readonly token: string } | null
 
 /** What each view gets. `path`: the rest of the address after the name of the view. */

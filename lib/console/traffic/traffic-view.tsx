@@ -2,6 +2,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import { formatDuration } from '../../base/duration-text.ts'
 import { formatSize } from '../../base/size-text.ts'
+import { Table } from '../elements/components.tsx'
 import { formatNumber } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { toPath } from '../keys/key-path.ts'
@@ -52,31 +53,20 @@ function Operations({ total: { times, operations } }: { readonly total: TotalTra
   return (
     <section class="card">
       <h2>Operations</h2>
-      <table>
-        <thead>
-          <tr>
-            <th>Now</th>
-            <th>Rate</th>
-            <th>p50</th>
-            <th>p99</th>
-            <th>Failed</th>
-          </tr>
-        </thead>
-        <tbody>
-          {all.map(([name, series]) => {
-            const { perSecond, failedPerSecond, p50Ms, p99Ms } = series.at(-1) ?? idle
-            return (
-              <tr key={name} class={perSecond === 0 ? 'quiet' : undefined}>
-                <td>{name}</td>
-                <td>{formatRate(perSecond)}</td>
-                <td>{perSecond === 0 ? '–' : formatDuration(p50Ms)}</td>
-                <td>{perSecond === 0 ? '–' : formatDuration(p99Ms)}</td>
-                <td class={failedPerSecond > 0 ? 'bad' : undefined}>{formatRate(failedPerSecond)}</td>
-              </tr>
-            )
-          })}
-        </tbody>
-      </table>
+      <Table columns={['Now', 'Rate', 'p50', 'p99', 'Failed']}>
+        {all.map(([name, series]) => {
+          const { perSecond, failedPerSecond, p50Ms, p99Ms } = series.at(-1) ?? idle
+          return (
+            <tr key={name} class={perSecond === 0 ? 'quiet' : undefined}>
+              <td>{name}</td>
+              <td>{formatRate(perSecond)}</td>
+              <td>{perSecond === 0 ? '–' : formatDuration(p50Ms)}</td>
+              <td>{perSecond === 0 ? '–' : formatDuration(p99Ms)}</td>
+              <td class={failedPerSecond > 0 ? 'bad' : undefined}>{formatRate(failedPerSecond)}</td>
+            </tr>
+          )
+        })}
+      </Table>
       <div class="tables">
         <TimeChart title="Operations per second" times={seconds} series={rates} format={formatCount} />
         <TimeChart title="Latency, p99" times={seconds} series={latencies} format={formatDuration} />
@@ -90,33 +80,22 @@ const idle = { perSecond: 0, failedPerSecond: 0, p50Ms: 0, p99Ms: 0 }
 function SlowRequests({ requests }: { readonly requests: readonly SlowRequest[] }) {
   if (requests.length === 0) return <p class="quiet">None in the last hour took longer than --slow (default 500ms).</p>
   return (
-    <table>
-      <thead>
-        <tr>
-          <th>Request</th>
-          <th>Took</th>
-          <th>Slowest stage</th>
-          <th>Client</th>
-          <th>Until</th>
+    <Table columns={['Request', 'Took', 'Slowest stage', 'Client', 'Until']}>
+      {requests.map(({ node, at, ms, operation, prefix, client, address, stage, stages, refused }, row) => (
+        <tr key={`${node} ${at} ${row}`}>
+          <td>
+            {operation} {prefix !== '' && <code>{prefix}</code>}{' '}
+            {refused !== null && <span class="bad">{refused}</span>}
+          </td>
+          <td>{formatDuration(ms)}</td>
+          <td>{stage === null ? '–' : `${stage}, ${formatDuration(stages[stage] ?? 0)}`}</td>
+          <td>
+            {client ?? address} at {node}
+          </td>
+          <td>{new Date(at).toLocaleTimeString()}</td>
         </tr>
-      </thead>
-      <tbody>
-        {requests.map(({ node, at, ms, operation, prefix, client, address, stage, stages, refused }, row) => (
-          <tr key={`${node} ${at} ${row}`}>
-            <td>
-              {operation} {prefix !== '' && <code>{prefix}</code>}{' '}
-              {refused !== null && <span class="bad">{refused}</span>}
-            </td>
-            <td>{formatDuration(ms)}</td>
-            <td>{stage === null ? '–' : `${stage}, ${formatDuration(stages[stage] ?? 0)}`}</td>
-            <td>
-              {client ?? address} at {node}
-            </td>
-            <td>{new Date(at).toLocaleTimeString()}</td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
+      ))}
+    </Table>
   )
 }
 
@@ -126,26 +105,17 @@ function HotClients({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
   return (
     <div>
       <h2>Most active clients</h2>
-      <table>
-        <thead>
-          <tr>
-            <th>Client</th>
-            <th>Operations</th>
-            <th>Traffic</th>
+      <Table columns={['Client', 'Operations', 'Traffic']}>
+        {clients.slice(0, hotShown).map(({ node, client, address, operationsPerSecond, bytesPerSecond }) => (
+          <tr key={`${node} ${client} ${address}`}>
+            <td>
+              {client || address} at {node}
+            </td>
+            <td>{formatRate(operationsPerSecond)}</td>
+            <td>{formatSize(bytesPerSecond)}/s</td>
           </tr>
-        </thead>
-        <tbody>
-          {clients.slice(0, hotShown).map(({ node, client, address, operationsPerSecond, bytesPerSecond }) => (
-            <tr key={`${node} ${client} ${address}`}>
-              <td>
-                {client || address} at {node}
-              </td>
-              <td>{formatRate(operationsPerSecond)}</td>
-              <td>{formatSize(bytesPerSecond)}/s</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
     </div>
   )
 }
@@ -164,26 +134,16 @@ function HotKeys({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
   return (
     <div>
       <h2>Hot keys</h2>
-      <table>
-        <thead>
-          <tr>
-            <th>Key</th>
-            <th>Reads</th>
-            <th>Writes</th>
-            <th>Watches</th>
+      <Table columns={['Key', 'Reads', 'Writes', 'Watches']}>
+        {hottest.map(([name, { key, reads, writes, watches }]) => (
+          <tr key={name}>
+            <td>{key === null ? name : <a href={`#/keys/at/${toPath(key)}`}>{key}</a>}</td>
+            <td>{formatRate(reads)}</td>
+            <td>{formatRate(writes)}</td>
+            <td>{watches}</td>
           </tr>
-        </thead>
-        <tbody>
-          {hottest.map(([name, { key, reads, writes, watches }]) => (
-            <tr key={name}>
-              <td>{key === null ? name : <a href={`#/keys/at/${toPath(key)}`}>{key}</a>}</td>
-              <td>{formatRate(reads)}</td>
-              <td>{formatRate(writes)}</td>
-              <td>{watches}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
     </div>
   )
 }

@@ -6,7 +6,6 @@
 import { getHeapStatistics } from 'node:v8'
 import type { Env } from '../../base/env.ts'
 
-/** The heap of one thread. */
 interface ThreadHeap {
   /** Its size, with the buffers that it refers to. */
   bytes(): number

@@ -1,4 +1,7 @@
 // One worker thread with a node, as the thread of the application controls it. `node-worker.ts` is its counterpart.
+import { existsSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads'
 import { OwnThread } from '../../base/process/own-thread.ts'
@@ -20,6 +23,11 @@ import { answerFetch, hasOwnDispatcher } from './port-fetch.ts'
 import { logLevelsOf, receiveLogLine } from './port-log.ts'
 import { proxyVariables, readProcessSettings } from './process-settings.ts'
 import { fromSentError } from './sent-error.ts'
+
+/**
+ * The built library gets this from `base/process/installed-package.ts`. It is undefined when running from the sources.
+ */
+declare const ownNodeWorker: string | null | undefined
 
 /** How long `status` may block the application. A thread that runs answers within a millisecond. */
 const statusMsMax = 1_000
@@ -145,4 +153,35 @@ export class NodeThread {
     await this.#thread.terminate()
     throw fromSentError(result.error)
   }
+}
+
+/**
+ * The program of the thread.
+ * @throws if its file is not found
+ */
+export function nodeWorkerCode(): string {
+  const file = findNodeWorker()
+  const load = `process.getBuiltinModule('node:module').createRequire(${JSON.stringify(file)})`
+  // Yarn PnP keeps packages in archives, which Node.js reads only after this one of the application's preloads.
+  const pnp = process.versions['pnp'] === undefined ? null : createRequire(file).resolve('pnpapi')
+  const setup = pnp === null ? '' : `${load}(${JSON.stringify(pnp)}).setup();`
+  return `${setup}${load}(${JSON.stringify(file)})`
+}
+
+/**
+ * The file of the thread. A bundler does not copy it, so a bundle uses that of the installed package, as for LevelDB.
+ * @throws if there is none
+ */
+function findNodeWorker(): string {
+  if (typeof ownNodeWorker === 'string' && existsSync(ownNodeWorker)) return ownNodeWorker
+  for (const origin of [process.argv[1] ?? '', `${process.cwd()}/`]) {
+    try {
+      const directory = dirname(createRequire(origin).resolve('stretto/package.json'))
+      const file = join(directory, 'dist/lib/server/embedded/thread/node-worker.js')
+      if (existsSync(file)) return file
+    } catch {
+      // The next origin may have it.
+    }
+  }
+  throw new Error('the file of its thread was not found; install stretto beside this program')
 }

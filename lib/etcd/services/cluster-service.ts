@@ -1,5 +1,6 @@
 // etcd's Cluster service: the members and their changes.
 // Members are known by their names; etcd's numbers follow from these.
+import { sleep } from '../../base/process/sleep.ts'
 import type { MemberStatus } from '../../client/client.ts'
 import { type CallContext, type EtcdMethods, unary } from '../endpoint.ts'
 import { EtcdError, knownError, unsupported } from '../errors.ts'
@@ -94,6 +95,6 @@ async function findWaiting(
       const text = `no node at ${addresses.join(', ')} asks to join: start it with \`stretto start --join\``
       throw new EtcdError('failedPrecondition', text)
     }
-    await new Promise<void>(resolve => void node.env.after(pauseMs, resolve))
+    await sleep(node.env, pauseMs)
   }
 }

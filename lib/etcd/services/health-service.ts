@@ -1,4 +1,5 @@
 // gRPC's health checking protocol, for load balancers and clients. As in etcd, its only service is the whole server.
+import { sleep } from '../../base/process/sleep.ts'
 import { type EtcdMethods, streaming, unary } from '../endpoint.ts'
 import { EtcdError } from '../errors.ts'
 import type { NodeView } from '../node-view.ts'
@@ -27,7 +28,7 @@ export function healthService(node: NodeView): EtcdMethods {
           const status = statusOf(service)
           if (status !== last) await send({ status })
           last = status
-          await new Promise<void>(resolve => void node.env.after(lookEveryMs, resolve))
+          await sleep(node.env, lookEveryMs)
         }
       }
     })

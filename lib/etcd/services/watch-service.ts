@@ -1,6 +1,7 @@
 // etcd's Watch service: many watches on one stream.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import { encodeBound } from '../../client/encoding.ts'
 import type { Watch } from '../../client/watch/watch.ts'
 import { type EtcdMethods, type Send, streaming } from '../endpoint.ts'
@@ -298,7 +299,7 @@ class WatchStreams {
         this.#progress.reach(entry, revisionOf(events[0]!) - 1)
         const gathered = this.#signal.aborted ? events : this.#progress.sendable(events)
         if (gathered.length === 0) {
-          await new Promise<void>(resolve => void this.#node.env.after(holdMs, resolve))
+          await sleep(this.#node.env, holdMs)
           continue
         }
         events = events.slice(gathered.length)

@@ -1,4 +1,5 @@
 // Requests that need a machine version which older nodes do not have.
+import { sleep } from '../../base/process/sleep.ts'
 import { EtcdError } from '../errors.ts'
 import type { NodeView } from '../node-view.ts'
 
@@ -31,7 +32,7 @@ export async function awaitNewForms<T>({ env }: NodeView, call: () => Promise<T>
       return await call()
     } catch (error) {
       if (!(error instanceof MachineTooOld) || env.now() >= end) throw error
-      await new Promise<void>(resolve => void env.after(pauseMs, resolve))
+      await sleep(env, pauseMs)
     }
   }
 }

@@ -178,7 +178,6 @@ export const event = new ProtobufMessage(() => ({
   prevKv: one(3, keyValue)
 }))
 export type Event = ValueOf<typeof event>
-/** The `type` of an event. */
 export const eventType = { put: 0, delete: 1 } as const
 export const watchResponse = new ProtobufMessage(() => ({
   header: one(1, header),

@@ -8,6 +8,7 @@
 //
 // `synced` is the end of the write to the local disk if that came before the commit, else `handed`: then no request
 // waited for the disk.
+import { partitionPoint } from '../../base/binary-search.ts'
 import { type Block, type Index, lastIndexOf, type Term } from '../../raft/types.ts'
 
 /** The number of blocks that are remembered. For a request that waited behind more, only the total time is known. */
@@ -98,13 +99,8 @@ export class WriteTimeline {
 
   /** The number of the last block that begins at or before `index`; NaN for none. */
   #find(index: Index): number {
-    let low = this.#oldest
-    let high = this.#next
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#first[middle % blocksMax]! <= index) low = middle + 1
-      else high = middle
-    }
-    return low > this.#oldest ? low - 1 : Number.NaN
+    const oldest = this.#oldest
+    const begun = partitionPoint(this.#next - oldest, at => this.#first[(oldest + at) % blocksMax]! <= index)
+    return begun > 0 ? oldest + begun - 1 : Number.NaN
   }
 }

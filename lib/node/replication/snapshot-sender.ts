@@ -190,7 +190,6 @@ export class SnapshotSender {
     this.#release()
   }
 
-  /** Releases the snapshot. */
   #release(): void {
     this.#timer?.()
     this.#timer = null

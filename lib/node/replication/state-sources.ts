@@ -8,23 +8,19 @@
 import type { Done } from '../../base/env.ts'
 import type { RecentLog } from '../../protocol/recent-log.ts'
 import type { Block, Index, LogStart } from '../../raft/types.ts'
+import type { NodeParts } from '../node-parts.ts'
 import type { NodeContext } from '../node-run.ts'
 import { RepairRequests, type RepairRequestsParts } from './repair-requests.ts'
-import { SnapshotReceiver, type SnapshotTarget } from './snapshot-receiver.ts'
+import { SnapshotReceiver } from './snapshot-receiver.ts'
 import { pinForSnapshot } from './snapshot-sender.ts'
 import { StateRepair } from './state-repair.ts'
 
 interface StateSourcesParts
   extends RepairRequestsParts,
-    Pick<NodeContext, 'run' | 'limits' | 'counters' | 'step' | 'warn'> {
-  /** The highest number of a state on disk. */
-  readonly stateNumber: number
-  readonly createSnapshotTarget: (state: number, done: Done<SnapshotTarget>) => void
-  readonly hasSpaceFor?: (bytes: number) => boolean
+    Pick<NodeContext, 'run' | 'limits' | 'counters' | 'step' | 'warn'>,
+    Pick<NodeParts, 'stateNumber' | 'createSnapshotTarget' | 'hasSpaceFor' | 'stateReplaced' | 'failed'> {
   /** Ends the run: callers are answered, and nothing is sent or written any more except by this class. */
   readonly end: () => void
-  readonly stateReplaced: () => void
-  readonly failed: (error: Error) => void
 }
 
 /** The ways in which a node obtains a new state, and the switch to that state. */

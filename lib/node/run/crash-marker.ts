@@ -8,7 +8,7 @@
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Cancel, Env } from '../../base/env.ts'
-import { isConversionDue } from '../../storage/files/convert-state.ts'
+import { isConversionDue } from '../../storage/files/compat/convert-state.ts'
 import { checkLevelFiles, isLevelTableName } from '../../storage/leveldb/check-files.ts'
 
 /**

@@ -120,9 +120,6 @@ export type Command =
   | AuthCommand
   | QuotaCommand
 
-/** The commands of machine version 1. */
-export type VersionOneCommand = PutCommand | DeleteCommand | (NumberCommand & { readonly op: 'increment' })
-
 /** The entry of `key` must exist and have been created at revision `token`. */
 export interface Fencing {
   readonly key: Uint8Array

@@ -1,6 +1,7 @@
 // Finds out which user a connection or an HTTP request comes from: by password, token or client certificate.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import type { Node } from '../../node/node.ts'
 import { readPassword } from '../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
@@ -229,7 +230,7 @@ export class Logins {
       const text = `too many failed logins from ${address}: try again in ${Math.ceil(waitMs / 1_000)} s`
       throw new StrettoError('UNAUTHENTICATED', text)
     }
-    if (waitMs > 0) await new Promise<void>(resolve => this.#parts.env.after(waitMs, resolve))
+    if (waitMs > 0) await sleep(this.#parts.env, waitMs)
     try {
       const caller = await (token === null
         ? this.#withPassword(name, password!)

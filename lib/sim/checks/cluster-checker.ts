@@ -3,6 +3,7 @@
 //
 // This file has the checks of a single node. The checks that compare nodes have their own files: `elections.ts`,
 // `committed-log.ts`, `durability.ts`, `replication.ts`, `membership.ts` and `executions.ts`.
+import { partitionPoint } from '../../base/binary-search.ts'
 import type { Envelope } from '../../raft/message.ts'
 import {
   type Block,
@@ -14,7 +15,6 @@ import {
   type MemberKey,
   type Term
 } from '../../raft/types.ts'
-import { lowerBoundOf } from '../lower-bound.ts'
 import type { ExecutionObserver } from '../node/execution-recorder.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { type BlockEnd, logIdKey } from '../oracle/log.ts'
@@ -405,7 +405,7 @@ class CommittedLog {
 
   /** The end of the committed block that contains this index. */
   endOfBlockWith(index: Index): ChainedLogId {
-    return this.#ends[lowerBoundOf(this.#ends.length, at => this.#ends[at]!.index, index)]!
+    return this.#ends[partitionPoint(this.#ends.length, at => this.#ends[at]!.index < index)]!
   }
 
   /** @throws Violation if another block is committed there */

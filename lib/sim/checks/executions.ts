@@ -1,11 +1,11 @@
 // The state machines of all nodes execute the same entries in the same order with the same results, and each call at
 // most once.
+import { partitionPoint } from '../../base/binary-search.ts'
 import { readU64 } from '../../base/bytes.ts'
 import { commandOffset } from '../../protocol/record.ts'
 import type { Index } from '../../raft/types.ts'
 import type { CommandBatch, Outcomes } from '../../state/state-machine.ts'
 import { latinTextOf } from '../latin-text.ts'
-import { lowerBoundOf } from '../lower-bound.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { Violation } from '../oracle/violation.ts'
 
@@ -34,11 +34,11 @@ export class Executions {
 
   /** The machine continues after `durable`. */
   opened(position: ExecutionPosition, durable: Index): void {
-    position.next = lowerBoundOf(this.#order.length, at => this.#order[at]!, durable + 1)
+    position.next = partitionPoint(this.#order.length, at => this.#order[at]! <= durable)
     position.executed = durable
   }
 
-  /** Returns true if no other node has executed it before. `difference`: see `SimMachine.difference`. */
+  /** Returns true if no other node has executed it before. */
   executed(position: ExecutionPosition, batch: CommandBatch, outcomes: Outcomes, difference: string | null): boolean {
     const { index } = batch
     const digest = digestOf(batch, outcomes)

@@ -177,3 +177,13 @@ export class SimulatedDrive {
 function systemError(code: string, reason: string): Error {
   return Object.assign(new Error(`${code}: ${reason}`), { code })
 }
+
+/** How one process uses a drive. */
+export interface DriveAccess {
+  readonly drive: SimulatedDrive
+  readonly env: Env
+  /** False after the end of the process, when nothing may change any more. */
+  readonly alive: () => boolean
+  /** Called after each started change, where the process may be killed. */
+  readonly issued: () => void
+}

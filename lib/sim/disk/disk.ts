@@ -12,6 +12,7 @@ import { type StateLimits, stateLimits } from '../../storage/rows/limits.ts'
 import { RowStore } from '../../storage/rows/row-store.ts'
 import { applyBitRot, type BitRot, type BitRotKind } from './bit-rot.ts'
 import { DirectoryImage, type FileImage } from './directory-image.ts'
+import type { DriveAccess } from './disk-settings.ts'
 import { type DiskFaultCounts, type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from './disk-settings.ts'
 import { PowerCutView } from './durable-view.ts'
 import { SimDatabase } from './sim-database.ts'
@@ -271,13 +272,8 @@ function createSimState(parts: SimStateParts): RowStore {
   })
 }
 
-interface SimDirectoryParts {
+interface SimDirectoryParts extends DriveAccess {
   readonly names: Set<string>
-  readonly drive: SimulatedDrive
-  readonly env: Env
-  readonly alive: () => boolean
-  /** Called after each started change, where the process may be killed. */
-  readonly issued: () => void
   /** Called when a directory is removed with its content. */
   readonly removed: (name: string) => void
   /** Called when the disk has refused to remove one. The next start of the node removes it. */

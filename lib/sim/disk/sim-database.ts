@@ -3,6 +3,7 @@
 // earlier batches of the same write-ahead file durable, but not those of the file before; a power failure loses any of
 // the others; opening makes everything durable that it finds.
 import sortedBTree from 'sorted-btree'
+import { compareText } from '../../storage/rows/memtable-keys.ts'
 
 type Pair = [text: string, row: Row]
 
@@ -219,9 +220,4 @@ function apply(rows: Rows, write: Write): void {
 function change(rows: Rows, { text, key, value }: DatabaseWrite): void {
   if (value === null) rows.delete(text)
   else rows.set(text, { key, value })
-}
-
-function compareText(a: string, b: string): number {
-  if (a < b) return -1
-  return a > b ? 1 : 0
 }

@@ -1,20 +1,12 @@
 // LevelDB in virtual time: the interface of the log to a simulated database, with delays and errors.
-import type { Env } from '../../base/env.ts'
 import type { Level, LevelOperation, LevelRange, LevelWrite } from '../../storage/log/leveldb.ts'
 import { latinTextOf } from '../latin-text.ts'
-import type { SimulatedDrive } from './disk-settings.ts'
+import type { DriveAccess } from './disk-settings.ts'
 import type { DatabaseWrite, Row, Rows, SimDatabase, Write } from './sim-database.ts'
 import { VirtualPromise } from './virtual-promise.ts'
 
-interface SimLevelParts {
+interface SimLevelParts extends DriveAccess {
   readonly database: SimDatabase
-  readonly drive: SimulatedDrive
-  /** The Env of the process that uses the database. */
-  readonly env: Env
-  /** False after the end of that process, when nothing may change any more. */
-  readonly alive: () => boolean
-  /** Called for each started write, where the process may be killed. */
-  readonly issued: () => void
   /** The maximum number of rows that a cursor returns in one step. */
   readonly rowsMax: number
 }

@@ -1,7 +1,7 @@
 // The metadata slots on a simulated disk: synced data survives a crash, the rest may be lost or torn.
-import { type Done, type Env, failCallback } from '../../base/env.ts'
+import { type Done, failCallback } from '../../base/env.ts'
 import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
-import type { SimulatedDrive } from './disk-settings.ts'
+import type { DriveAccess } from './disk-settings.ts'
 
 /** The content that survives a crash. */
 export class SlotImage {
@@ -52,13 +52,8 @@ function tornBetween(old: Uint8Array | null, fresh: Uint8Array, random: (below: 
   return bytes
 }
 
-interface SimSlotsParts {
+interface SimSlotsParts extends DriveAccess {
   readonly image: SlotImage
-  readonly drive: SimulatedDrive
-  readonly env: Env
-  readonly alive: () => boolean
-  /** Called after each started write, where the process may be killed. */
-  readonly issued: () => void
 }
 
 /** The slots for one process, with delays and errors. */

@@ -1,21 +1,16 @@
 // The saved state of a machine in memory, on a simulated disk, for one process.
 import { concatBytes } from '../../base/bytes.ts'
-import type { Done, Env } from '../../base/env.ts'
+import type { Done } from '../../base/env.ts'
 import type { StateFile } from '../../state/application/state-file.ts'
-import type { SimulatedDrive } from './disk-settings.ts'
+import type { DriveAccess } from './disk-settings.ts'
 
 /** What is on the disk; null before the first value is saved. */
 export interface StateFileImage {
   bytes: Uint8Array | null
 }
 
-interface SimStateFileParts {
+interface SimStateFileParts extends DriveAccess {
   readonly image: StateFileImage
-  readonly drive: SimulatedDrive
-  readonly env: Env
-  readonly alive: () => boolean
-  /** Called after each started write, where the process may be killed. */
-  readonly issued: () => void
 }
 
 /** The simulator's implementation of `StateFile`. */

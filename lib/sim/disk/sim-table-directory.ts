@@ -3,15 +3,10 @@
 import { assert } from '../../base/assert.ts'
 import type { FileReader, FileWriter, TableDirectory } from '../../storage/lsm/table-directory.ts'
 import { type DirectoryImage, FileImage } from './directory-image.ts'
-import type { SimulatedDrive } from './disk-settings.ts'
+import type { DriveAccess } from './disk-settings.ts'
 
-export interface SimTableDirectoryParts {
+export interface SimTableDirectoryParts extends Omit<DriveAccess, 'env'> {
   readonly image: DirectoryImage
-  readonly drive: SimulatedDrive
-  /** False after the end of the process, when nothing may change any more. */
-  readonly alive: () => boolean
-  /** Called after each change, where the process may be killed. */
-  readonly issued: () => void
   /** Called with the duration of each operation. */
   readonly took: (ms: number) => void
 }

@@ -1,6 +1,6 @@
 // Finds the operations that can have written an observed value, by the name of the value and the order of
 // calls and responses.
-import { lowerBoundOf } from '../lower-bound.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
 import type { OperationInterval } from './interval.ts'
 import type { Dependencies, ModelKey } from './sequential-model.ts'
 
@@ -128,7 +128,7 @@ class Replacements<I, O> {
 
   /** The first end of those called after `writer` had ended. */
   after(writer: OperationInterval<I, O>): number {
-    const first = lowerBoundOf(this.#invoked.length, at => this.#invoked[at]!, writer.ended + 1)
+    const first = partitionPoint(this.#invoked.length, at => this.#invoked[at]! <= writer.ended)
     return this.#firstEnd[first]!
   }
 }

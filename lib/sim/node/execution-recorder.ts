@@ -7,7 +7,6 @@ import type { SimMachine } from './machines.ts'
 
 export interface ExecutionObserver {
   opened(durable: LogId): void
-  /** @param difference - See `SimMachine.difference`. */
   executed(batch: CommandBatch, outcomes: Outcomes, difference: string | null): void
   /** The state on disk includes everything up to this record. */
   flushed(upTo: LogId): void

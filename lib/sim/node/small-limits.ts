@@ -10,7 +10,6 @@ import type { DiskLimits } from '../disk/disk.ts'
 export const limitsModes = ['production', 'small'] as const
 export type LimitsMode = (typeof limitsModes)[number]
 
-/** The limits of one node. */
 interface SmallLimits {
   readonly disk: DiskLimits
   readonly node: Partial<NodeLimits>

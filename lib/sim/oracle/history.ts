@@ -1,5 +1,5 @@
 // The value of every key at every revision of a run. Never compacted.
-import { lowerBoundOf } from '../lower-bound.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
 
 /** Keys and values as latin1 text: one character for each byte. */
 export interface OracleEntry {
@@ -37,7 +37,7 @@ export class OracleHistory {
     let at = versions.length - 1
     // The last change at or before this revision.
     if (revision < (versions[at]?.revision ?? 0))
-      at = lowerBoundOf(versions.length, each => versions[each]!.revision, revision + 1) - 1
+      at = partitionPoint(versions.length, each => versions[each]!.revision <= revision) - 1
     return versions[at]?.entry ?? null
   }
 

@@ -1,6 +1,6 @@
 // The expected log of one node: the end of each block, without its commands.
+import { partitionPoint } from '../../base/binary-search.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf, type Membership, type Term } from '../../raft/types.ts'
-import { lowerBoundOf } from '../lower-bound.ts'
 import { Violation } from './violation.ts'
 
 /** Indexes of a simulation are below this. */
@@ -75,6 +75,6 @@ export class OracleLog {
 
   /** Position of the first block that ends at or after `index`. */
   #find(index: Index): number {
-    return lowerBoundOf(this.ends.length, at => this.ends[at]!.index, index)
+    return partitionPoint(this.ends.length, at => this.ends[at]!.index < index)
   }
 }

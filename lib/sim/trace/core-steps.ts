@@ -13,7 +13,6 @@ import {
   type Term
 } from '../../raft/types.ts'
 
-/** One step of one core. */
 export interface CoreStep {
   readonly name: string
   readonly nid: MemberKey

@@ -104,7 +104,6 @@ export class Scheduler {
     this.#heap.keep(({ processRun, run }) => run !== null && processRun?.over !== true)
   }
 
-  /** The `Env` of a process. */
   env(processRun: ProcessRun, random: Random): Env {
     const now = (): number => processRun.clockTime(this.#now)
     processRun.followUps ??= new FollowUps(now)

@@ -1,4 +1,4 @@
-// Creates the LevelDB databases of a node, not yet open: that of the log, and that of the state of an older release.
+// Creates LevelDB databases, not yet open.
 import { LevelDatabase } from './level-database.ts'
 
 /** The write buffer is large because a block of the log is large. */
@@ -20,13 +20,8 @@ export async function withLogDatabase<T>(
   }
 }
 
-/** The key-value state of an older release, which is only read. */
-export function createStateDatabase(directory: string): LevelDatabase<Uint8Array, Uint8Array> {
-  return createDatabase(directory)
-}
-
 /** Uncompressed, so that a corrupt value is still returned and its own CRC detects the corruption. */
-function createDatabase(directory: string, writeBufferSize?: number): LevelDatabase<Uint8Array, Uint8Array> {
+export function createDatabase(directory: string, writeBufferSize?: number): LevelDatabase<Uint8Array, Uint8Array> {
   return new LevelDatabase<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',

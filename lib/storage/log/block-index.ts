@@ -13,6 +13,7 @@
 // block has a row of its own. Old blocks of one term share a row, a span, so that the index stays small however many
 // blocks the log has. Blocks that begin a term or contain a membership never share their row: each start reads them.
 import { assert } from '../../base/assert.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
 import { equalBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { blockRecordsMax, readBlock } from '../../protocol/block.ts'
 import { type Block, type ChainedLogId, type Index, type LogId, type Term } from '../../raft/types.ts'
@@ -158,7 +159,6 @@ export class LogBlockIndex {
     return this.#bytes
   }
 
-  /** Number of blocks. */
   get blocks(): number {
     let blocks = 0
     for (let row = this.#head; row < this.#end; row++) blocks += this.#blocks(row)
@@ -214,15 +214,10 @@ export class LogBlockIndex {
 
   /** The row of the block that contains `index`, or -1. */
   rowOf(index: Index): number {
-    let low = this.#head
-    let high = this.#end - 1
-    if (high < low || index < this.#first(low) || index > this.#last(high)) return -1
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1
-      if (this.#first(middle) <= index) low = middle
-      else high = middle - 1
-    }
-    return low
+    const head = this.#head
+    const count = this.#end - head
+    if (count === 0 || index < this.#first(head) || index > this.#last(this.#end - 1)) return -1
+    return head + partitionPoint(count, at => this.#first(head + at) <= index) - 1
   }
 
   /** Log id of the record at `index` if it is the last of a row or the start; else null. */

@@ -135,22 +135,22 @@ export class Recovery {
   }
 
   #openState(): void {
-    const inForce = stateDirectoryName(this.#base.state)
+    const activeState = stateDirectoryName(this.#base.state)
     this.#directory.list((error, names) => {
       if (error) return this.#fail(error)
       const states = names.filter(isStateDirectoryName)
       const open = (error: Error | null): void => {
         if (error) return this.#fail(error)
-        if (this.#stateOf === null) return this.#removeStates(states, inForce)
+        if (this.#stateOf === null) return this.#removeStates(states, activeState)
         this.#stateOf(this.#base, (error, state) => {
           // Another state may be the only copy until this one is open. Only a full disk needs its space before.
           if (error && !isDiskFull(error)) return this.#fail(error)
           this.#state = state
-          this.#removeStates(states, inForce, error)
+          this.#removeStates(states, activeState, error)
         })
       }
-      if (states.includes(inForce)) open(null)
-      else this.#directory.create(inForce, open)
+      if (states.includes(activeState)) open(null)
+      else this.#directory.create(activeState, open)
     })
   }
 
@@ -158,8 +158,8 @@ export class Recovery {
    * Removes the states that the base does not name: old ones, and incomplete snapshots. `fault`: of
    * opening the current one.
    */
-  #removeStates(states: readonly string[], inForce: string, fault: Error | null = null): void {
-    const stale = states.filter(name => name !== inForce && name !== this.#state?.directory)
+  #removeStates(states: readonly string[], activeState: string, fault: Error | null = null): void {
+    const stale = states.filter(name => name !== activeState && name !== this.#state?.directory)
     const next = (error: Error | null): void => {
       const name = stale.pop()
       if (error !== null) this.#fail(error)

@@ -1,5 +1,6 @@
 // A block of a table in memory: rows in the order of their keys, and where each of them begins.
-import { compareToKey, u32At } from './row.ts'
+import { readU32 } from '../../base/bytes.ts'
+import { compareToKey } from './row.ts'
 import { rowOffsetBytes } from './table-format.ts'
 
 export interface RowBlock {
@@ -13,7 +14,7 @@ export interface RowBlock {
 }
 
 export function rowStart({ bytes, start, offsetsAt }: RowBlock, row: number): number {
-  return start + u32At(bytes, offsetsAt + row * rowOffsetBytes)
+  return start + readU32(bytes, offsetsAt + row * rowOffsetBytes)
 }
 
 /** The first row of the block whose key is `key` or greater; the number of rows if there is none. */

@@ -1,6 +1,7 @@
 // The format of a row: u16 length of the key, u32 length of the value, the key, the value. It is the same in a batch
 // and in a block, so that rows are copied without being decoded.
 import { crc32 } from 'node:zlib'
+import { readU32 } from '../../base/bytes.ts'
 
 export const rowHeaderBytes = 6
 /** In place of the length of the value: the row deletes the key. */
@@ -11,11 +12,7 @@ export function keyLengthAt(bytes: Uint8Array, row: number): number {
 }
 
 export function valueLengthAt(bytes: Uint8Array, row: number): number {
-  return u32At(bytes, row + 2)
-}
-
-export function u32At(bytes: Uint8Array, at: number): number {
-  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>> 0
+  return readU32(bytes, row + 2)
 }
 
 export function rowEnd(bytes: Uint8Array, row: number): number {
@@ -29,7 +26,7 @@ export function hasSoundValue(bytes: Buffer, row: number): boolean {
   if (valueLength === deletionLength) return true
   const start = row + rowHeaderBytes
   const crcAt = rowEnd(bytes, row) - 4
-  return valueLength >= 4 && crc32(bytes.subarray(start, crcAt)) === u32At(bytes, crcAt)
+  return valueLength >= 4 && crc32(bytes.subarray(start, crcAt)) === readU32(bytes, crcAt)
 }
 
 /** A source of rows in order. After `next` has returned true, the current row begins at `row` of `bytes`. */
@@ -62,7 +59,6 @@ export function compareKeys(a: Buffer, aRow: number, b: Buffer, bRow: number): n
   return compareSlices(a, aStart, aStart + keyLengthAt(a, aRow), b, bStart, bStart + keyLengthAt(b, bRow))
 }
 
-/** Compares the key of a row with `key`. */
 export function compareToKey(bytes: Buffer, row: number, key: Buffer): number {
   const start = row + rowHeaderBytes
   return compareSlices(bytes, start, start + keyLengthAt(bytes, row), key, 0, key.length)

@@ -3,8 +3,9 @@
 // The first part is the index of the blocks. The second has copies of the blocks that every start needs, the index
 // again, and a Bloom filter. Each part ends with a footer. One corrupt sector therefore loses no more than the rows in
 // it: the index is read from the other part, and a copied block from its copy.
+import { readU32 } from '../../base/bytes.ts'
 import { isError, StrettoError } from '../../base/errors.ts'
-import { keyLengthAt, u32At } from './row.ts'
+import { keyLengthAt } from './row.ts'
 import type { FileReader } from './table-directory.ts'
 import {
   checksum,
@@ -143,7 +144,7 @@ class RowBlockIndex {
     let at = 0
     for (let block = 0; block < blocks; block++) {
       this.#entries[block] = at
-      this.offsets[block] = (u32At(bytes, at + 2) & 0x7fff_ffff) * 0x1_0000_0000 + u32At(bytes, at + 6)
+      this.offsets[block] = (readU32(bytes, at + 2) & 0x7fff_ffff) * 0x1_0000_0000 + readU32(bytes, at + 6)
       at += indexHeaderBytes + keyLengthAt(bytes, at)
     }
     this.offsets[blocks] = end

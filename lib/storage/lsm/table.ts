@@ -1,9 +1,10 @@
 // Reads a table. The index and the filter are read at the first use and stay in memory; blocks are read when needed.
+import { readU32 } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { type RowBlock, rowAtOrAfter, rowStart } from './block.ts'
 import type { BlockCache, CachedBlocks } from './block-cache.ts'
 import { mayContain } from './bloom-filter.ts'
-import { compareToKey, deletionLength, rowHeaderBytes, u32At, valueLengthAt } from './row.ts'
+import { compareToKey, deletionLength, rowHeaderBytes, valueLengthAt } from './row.ts'
 import type { FileReader, TableDirectory } from './table-directory.ts'
 import { blockTailBytes, checksum, corruptTable, rowOffsetBytes, tableName } from './table-format.ts'
 import { readFrom, readPart, readTail, type TableTail, tableReadError } from './table-tail.ts'
@@ -204,8 +205,8 @@ export class SortedTable {
     const end = start + index.bytesBetween(number, number + 1)
     const crcAt = end - rowOffsetBytes
     const crc = checksum(bytes.subarray(start, crcAt), this.number, index.offsets[number]!)
-    if (end - start < blockTailBytes || crc !== u32At(bytes, crcAt)) return null
-    const rows = u32At(bytes, end - blockTailBytes)
+    if (end - start < blockTailBytes || crc !== readU32(bytes, crcAt)) return null
+    const rows = readU32(bytes, end - blockTailBytes)
     return { bytes, start, rows, offsetsAt: end - blockTailBytes - rows * rowOffsetBytes, recentlyRead: false }
   }
 

@@ -314,7 +314,6 @@ export class VersionSet {
     return this.#current
   }
 
-  /** Number of the next table. */
   get nextTable(): number {
     return this.#nextTable
   }

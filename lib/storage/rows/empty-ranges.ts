@@ -1,5 +1,6 @@
 // Remembers key ranges that readers have found empty, so that the next reader can skip them instead of stepping over
 // their deleted keys one by one. The head of a work queue is such a range.
+import { partitionPoint } from '../../base/binary-search.ts'
 import type { StateLimits } from './limits.ts'
 
 /** Comes after all keys, which are latin1 text. */
@@ -85,14 +86,7 @@ export class EmptyRanges {
 
   /** Number of the first range that ends after the key. */
   #firstAfter(key: string): number {
-    let low = 0
-    let high = this.#ranges.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#ranges[middle]!.to > key) high = middle
-      else low = middle + 1
-    }
-    return low
+    return partitionPoint(this.#ranges.length, at => this.#ranges[at]!.to <= key)
   }
 
   /** Keeps the ranges that were found last, since they are the most likely to be read again. */

@@ -233,7 +233,6 @@ export function effectsUpTo(base: Index): RowRange {
   return { from: effectsKey(0), to: effectsKey(base + 1) }
 }
 
-/** The flush rows below `revision`. */
 export function flushRowsBelow(revision: number): RowRange {
   return { from: flushRowKey(0), to: flushRowKey(revision) }
 }

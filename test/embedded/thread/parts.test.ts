@@ -7,9 +7,9 @@ import { type Test, t } from 'tap'
 import type { Done } from '../../../lib/base/env.ts'
 import { unguarded } from '../../../lib/base/process/guard.ts'
 import { readEmbeddedOptions } from '../../../lib/embedded/read-options.ts'
+import { chooseThread } from '../../../lib/embedded/store-server.ts'
 import { createSharedCounter, type LogLine } from '../../../lib/embedded/thread/messages.ts'
-import { NodeThread } from '../../../lib/embedded/thread/node-thread.ts'
-import { nodeWorkerCode, placeNode } from '../../../lib/embedded/thread/placement.ts'
+import { NodeThread, nodeWorkerCode } from '../../../lib/embedded/thread/node-thread.ts'
 import { PortClientLink, PortNodeLink } from '../../../lib/embedded/thread/port-link.ts'
 import { createPortLog, receiveLogLine, unreadLinesMax } from '../../../lib/embedded/thread/port-log.ts'
 import { fromSentError, toSentError } from '../../../lib/embedded/thread/sent-error.ts'
@@ -142,15 +142,15 @@ t.test('by default only a node with other nodes gets a thread, and only if it ha
   const alone = { id: 'n1', cluster: new Map([['n1', 'a:1']]), join: [], dnsCluster: null }
   const ample = { memoryLimit: 0, maySync: true }
   const small = { memoryLimit: 256 * 2 ** 20, maySync: true }
-  t.same(placeNode(undefined, alone, small), { isThread: false, reason: null })
-  t.same(placeNode(true, alone, small), { isThread: true })
-  t.same(placeNode(undefined, alone, { ...small, maySync: false }), { isThread: true }, 'it cannot run without one')
+  t.same(chooseThread(undefined, alone, small), { isThread: false, reason: null })
+  t.same(chooseThread(true, alone, small), { isThread: true })
+  t.same(chooseThread(undefined, alone, { ...small, maySync: false }), { isThread: true }, 'it cannot run without one')
   const dnsCluster = { host: 'nodes', port: 1, members: 3, statedPort: null, hasGivenId: false }
   for (const others of [{ cluster: new Map([['n2', 'b:1']]) }, { join: ['b:1'] }, { dnsCluster }]) {
     const options = { ...alone, ...others }
-    t.same(placeNode(undefined, options, ample), { isThread: true })
-    t.same(placeNode(false, options, ample), { isThread: false, reason: null })
-    t.match(placeNode(undefined, options, small), { isThread: false, reason: /memory/ })
+    t.same(chooseThread(undefined, options, ample), { isThread: true })
+    t.same(chooseThread(false, options, ample), { isThread: false, reason: null })
+    t.match(chooseThread(undefined, options, small), { isThread: false, reason: /memory/ })
   }
 })
 

@@ -19,11 +19,12 @@ import {
   writeWindowHint,
   writeWriteReply
 } from '../../../lib/protocol/client.ts'
-import type { Command, VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
+import type { Command } from '../../../lib/protocol/kv/commands.ts'
 import { decodeReadRequests, packEntry, readScan, type StoredEntry } from '../../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, pack } from '../../../lib/protocol/msgpack.ts'
 import { commandOffset, inOrderFlag, recordKind, recordOffset, validateProposal } from '../../../lib/protocol/record.ts'
 import { readCommands } from '../../../lib/state/kv/commands/command-table.ts'
+import type { VersionOneCommand } from '../machine/kv-writes.ts'
 
 type Verdict = NonNullable<NonNullable<WriteReply['each']>[number]>
 

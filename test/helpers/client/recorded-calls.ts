@@ -2,9 +2,9 @@
 import { StrettoError } from '../../../lib/base/errors.ts'
 import type { Client } from '../../../lib/client/kv-client.ts'
 import type { Entry, Resolution } from '../../../lib/client/results.ts'
-import { type VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
 import { text } from '../../state/kv/harness.ts'
 import type { Executed, History, State } from '../machine/checked-kv-history.ts'
+import { type VersionOneCommand } from '../machine/kv-writes.ts'
 import {
   isRange,
   type Outcome,

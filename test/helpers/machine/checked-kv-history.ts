@@ -2,7 +2,6 @@
 import { readU64, toHex } from '../../../lib/base/bytes.ts'
 import type { Done } from '../../../lib/base/env.ts'
 import type { StrettoError } from '../../../lib/base/errors.ts'
-import { type VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
 import { commandOffset, sessionIdBytes } from '../../../lib/protocol/record.ts'
 import type { Index, LogId } from '../../../lib/raft/types.ts'
 import { readCommands } from '../../../lib/state/kv/commands/command-table.ts'
@@ -10,6 +9,7 @@ import type { CommandBatch, LogReader, Outcomes, Source, StateMachine } from '..
 import type { SnapshotSink, SnapshotSource } from '../../../lib/storage/snapshot.ts'
 import type { Plain } from '../../state/kv/harness.ts'
 import { Model, type Said, said } from '../../state/kv/model.ts'
+import { type VersionOneCommand } from './kv-writes.ts'
 
 /** One command as the machine executed or refused it. */
 export interface Executed {

@@ -1,6 +1,6 @@
 // Proposals with key-value commands of a few sessions, with rising serials. A proposal may be repeated.
 import { toHex } from '../../../lib/base/bytes.ts'
-import { packCommand, type VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
+import { packCommand } from '../../../lib/protocol/kv/commands.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import {
   commandHeadBytes,
@@ -11,6 +11,7 @@ import {
   writeCommandHead
 } from '../../../lib/protocol/record.ts'
 import { del, increment, put } from '../../state/kv/harness.ts'
+import { type VersionOneCommand } from './kv-writes.ts'
 
 export interface Proposal {
   readonly bytes: Uint8Array

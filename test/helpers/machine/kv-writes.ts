@@ -4,10 +4,13 @@ import fc from 'fast-check'
 import { codeOfNumber } from '../../../lib/base/errors.ts'
 import type { PutOptions } from '../../../lib/client/options.ts'
 import type { Entry } from '../../../lib/client/results.ts'
-import { type VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
+import { type DeleteCommand, type NumberCommand, type PutCommand } from '../../../lib/protocol/kv/commands.ts'
 import { type Plain, text } from '../../state/kv/harness.ts'
 import type { Said } from '../../state/kv/model.ts'
 import type { End, ExpectedState, KvModelCluster } from './kv-model-cluster.ts'
+
+/** The commands of machine version 1. */
+export type VersionOneCommand = PutCommand | DeleteCommand | (NumberCommand & { readonly op: 'increment' })
 
 /** Prefixes of each other, bytes beyond ASCII, and two whose order is another one in UTF-16. */
 const keys = ['a', 'a\0', 'ab', 'b', 'é', 'n', '\uffff', '\u{10000}'] as const

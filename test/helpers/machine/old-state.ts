@@ -1,8 +1,8 @@
 // A state in the form in which older versions keep it: whatever the machine writes to its tables also goes to LevelDB.
 import { rmSync } from 'node:fs'
 import type { Done } from '../../../lib/base/env.ts'
+import { createStateDatabase } from '../../../lib/storage/files/compat/state-database.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { createStateDatabase } from '../../../lib/storage/leveldb/create-database.ts'
 import { OrderedRows, RowBatch } from '../../../lib/storage/lsm/batch.ts'
 import { deletionLength, keyLengthAt, rowEnd, rowHeaderBytes, valueLengthAt } from '../../../lib/storage/lsm/row.ts'
 import { isFlushRow, readFlushRow, revisionOfFlushRow, writePacked } from '../../../lib/storage/rows/row-format.ts'

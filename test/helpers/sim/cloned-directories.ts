@@ -1,6 +1,5 @@
 // A simulated cluster, of three nodes if not said otherwise, and machines with clones of their data directories. Any
 // number of clones may run at the same time, as the same member.
-
 import { MemoryNetwork } from '../../../lib/network/memory-net.ts'
 import { type Membership, memberKey, type NodeId } from '../../../lib/raft/types.ts'
 import { SimDisk } from '../../../lib/sim/disk/disk.ts'

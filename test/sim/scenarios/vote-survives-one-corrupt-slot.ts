@@ -1,5 +1,4 @@
 // Term and vote are soon in both metadata slots, so that corruption of one slot loses nothing.
-
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { readMetadata } from '../../../lib/storage/log/metadata/format.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'

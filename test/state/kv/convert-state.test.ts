@@ -2,9 +2,14 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { convertState, hasOldState, isConversionDue, removeOldState } from '../../../lib/storage/files/convert-state.ts'
+import {
+  convertState,
+  hasOldState,
+  isConversionDue,
+  removeOldState
+} from '../../../lib/storage/files/compat/convert-state.ts'
+import { createStateDatabase } from '../../../lib/storage/files/compat/state-database.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { createStateDatabase } from '../../../lib/storage/leveldb/create-database.ts'
 import { isTreeFile } from '../../../lib/storage/lsm/manifest.ts'
 import { entryKey } from '../../../lib/storage/rows/row-format.ts'
 import { createOldState, removeTables } from '../../helpers/machine/old-state.ts'

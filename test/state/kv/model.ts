@@ -1,13 +1,14 @@
 // The reference model of the key-value store for unit tests, and random commands for the machine and the model.
 import fc from 'fast-check'
 import { numberOfCode } from '../../../lib/base/errors.ts'
-import type { Command, TxnOperation, VersionOneCommand } from '../../../lib/protocol/kv/commands.ts'
+import type { Command, TxnOperation } from '../../../lib/protocol/kv/commands.ts'
 import type { LeaseId } from '../../../lib/protocol/kv/fields.ts'
 import { type MsgpackValue, unpack } from '../../../lib/protocol/msgpack.ts'
 import type { OracleEntry } from '../../../lib/sim/oracle/history.ts'
 import { OracleStore } from '../../../lib/sim/oracle/store.ts'
 import { OracleRefusal, type OracleResult } from '../../../lib/sim/oracle/transaction.ts'
 import type { CommandBatch, Outcomes } from '../../../lib/state/state-machine.ts'
+import type { VersionOneCommand } from '../../helpers/machine/kv-writes.ts'
 import { bytes, type Plain, plain, text } from './harness.ts'
 
 /** The outcome of a command. The result has the layout of the wire format, with text for bytes. */

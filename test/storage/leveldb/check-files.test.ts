@@ -2,8 +2,8 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
+import { createStateDatabase } from '../../../lib/storage/files/compat/state-database.ts'
 import { checkLevelFiles } from '../../../lib/storage/leveldb/check-files.ts'
-import { createStateDatabase } from '../../../lib/storage/leveldb/create-database.ts'
 
 t.test('a flipped bit in the filter of a table is detected', async t => {
   const directory = t.testdir({})

@@ -8,7 +8,6 @@ export interface CanvasContext {
   font: string
   textAlign: 'left' | 'right' | 'center'
   textBaseline: 'top' | 'middle' | 'bottom' | 'alphabetic'
-  lineCap: 'butt' | 'round'
   beginPath(): void
   closePath(): void
   moveTo(x: number, y: number): void

@@ -1,6 +1,6 @@
 // The event list at the side. Only the visible rows are in the document.
 
-import { lowerBoundOf } from '../../lower-bound.ts'
+import { partitionPoint } from '../../../base/binary-search.ts'
 import type { TraceEvent } from '../events.ts'
 import type { BrowserWindow, PageElement } from './dom-types.ts'
 import { type Moment, timeText } from './event-list.ts'
@@ -88,7 +88,7 @@ export class MomentList {
   }
 
   firstRowAt(at: number): number {
-    return lowerBoundOf(this.moments.length, row => this.moments[row]!.at, at)
+    return partitionPoint(this.moments.length, row => this.moments[row]!.at < at)
   }
 
   /** Scrolls to this row, with some rows before it. */

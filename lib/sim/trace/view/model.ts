@@ -1,8 +1,8 @@
 // Converts a recording into the form that is painted: the states of each node over time, messages in order, and rows of
 // faults.
 
+import { partitionPoint } from '../../../base/binary-search.ts'
 import type { Role } from '../../../raft/types.ts'
-import { lowerBoundOf } from '../../lower-bound.ts'
 import type { Recording, TracedCall, TracedFault, TracedMessage, TraceEvent } from '../events.ts'
 import { type Moment, momentsOf } from './event-list.ts'
 
@@ -117,7 +117,7 @@ export function spansOf<T>(spans: readonly Spanned<T>[]): Spans<T> {
 /** The spans that overlap [from, to]. */
 export function spansWithin<T>({ spans, reach }: Spans<T>, from: number, to: number): Spanned<T>[] {
   const found: Spanned<T>[] = []
-  for (let index = lowerBoundOf(reach.length, at => reach[at]!, from); index < spans.length; index++) {
+  for (let index = partitionPoint(reach.length, at => reach[at]! < from); index < spans.length; index++) {
     const span = spans[index]!
     if (span.from > to) break
     if (span.to >= from) found.push(span)
@@ -198,7 +198,7 @@ export function nodeAt(
 ): { roleSpan: RoleSpan; commit: number; applied: number; isStalled: boolean } {
   const { roleSpans, commits, applies, stalls } = line
   const last = <T>(list: readonly T[], timeOf: (item: T) => number): T | undefined =>
-    list[lowerBoundOf(list.length, index => timeOf(list[index]!), at + 1e-9) - 1]
+    list[partitionPoint(list.length, index => timeOf(list[index]!) < at + 1e-9) - 1]
   const stall = last(stalls, item => item.from)
   return {
     roleSpan: last(roleSpans, item => item.from) ?? roleSpans[0]!,

@@ -1,6 +1,6 @@
 // Paints the lines of the nodes: roles, terms, restarts, stalls and commit indexes.
 
-import { lowerBoundOf } from '../../lower-bound.ts'
+import { partitionPoint } from '../../../base/binary-search.ts'
 import type { CanvasContext } from './dom-types.ts'
 import { gutter, margin, type Scene, xOf } from './layout.ts'
 import { type IndexChange, type NodeLine, type RoleSpan } from './model.ts'
@@ -117,8 +117,8 @@ function paintIndexChanges(pen: CanvasContext, scene: Scene, line: NodeLine, y: 
 }
 
 export function indexChangesWithin(changes: readonly IndexChange[], { view }: Scene): readonly IndexChange[] {
-  const first = lowerBoundOf(changes.length, at => changes[at]!.at, view.from)
-  const last = lowerBoundOf(changes.length, at => changes[at]!.at, view.to + 1e-9)
+  const first = partitionPoint(changes.length, at => changes[at]!.at < view.from)
+  const last = partitionPoint(changes.length, at => changes[at]!.at < view.to + 1e-9)
   return changes.slice(first, last)
 }
 

@@ -1,5 +1,6 @@
 // A set of keys as sorted ranges that neither overlap nor touch, so that one binary search decides whether it covers a
 // key or a range.
+import { partitionPoint } from '../../../base/binary-search.ts'
 
 /** Bounds as latin1 text, whose order is that of the bytes. `to` is exclusive; null for no end. */
 export interface TextRange {
@@ -53,15 +54,9 @@ export class KeyRanges {
   }
 
   #endAfter(key: string): string | null | undefined {
-    let low = 0
-    let high = this.#from.length
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#from[middle]! <= key) low = middle + 1
-      else high = middle
-    }
-    if (low === 0) return undefined
-    const end = this.#to[low - 1]!
+    const begun = partitionPoint(this.#from.length, at => this.#from[at]! <= key)
+    if (begun === 0) return undefined
+    const end = this.#to[begun - 1]!
     return end === null || key < end ? end : undefined
   }
 }

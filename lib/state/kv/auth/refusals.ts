@@ -19,7 +19,6 @@ export function codeOfRefusal({ user }: Rights): 'UNAUTHENTICATED' | 'PERMISSION
   return user === null ? 'UNAUTHENTICATED' : 'PERMISSION_DENIED'
 }
 
-/** The error for a refusal with this reason. */
 export function refusalError(rights: Rights, reason: string): StrettoError {
   return new StrettoError(codeOfRefusal(rights), reason, { fate: 'not-applied' })
 }

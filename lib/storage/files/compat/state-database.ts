@@ -1,6 +1,12 @@
-// Errors of the LevelDB in which older releases keep the key-value state.
-import { isDiskFull } from '../../base/disk-full.ts'
-import { isError, StrettoError } from '../../base/errors.ts'
+// The LevelDB in which older releases keep the key-value state. It is only read.
+import { isDiskFull } from '../../../base/disk-full.ts'
+import { isError, StrettoError } from '../../../base/errors.ts'
+import { createDatabase } from '../../leveldb/create-database.ts'
+import type { LevelDatabase } from '../../leveldb/level-database.ts'
+
+export function createStateDatabase(directory: string): LevelDatabase<Uint8Array, Uint8Array> {
+  return createDatabase(directory)
+}
 
 /** The error of opening or reading it. */
 export function toStateError(error: Error): StrettoError {

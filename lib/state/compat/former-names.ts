@@ -1,5 +1,5 @@
 // Lets a machine of an application use the former names of some members of `StateMachine`.
-import type { StateMachine } from './state-machine.ts'
+import type { StateMachine } from '../state-machine.ts'
 
 const currentNames = [
   ['lend', 'attachLog'],

@@ -1,11 +1,11 @@
 // Writes the tables of a new tree from rows that arrive in order: each row is written once, and
 // nothing has to be merged.
-import { StrettoError } from '../../base/errors.ts'
-import { treeLimits } from './limits.ts'
-import { emptyManifest, type PartitionRecord, type TreeManifest } from './manifest.ts'
-import { compareToKey, rowHeaderBytes, toBuffer, writeRow } from './row.ts'
-import type { TableDirectory } from './table-directory.ts'
-import { type KeySpan, TableWriter, type WrittenTable } from './table-writer.ts'
+import { StrettoError } from '../../../base/errors.ts'
+import { treeLimits } from '../../lsm/limits.ts'
+import { emptyManifest, type PartitionRecord, type TreeManifest } from '../../lsm/manifest.ts'
+import { compareToKey, rowHeaderBytes, toBuffer, writeRow } from '../../lsm/row.ts'
+import type { TableDirectory } from '../../lsm/table-directory.ts'
+import { type KeySpan, TableWriter, type WrittenTable } from '../../lsm/table-writer.ts'
 
 const rowBytesMin = 65_536
 

@@ -5,18 +5,15 @@
 import { readdirSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isDiskFull } from '../../base/disk-full.ts'
-import { StrettoError } from '../../base/errors.ts'
-import { readFileSystemSpace } from '../../base/process/file-system-space.ts'
-import { createStateDatabase } from '../leveldb/create-database.ts'
-import { toStateError } from '../leveldb/state-error.ts'
-import { BulkLoad } from '../lsm/bulk-load.ts'
-import { runToEnd } from '../lsm/jobs.ts'
-import { isTreeFile, manifestName, type TreeManifest, writeManifest } from '../lsm/manifest.ts'
-import { RangeCursor } from '../lsm/range-cursor.ts'
-import { u32At } from '../lsm/row.ts'
-import type { TableDirectory } from '../lsm/table-directory.ts'
-import { versionOf } from '../lsm/version.ts'
+import { readU32 } from '../../../base/bytes.ts'
+import { isDiskFull } from '../../../base/disk-full.ts'
+import { StrettoError } from '../../../base/errors.ts'
+import { readFileSystemSpace } from '../../../base/process/file-system-space.ts'
+import { runToEnd } from '../../lsm/jobs.ts'
+import { isTreeFile, manifestName, type TreeManifest, writeManifest } from '../../lsm/manifest.ts'
+import { RangeCursor } from '../../lsm/range-cursor.ts'
+import type { TableDirectory } from '../../lsm/table-directory.ts'
+import { versionOf } from '../../lsm/version.ts'
 import {
   corruptionMarker,
   headKey,
@@ -26,10 +23,12 @@ import {
   readHead,
   type StateHeader,
   writeFlushRow
-} from '../rows/row-format.ts'
-import { storedOnce } from '../rows/row-store.ts'
-import { FileTableDirectory } from './file-table-directory.ts'
-import { FlushChain } from './flush-chain.ts'
+} from '../../rows/row-format.ts'
+import { storedOnce } from '../../rows/row-store.ts'
+import { FileTableDirectory } from '../file-table-directory.ts'
+import { FlushChain } from '../flush-chain.ts'
+import { BulkLoad } from './bulk-load.ts'
+import { createStateDatabase, toStateError } from './state-database.ts'
 
 interface ConversionParts {
   /** Reports the progress of a conversion that takes long. */
@@ -228,7 +227,7 @@ class ContentSum {
   /** The value of the row, from `start` to `end` of `bytes`. */
   add(bytes: Uint8Array, start: number, end: number): void {
     this.rows++
-    const crc = end - start < crcBytes ? 0 : u32At(bytes, end - crcBytes)
+    const crc = end - start < crcBytes ? 0 : readU32(bytes, end - crcBytes)
     this.#sum = Math.imul(this.#sum ^ crc, 0x01000193)
   }
 

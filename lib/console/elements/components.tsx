@@ -1,0 +1,66 @@
+// The components from which the views are built.
+import type { ComponentChildren } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
+
+/** One named value in a list of facts. */
+export function Fact({ name, value }: { readonly name: string; readonly value: string }) {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{value}</dd>
+    </div>
+  )
+}
+
+/** Says what has failed, if anything has. */
+export function Fault({ text, variant = '' }: { readonly text: string | null; readonly variant?: 'card' | '' }) {
+  return text === null ? null : (
+    <p class={`bad ${variant}`} role="alert">
+      {text}
+    </p>
+  )
+}
+
+/** `children` are the rows. */
+export function Table({ columns, children }: { readonly columns: string[]; readonly children: ComponentChildren }) {
+  return (
+    <table>
+      <thead>
+        <tr>
+          {columns.map(title => (
+            <th key={title}>{title}</th>
+          ))}
+        </tr>
+      </thead>
+      <tbody>{children}</tbody>
+    </table>
+  )
+}
+
+export function NamespaceInput({ changed }: { readonly changed: (namespace: string) => void }) {
+  return (
+    <input
+      type="search"
+      placeholder="namespace, such as team-a/"
+      aria-label="Namespace"
+      onInput={event => changed(event.currentTarget.value)}
+    />
+  )
+}
+
+interface DialogProps {
+  readonly title: string
+  readonly children: ComponentChildren
+  readonly close: () => void
+}
+
+export function Dialog({ title, children, close }: DialogProps) {
+  const element = useRef<HTMLDialogElement>(null)
+  useEffect(() => element.current?.showModal(), [])
+  return (
+    <dialog ref={element} onClose={close} aria-label={title}>
+      <h2>{title}</h2>
+      {children}
+    </dialog>
+  )
+}
