@@ -124,7 +124,7 @@ async function runNode(
   void reportStart(server, options, waitsUntilReady, log.logger)
   let reloaded = Promise.resolve(options)
   hangups.reload(() => {
-    reloaded = reloaded.then(inForce => reloadOptions(server, inForce, read, log.logger))
+    reloaded = reloaded.then(active => reloadOptions(server, active, read, log.logger))
   })
   await serve(server, log.logger, halt, deadline)
 }
@@ -210,22 +210,22 @@ function warnOfExposure(options: ServerOptions, log: Logger): void {
 /** Reloads the options on SIGHUP, and applies those that can change at run time. Returns the active options. */
 async function reloadOptions(
   server: Server,
-  inForce: ServerOptions,
+  active: ServerOptions,
   read: () => Promise<ServerOptions>,
   log: Logger
 ): Promise<ServerOptions> {
   try {
     const options = await read()
-    const changes = compareOptions(inForce, options)
+    const changes = compareOptions(active, options)
     server.applyOptions(options)
     log.level = options.logLevel
     const { logBytesMax, history, forgetAfterMs, slowMs, logLevel } = options
     const values = { logBytesMax, history, forgetAfterMs, slowMs, logLevel }
     log.info({ event: 'options', ...values, ...changes }, formatReload(changes))
-    return withReloaded(inForce, options)
+    return withReloaded(active, options)
   } catch (error) {
     log.error({ event: 'options', err: error }, `options not reloaded: ${errorText(error)}`)
-    return inForce
+    return active
   }
 }
 

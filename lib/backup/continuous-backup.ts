@@ -45,16 +45,20 @@ interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'w
   readonly open: (signal: AbortSignal) => ObjectStore
 }
 
+interface ServerAccess extends NodeAccess {
+  readonly options: ServerOptions
+  readonly lastBackup: Pick<LastBackup, 'completed'>
+  readonly backupRequests: OpenRequests
+}
+
 /** Null without the option. */
-export function openContinuousBackup(
-  parts: NodeAccess & { readonly options: ServerOptions; readonly lastBackup: Pick<LastBackup, 'completed'> },
-  requests: OpenRequests
-): ContinuousBackup | null {
+export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | null {
   const { copyTo, backupKeys } = parts.options
   if (copyTo === null) return null
   if (backupKeys.includes(null) && backupKeys.some(key => key !== null))
     parts.warn(`${copyTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
-  const open = (signal: AbortSignal): ObjectStore => requests.watch(openBackupStore(copyTo, backupKeys, signal))
+  const open = (signal: AbortSignal): ObjectStore =>
+    parts.backupRequests.watch(openBackupStore(copyTo, backupKeys, signal))
   return assembleContinuousBackup({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
 }
 

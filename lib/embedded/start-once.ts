@@ -1,7 +1,8 @@
 // Starts a node in the process of an application, which may have just replaced another one or
 // evaluate its modules twice.
 //
-// The retries are no events of the node's life cycle: a node whose port or directory is in use has never begun one.
+// The retries are not events of the node's life cycle. A port in use fails the start before that begins, a locked
+// directory ends it, and each attempt reads the options again and builds a new node.
 
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'

@@ -57,12 +57,12 @@ interface ReloadResult {
   readonly needRestart: readonly string[]
 }
 
-/** @param inForce - The options at start, with all reloads since. */
-export function compareOptions(inForce: ServerOptions, read: ServerOptions): ReloadResult {
+/** @param active - The options at start, with all reloads since. */
+export function compareOptions(active: ServerOptions, read: ServerOptions): ReloadResult {
   const changed = (Object.keys(names) as (keyof ServerOptions)[]).filter(
-    field => !isDeepStrictEqual(inForce[field], read[field])
+    field => !isDeepStrictEqual(active[field], read[field])
   )
-  const applies = (field: keyof ServerOptions): boolean => field in reloadedFrom(inForce, read)
+  const applies = (field: keyof ServerOptions): boolean => field in reloadedFrom(active, read)
   const namesOf = (fields: readonly (keyof ServerOptions)[]): string[] => [
     ...new Set(fields.map(field => names[field]))
   ]
@@ -70,13 +70,13 @@ export function compareOptions(inForce: ServerOptions, read: ServerOptions): Rel
 }
 
 /** The active options after a reload. */
-export function withReloaded(inForce: ServerOptions, read: ServerOptions): ServerOptions {
-  return { ...inForce, ...reloadedFrom(inForce, read) }
+export function withReloaded(active: ServerOptions, read: ServerOptions): ServerOptions {
+  return { ...active, ...reloadedFrom(active, read) }
 }
 
 /** Certificates can change at run time; TLS cannot be turned on or off. */
-function reloadedFrom(inForce: ServerOptions, read: ServerOptions): Partial<ReloadableOptions> {
-  const fields = reloadable.filter(field => field !== 'tls' || (inForce.tls === null) === (read.tls === null))
+function reloadedFrom(active: ServerOptions, read: ServerOptions): Partial<ReloadableOptions> {
+  const fields = reloadable.filter(field => field !== 'tls' || (active.tls === null) === (read.tls === null))
   return Object.fromEntries(fields.map(field => [field, read[field]]))
 }
 

@@ -1,16 +1,16 @@
-// The first phase of a node: it completes its options with its id and its address, so that all nodes can share them.
+// Completes the options of a node with its id and its address, so that all nodes can share their options.
 //
 // The id is the one in the options, else the one in the data directory, else that of the listed member which runs on
 // this machine. With a name in DNS the node may have to wait for its record, and answers health checks meanwhile.
 //
-// This phase precedes the state machine of `cluster/life-cycle/phases.ts`, because its result decides what that machine
-// runs in: the data directory, the port, the fields of the log and the thread.
+// This wait cannot be a phase of `cluster/life-cycle/phases.ts`, because its result decides what that machine runs in:
+// the id names the default data directory and must match the certificate, and the address is the one to listen at.
+// `stretto recover`, `stretto snapshot restore` and a reload need the same result, and begin no life cycle.
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { FoundMember } from '../cluster/dns/dns-members.ts'
 import { findOwnRecord, membersHere, type OwnRecordSources } from '../cluster/dns/own-record.ts'
-import type { NodeLog } from '../node/run/log.ts'
 import { parseCluster } from '../options/cluster-options.ts'
 import type { DnsCluster } from '../options/dns-cluster.ts'
 import {
@@ -23,16 +23,13 @@ import {
 import type { NodeId } from '../raft/types.ts'
 import { FileSlots } from '../storage/log/metadata/file-slots.ts'
 import { readMetadata } from '../storage/log/metadata/format.ts'
-import { WaitingPort } from './http/waiting-port.ts'
+import { type OpenWaitingLog, WaitingPort } from './http/waiting-port.ts'
 
 interface NodeSources extends OptionSources, OwnRecordSources {
   /** What this node has found in DNS since the start of the process; absent if the options are read only once. */
   readonly foundClusters?: Map<string, FoundMember>
-  /**
-   * Called once if the node has to wait for DNS. All options are valid then, but the id and the
-   * address are placeholders.
-   */
-  readonly waitingLog?: (options: ServerOptions) => NodeLog | Promise<NodeLog>
+  /** Absent: the node waits without a log and without answering health checks. */
+  readonly waitingLog?: OpenWaitingLog
 }
 
 /**
@@ -70,23 +67,11 @@ async function findInDns(given: GivenOptions, cluster: DnsCluster, sources: Node
   const held = await heldId(resolve(directory, values.get('data-dir') ?? `stretto-data/${named ?? ''}`))
   const id = named ?? held
   const hints = { id, isHeld: held !== undefined, addresses: [advertise, listen].filter(text => text !== undefined) }
-  let port: WaitingPort | undefined
-  const waits = async (reason: string): Promise<void> => {
-    if (port === undefined && waitingLog !== undefined) {
-      const address = `127.0.0.1:${cluster.port}`
-      const options = await serverOptionsOf(given, {
-        id: named ?? 'unknown',
-        address,
-        isPlaceholder: named === undefined
-      })
-      port = new WaitingPort(options, listen !== undefined, await waitingLog(options))
-    }
-    port?.report(reason)
-  }
+  const port = waitingLog === undefined ? null : new WaitingPort(given, cluster, waitingLog)
   const own =
     id !== undefined && advertise !== undefined
       ? { id, address: advertise }
-      : await findOwnRecord(cluster, hints, sources, waits).finally(() => port?.close())
+      : await findOwnRecord(cluster, hints, sources, async reason => port?.report(reason)).finally(() => port?.close())
   foundClusters?.set(asked, own)
   return own
 }

@@ -43,7 +43,7 @@ export class NodeTls {
   /** Called when certificates have been taken over. */
   onApplied = (): void => {}
   readonly #parts: NodeTlsParts
-  #inForce: ServerTls | null
+  #active: ServerTls | null
   #dialOptions: ConnectionOptions = {}
   #port: TlsPort | null = null
   #timer: Cancel | null = null
@@ -53,13 +53,13 @@ export class NodeTls {
 
   constructor(parts: NodeTlsParts) {
     this.#parts = parts
-    this.#inForce = parts.options.tls
-    if (this.#inForce !== null) this.#dialOptions = nodeDialOptions(this.#inForce.credentials)
+    this.#active = parts.options.tls
+    if (this.#active !== null) this.#dialOptions = nodeDialOptions(this.#active.credentials)
   }
 
   /** When the certificate expires, in milliseconds since 1970; null without TLS. */
   get expiresAt(): number | null {
-    return this.#inForce?.credentials.expiresAt ?? null
+    return this.#active?.credentials.expiresAt ?? null
   }
 
   /** For the nets with which this node dials other nodes, and itself. */
@@ -68,23 +68,23 @@ export class NodeTls {
   }
 
   /** The certificates in use; null without TLS. */
-  get inForce(): ServerTls | null {
-    return this.#inForce
+  get active(): ServerTls | null {
+    return this.#active
   }
 
   serve(server: HttpServer, guard: Guard): void {
-    if (this.#inForce === null) return
+    if (this.#active === null) return
     const { insecure: plaintext, etcdApi: http2 } = this.#parts.options
-    this.#port = serveTls(server, this.#inForce.credentials, { plaintext, http2, guard })
+    this.#port = serveTls(server, this.#active.credentials, { plaintext, http2, guard })
     this.#checkAddress()
     this.#check()
   }
 
   /** Takes over the certificates of reloaded options. TLS is not turned on or off. */
   apply(tls: ServerTls | null): void {
-    if (tls === null || this.#inForce === null) return
-    const isChanged = tls.credentials.cert !== this.#inForce.credentials.cert
-    this.#inForce = tls
+    if (tls === null || this.#active === null) return
+    const isChanged = tls.credentials.cert !== this.#active.credentials.cert
+    this.#active = tls
     this.#faults = []
     this.#dialOptions = nodeDialOptions(tls.credentials)
     this.#port?.setCredentials(tls.credentials)
@@ -99,7 +99,7 @@ export class NodeTls {
   #checkAddress(): void {
     const { id, advertise } = this.#parts.options
     const { host } = parseAddress(advertise)
-    const certificate = new X509Certificate(this.#inForce!.credentials.cert)
+    const certificate = new X509Certificate(this.#active!.credentials.cert)
     // Clients accept it for the name by which they have found the cluster.
     if (identityOf(certificate).node === anyNode) return
     if (checkServerIdentity(host, certificate.toLegacyObject()) === undefined) return
@@ -126,14 +126,14 @@ export class NodeTls {
 
   /** The files change one after the other: a fault is reported where it is still there at the next look, and once. */
   async #readFiles(): Promise<void> {
-    const inForce = this.#inForce!
-    const { files, credentials } = inForce
+    const active = this.#active!
+    const { files, credentials } = active
     try {
       const texts = await readTlsTexts(files)
       const isSame = texts.cert === credentials.cert && texts.key === credentials.key && texts.ca === credentials.ca
       const read = isSame ? null : await checkTlsTexts(texts, files, this.#parts.options.id)
       // A reload may have named other files meanwhile.
-      if (this.#inForce !== inForce) return
+      if (this.#active !== active) return
       this.#faults = []
       if (read !== null && this.#port !== null) this.apply({ files, credentials: read })
     } catch (error) {
@@ -145,7 +145,7 @@ export class NodeTls {
 
   /** Once a day, from two weeks before. */
   #announceExpiry(): void {
-    const days = Math.floor((this.#inForce!.credentials.expiresAt - Date.now()) / dayMs)
+    const days = Math.floor((this.#active!.credentials.expiresAt - Date.now()) / dayMs)
     if (days >= expiryNoticeDays || days === this.#announcedDays) return
     this.#announcedDays = days
     const when = days < 0 ? 'has expired: other nodes and clients refuse it' : `expires in ${days + 1} days or less`

@@ -113,10 +113,8 @@ function shortened(type: string): string {
 /** The options of `stretto start`, with what a reload does to each. */
 async function nodeOptionRows(): Promise<string> {
   const started = await locateNode({ flags: {}, env: {}, directory: '/' })
-  const inForce = { ...started, tls: {} } as typeof started
-  const reloaded = Object.keys(inForce).flatMap(
-    field => compareOptions(inForce, { ...inForce, [field]: 'changed' }).taken
-  )
+  const active = { ...started, tls: {} } as typeof started
+  const reloaded = Object.keys(active).flatMap(field => compareOptions(active, { ...active, [field]: 'changed' }).taken)
   const rows = serverOptionTexts.map(({ name, placeholder, summary }) => {
     const [, meaning, standard = ''] = /^(.*?)(?: \(default: (.*)\))?$/.exec(summary)!
     const variable = code(`STRETTO_${name.toUpperCase().replaceAll('-', '_')}`)

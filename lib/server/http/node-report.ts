@@ -9,7 +9,6 @@ import { StrettoError } from '../../base/errors.ts'
 import { buildReadiness, buildStatus, peerStatesOf, type StatusParts } from '../../cluster/build-status.ts'
 import type { Supervisor } from '../../cluster/life-cycle/supervisor.ts'
 import { isExposed } from '../../cluster/membership/join-proof.ts'
-import type { Counters } from '../../node/counters.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import type { ObservableKeys, ServerMachine } from '../../node/server-machine.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
@@ -29,13 +28,8 @@ const revisionPollMs = 10
 
 interface NodeReportParts {
   readonly env: Pick<Env, 'now'>
-  /** The counters of the node, over all its runs. */
-  readonly counters: Counters
   readonly options: ServerOptions
-  readonly supervisor: Pick<
-    Supervisor,
-    'id' | 'runtime' | 'phase' | 'reasons' | 'placementReason' | 'servesAsClient' | 'founders' | 'otherClusters'
-  >
+  readonly supervisor: Supervisor
   readonly machine: () => ServerMachine | null
   readonly diskMonitor: Pick<DiskMonitor, 'reason' | 'level' | 'space'>
   readonly stateMaintenance: Pick<StateMaintenance, 'stateBytes'>
@@ -107,8 +101,8 @@ export class NodeReport {
 
   /** Objects whose numbers only grow, also when the node restarts. */
   counters(): object[] {
-    const { counters, observers } = this.#parts
-    return [observers.slowLog.counters, counters]
+    const { supervisor, observers } = this.#parts
+    return [observers.slowLog.counters, supervisor.counters]
   }
 
   statusParts(): StatusParts {

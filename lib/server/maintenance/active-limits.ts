@@ -7,7 +7,7 @@ import { memoryShare, type ServerOptions } from '../../options/options.ts'
 const logBytesScarce = 1_048_576
 
 /** The active limits of a node. */
-export class LimitsInForce {
+export class ActiveLimits {
   readonly limits: { -readonly [Name in keyof NodeLimits]: NodeLimits[Name] }
   #logBytesMax = nodeLimits.logBytesMax
 
