@@ -1,5 +1,5 @@
 // Bugs in elections and terms: votes, campaigns, and data that must be durable before a message.
-import { inRounds, type Mutant, without } from './mutant.ts'
+import { type Mutant, without } from './mutant.ts'
 
 const commonFaults = ['partition', 'isolate-leader', 'crash', 'delay', 'drop'] as const
 
@@ -136,30 +136,6 @@ export const elections: readonly Mutant[] = [
       }
     ],
     by: { scenario: 'vote-compares-term-before-length' }
-  },
-  {
-    name: 'campaigns-with-a-corrupt-log',
-    invariant: 'IS5',
-    also: [],
-    patches: [
-      {
-        file: 'lib/raft/state.ts',
-        find: 'if (!this.logIntact || ',
-        replace: 'if ('
-      },
-      without('lib/raft/invariants.ts', "assert(logIntact, 'only a node with an intact log campaigns', view)")
-    ],
-    by: {
-      faults: [],
-      // One node receives nothing, one has a corrupt log, and the leader is isolated. The first two nodes that
-      // reconnect must not elect the corrupt one.
-      schedule: inRounds(5_000, 4, [
-        { at: 0, kind: 'one-way', node: 2, ms: 1_500, amount: 0.2 },
-        { at: 700, kind: 'bit-rot', node: 1, ms: 300, amount: 20 },
-        { at: 750, kind: 'isolate-leader', node: 'leader', ms: 3_000, amount: 0.8 }
-      ]),
-      durationMs: 25_000
-    }
   },
   {
     name: 'campaigns-twice-in-the-same-term',

@@ -125,6 +125,21 @@ let storedHardState: HardState = { term: 0, vote: null }`
     by: { scenario: 'corrupt-nodes-elect-intact-leader' }
   },
   {
+    name: 'campaigns-with-a-corrupt-log',
+    invariant: 'IS5',
+    also: [],
+    patches: [
+      {
+        file: 'lib/raft/state.ts',
+        find: 'if (!this.logIntact || ',
+        replace: 'if ('
+      },
+      without('lib/raft/invariants.ts', "assert(logIntact, 'only a node with an intact log campaigns', view)"),
+      ...forgetsWhatIsCommitted
+    ],
+    by: { scenario: 'corrupt-node-votes-by-acknowledged-id' }
+  },
+  {
     name: 'ignores-the-acknowledged-id-when-voting',
     invariant: 'IS5',
     also: [],

@@ -17,8 +17,14 @@ export async function scenario(): Promise<void> {
     n2.crash('killed')
     await scene.pass(3_000)
     check(scene.leader === null, 'IS4', () => 'n1 leads alone')
+    // n1 would win any election, so it ends as soon as n3 has learned what is committed.
+    const n1 = scene.machine('n1')
     n3.start()
+    await scene.until('n3 reaches n1', () => n3.runtime?.linkState(n1.key).isUp === true)
+    n1.crash('killed')
     clone.start()
+    await scene.pass(3_000)
+    n1.start()
     await scene.checkNothingLost(['n1', 'copy', 'n3'])
   }
 }
