@@ -1,13 +1,13 @@
 // A queue whose operations take constant time at any length. An array moves or copies its items for each `shift`.
 
-/** A power of two, as each later number of places. */
+/** A power of two, as each later number of slots. */
 const slotsMin = 4
-/** An empty queue with more places than this gives them back. */
+/** An empty queue with more slots than this gives them back. */
 const keptSlotsMax = 1_024
 
 /** A first-in, first-out queue. */
 export class Queue<Item> {
-  /** A ring: the items begin at `#first`, and continue at place 0 after the last place. */
+  /** A ring: the items begin at `#first`, and continue at slot 0 after the last slot. */
   #slots = slots<Item>(slotsMin)
   #first = 0
   #length = 0

@@ -7,7 +7,7 @@ import { type ClientParts, SessionClient, type SessionOptions } from './session-
 /** A `SessionClient` with what the key-value store adds to it, such as leases. */
 export class KvSessionClient extends SessionClient {
   readonly leases: Leases
-  /** For others that wait for a lock of this client. Empty if its parts name no place. */
+  /** For others that wait for a lock of this client. Empty if its parts name no origin. */
   readonly description: string
 
   /** @throws StrettoError BAD_REQUEST */

@@ -1,4 +1,4 @@
-// What a client has in Node: its network, with the TLS options of the client, and its place.
+// What a client has in Node: its network, with the TLS options of the client, and its host and process.
 
 import { hostname } from 'node:os'
 import type { Env } from '../base/env.ts'

@@ -83,7 +83,7 @@ function originsOf(known: unknown[], changed: unknown[], unclear: (at: number) =
     else if (isSame && others.length === 0) match(from, at)
     else if (heirs.has(first)) unclear(from)
   }
-  // A new element in the place of an old one may be the old one with another first field.
+  // A new element at the position of an old one may be the old one with another first field.
   for (const from of free) if (added.has(from) && idOf(known[from]) === undefined) unclear(from)
   return origins
 }

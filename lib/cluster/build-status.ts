@@ -18,7 +18,7 @@ export interface StatusParts {
   readonly runtime: NodeRuntime | null
   /** Why the node has no runtime, and other obstacles to serving requests. */
   readonly reasons: readonly string[]
-  /** Why the next machine must not be replaced yet; null once this node has had its place. */
+  /** Why the next machine must not be replaced yet; null once this node has been placed. */
   readonly placementReason: string | null
   /** The application reaches the cluster through other nodes, so the state of this one does not matter. */
   readonly servesAsClient?: boolean

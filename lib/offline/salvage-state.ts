@@ -162,7 +162,7 @@ function soundRows(store: RowStore, corrupt: CorruptRange, lost: StateLosses): R
   }
   rows.close()
   const range: LostRange = { from: entryKeyText(from), to: end === historyRange.from ? null : entryKeyText(end), keys }
-  // A newer row may have taken the place of a single corrupt one.
+  // A newer row may have replaced a single corrupt one.
   if (keys.length > 0 || !isSingleKey(range)) lost.ranges.push(range)
   return { ...corrupt, rows: batch.pack() }
 }
@@ -183,7 +183,7 @@ function otherRows(store: RowStore, { from, to }: CorruptRange, lost: StateLosse
   return batch
 }
 
-/** Takes the place of the corrupt row with this key; null if nothing can. */
+/** Replaces the corrupt row with this key; null if nothing can. */
 function replacementOf(key: Buffer, lost: StateLosses): Uint8Array | null {
   switch (key[2]) {
     case rowKind.lease:

@@ -105,7 +105,7 @@ function candidatesOf(
   // In a deploy, the older learners are about to get the signal that the voters have got.
   if (current.voters.some(key => view.health.isStopping(key)))
     caughtUp.sort((a, b) => joinedAt(current, b) - joinedAt(current, a))
-  // A learner with the id or address of a voter that is away takes its place before others do.
+  // A learner with the id or address of a voter that is away replaces it before others do.
   return [...caughtUp.filter(key => replaces(absent, key)), ...caughtUp.filter(key => !replaces(absent, key))]
 }
 
@@ -151,7 +151,7 @@ export function caughtUpLearners(current: Membership, { health, limits }: VoterS
     .toSorted((a, b) => health.lacks(a) - health.lacks(b))
 }
 
-/** Members without a vote that are gone, whose place another one has taken, or of which there are too many. */
+/** Members without a vote that are gone, that another one has replaced, or of which there are too many. */
 function forgottenMembers(current: Membership, voters: readonly MemberKey[], view: VoterSelectionView): Set<MemberKey> {
   const { health, limits } = view
   const isAbsent = (key: MemberKey): boolean => !voters.includes(key) && health.silentMs(key) > limits.awayMs

@@ -68,7 +68,7 @@ export class NextCaches {
   }
 }
 
-/** Reads the secret by which Next.js recognizes the requests of `res.revalidate`. Its place depends on the release. */
+/** Reads the secret by which Next.js recognizes the requests of `res.revalidate`. Its path depends on the release. */
 export function readPreviewModeId(serverDistDir: string): string | undefined {
   const read = (path: string): unknown => JSON.parse(readFileSync(join(serverDistDir, path), 'utf8'))
   type Preview = { readonly previewModeId?: string }

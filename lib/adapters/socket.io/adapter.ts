@@ -248,7 +248,7 @@ export function defineAdapter(
       // The request ends without the answer of an instance that turns out to be down, but must include one that is up.
       const updated = this.#peers.update()
       if (this.#peers.haveDoubtful) await updated
-      // This works like `fetchSockets`, but the event is sent first so that it keeps its place
+      // This works like `fetchSockets`, but the event is sent first so that it keeps its position
       // among the other messages.
       const confirm: Acknowledge = (error, responses) => {
         if (error !== null) return acknowledge(error, responses)

@@ -73,7 +73,7 @@ function findLevel(): unknown {
       try {
         return find(origin)('level')
       } catch {
-        // The next place may have it.
+        // The next location may have it.
       }
     }
   }

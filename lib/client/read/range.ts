@@ -95,7 +95,7 @@ const servedRangesMax = 64
  */
 export class RangeSlots {
   readonly #taken = new Set<RangeRequest>()
-  /** A range waits for a place. */
+  /** A range waits for a slot. */
   #isFull = false
 
   take(range: RangeRequest): boolean {

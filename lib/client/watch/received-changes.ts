@@ -59,7 +59,7 @@ export class ReceivedChanges {
   decode(namespace: Namespace, { previous, skipUndecodable, hidesReserved }: WatchSettings): Change<unknown>[] {
     const withPrevious = previous && !this.isPage
     this.#keysIn(namespace)
-    // Most revisions have one change, and an array that grows reserves 17 places.
+    // Most revisions have one change, and an array that grows reserves 17 slots.
     if (this.#changes.length === 1 && !(hidesReserved && this.#isReserved(0))) {
       return [this.#decodeAt(0, namespace, withPrevious, skipUndecodable)]
     }

@@ -13,7 +13,7 @@ import { Subscription, type SubscriptionOwner, type SubscriptionRequest } from '
 export class ClientWatches implements SubscriptionOwner {
   readonly context: ClientContext
   readonly #open = new Set<SubscriptionRequest>()
-  /** Watches of new changes whose first revision is not known yet, with their place in the order of the calls. */
+  /** Watches of new changes whose first revision is not known yet, with their position in the order of the calls. */
   readonly #beginning = new Map<SubscriptionRequest, number>()
   #lastStarted = 0
 
@@ -26,7 +26,7 @@ export class ClientWatches implements SubscriptionOwner {
     return this.#open.size
   }
 
-  /** The place of the last watch of new changes: a write that is called now follows it. */
+  /** The position of the last watch of new changes: a write that is called now follows it. */
   get lastStarted(): number {
     return this.#lastStarted
   }

@@ -21,7 +21,7 @@ interface RetryingClient {
 export class OptimisticRetry {
   readonly #client: RetryingClient
   readonly #deadline: number
-  /** The place of this call among those of its client. */
+  /** The position of this call among those of its client. */
   readonly #ticket: number
   readonly #signal: AbortSignal | undefined
   #attempt = 1

@@ -54,7 +54,7 @@ export interface WriteTerms {
   readonly deadline: number
   /** Cluster time after the call from which the write is no longer applied, in milliseconds; 0: no limit. */
   readonly notAfterMs: number
-  /** The place of the last watch that was called before it. */
+  /** The position of the last watch that was called before it. */
   readonly afterWatch: number
   /** The serial that the first of them had in an expired session. */
   readonly formerSerial?: number

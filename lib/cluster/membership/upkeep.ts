@@ -23,7 +23,10 @@ import { OpenError } from '../../storage/log/errors.ts'
 import type { NamedAddresses } from '../dns/named-addresses.ts'
 import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
 
-/** What a node knows about its membership beyond one run. */
+/**
+ * What a node knows about its membership beyond one run. The search notes the answers to its requests for admission,
+ * and the upkeep of each run the rest. The state machine of the life cycle reads none of it.
+ */
 export interface Standing {
   /** The node does not ask a leader of an earlier release for its promotion. */
   staysLearner: boolean

@@ -22,7 +22,7 @@ type FetchAnswer = { readonly head: ResponseInit } | Uint8Array | 'end' | { read
 
 const statusesWithoutBody = new Set([204, 205, 304])
 
-/** Whether `fetch` in this thread may reach other places than it does in a thread with the same process settings. */
+/** Whether `fetch` in this thread may reach other hosts than it does in a thread with the same process settings. */
 export function hasOwnDispatcher(): boolean {
   const globals = globalThis as Record<symbol, object | undefined>
   // Releases of Node.js differ in the key that they read.

@@ -52,7 +52,7 @@ function buildTree(): Int16Array {
   return nodes
 }
 
-/** The text between these places. @throws ConnectionError */
+/** The text between these positions. @throws ConnectionError */
 export function decodeHuffman(bytes: Uint8Array, start: number, end: number): string {
   let text = ''
   let node = 0

@@ -82,7 +82,7 @@ export class LockQueue {
     return succeeded ? header!.revision! : null
   }
 
-  /** Deletes the key, unless it belongs to a later place. Returns the revision of the store after that. */
+  /** Deletes the key, unless it belongs to a later position. Returns the revision of the store after that. */
   async leave({ key, revision }: QueueKey, timeout: number): Promise<number> {
     const compare = [{ ...noCompare, key, createRevision: revision }]
     const { header } = await runTxn(this.#node, { compare, success: [{ deleteRange: { key } }] }, timeout)

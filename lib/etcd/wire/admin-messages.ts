@@ -60,7 +60,7 @@ export const userGrantRequest = new ProtobufMessage(() => ({ user: text(1), role
 export const userRevokeRequest = new ProtobufMessage(() => ({ name: text(1), role: text(2) }))
 export const userResponse = new ProtobufMessage(() => ({ header: one(1, header), roles: list(text(2)) }))
 export const userListResponse = new ProtobufMessage(() => ({ header: one(1, header), users: list(text(2)) }))
-/** The number of each access is its place. */
+/** The number of each access is its position. */
 export const accessNames = ['READ', 'WRITE', 'READWRITE'] as const
 export const permission = new ProtobufMessage(() => ({
   permType: named('permType', choice(1, accessNames)),

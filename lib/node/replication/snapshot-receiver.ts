@@ -280,7 +280,7 @@ class IncomingSnapshot {
     this.#close()
   }
 
-  /** A chunk without an answer would keep its place among the few that a link allows. */
+  /** A chunk without an answer would keep its slot among the few that a link allows. */
   #refuseWaiting(): void {
     for (const { answer } of this.#waiting.splice(0)) answer(cancelledError, nothing)
   }

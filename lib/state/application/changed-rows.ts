@@ -7,7 +7,7 @@ import { crcBytes, newRowKey, rowKeyPrefixBytes, rowKind } from '../../storage/r
 
 /** Values are copied into segments of this size, unless a single one is larger. */
 const segmentBytes = 65_536
-/** Memory for a row and its place among the keys, without key and value. */
+/** Memory for a row and its slot among the keys, without key and value. */
 const rowBytes = 160
 /** Length of a deletion. */
 const deletedLength = -1

@@ -1,7 +1,7 @@
 // File format of a backup, version 1: a header, the snapshot of the state machine, and a checksum.
 //
 //    0  8 B  the text STRETTOB
-//    8  u16  format, 1          (text, format, length and CRC keep their places in every later format)
+//    8  u16  format, 1          (text, format, length and CRC keep their positions in every later format)
 //   10  u16  zero
 //   12  u32  length of the header, to the end of the membership
 //   16  u32  CRC-32 of the header from byte 20 on

@@ -4,7 +4,7 @@ import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
 
 /** Contiguous blocks up to the end of the log. */
 export class RecentBlocks {
-  /** The places before `#head` are empty, so that a dropped block can be collected. */
+  /** The positions before `#head` are empty, so that a dropped block can be collected. */
   #blocks: (Block | undefined)[] = []
   #head = 0
   #bytes = 0
@@ -49,7 +49,7 @@ export class RecentBlocks {
     this.#head = 0
   }
 
-  /** The place of the last block that begins at or before `index`, or of the first block. */
+  /** The position of the last block that begins at or before `index`, or of the first block. */
   #positionOf(index: Index): number {
     let low = this.#head
     let high = this.#blocks.length - 1

@@ -27,7 +27,7 @@ export class BlockCache {
   /** Oldest first. */
   readonly #segments: Segment[] = []
   #bytes = 0
-  /** One of the latest lookups in each place, as a hash of its block. */
+  /** One of the latest lookups in each slot, as a hash of its block. */
   readonly #lookups = new Uint32Array(lookupsKnown)
 
   constructor(bytesMax: number) {

@@ -344,7 +344,7 @@ export function isSoundRow(rowKey: Uint8Array, row: Uint8Array): boolean {
   return end >= 0 && crc32(row.subarray(0, end), crc32(rowKey)) === readU32(row, end)
 }
 
-/** Takes the place of a row that was found corrupt: every read of it is refused. */
+/** Replaces a row that was found corrupt: every read of it is refused. */
 export const corruptionMarker: Uint8Array = Uint8Array.of(0xff)
 
 /** Fills in the CRC at the end of the value. */

@@ -118,7 +118,7 @@ export function faultFamily(what: string): 'process' | 'clock' | 'disk' | 'netwo
   return /disk|writes|torn|rot|io-/.test(what) ? 'disk' : 'network'
 }
 
-/** The text of a message without sender, receiver and term, which its place on the canvas shows. */
+/** The text of a message without sender, receiver and term, which its position on the canvas shows. */
 export function shortText(text: string): string {
   return text.replace(/^\S+ -> \S+ (@\d+ )?/, '')
 }

@@ -16,7 +16,7 @@ export function keepWithin(view: TimeRange, whole: TimeRange): TimeRange {
   return { from, to: from + width }
 }
 
-/** Zooms in for a `factor` below 1. The time `at` keeps its place. */
+/** Zooms in for a `factor` below 1. The time `at` keeps its position. */
 export function zoomed(view: TimeRange, factor: number, at: number, whole: TimeRange): TimeRange {
   const width = Math.min(Math.max((view.to - view.from) * factor, viewMsMin), whole.to - whole.from)
   const share = (at - view.from) / (view.to - view.from)

@@ -237,7 +237,7 @@ interface FoundLocation {
 /**
  * Finds the version of a key in the memtables; its value may be in the log. Null: the key did not exist. `older`: the
  * key has changed, and its version is older than the memtables. Undefined: they do not contain the key. `locations`
- * remembers places for callers that ask for several revisions, latest first: the many versions of a busy key are
+ * remembers positions for callers that ask for several revisions, latest first: the many versions of a busy key are
  * then passed only once.
  */
 export function findInMemtables(

@@ -9,7 +9,7 @@ interface Position {
   readonly lease: GrantedLease
 }
 
-/** With fewer places than this, former ones are not worth a search. */
+/** With fewer positions than this, former ones are not worth a search. */
 const positionsMin = 64
 
 /** A priority queue of leases by deadline, with lazy deletion. */

@@ -25,7 +25,7 @@ export class GrantedLease {
   unflushedSince = -1
   /** Its part of the checksum over all leases (`lease-table.ts`). */
   hash = 0
-  /** Its place in the order of the deadlines (`lease-order.ts`); null if it has been removed. */
+  /** Its position in the order of the deadlines (`lease-order.ts`); null if it has been removed. */
   position: object | null = null
   /** Most leases have a single key, which is stored without a tree. */
   #keys: string | Keys | null = null

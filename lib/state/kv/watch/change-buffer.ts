@@ -120,5 +120,5 @@ function entryOf(
   return { key, value, createRevision, modRevision, version, leaseId }
 }
 
-/** Takes the place of a dropped revision, which the array would otherwise keep alive. */
+/** Replaces a dropped revision, which the array would otherwise keep alive. */
 const dropped = new PackedRevision(0, 'command', [])

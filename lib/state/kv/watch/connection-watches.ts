@@ -126,7 +126,7 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
 
   collect(watch: ServedWatch, position: number): void {
     if (watch.changeIndexes.length > 0) return void watch.changeIndexes.push(position)
-    // Not by `push`, which reserves 17 places: most revisions have one change.
+    // Not by `push`, which reserves 17 slots: most revisions have one change.
     watch.changeIndexes = [position]
     if (this.#hits.length === 0) this.#hits = [watch]
     else this.#hits.push(watch)
@@ -404,7 +404,7 @@ function previousTooLargeError({ revision }: PackedRevision, bytesMax: number): 
   return new StrettoError('TOO_LARGE', text)
 }
 
-/** The places of all changes that any of the watches matches, and which of them each watch receives. */
+/** The positions of all changes that any of the watches matches, and which of them each watch receives. */
 function partFor(watches: readonly ServedWatch[]): {
   readonly positions: readonly number[]
   readonly receivers: readonly WatchRecipient[]

@@ -219,7 +219,7 @@ class OldRows {
   }
 }
 
-/** Each row ends with its own CRC, so the sum over these reveals a row that is missing, changed or at another place. */
+/** Each row ends with its own CRC, so the sum over these reveals a row that is missing, changed or out of order. */
 class ContentSum {
   rows = 0
   #sum = 0
