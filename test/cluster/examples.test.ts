@@ -36,6 +36,12 @@ n3: visit 3
 n1 is stopped
 n2: visit 4
 n3: visit 5
+`,
+  'webhooks.ts': `ada: delivered, delivered, delivered after 5 requests
+bob: delivered, delivered, delivered after 3 requests
+eve: failed, failed after 4 requests
+eve: delivered, delivered after 6 requests
+after the clean-up: 0 events, { waiting: 0, delayed: 0, active: 0, dead: 0 }
 `
 }
 
