@@ -3,6 +3,18 @@ import { inRounds, type Mutant, without } from './mutant.ts'
 
 const commonFaults = ['partition', 'isolate-leader', 'crash', 'delay', 'drop'] as const
 
+const ignoresTheQuorumOfReplies = {
+  file: 'lib/raft/read-index.ts',
+  find: 'if (!this.#underWay || !hasQuorum(membership, key => this.#answered.has(key))) return null',
+  replace: 'if (!this.#underWay) return null'
+}
+
+/** A round also waits while the voters without a reply are a quorum. That hides a bug in the count of the replies. */
+const ignoresTheSilentVoters = without(
+  'lib/raft/read-index.ts',
+  'if (hasQuorum(membership, key => !this.#answered.has(key) || isOutdated(key))) return null'
+)
+
 export const clients: readonly Mutant[] = [
   {
     name: 'answers-a-read-before-its-index-is-applied',
@@ -36,14 +48,15 @@ export const clients: readonly Mutant[] = [
     name: 'confirms-a-read-index-without-a-quorum',
     invariant: 'IK1',
     also: [],
-    patches: [
-      {
-        file: 'lib/raft/read-index.ts',
-        find: 'if (!this.#underWay || !hasQuorum(membership, key => this.#answered.has(key))) return null',
-        replace: 'if (!this.#underWay) return null'
-      }
-    ],
+    patches: [ignoresTheQuorumOfReplies, ignoresTheSilentVoters],
     by: { scenario: 'read-index-needs-quorum' }
+  },
+  {
+    name: 'confirms-a-read-index-by-one-half-of-a-joint-configuration',
+    invariant: 'IK1',
+    also: [],
+    patches: [ignoresTheQuorumOfReplies],
+    by: { scenario: 'read-index-needs-both-majorities' }
   },
   {
     name: 'confirms-a-read-index-one-reply-short',
@@ -51,10 +64,10 @@ export const clients: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/raft/read-index.ts',
-        find: 'if (!this.#underWay || !hasQuorum(membership, key => this.#answered.has(key))) return null',
+        ...ignoresTheQuorumOfReplies,
         replace: 'if (!this.#underWay || 2 * this.#answered.size < votersOf(membership).length - 1) return null'
-      }
+      },
+      ignoresTheSilentVoters
     ],
     by: { scenario: 'read-index-needs-quorum' }
   },

@@ -109,7 +109,7 @@ export const elections: readonly Mutant[] = [
         replace: 'if (after.term !== before.term) return'
       }
     ],
-    by: { faults: [...commonFaults, 'stall', 'reorder'] }
+    by: { scenario: 'append-from-stale-leader' }
   },
   {
     name: 'votes-for-a-shorter-log',

@@ -102,16 +102,7 @@ export const membership: readonly Mutant[] = [
     invariant: 'IL1',
     also: [],
     patches: [answersAreIgnored],
-    by: {
-      faults: [],
-      nodes: 4,
-      clients: 1,
-      durationMs: 100,
-      schedule: [
-        { at: 10, kind: 'wiped-disk', node: 0, ms: 0, amount: 0 },
-        { at: 10, kind: 'members', node: 2, ms: 0, amount: 1 }
-      ]
-    }
+    by: { scenario: 'membership-waits-for-remaining-voters' }
   },
   {
     name: 'keeps-using-a-truncated-configuration',

@@ -94,7 +94,7 @@ export const replication: readonly Mutant[] = [
     invariant: 'IS7',
     also: ['IS4', 'IS5', 'ID1', 'IL3'],
     patches: [without('lib/raft/progress.ts', 'this.match = 0')],
-    by: { faults: ['bit-rot', 'isolate-leader', 'drop'] }
+    by: { scenario: 'match-index-resets-on-restart' }
   },
   {
     name: 'lowers-match-on-a-late-reply',
@@ -175,7 +175,7 @@ export const replication: readonly Mutant[] = [
       },
       { file: 'lib/storage/log/level-log.ts', find: blockFollowsTail, replace: 'block.first !== tail.index + 1' }
     ],
-    by: { faults: commonFaults }
+    by: { scenario: 'log-truncation-keeps-log-intact' }
   },
   {
     name: 'counts-truncated-entries-as-durable',

@@ -134,8 +134,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
         find: 'if (!this.logIntact || ',
         replace: 'if ('
       },
-      without('lib/raft/invariants.ts', "assert(logIntact, 'only a node with an intact log campaigns', view)"),
-      ...forgetsWhatIsCommitted
+      without('lib/raft/invariants.ts', "assert(logIntact, 'only a node with an intact log campaigns', view)")
     ],
     by: { scenario: 'corrupt-node-votes-by-acknowledged-id' }
   },
@@ -147,8 +146,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
       without(
         'lib/raft/election.ts',
         "if (!state.logIntact && compareLogIds(request.last, state.acknowledgedAtStart) < 0) return 'log'"
-      ),
-      ...forgetsWhatIsCommitted
+      )
     ],
     by: { scenario: 'corrupt-node-votes-by-acknowledged-id' }
   },

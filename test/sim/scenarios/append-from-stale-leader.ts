@@ -1,4 +1,4 @@
-// An append of a former leader that arrives late does not truncate the log of the present leader.
+// An append of a former leader that arrives late changes neither the log nor the term of the present leader.
 
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
@@ -27,7 +27,9 @@ export async function scenario(): Promise<void> {
   const next = leads()!
   const { term, last } = next.node!.raft.status
   const index = last.index
-  for (const { envelope, release } of late) if (envelope.to === next.key) release()
+  const stale = late.filter(({ envelope }) => envelope.to === next.key && envelope.term < term)
+  check(stale.length > 0, 'IX1', () => `no append of an earlier term is on its way to ${next.id}`)
+  for (const { release } of stale) release()
   await scene.pass(50)
   const { status } = next.node!.raft
   check(status.term === term && status.last.index >= index, 'IS2', () => `${next.id} has truncated its log`)

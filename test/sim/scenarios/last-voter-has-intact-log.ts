@@ -1,5 +1,6 @@
 // A leader may leave the vote to one member alone whose log has just been repaired.
 // That member leads then, also after a crash.
+import { check } from '../../../lib/sim/oracle/violation.ts'
 import { loseEnd, Scenario } from '../../helpers/sim/scenario.ts'
 
 /** So large that each entry needs its own append. */
@@ -31,12 +32,15 @@ export async function scenario(): Promise<void> {
     })
     b!.start()
     await scene.until('IX1', 'a part is repaired', () => b!.node?.raft.status.durable === acknowledged + 1, 2_000)
+    check(!b!.node!.raft.status.logIntact, 'IX1', () => `${b!.id} has not noticed its loss`)
     await scene.awaitMetadata()
     isPartial = false
     for (const { envelope, release } of held) if (envelope.message.kind === 'append') release()
     const { status } = a.node!.raft
     await scene.until('IX1', 'all is repaired', () => status.match(b!.key) === status.last.index, 2_000)
-    await scene.change(a, [a, b!], [c!])
+    const change = scene.beginChange(a, [a, b!], [c!])
+    await scene.until('IL5', 'the change is answered', () => change.result !== null)
+    check(typeof change.result === 'number', 'IL1', () => `the repaired log does not count: ${String(change.result)}`)
     await scene.change(a, [b!], [a, c!])
     if (crashes) {
       b!.crash('killed')

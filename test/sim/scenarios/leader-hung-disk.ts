@@ -1,12 +1,16 @@
 // A leader whose disk hangs still sends heartbeats, so it must step down itself, in favour of a node with a working
 // disk.
 
+import { defaultConfig } from '../../../lib/raft/config.ts'
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 
+const leads = ({ node }: SimNode): boolean => node?.raft.status.role === 'leader'
+
 export async function scenario(): Promise<void> {
   await oneHangs()
+  await followerHangs()
   await allHang()
   await nobodyElseIsLeft()
 }
@@ -23,7 +27,6 @@ async function oneHangs(): Promise<void> {
   scene.onSent = ({ from, message }) => {
     if (message.kind === 'vote') stood.add(from)
   }
-  const leads = ({ node }: SimNode): boolean => node?.raft.status.role === 'leader'
   await scene.until('IL6', 'a node with a working disk leads', () => well.some(leads), 1_500)
   const next = await scene.elect(well)
   await scene.write(next, scene.nextProposal('z', 2))
@@ -32,6 +35,33 @@ async function oneHangs(): Promise<void> {
   for (const { key } of [sick, other]) {
     check(!stood.has(key), 'IL6', () => `${key} has campaigned while its disk hung`)
   }
+}
+
+/**
+ * The disk of a follower hangs, and the leader crashes. The follower has the whole log in memory, and the others cannot
+ * win before its election timeout has passed. So only its health keeps it from campaigning.
+ */
+async function followerHangs(): Promise<void> {
+  const scene = new Scenario({ seed: 34, nodes: 5 })
+  const leader = await scene.elect()
+  await scene.write(leader)
+  const [sick, ...well] = scene.others(leader) as [SimNode, ...SimNode[]]
+  sick.disk.settings.hungUntil = scene.now + 20_000
+  await scene.write(leader)
+  await scene.until(
+    'IX1',
+    'it is unhealthy, and has the whole log',
+    () => sick.node!.health.unfit !== null && sick.node!.raft.status.last.index === leader.node!.raft.status.last.index,
+    5_000
+  )
+  const requests = scene.hold(({ message }) => message.kind === 'vote')
+  leader.crash('killed')
+  await scene.pass(defaultConfig.electionTimeoutMsMax + defaultConfig.heartbeatMs)
+  const hasAsked = ({ key }: SimNode): boolean => requests.some(({ envelope }) => envelope.from === key)
+  check(!hasAsked(sick), 'IL6', () => `${sick.id} has campaigned while its disk hung`)
+  check(well.every(hasAsked), 'IX1', () => 'a healthy node has not campaigned in the same time')
+  scene.letAllPass()
+  await scene.until('IL6', 'a node with a working disk leads', () => well.some(leads))
 }
 
 /** All disks hang: the leader stays. */

@@ -1,26 +1,27 @@
 // A learner is promoted only when it has caught up. Otherwise nothing could be committed until then.
-
-import type { Envelope } from '../../../lib/raft/message.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { CoreCluster, membershipOf } from '../../helpers/raft/raft-cluster.ts'
 
-/** A leader with one learner, which replies to all messages but gets no entries. */
+/** The only learner acknowledges the first entry. Then it accepts all appends, but its disk stores none of them. */
 export function scenario(): void {
   const cluster = new CoreCluster({ count: 2, learners: [2], config: { promotionLackMax: 10 } })
   const [one, two] = [cluster.member(1), cluster.member(2)]
-  const withoutRecords = ({ message }: Envelope): boolean => message.kind !== 'append' || message.blocks.length === 0
   cluster.campaign(one)
-  cluster.run(500, withoutRecords)
+  cluster.run(500)
+  two.slow = true
   for (let at = 0; at < 20; at++) cluster.put(one)
-  cluster.run(500, withoutRecords)
+  cluster.run(500)
+  const lacks = one.core.status.memberHealth(cluster.now).lacks(two.key)
+  check(lacks === 20, 'IX1', () => `the learner lags by ${lacks} records`)
   const early = cluster.change(one, membershipOf([1, 2]))
-  cluster.run(200, withoutRecords)
+  cluster.run(200)
   cluster.put(one)
-  cluster.run(200, withoutRecords)
+  cluster.run(200)
   const { commit, last } = one.core.status
   check(commit === last.index, 'IL1', () => `${commit} of ${last.index} is committed, and all voters are there`)
   const outcome = one.changes.find(({ ticket }) => ticket === early)
   check(outcome?.kind === 'refused' && !outcome.wait, 'IX1', () => 'the change is not refused')
+  two.slow = false
   cluster.run(1_000)
   const late = cluster.change(one, membershipOf([1, 2]))
   cluster.run(1_000)

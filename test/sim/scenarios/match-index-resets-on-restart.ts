@@ -1,4 +1,5 @@
 // After a restart a peer must acknowledge its entries again, since its disk may have lost them.
+import { check } from '../../../lib/sim/oracle/violation.ts'
 import { blocksOf, endOnDisk, loseEnd, Scenario } from '../../helpers/sim/scenario.ts'
 
 /**
@@ -22,9 +23,11 @@ export async function scenario(): Promise<void> {
   scene.hold(({ message }) => message.kind === 'append' && message.blocks.length > 0)
   b!.start()
   await scene.until('IX1', 'it starts', () => b!.node !== null)
+  check(endOnDisk(a) === shared && endOnDisk(b!) === shared, 'IX1', () => 'a disk has the entry')
   // From here on nothing excuses the loss: no other node may rely on these entries.
   b!.corrupt = false
   await scene.until('IX1', 'the disk has it', () => endOnDisk(a) === shared + 1)
+  check(a.node!.raft.status.role === 'leader', 'IX1', () => `${a.id} no longer counts acknowledgements`)
   await scene.pass(500)
   scene.letAllPass()
   await scene.until('IL5', 'the write has a result', () => pending.result !== null)

@@ -29,6 +29,7 @@ export async function scenario(): Promise<void> {
   await scene.until('IX1', `${b!.id} replies to the round`, () => answers > 0 || read.result !== null)
   await scene.pass(50)
   checkFresh(read)
+  check(answers > 0, 'IX1', () => `the read has ended before the reply of ${b!.id}`)
   mend()
   await scene.until('IL5', 'the read has a result', () => read.result !== null)
   checkFresh(read)
