@@ -79,6 +79,6 @@ export const transactions: readonly Mutant[] = [
         replace: 'staging.rangeBefore({ from, to }, { reverse, keysOnly: countOnly }, (key, version) => {'
       }
     ],
-    by: delays
+    by: { scenario: 'transaction-reads-its-own-writes' }
   }
 ]
