@@ -77,14 +77,19 @@ function originsOf(known: unknown[], changed: unknown[], unclear: (at: number) =
     if (idOf(known[from]) !== undefined) continue
     const first = firstOf(known[from])
     const [at, ...others] = rivals.get(first)!.length > 1 ? [] : (heirs.get(first) ?? [])
-    // An element that has moved may instead be another one whose first field has changed, as a count does.
-    const isSame = at === from || (at !== undefined && first[0] === '"' && !rests.has(restOf(changed[at])))
+    // It may instead be another element whose first field has changed, as a count or an index does. So two of three
+    // signs must agree: the same position, a first field that is a string, and other fields that no old element has.
+    const isString = first[0] === '"'
+    const isSame =
+      at !== undefined && (rests.has(restOf(changed[at])) ? at === from && isString : at === from || isString)
     if (twins.has(JSON.stringify(known[from]))) unclear(from)
     else if (isSame && others.length === 0) match(from, at)
     else if (heirs.has(first)) unclear(from)
   }
-  // A new element at the position of an old one may be the old one with another first field.
-  for (const from of free) if (added.has(from) && idOf(known[from]) === undefined) unclear(from)
+  // A new element with the position or the other fields of an old one may be that one with another first field.
+  const alike = indexBy(restOf, changed, added)
+  for (const from of free)
+    if ((added.has(from) || alike.has(restOf(known[from]))) && idOf(known[from]) === undefined) unclear(from)
   return origins
 }
 

@@ -171,7 +171,7 @@ void t.test('elements without an id keep their own unknown fields, or the write 
   const cases = [
     ['x1 y2', 'x2 y3', '01', 'changed in place'],
     ['x1 y2 z3', 'z4 y5', '21', 'changed, sorted and filtered'],
-    ['x1 y1', 'y1 z1', '1-', 'the first removed, and one appended'],
+    ['x1 y2', 'y2 z3', '1-', 'the first removed, and one appended'],
     ['x1 x2', 'x1 x3', '01', 'one of two with the same first field changed'],
     ['x1 x1', 'x1 x1 y1', '01-', 'equal ones kept'],
     ['1p 2q', '1r 2s', '01', 'numbered ones changed in place'],
@@ -181,6 +181,8 @@ void t.test('elements without an id keep their own unknown fields, or the write 
     ['x1 x1', 'x1', 'BAD_REQUEST', 'one of two equal ones removed'],
     ['1p 2q', '2r 3s', 'BAD_REQUEST', 'the first field is a count'],
     ['xp yq', 'yp xq', 'BAD_REQUEST', 'the first fields may have been swapped'],
+    ['1p 2q', '1q', 'BAD_REQUEST', 'the first field is a position'],
+    ['5p 5q', '6q 5p', 'BAD_REQUEST', 'counted and sorted'],
     ['x1', 'y1', 'BAD_REQUEST', 'renamed or replaced']
   ] as const
   for (const [before, after, expected, what] of cases) t.equal(notes(before, after), expected, what)
