@@ -52,7 +52,8 @@ function refuse(text: string): never {
 /** Runs the tasks in one process. Returns the first violation of each, or the reason why the process has no result. */
 function run(patches: readonly Patch[], tasks: readonly Task[]): Promise<readonly (Finding | null)[] | string> {
   // The system ends the process at this limit, also inside a loop without end.
-  const limited = ['-c', `ulimit -t ${values.budget} && exec "$@"`, 'sh', process.execPath, ...nodeFlags]
+  const budget = Number(values.budget) * Math.max(1, tasks.length)
+  const limited = ['-c', `ulimit -t ${budget} && exec "$@"`, 'sh', process.execPath, ...nodeFlags]
   const scenarios = tasks.flatMap(({ by }) => ('scenario' in by ? [`test/sim/scenarios/${by.scenario}.ts`] : []))
   return withMutant(
     ['test/mutants/worker.ts', ...scenarios],
@@ -61,7 +62,7 @@ function run(patches: readonly Patch[], tasks: readonly Task[]): Promise<readonl
       new Promise(resolve => {
         const child = execFile('sh', [...limited, program], { maxBuffer: 2 ** 28 }, (error, out, err) => {
           if (error === null) resolve(JSON.parse(out.trim().split('\n').at(-1)!) as (Finding | null)[])
-          else if (error.signal) resolve(`undecided: ${error.signal}, with a limit of ${values.budget} s of CPU time`)
+          else if (error.signal) resolve(`undecided: ${error.signal}, with a limit of ${budget} s of CPU time`)
           else resolve(`undecided: the process ended with code ${error.code}: ${err.trim()}`)
         })
         child.stdin!.on('error', () => {}).end(JSON.stringify(tasks))
