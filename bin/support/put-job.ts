@@ -5,6 +5,7 @@ import type { Client } from '../../lib/client/client.ts'
 import { type Move, operationsOf, waitingMove, when, withWrites } from '../../lib/client/queue/job-moves.ts'
 import { decodeJob, emptyValue, isMalformed } from '../../lib/client/queue/job-record.ts'
 import { deadKey, jobKey, parseWaiting, pausedKey, resultKey, sortOffsetOf } from '../../lib/client/queue/queue-keys.ts'
+import { keepReserve } from '../../lib/client/queue/reserve.ts'
 import { type JobQueueKey, splitQueueKey } from '../../lib/client/reserved-keys.ts'
 import { cmp } from '../../lib/client/txn/comparisons.ts'
 import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
@@ -35,6 +36,7 @@ export async function putJob(
 ): Promise<boolean> {
   const id = Buffer.from(keyBytes(key.rest.slice(jobKey('').length))).toString()
   const operations = operationsOf(moveOf(id, record), { time: Date.now(), order: 0 })
+  if (decodeJob(record)!.group !== undefined) operations.push(keepReserve())
   const step = when([cmp(jobKey(id)).modRevision.eq(ifRevision)], operations)
   const { responses } = await db.namespace(keyBytes(key.prefix)).txn().then(step).commit()
   return responses[0]!.succeeded

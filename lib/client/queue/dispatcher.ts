@@ -244,8 +244,8 @@ export class Dispatcher implements HeadReader {
 
   /** What cannot be written must not hold up the other jobs, whose completion may make room for it. */
   #skip(entries: readonly HeadEntry[], error: unknown): void {
-    const { jobs, left } = this.#context
-    this.#context.reportStep(error)
+    const { jobs, settings, left } = this.#context
+    settings.report(error, null)
     for (const entry of entries) left.leave(entry, jobs.now() + pauseMs)
   }
 

@@ -56,7 +56,7 @@ import {
   type ResultOptions,
   type WorkerOptions
 } from './queue-options.ts'
-import { keepReserve } from './reserve.ts'
+import { keepReserve, reviewReserve } from './reserve.ts'
 import { StagedJobs } from './staged-jobs.ts'
 import { type QueueWorker, RunningWorker } from './worker.ts'
 import { WorkerContext } from './worker-context.ts'
@@ -157,7 +157,7 @@ export class JobQueue<V = unknown, In = V> {
     const { timeout, signal, notAfter } = options
     const { id, move, group } = this.#addition(data, options)
     const operations = operationsOf(move, this.#jobs.stamp())
-    if (group !== undefined) operations.push(keepReserve(group))
+    if (group !== undefined) operations.push(keepReserve())
     const addition = when([cmp(jobKey(id)).absent()], operations)
     const { responses } = await this.#jobs.store.txn().then(addition).commit({ timeout, signal, notAfter })
     return { id, added: responses[0]!.succeeded }
@@ -171,7 +171,7 @@ export class JobQueue<V = unknown, In = V> {
         rejectUnknownOptions(options, addOptionNames)
         const { id, move, group } = this.#addition(data, options)
         staged.add(id, move)
-        if (group !== undefined) attempt.include(this.#jobs.namespace, reservePrefix, keepReserve(group))
+        if (group !== undefined) attempt.include(this.#jobs.namespace, reservePrefix, keepReserve())
         return id
       },
       remove: async (id, options = {}) => {
@@ -375,6 +375,7 @@ export class JobQueue<V = unknown, In = V> {
       const answers = await Promise.all(steps.map(step => this.#jobs.commit([step], options)))
       count += answers.filter(([answer]) => answer!.succeeded).length
     }
+    await this.#jobs.commit([reviewReserve()], options)
     return count
   }
 

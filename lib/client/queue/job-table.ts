@@ -15,6 +15,7 @@
 //   a registration is gone, the claims under its name are final, and any worker may release them.
 import type { Env } from '../../base/env.ts'
 import type { Namespace } from '../encoding.ts'
+import type { Lock } from '../lock/lock.ts'
 import type { CallOptions, FencingRef } from '../options.ts'
 import type { Entry } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
@@ -39,6 +40,7 @@ import {
 } from './job-moves.ts'
 import { emptyValue, isMalformed, type JobRecord, recordOf, type Terms } from './job-record.ts'
 import { claimKey, jobKey, parseClaimKey, pausedKey, type Stamp, type Waiting } from './queue-keys.ts'
+import { keepReserve, reviewReserve, spendReserve } from './reserve.ts'
 
 /** A key of a lane or a line, as a worker has read it. */
 export interface Candidate extends Waiting {
@@ -100,6 +102,7 @@ export class JobTable {
   #lastStamp: Stamp = { time: 0, order: 0 }
   /** Null once they are sent. */
   #completions: Completions | null = null
+  #isShortOfRoom = false
 
   constructor(store: Store<Uint8Array>) {
     const { session, namespace } = store.internals
@@ -144,11 +147,13 @@ export class JobTable {
     let readsRecords = true
     const commit = async () => {
       const steps = selections.map(selection => claimStep(selection, registration.name, readsRecords))
-      return await this.store
-        .txn()
-        .if(cmp(pausedKey).absent(), ...registration.conditions)
-        .then(...steps)
-        .commit({ fencing: registration.fencing })
+      return await this.#withReserve(steps, all =>
+        this.store
+          .txn()
+          .if(cmp(pausedKey).absent(), ...registration.conditions)
+          .then(...all)
+          .commit({ fencing: registration.fencing })
+      )
     }
     // The data of the jobs can exceed what one transaction may read.
     const { responses, revision } = await commit().catch((error: unknown) => {
@@ -188,7 +193,8 @@ export class JobTable {
 
   /** False if the claim has ended before. */
   async endClaim(claim: Claim, move: Move): Promise<boolean> {
-    const [answer] = await this.commit([this.#endOf(claim, move)])
+    const end = this.#endOf(claim, move)
+    const [answer] = await (claim.group === undefined ? this.commit([end]) : this.commitForGroup(end))
     return answer!.succeeded
   }
 
@@ -199,7 +205,7 @@ export class JobTable {
     let move = leaving(key, terms)
     if (record !== null && isMalformed(record)) move = withWrites(move, dyingMove(id, record, stamp, 0).writes)
     else if (record !== null) move = promotingMove(id, { ...record, position: key }, terms, { ...stamp, time })
-    await this.commit([when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, stamp))])
+    await this.commitForGroup(when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, stamp)))
   }
 
   async commit(steps: readonly Step[], options: CallOptions = {}): Promise<readonly TxnAnswer[]> {
@@ -209,6 +215,23 @@ export class JobTable {
         .then(...steps)
         .commit(options)
     ).responses
+  }
+
+  /** Commits a step that may give a group further keys. */
+  commitForGroup(step: Step): Promise<readonly TxnAnswer[]> {
+    return this.#withReserve([step], all => this.commit(all))
+  }
+
+  /** A lock of a worker. Once a quota has refused one, the reserve has the first claim to new room. */
+  async lock(name: string, options: { readonly ttl: number; readonly signal: AbortSignal }): Promise<Lock> {
+    try {
+      if (this.#isShortOfRoom) await this.commit([reviewReserve(keepReserve())], { signal: options.signal })
+      this.#isShortOfRoom = false
+      return await this.store.lock(name, options)
+    } catch (error) {
+      this.#isShortOfRoom ||= hasCode(error, 'QUOTA_EXCEEDED')
+      throw error
+    }
   }
 
   /**
@@ -240,6 +263,16 @@ export class JobTable {
       }
     } catch (error) {
       if (!hasCode(error, 'COMPACTED')) throw error
+    }
+  }
+
+  async #withReserve<T>(steps: readonly Step[], commit: (steps: readonly Step[]) => Promise<T>): Promise<T> {
+    try {
+      return await commit(steps)
+    } catch (error) {
+      if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
+      this.#isShortOfRoom = true
+      return await commit([...steps, spendReserve()])
     }
   }
 

@@ -31,11 +31,17 @@ export class LeftJobs {
     this.#failuresInRow = 0
   }
 
-  /** Leaves the next attempt at a job to others. @param now - Unix milliseconds. */
-  leaveAfterFailure(job: Waiting, now: number): void {
+  /**
+   * Leaves the next attempt at a job to others.
+   *
+   * @param now - Unix milliseconds.
+   * @param mayRecover - False if the worker cannot decode the job, which no success with another one changes.
+   */
+  leaveAfterFailure(job: Waiting, now: number, mayRecover: boolean): void {
     const patienceMs = Math.min(patienceMsMin * 2 ** this.#failuresInRow++, patienceMsMax)
     const from = Math.max(job.time, now)
-    this.leave(job, from + patienceMsMin, { until: from + patienceMs, successes: this.#successes })
+    if (!mayRecover) this.leave(job, from + patienceMs)
+    else this.leave(job, from + patienceMsMin, { until: from + patienceMs, successes: this.#successes })
     this.onLeave()
   }
 

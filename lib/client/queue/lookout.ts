@@ -108,7 +108,7 @@ export class Lookout {
     }
     void this.#repeat(supervise, waiting.signal)
     try {
-      return await jobs.store.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
+      return await jobs.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
     } catch (error) {
       if (hasCode(error, 'LOCK_LOST')) return null
       if (hasCode(error, 'QUOTA_EXCEEDED')) return { signal: inLine, release: () => Promise.resolve() }

@@ -31,7 +31,7 @@ export async function register(jobs: JobTable, ttl: number, signal: AbortSignal)
     .newId()
     .slice(-nameLength - 4, -4)
     .padStart(nameLength, '0')
-  const lock = await jobs.store.lock(`worker/${name}`, { ttl, signal })
+  const lock = await jobs.lock(`worker/${name}`, { ttl, signal })
   return { name, signal: lock.signal, fencing: lock, conditions: [], release: () => lock.release() }
 }
 

@@ -82,7 +82,7 @@ function requeue({ jobs, left }: WorkerContext, claim: JobClaim, { record, next,
   const time = typeof next === 'number' && next > stamp.time ? next : null
   const rank = next === 'in place' ? { ...stamp, time: parseWaiting(record.position).time } : stamp
   const move = waitingMove(claim.id, record, rank, time, true)
-  if (isLeft === true) left.leaveAfterFailure(parseWaiting(move.writes[0]!.key), stamp.time)
+  if (isLeft === true) left.leaveAfterFailure(parseWaiting(move.writes[0]!.key), stamp.time, next !== 'in place')
   return jobs.endClaim(claim, move)
 }
 

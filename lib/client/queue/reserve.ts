@@ -1,22 +1,22 @@
-// Room within a quota that producers set aside for workers.
+// Room within a quota that producers set aside for the groups of a queue.
 //
 // A job without a group never needs more keys than it was added with. A group can need four more before its job has
-// made room: a ticket, `turn/`, `rate/` and `held/`. So each addition to a group requires the reserve, and a worker
-// that a quota refuses deletes it. Producers of groups cannot take that room: they must restore the reserve first.
+// made room: a ticket, `turn/`, `rate/` and `held/`. So each addition to a group requires the reserve, and a step of a
+// worker that a quota has refused is repeated with its deletion. Neither additions to groups nor the locks of workers
+// take the room that is left, because they restore the reserve first. Other writes below the same quota can.
 import { cmp } from '../txn/comparisons.ts'
 import { op } from '../txn/operations.ts'
 import { type Step, when } from './job-moves.ts'
 import { lanes, lines, reservePrefix } from './queue-keys.ts'
 
-/** Four for a group, and as many for the locks of workers, which also wait for room. */
+/** Enough for two groups, so that one which waits for its retry does not stop the others. */
 const reserveKeys = 8
-/** With the key, this is as much as the keys of a group need besides its name. */
-const valueBytes = 64
+/** The keys of a group contain its name about eight times. */
+const reserveValue = new Uint8Array(192)
 
 /** Creates the reserve unless it exists. */
-export function keepReserve(group: string): Step {
-  const value = new Uint8Array(valueBytes + Math.ceil(1.5 * group.length))
-  const puts = Array.from({ length: reserveKeys }, (_, at) => op.put(reservePrefix + at, value))
+export function keepReserve(): Step {
+  const puts = Array.from({ length: reserveKeys }, (_, at) => op.put(reservePrefix + at, reserveValue))
   return when([cmp(`${reservePrefix}0`).absent()], puts)
 }
 
@@ -24,7 +24,7 @@ export function spendReserve(): Step {
   return when([], [op.deleteRange({ prefix: reservePrefix })])
 }
 
-/** Deletes the reserve unless a job of a group may still need it. */
-export function dropUnusedReserve(): Step {
-  return when([cmp(lines).absent(), cmp(lanes.scheduled).absent()], [spendReserve()])
+/** Deletes the reserve if no job of a group can need it, and otherwise runs `ifNeeded`. */
+export function reviewReserve(...ifNeeded: Step[]): Step {
+  return when([cmp(lines).absent(), cmp(lanes.scheduled).absent()], [spendReserve()], ifNeeded)
 }

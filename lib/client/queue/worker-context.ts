@@ -1,10 +1,8 @@
 // What the parts of a worker share: its queue, its settings, and how it deals with errors of the cluster.
 import { StrettoError } from '../../base/errors.ts'
-import { hasCode } from './error-text.ts'
 import type { JobClaim, JobTable } from './job-table.ts'
 import { LeftJobs } from './left-jobs.ts'
 import type { WorkerSettings } from './queue-options.ts'
-import { spendReserve } from './reserve.ts'
 import { Wakeup } from './wakeup.ts'
 
 /** The client retries automatically until a timeout, so this pause matters only for refusals, such as a full disk. */
@@ -34,17 +32,11 @@ export class WorkerContext {
         return await step(isRetry)
       } catch (error) {
         if (signal.aborted || this.jobs.session.isClosing) return undefined
-        this.reportStep(error)
+        this.settings.report(error, null)
         await new Wakeup(this.jobs.env).wait(signal, pauseMs)
         if (signal.aborted) return undefined
       }
     }
-  }
-
-  /** Reports the error of a step that will be repeated, and makes room for it if a quota has refused it. */
-  reportStep(error: unknown): void {
-    this.settings.report(error, null)
-    if (hasCode(error, 'QUOTA_EXCEEDED')) this.jobs.commit([spendReserve()]).catch(() => {})
   }
 
   reportAttempt({ id, record }: JobClaim, error: unknown): void {

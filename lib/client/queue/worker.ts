@@ -19,7 +19,7 @@ import {
   registrationsPrefix
 } from './registration.ts'
 import { decideRelease, storeRelease } from './release.ts'
-import { dropUnusedReserve } from './reserve.ts'
+import { reviewReserve } from './reserve.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
 
@@ -228,7 +228,7 @@ export class RunningWorker implements QueueWorker, Slots {
     this.#registration = null
     this.#provisional = null
     const { jobs } = this.#context
-    const ends = [...registrations.map(each => each.release()), jobs.commit([dropUnusedReserve()]).then(() => {})]
+    const ends = [...registrations.map(each => each.release()), jobs.commit([reviewReserve()]).then(() => {})]
     await Promise.all(ends.map(end => letExpireSoon(end, jobs.env)))
   }
 }

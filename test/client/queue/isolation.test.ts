@@ -162,6 +162,23 @@ void t.test('jobs that a worker leaves to a busy one do not hide those behind th
   t.same(q.started, ['long', 1])
 })
 
+void t.test('the successes of a worker do not make it claim again what it cannot decode', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('long'))
+  q.work(() => never)
+  await q.untilStarted(1)
+  await q.sim.end(Promise.all(Array.from({ length: 40 }, () => q.queue.add('unknown'))))
+  q.work(undefined, {}, v.number())
+  await q.sim.rest(1900)
+  const revision = async (): Promise<number> => (await q.sim.end(q.db.read('x'))).revision
+  const before = await revision()
+  for (const data of [1, 2, 3, 4, 5]) {
+    await q.sim.end(q.queue.add(data))
+    await q.sim.rest(1000)
+  }
+  t.ok((await revision()) - before < 40, 'fewer revisions than such jobs')
+})
+
 void t.test('a worker that has recovered runs the retries that it has left to a busy one', async t => {
   const q = await SimQueue.start(t)
   await q.sim.end(q.queue.add('long'))
@@ -186,7 +203,10 @@ void t.test('groups that need further keys drain a quota that they have filled, 
       let count = 0
       while ((await fits(add())) !== null) count++
       for (let at = 0; (await fits(q.db.put(`${at}`, ''))) !== null; ) at++
-      const workers = [1, 2].map(() => q.work(({ attempt }) => attempt === 1 && fail(), { backoff: 10 }).worker)
+      const workers = Array.from(
+        { length: 7 },
+        () => q.work(({ attempt }) => attempt === 1 && fail(), { backoff: 10 }).worker
+      )
       await q.untilStarted(2 * count, 120_000)
       await q.sim.rest(3000)
       await q.sim.end(Promise.all(workers.map(worker => worker.stop())))
