@@ -147,7 +147,7 @@ export class JobTable {
     let readsRecords = true
     const commit = async () => {
       const steps = selections.map(selection => claimStep(selection, registration.name, readsRecords))
-      return await this.#withReserve(steps, all =>
+      return await this.#withReserve(steps, 1, all =>
         this.store
           .txn()
           .if(cmp(pausedKey).absent(), ...registration.conditions)
@@ -194,7 +194,9 @@ export class JobTable {
   /** False if the claim has ended before. */
   async endClaim(claim: Claim, move: Move): Promise<boolean> {
     const end = this.#endOf(claim, move)
-    const [answer] = await (claim.group === undefined ? this.commit([end]) : this.commitForGroup(end))
+    const [answer] = await (claim.group === undefined
+      ? this.commit([end])
+      : this.#withReserve([end], 1, all => this.commit(all)))
     return answer!.succeeded
   }
 
@@ -205,7 +207,8 @@ export class JobTable {
     let move = leaving(key, terms)
     if (record !== null && isMalformed(record)) move = withWrites(move, dyingMove(id, record, stamp, 0).writes)
     else if (record !== null) move = promotingMove(id, { ...record, position: key }, terms, { ...stamp, time })
-    await this.commitForGroup(when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, stamp)))
+    const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, stamp))
+    await this.#withReserve([step], 0.5, all => this.commit(all))
   }
 
   async commit(steps: readonly Step[], options: CallOptions = {}): Promise<readonly TxnAnswer[]> {
@@ -215,11 +218,6 @@ export class JobTable {
         .then(...steps)
         .commit(options)
     ).responses
-  }
-
-  /** Commits a step that may give a group further keys. */
-  commitForGroup(step: Step): Promise<readonly TxnAnswer[]> {
-    return this.#withReserve([step], all => this.commit(all))
   }
 
   /** A lock of a worker. Once a quota has refused one, the reserve has the first claim to new room. */
@@ -266,13 +264,18 @@ export class JobTable {
     }
   }
 
-  async #withReserve<T>(steps: readonly Step[], commit: (steps: readonly Step[]) => Promise<T>): Promise<T> {
+  /** Repeats steps that a quota refuses, with the deletion of this share of the reserve. */
+  async #withReserve<T>(
+    steps: readonly Step[],
+    share: number,
+    commit: (steps: readonly Step[]) => Promise<T>
+  ): Promise<T> {
     try {
       return await commit(steps)
     } catch (error) {
       if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
       this.#isShortOfRoom = true
-      return await commit([...steps, spendReserve()])
+      return await commit([...steps, spendReserve(share)])
     }
   }
 

@@ -9,10 +9,9 @@ import { op } from '../txn/operations.ts'
 import { type Step, when } from './job-moves.ts'
 import { lanes, lines, reservePrefix } from './queue-keys.ts'
 
-/** Enough for two groups, so that one which waits for its retry does not stop the others. */
 const reserveKeys = 8
-/** The keys of a group contain its name about eight times. */
-const reserveValue = new Uint8Array(192)
+/** Half of the reserve holds a ticket, `turn/` and a position, which contain the name of the group five times. */
+const reserveValue = new Uint8Array(256)
 
 /** Creates the reserve unless it exists. */
 export function keepReserve(): Step {
@@ -20,8 +19,9 @@ export function keepReserve(): Step {
   return when([cmp(`${reservePrefix}0`).absent()], puts)
 }
 
-export function spendReserve(): Step {
-  return when([], [op.deleteRange({ prefix: reservePrefix })])
+/** @param share - Promotions get half, since they would open groups until none had room to start a job. */
+export function spendReserve(share = 1): Step {
+  return when([], [op.deleteRange({ from: reservePrefix, to: reservePrefix + share * reserveKeys })])
 }
 
 /** Deletes the reserve if no job of a group can need it, and otherwise runs `ifNeeded`. */

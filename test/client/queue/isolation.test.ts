@@ -192,7 +192,7 @@ void t.test('a worker that has recovered runs the retries that it has left to a 
 
 void t.test('groups that need further keys drain a quota that they have filled, and leave no reserve', async t => {
   const limited = { name: 'g', concurrency: 1, rate: { max: 50, per: '1s' } }
-  for (const limits of [{ maxKeys: 40 }, { maxBytes: 5000 }]) {
+  for (const limits of [{ maxKeys: 40 }, { maxBytes: 6000 }]) {
     for (const options of [{ group: limited }, { group: 'g', delay: 500 }, { group: limited, delay: 500 }]) {
       const q = await SimQueue.start(t)
       await q.sim.end(q.db.quotas.set('', limits))
