@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { day } from '../../helpers/daily.ts'
 import type * as Bundle from '../../runner/bundle.ts'
 import { root } from '../../runner/compile.ts'
-import { durationOf, readDurations, recordedFile } from '../../runner/durations.ts'
+import { readDurations, recordedFile } from '../../runner/durations.ts'
 import { draw, instrument, type RandomMutant, switches } from './sample.ts'
 import { runTrial, type Trial, type TrialSettings } from './trial.ts'
 
@@ -130,9 +130,11 @@ async function run(): Promise<boolean> {
   }
 
   const durations = readDurations(recordedFile)
+  // A file without a recorded duration is new, and was probably written for a survivor.
+  const costOf = (file: string): number => durations.get(file)?.cpuSeconds ?? 0
   const files = filesAt('test', '.test.ts', values.tests)
     .filter(file => !unsuitable.test(file))
-    .toSorted((a, b) => durationOf(a, durations).cpuSeconds - durationOf(b, durations).cpuSeconds)
+    .toSorted((a, b) => costOf(a) - costOf(b))
   process.env['DAY'] = String(day)
   await import('../../runner/build-if-changed.ts')
   const directory = buildCopy(sources, mutants)
