@@ -1,6 +1,7 @@
-// The time at which a new job is due.
+// Arguments that are refused before a request is sent.
 import t from 'tap'
 import { parseAddOptions } from '../../../lib/client/queue/queue-options.ts'
+import { createQueue } from '../../../lib/client/queue.ts'
 
 const now = Date.UTC(2030, 0)
 
@@ -10,4 +11,9 @@ void t.test('only a number of the past that is a date from 2001 on in seconds is
   for (const at of [0, 1e9 - 1, 1e11, now, new Date(1e9)]) t.equal(parseAddOptions({ at }, now).time, null)
   t.equal(parseAddOptions({ at: now + 0.5 }, now).time, now + 1)
   t.equal(parseAddOptions({ at: 2e9 }, 1e9).time, 2e9, 'a test may have set the clock to 1970')
+})
+
+void t.test('a queue without a client is refused with the order of the arguments', async t => {
+  for (const db of [undefined, {}])
+    t.throws(() => createQueue(db as never, 'mail'), { code: 'BAD_REQUEST', message: /and then the name/ })
 })

@@ -49,6 +49,8 @@ void t.test('a group keeps its turn if the clocks of all its workers show the sa
   for (const at of numbers(4)) {
     freeze(q.work(() => never).db)
     await q.untilStarted(at + 1, 500)
+    const tickets = (await q.keys()).filter(key => /^due\.#[0-9a-f]{16}!g$/.test(key))
+    t.equal(tickets.length, at < 3 ? 1 : 0)
   }
   t.same([q.started, q.errors], [numbers(4), []])
 })
