@@ -152,6 +152,7 @@ t.test('a write that may take effect only once is repeated only after 429', asyn
 t.test('only NoSuchKey proves that an object is absent', async t => {
   await t.rejects(scripted(s3Fault(404, 'NoSuchBucket')).store.get('a'), { message: /404 NoSuchBucket/ })
   await t.rejects(scripted({ status: 404, bytes: Buffer.from('<html>') }).store.get('a'), { message: /404/ })
+  await t.rejects(scripted(s3Fault(403, 'NoSuchKey')).store.get('a'), { message: /403/ })
   t.equal(await scripted().store.get('a'), null)
 })
 

@@ -25,14 +25,17 @@ async function silentOwner(isEphemeral = true) {
   const renew = (): Promise<void> =>
     writeBackupHead(plain, owner, { nonce: ++nonce, isClosed: false, revision: 0, promised: 0, restorable: null })
   await renew()
-  const hooks = { write: async (_name: string): Promise<void> => {}, list: async (): Promise<void> => {} }
+  const hooks = {
+    write: async (_name: string, _isOnce?: boolean): Promise<void> => {},
+    list: async (): Promise<void> => {}
+  }
   const store: ObjectStore = {
     url: plain.url,
     get: name => plain.get(name),
     list: (prefix, range) => hooks.list().then(() => plain.list(prefix, range)),
     directories: prefix => plain.directories(prefix),
     remove: name => plain.remove(name),
-    put: (name, bytes) => hooks.write(name).then(() => plain.put(name, bytes)),
+    put: (name, bytes, isOnce) => hooks.write(name, isOnce).then(() => plain.put(name, bytes)),
     create: (name, bytes) => hooks.write(name).then(() => plain.create(name, bytes))
   }
   let now = 0
@@ -59,6 +62,21 @@ t.test('the generation after a silent owner is claimed, and closed at once if no
     t.match(await take({ founders }), { ...next, parent: null, revision: 0, isEphemeral: true })
     t.match(await readBackupHead(plain, next), { nonce: 1, isClosed: founders === '' })
   }
+})
+
+t.test('a successor begins with the data of the owner, above every revision that the owner has seen', async t => {
+  const { take, bucket, owner } = await silentOwner()
+  const state = stateDirectory(owner, { index: 5, time: 1, revision: 0, chain: 1, bytes: 1 }, 0)
+  bucket.objects.set(state + partName(0, true), new Uint8Array(1))
+  t.match(await take(), { parent: { cluster: owner.cluster, generation: 1, index: 5 }, revision: revisionStep })
+})
+
+t.test('the store must not repeat the head that makes a claim valid, since a late one would hide a newer', async t => {
+  const { take, hooks } = await silentOwner()
+  let isLastHeadOnce: boolean | undefined
+  hooks.write = async (name, isOnce) => void (name === headName(next) && (isLastHeadOnce = isOnce))
+  t.match(await take(), next)
+  t.equal(isLastHeadOnce, true)
 })
 
 t.test('an owner that has written since the last look is not disturbed by a claim', async t => {

@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { assembleContinuousBackup } from '../../lib/backup/continuous-backup.ts'
 import { listLogs } from '../../lib/backup/objects/catalog.ts'
 import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
+import { logName } from '../../lib/backup/objects/object-names.ts'
 import { usualPace } from '../../lib/backup/pace.ts'
 import type { BackupUploader } from '../../lib/backup/upload/uploader.ts'
 import { Client } from '../../lib/client/kv-client.ts'
@@ -66,7 +67,7 @@ async function backedUp(count: number, ephemeral: boolean) {
   const db = new Client<string>({ env, net: new MemoryNet(cluster.memoryNetwork, env, 'client') }, endpoints, {})
   const statusOf = (id: string) => uploaders.get(id)!.status
   await until(() => cluster.leader !== null && statusOf(cluster.leader.id).restorableUpTo !== null)
-  return { cluster, bucket, store: bucket.reader(env), clock, warnings, losses, db, statusOf, until, end }
+  return { cluster, bucket, store: bucket.reader(env), clock, warnings, losses, db, uploaders, statusOf, until, end }
 }
 
 t.test('followers report what the head says, and nothing once another cluster has taken over', async t => {
@@ -132,4 +133,60 @@ t.test('an ephemeral node whose backup has disappeared says so after a restart, 
   await cluster.runAsync(3 * usualPace.headMs)
   t.match(statusOf('n1'), { refused: true, problem: /no longer has the backup of this cluster/ })
   t.equal(bucket.objects.size, 0)
+})
+
+t.test('an ephemeral leader writes one head in each interval, and learns of a successor with the next', async t => {
+  const { cluster, bucket, store, uploaders } = await backedUp(1, true)
+  let heads = 0
+  bucket.onRequest = ({ method, key }) => {
+    if (method === 'PUT' && key.endsWith('/head')) heads++
+    return 0
+  }
+  await cluster.runAsync(5 * usualPace.headMs)
+  t.equal(heads, 5)
+  const successor = 'b'.repeat(32)
+  await claimGeneration(store, 2, { cluster: successor, parent: null, revision: 0, time: 1 })
+  await cluster.runAsync(usualPace.headMs + 500)
+  t.match(uploaders.get('n1')!.tenure, { name: 'replaced', successor })
+})
+
+t.test('the log is kept for a backup that lags, but not for one that the cluster may not write', async t => {
+  const { bucket, store, db, uploaders, statusOf, until, end } = await backedUp(1, false)
+  const uploader = uploaders.get('n1')!
+  bucket.isAway = true
+  await end(db.put('a', '1'))
+  t.equal(uploader.backedUpTo, statusOf('n1').restorableIndex)
+  bucket.isAway = false
+  await claimGeneration(store, 2, { cluster: 'b'.repeat(32), parent: null, revision: 0, time: 1 })
+  await until(() => statusOf('n1').refused)
+  t.equal(uploader.backedUpTo, Number.POSITIVE_INFINITY)
+})
+
+t.test('a leader that stops begins no further turn of its uploads', async t => {
+  const { cluster, bucket, db, uploaders, until, end } = await backedUp(1, false)
+  const { counters } = cluster.leader!.node!
+  let isUploading = false
+  bucket.onRequest = ({ method, key }) => {
+    if (isUploading || method !== 'PUT' || !key.includes('/log/')) return 0
+    isUploading = true
+    // This turn ends after the stop.
+    return usualPace.uploadMs / 2
+  }
+  await end(db.put('a', '1'))
+  await until(() => isUploading)
+  await end(uploaders.get('n1')!.stop())
+  // Each turn begins with a read.
+  const { reads } = counters
+  await cluster.runAsync(5 * usualPace.uploadMs)
+  t.equal(counters.reads, reads)
+})
+
+t.test('the last ephemeral voter does not close a backup that goes on beyond its log', async t => {
+  const { cluster, bucket, store, losses, end } = await backedUp(1, true)
+  // The node finds this if its disk is an older snapshot.
+  const later = { first: 1, index: 1_000, time: epoch, slackMs: 0, previousChain: 0, chain: 1, bytes: 1 }
+  bucket.objects.set(logName((await readLineage(store))[0]!, later), new Uint8Array(1))
+  await end(cluster.nodes[0]!.stop())
+  t.equal(losses.length, 1)
+  t.notOk([...bucket.objects.keys()].some(name => name.endsWith('/last-head')))
 })
