@@ -144,7 +144,7 @@ export class Replay {
       return refusedBy === before.refusedBy ? 'give back' : 'refuse'
     }
     const cause = error!.includes('its worker died') ? 'loss' : error!.includes('its schema') ? 'schema' : 'error'
-    const hasHook = notes.has(`died/${id}`) === (deadId !== undefined)
+    const hasHook = notes.has(`died/${deadId ?? id}`) === (deadId !== undefined)
     model.require(hasHook || (this.#isMixed && group === undefined), id, 'does not die together with onDead')
     model.fail(id, cause, state, deadId)
     return deadId === undefined ? cause : deadId === id ? 'death' : 'dead run'
