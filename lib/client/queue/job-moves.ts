@@ -66,10 +66,10 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   return { writes, priority }
 }
 
-/** Adds a job whose id is free. */
-export function addingMove(id: string, job: JobRecord, stamp: Stamp, time: number | null): Move {
+/** Adds a job whose id is free. An id that the caller has chosen may still have the result of an earlier job. */
+export function addingMove(id: string, job: JobRecord, stamp: Stamp, time: number | null, isNewId: boolean): Move {
   const move = waitingMove(id, job, stamp, time)
-  return job.resultMs === undefined ? move : withWrites(move, [{ key: resultKey(id), value: null }])
+  return isNewId ? move : withWrites(move, [{ key: resultKey(id), value: null }])
 }
 
 /** The writes that take a job from a position other than a claim. */

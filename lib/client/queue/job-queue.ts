@@ -83,7 +83,9 @@ export interface CreateQueue {
  * const mails = createQueue<Mail>(db, 'mail')
  */
 export const createQueue: CreateQueue = <V, In>(db: QueueHome, name: string, described?: unknown): JobQueue<V, In> => {
-  if (typeof db?.sub !== 'function') refuseInput('`createQueue` takes a client or a namespace, and then the name')
+  // Strings have a method `sub` too.
+  if (typeof db !== 'object' || typeof db?.sub !== 'function')
+    refuseInput('`createQueue` takes a client or a namespace, and then the name')
   const values = db.sub(reservedPrefix('jobqueue', name), (described ?? 'json') as Codec<V>)
   return new JobQueue<V, In>(name, values)
 }
@@ -406,7 +408,7 @@ export class JobQueue<V = unknown, In = V> {
   #addition(data: In, options: AddOptions) {
     const stamp = this.#jobs.stamp()
     const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
-    const move = addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time)
+    const move = addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time, options.id === undefined)
     return { id, move, group: header.group }
   }
 

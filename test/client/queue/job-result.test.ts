@@ -10,7 +10,7 @@ void t.test('a job that is added again does not inherit the result of the earlie
   q.work(({ data }) => data)
   await sim.end(queue.add('old', options))
   t.same(await sim.end(queue.result('x')), { state: 'completed', value: 'old' })
-  await sim.end(queue.add('new', { ...options, delay: '1m' }))
+  await sim.end(queue.add('new', { id: 'x', delay: '1m' }))
   await sim.end(queue.remove('x'))
   t.equal(await sim.end(queue.result('x')), null)
 })

@@ -14,6 +14,6 @@ void t.test('only a number of the past that is a date from 2001 on in seconds is
 })
 
 void t.test('a queue without a client is refused with the order of the arguments', async t => {
-  for (const db of [undefined, {}])
+  for (const db of [undefined, null, {}, 'mail'])
     t.throws(() => createQueue(db as never, 'mail'), { code: 'BAD_REQUEST', message: /and then the name/ })
 })
