@@ -29,7 +29,7 @@ const next = `${major}.${Number(minor) + 1}.0`
 for (const path of ['package.json', 'package-lock.json', 'package-lock.json']) {
   edit(path, text => text.replace(`"version": "${version}"`, `"version": "${next}"`))
 }
-edit('CHANGELOG.md', text => text.replace(/^## /m, `## ${next}\n\n## `))
+edit('CHANGELOG.md', text => text.replace(/^## .*/m, `## ${next}\n\n$&\n\nThis is commit \`${commit.slice(0, 8)}\`.`))
 // From now on, tests run this release beside the present program.
 edit('test/compat/released-program.ts', text =>
   text.replace(/(const released = \[[^\]]*')\n\]/, `$1,\n  '${commit}'\n]`)

@@ -37,7 +37,11 @@ t.test('a release is packed and tagged, and the next version begins', async t =>
   t.match(git('tag', '--list', '--format', '%(contents)'), /A reason to read\.$/)
   t.equal(readFileSync(join(cwd, 'package.json'), 'utf8'), '{ "name": "small", "version": "0.3.0" }\n')
   t.notMatch(readFileSync(join(cwd, 'package-lock.json'), 'utf8'), '0.2.0')
-  t.match(readFileSync(join(cwd, 'CHANGELOG.md'), 'utf8'), '# Changelog\n\n## 0.3.0\n\n## 0.2.0\n')
+  t.match(
+    readFileSync(join(cwd, 'CHANGELOG.md'), 'utf8'),
+    `# Changelog\n\n## 0.3.0\n\n## 0.2.0\n\nThis is commit \`${released.slice(0, 8)}\`.\n\n- A reason to read.\n`,
+    'the changelog names the commit, as test/compat/format-versions.test.ts requires'
+  )
   t.match(readFileSync(join(cwd, 'test/compat/released-program.ts'), 'utf8'), `  'f7437fb',\n  '${released}'\n]`)
   t.equal(git('status', '--porcelain'), '')
 
