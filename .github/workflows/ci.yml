@@ -49,6 +49,8 @@ jobs:
           init-shell: none
       # npm 10 builds dist/ again for `npm pack --ignore-scripts`, while other tests use it.
       - run: npm install --global npm@11
+      # The image lacks these. Without them, the tests of the recipes and of deploy/ are skipped.
+      - run: .ci/debian iproute2:ip systemd:systemd-analyze
       - run: .ci/programs /tmp/programs && echo /tmp/programs/bin >> "$GITHUB_PATH"
       - run: npm ci --no-audit --no-fund
       - run: npx tsx test/compat/build-releases.ts
