@@ -27,6 +27,7 @@ const noticeMs = 1_000
 
 /** Options of `stop`. */
 export interface StopOptions {
+  /** The application's HTTP server, which first completes its requests, for up to 5 s, and is closed. */
   readonly after?: Server | undefined
 }
 

@@ -29,7 +29,7 @@ export interface EmbeddedOptions {
   readonly cluster?: Readonly<Record<string, string>> | string | undefined
   /** `host:port` of nodes of a running cluster, which this node joins if `dataDir` is empty. */
   readonly join?: readonly string[] | undefined
-  /** Creates a new cluster only after `stretto init`. Use it for instances with ephemeral disks. */
+  /** Creates a new cluster only after `stretto init`. Use it for ephemeral disks without `copyTo`. */
   readonly waitForInit?: boolean | undefined
   /**
    * `dataDir` ends with the process, as in a container without a volume. The cluster may then shrink to one instance.

@@ -17,7 +17,7 @@ export interface Takeover {
   readonly watch: OwnerWatch
   readonly secrets: PeerSecrets
   readonly cluster: string
-  /** See `GenerationRecord`. Empty if nobody will use the generation, which is then closed at once. */
+  /** The first membership, in base64. Empty if nobody will use the generation, which is then closed at once. */
   readonly founders: string
   /** Milliseconds since 1970. */
   readonly time: number

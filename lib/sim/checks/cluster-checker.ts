@@ -1,8 +1,8 @@
 // Checks the safety invariants after every event, against a record of the whole run that no node sees and no crash
 // deletes. Codes are those of docs/internals/invariants.md.
 //
-// This file has the checks of a single node. The checks that compare nodes have their own files: `elections.ts`,
-// `committed-log.ts`, `durability.ts`, `replication.ts`, `membership.ts` and `executions.ts`.
+// This file has the checks of a single node and of the committed log. The other checks that compare nodes have their
+// own files: `elections.ts`, `durability.ts`, `replication.ts`, `membership.ts` and `executions.ts`.
 import { partitionPoint } from '../../base/binary-search.ts'
 import type { Envelope } from '../../raft/message.ts'
 import {

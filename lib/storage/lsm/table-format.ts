@@ -11,7 +11,7 @@ export const rowOffsetBytes = 4
 /** An entry of the index: u16 length of the first key of the block, u64 its offset, the key. */
 export const indexHeaderBytes = 10
 /** Added to the first byte of the offset if the tail contains a copy of the block. */
-export const clonedFlag = 0x80
+export const copiedFlag = 0x80
 export const footerBytes = 48
 
 export interface TableFooter {

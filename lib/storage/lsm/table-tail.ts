@@ -9,7 +9,7 @@ import { keyLengthAt } from './row.ts'
 import type { FileReader } from './table-directory.ts'
 import {
   checksum,
-  clonedFlag,
+  copiedFlag,
   corruptTable,
   footerBytes,
   indexHeaderBytes,
@@ -173,7 +173,7 @@ class RowBlockIndex {
   }
 
   #isCopied(block: number): boolean {
-    return (this.#bytes[this.#entries[block]! + 2]! & clonedFlag) !== 0
+    return (this.#bytes[this.#entries[block]! + 2]! & copiedFlag) !== 0
   }
 
   /** The first key of the block, not copied. */

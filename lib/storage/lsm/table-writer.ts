@@ -3,7 +3,7 @@ import { buildFilter, hashKey } from './bloom-filter.ts'
 import { treeLimits } from './limits.ts'
 import { deletionLength, keyLengthAt, rowHeaderBytes, valueLengthAt } from './row.ts'
 import type { FileWriter, TableDirectory } from './table-directory.ts'
-import { blockTailBytes, checksum, clonedFlag, indexHeaderBytes, rowOffsetBytes, tableName } from './table-format.ts'
+import { blockTailBytes, checksum, copiedFlag, indexHeaderBytes, rowOffsetBytes, tableName } from './table-format.ts'
 import { writeTail } from './table-tail.ts'
 
 const writeBytes = 1_048_576
@@ -152,7 +152,7 @@ export class TableWriter {
     const entry = this.#index.at(-1)!
     const isAfterStart = Buffer.compare(entry.subarray(indexHeaderBytes), from) >= 0
     if (isAfterStart && nextKey !== null && Buffer.compare(nextKey, to) < 0) return
-    entry[2]! |= clonedFlag
+    entry[2]! |= copiedFlag
     this.#copies.push(Buffer.from(this.#out.subarray(this.#block, this.#filled)))
   }
 
