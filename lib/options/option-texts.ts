@@ -37,7 +37,7 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   {
     name: 'wait-for-init',
     placeholder: null,
-    summary: "create a new cluster only after 'stretto init'; for nodes with ephemeral disks"
+    summary: "create a new cluster only after 'stretto init'; for ephemeral disks without a backup"
   },
   {
     name: 'ephemeral',

@@ -255,28 +255,32 @@ t.test('other directories, and those of nodes without a cluster, are refused', a
   await refused(join(scratch, 'file'), /is a file/)
 })
 
-t.test('data without read permission do not count as absent', { skip: process.platform === 'win32' }, async t => {
-  await filled
-  const directory = copyOf(t, whole)
-  // Root reads everything, so the data and this process belong to another user meanwhile.
-  const isRoot = process.getuid!() === 0
-  if (isRoot) {
-    chownSync(dirname(directory), 12_345, 12_345)
-    await giveToOwnerOf(dirname(directory), directory)
-    process.seteuid!(12_345)
-  }
-  try {
-    for (const hidden of [dirname(directory), directory, join(directory, 'log'), join(directory, 'state-1')]) {
-      chmodSync(hidden, 0)
-      await t.rejects(inspectDirectory(directory), { code: 'EACCES' }, hidden)
-      await t.rejects(repairDirectory(directory), { code: 'EACCES' }, hidden)
-      chmodSync(hidden, 0o700)
+t.test(
+  'data without read permission do not count as absent',
+  { skip: process.platform === 'win32' && 'needs file modes' },
+  async t => {
+    await filled
+    const directory = copyOf(t, whole)
+    // Root reads everything, so the data and this process belong to another user meanwhile.
+    const isRoot = process.getuid!() === 0
+    if (isRoot) {
+      chownSync(dirname(directory), 12_345, 12_345)
+      await giveToOwnerOf(dirname(directory), directory)
+      process.seteuid!(12_345)
     }
-    t.match(await inspectDirectory(directory), { sound: true })
-  } finally {
-    if (isRoot) process.seteuid!(0)
+    try {
+      for (const hidden of [dirname(directory), directory, join(directory, 'log'), join(directory, 'state-1')]) {
+        chmodSync(hidden, 0)
+        await t.rejects(inspectDirectory(directory), { code: 'EACCES' }, hidden)
+        await t.rejects(repairDirectory(directory), { code: 'EACCES' }, hidden)
+        chmodSync(hidden, 0o700)
+      }
+      t.match(await inspectDirectory(directory), { sound: true })
+    } finally {
+      if (isRoot) process.seteuid!(0)
+    }
   }
-})
+)
 
 t.test('a file system that is read-only needs no lock, since no node can write there', async t => {
   await filled

@@ -304,26 +304,34 @@ t.test('a directory without metadata counts, but cannot start again', async t =>
   t.strictSame((await compareSurvivors([corrupt, n2, n3])).missing, [])
 })
 
-t.test('the new cluster belongs to the owner of its directory', { skip: process.getuid?.() !== 0 }, async t => {
-  await filled
-  const directory = directoryOf(t)
-  chownSync(directory, 12_345, 12_345)
-  await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
-  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-  t.ok(names.length > 3)
-  t.ok(names.every(name => lstatSync(join(directory, name)).uid === 12_345))
-})
+t.test(
+  'the new cluster belongs to the owner of its directory',
+  { skip: process.getuid?.() !== 0 && 'needs root' },
+  async t => {
+    await filled
+    const directory = directoryOf(t)
+    chownSync(directory, 12_345, 12_345)
+    await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
+    const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    t.ok(names.length > 3)
+    t.ok(names.every(name => lstatSync(join(directory, name)).uid === 12_345))
+  }
+)
 
-t.test('a new directory belongs to the owner of the directory above', { skip: process.getuid?.() !== 0 }, async t => {
-  await filled
-  const above = directoryOf(t)
-  chownSync(above, 12_345, 12_345)
-  const directory = join(above, 'nodes', 'n1')
-  await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
-  const names = readdirSync(above, { recursive: true, encoding: 'utf8' })
-  t.ok(names.length > 3)
-  t.ok(names.every(name => lstatSync(join(above, name)).uid === 12_345))
-})
+t.test(
+  'a new directory belongs to the owner of the directory above',
+  { skip: process.getuid?.() !== 0 && 'needs root' },
+  async t => {
+    await filled
+    const above = directoryOf(t)
+    chownSync(above, 12_345, 12_345)
+    const directory = join(above, 'nodes', 'n1')
+    await recoverCluster({ comparison: await compareSurvivors([n1]), directory, id: 'n1', address: 'h:1' })
+    const names = readdirSync(above, { recursive: true, encoding: 'utf8' })
+    t.ok(names.length > 3)
+    t.ok(names.every(name => lstatSync(join(above, name)).uid === 12_345))
+  }
+)
 
 /** Records in the state of a node that it was found to differ from that of a majority. */
 async function markAsDiverged(directory: string): Promise<void> {

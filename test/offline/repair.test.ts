@@ -426,20 +426,24 @@ t.test('a failed repair leaves nothing behind', async t => {
   t.strictSame(pictureOf(directory), picture)
 })
 
-t.test('what root creates belongs to the owner of the directory', { skip: process.getuid?.() !== 0 }, async t => {
-  await filled
-  const directory = copyOf(t, whole)
-  const owner = 12_345
-  for (const name of ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })])
-    lchownSync(join(directory, name), owner, owner)
-  rmSync(join(directory, 'log', 'CURRENT'))
-  rmSync(join(directory, 'state-1', 'MANIFEST'))
-  t.match((await repairDirectory(directory)).mended, [/list of its files/, /log is rewritten/, /state is replaced/])
-  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
-  t.strictSame(
-    names.filter(
-      name => lstatSync(join(directory, name)).uid !== owner || lstatSync(join(directory, name)).gid !== owner
-    ),
-    []
-  )
-})
+t.test(
+  'what root creates belongs to the owner of the directory',
+  { skip: process.getuid?.() !== 0 && 'needs root' },
+  async t => {
+    await filled
+    const directory = copyOf(t, whole)
+    const owner = 12_345
+    for (const name of ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })])
+      lchownSync(join(directory, name), owner, owner)
+    rmSync(join(directory, 'log', 'CURRENT'))
+    rmSync(join(directory, 'state-1', 'MANIFEST'))
+    t.match((await repairDirectory(directory)).mended, [/list of its files/, /log is rewritten/, /state is replaced/])
+    const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    t.strictSame(
+      names.filter(
+        name => lstatSync(join(directory, name)).uid !== owner || lstatSync(join(directory, name)).gid !== owner
+      ),
+      []
+    )
+  }
+)

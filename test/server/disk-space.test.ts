@@ -224,10 +224,17 @@ t.test('blocks are counted in the fundamental block size of the file system', as
   const directory = t.testdir({})
   t.equal(await blockUnit(directory, { bsize: 1_048_576, frsize: 4_096 }), 4_096, 'as newer versions of Node report it')
   t.equal(await blockUnit(directory, { bsize: 4_096 }), 4_096)
-  if (process.platform !== 'linux') return
-  const unit = Number(execFileSync('stat', ['-f', '-c', '%S', directory], { encoding: 'utf8' }))
-  t.equal(await blockUnit(directory, { bsize: 1_048_576 }), unit)
 })
+
+t.test(
+  'older versions of Node get that size from stat',
+  { skip: process.platform !== 'linux' && 'needs Linux' },
+  async t => {
+    const directory = t.testdir({})
+    const unit = Number(execFileSync('stat', ['-f', '-c', '%S', directory], { encoding: 'utf8' }))
+    t.equal(await blockUnit(directory, { bsize: 1_048_576 }), unit)
+  }
+)
 
 function directoryOf(t: Test): { readonly directory: string; readonly path: string } {
   const directory = join(t.testdir({}), 'n1')

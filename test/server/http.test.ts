@@ -570,7 +570,7 @@ t.test('a client that leaves while its login is verified holds no place', async 
   t.equal((await fetch(url, { method: 'PUT', body: 'value' })).status, 200)
 })
 
-t.test('the kernel probes silent connections', { skip: process.platform !== 'linux' }, async t => {
+t.test('the kernel probes silent connections', { skip: process.platform !== 'linux' && 'needs Linux' }, async t => {
   const socket = connect(port, '127.0.0.1')
   t.teardown(() => socket.destroy())
   await Promise.all([once(socket, 'connect'), once(server, 'connection')])

@@ -95,15 +95,19 @@ t.test('certificates end with their CA, and an expired one issues none', async t
   await t.rejects(makeCertificates(directory, { ...orders, renew: true }), { message: /has expired: create a new one/ })
 })
 
-t.test('certificates that root renews stay readable for the node', { skip: process.getuid?.() !== 0 }, async t => {
-  const directory = t.testdir({})
-  chownSync(directory, 12_345, 12_345)
-  await makeCertificates(directory, orders)
-  const { cert, key } = tlsFilesIn(directory, 'n1')
-  t.same([statSync(cert).uid, statSync(key).uid], [12_345, 12_345])
-  chownSync(key, 0, 12_346)
-  chmodSync(key, 0o640)
-  await makeCertificates(directory, { ...orders, renew: true })
-  const { uid, gid, mode } = statSync(key)
-  t.same([uid, gid, mode & 0o777], [0, 12_346, 0o640])
-})
+t.test(
+  'certificates that root renews stay readable for the node',
+  { skip: process.getuid?.() !== 0 && 'needs root' },
+  async t => {
+    const directory = t.testdir({})
+    chownSync(directory, 12_345, 12_345)
+    await makeCertificates(directory, orders)
+    const { cert, key } = tlsFilesIn(directory, 'n1')
+    t.same([statSync(cert).uid, statSync(key).uid], [12_345, 12_345])
+    chownSync(key, 0, 12_346)
+    chmodSync(key, 0o640)
+    await makeCertificates(directory, { ...orders, renew: true })
+    const { uid, gid, mode } = statSync(key)
+    t.same([uid, gid, mode & 0o777], [0, 12_346, 0o640])
+  }
+)
