@@ -92,7 +92,12 @@ export class Instance {
     this.isStopped = false
     this.commitAtStart = this.#cluster.checks.commit
     this.#cluster.memoryNetwork.silent.delete(this.address)
-    this.node.start()
+    const { node } = this
+    // A node may have taken another id, which `locateNode` then reads from its data directory.
+    const [id = node.id] = node.key.split('.').filter(Boolean)
+    if (id !== node.id)
+      node.parts = { ...node.parts, options: { ...node.parts.options, id, cluster: new Map([[id, this.address]]) } }
+    node.start()
   }
 
   /** SIGTERM, and SIGKILL after the grace period. Resolves when the process has ended. */
