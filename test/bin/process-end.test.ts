@@ -151,7 +151,8 @@ t.test('during the start of a node SIGHUP reloads its options afterwards, and SI
   node.signal('SIGHUP')
   node.signal('SIGUSR2')
   first.end('log-level: info\n')
-  await node.line(({ event }) => event === 'open')
+  // The reload blocks the node until the pipe has a writer, so a later line may not be written before that.
+  await node.line(({ event }) => event === 'start')
   const second = createWriteStream(config)
   await once(second, 'open')
   second.end('log-level: info\nhistory: 1h\n')
