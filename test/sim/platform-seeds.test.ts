@@ -36,3 +36,43 @@ t.test('an instance that has taken another id starts again with it', async t => 
   t.equal(violation?.message, undefined)
   t.match(lines.join('\n'), /so this node takes the id/, 'the case still provokes that')
 })
+
+t.test('a node that has just restored the backup ignores a listed node of the ended cluster', async t => {
+  const { violation, lines } = await runPlatform({
+    seed: 14787,
+    voters: 3,
+    instances: 3,
+    syncMsMax: 15,
+    delayMsMax: 7,
+    listsOnlyHealthy: false,
+    reuseChance: 0,
+    newSortFirst: false,
+    waitForInit: false,
+    losesFounder: false,
+    namesZones: false,
+    readers: 0,
+    isEphemeral: true,
+    steps: [],
+    isListed: true,
+    waitsForCopy: false,
+    storm: {
+      generations: 0,
+      stateMs: 0,
+      restoreMs: 0,
+      limitsWrites: false,
+      events: [
+        { kind: 'suspend-at-request', count: 27, ms: 31401, isUnlisted: true, afterMs: 3902 },
+        { kind: 'stop', who: 'followers', afterMs: 3759 },
+        { kind: 'start', count: 2, afterMs: 124 },
+        { kind: 'cut-zone', ms: 8276, afterMs: 3684 },
+        { kind: 'crash', who: 'leader', ms: 1796, afterMs: 1658 },
+        { kind: 'start', count: 1, afterMs: 6829 },
+        { kind: 'restart', who: 'followers', ms: 5042, afterMs: 3860 },
+        { kind: 'stop', who: 'leader', afterMs: 2530 },
+        { kind: 'lose-bucket', who: 'all', ms: 5003, afterMs: 998 }
+      ]
+    }
+  })
+  t.equal(violation?.message, undefined)
+  t.match(lines.join('\n'), /restored the data of[^]*n60003 has ended/, 'the case still provokes that')
+})

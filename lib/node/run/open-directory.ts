@@ -83,11 +83,12 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     const stored = metadataStore.metadata
     if (stored.clusterId !== null && (await parts.isObsolete?.(stored.clusterId, stored.hardState.term)) === true)
       await eraseMember(directory, level, metadataStore, identity.incarnation)
+    const isNew = metadataStore.metadata.clusterId === null
     if (parts.beginsAgain != null) {
       // The log and the state are incomplete until `create` has stored the cluster id again.
       await toPromise(done => metadataStore.save({ clusterId: null }, done))
       await create(parts.beginsAgain)
-    } else if (metadataStore.metadata.clusterId === null) {
+    } else if (isNew) {
       const { incarnation, bootNumber: boot } = metadataStore.metadata
       await parts.enterCluster({ incarnation, boot, create, join })
     }
@@ -111,7 +112,8 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
     })
     const openedLog = await toPromise<OpenedLog>(done => log.open(done))
     await crashMarker?.logOpened()
-    const foreign = clusterMismatch(options, openedLog.restored.memberships.at(-1)!.membership)
+    // A cluster that was just restored has one member, and a listed node of the ended cluster may still answer.
+    const foreign = isNew ? null : clusterMismatch(options, openedLog.restored.memberships.at(-1)!.membership)
     if (foreign !== null && (await parts.listsOtherCluster(metadataStore.metadata.clusterId!)))
       throw optionError(foreign, message => new OpenError('foreign-cluster', message))
     return { directory, metadataStore, openedLog, log, ...state! }
