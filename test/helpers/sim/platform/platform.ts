@@ -245,16 +245,18 @@ class Platform {
     // A new instance that joins a cluster whose majority is then killed has to wait for an operator.
     if (step.killAfterMs !== undefined || step.first?.isKilled === true) await fleet.awaitTerminated()
     await fleet.pass(step.afterMs)
+    let isKilled = step.killAfterMs !== undefined || step.first?.isKilled === true
     if (step.first !== undefined && step.leavesReader !== true) {
       const first = await fleet.create(this.#release)
       if (step.first.isKilled) ledger.pause()
       await fleet.pass(step.first.ms)
+      // An instance that is stopped while it restores does not close the backup that it has claimed.
+      isKilled ||= !first.wasReady
       if (!step.first.isKilled) fleet.terminate(fleet.instances)
       else if (fleet.instances.includes(first)) fleet.vanish(first)
     }
     this.#size = step.to
     for (let count = 0; count < step.to; count++) await fleet.create(this.#release)
-    const isKilled = step.killAfterMs !== undefined || step.first?.isKilled === true
     await this.#awaitReady(settleMsMax + (isKilled ? takeoverMsMax : 0))
     await this.#settleWithoutReaders()
     ledger.reconnect()
