@@ -17,6 +17,7 @@ import { stopOnSignal } from './support/process-end.ts'
 const writersCount = 16
 const beforeMs = 1_500
 const afterMs = 2_500
+const waitsMax = 5
 const demoMsMax = 28_000
 
 export function demo(command: Command): void {
@@ -82,7 +83,8 @@ async function runScenario(cluster: LocalCluster, nodes: ReadonlyMap<string, str
   printLine(`${writersCount} writers: ${before} writes acknowledged. Killing ${leader} with SIGKILL...`)
   cluster.kill(leader)
   writes.killed()
-  await sleep(afterMs)
+  // A busy machine needs longer, which the demo reports as a longer pause.
+  for (let waits = 0; waits < waitsMax && writes.acknowledgedAfterKill === 0; waits++) await sleep(afterMs)
   await writes.stop(writing)
   if (writes.acknowledgedAfterKill === 0) throw broken('no write was acknowledged after the leader was killed')
   const next = await findLeader(others.map(id => nodes.get(id)!))
