@@ -30,7 +30,7 @@ const latin1: Codec<string> = {
 const firstFormat = 'f7437fb'
 
 /** The releases whose leader leaves a node that joins a learner as long as no voter is missing. */
-const keepsVoterCount = /^(?:43e806fe|0e02a7e0)/
+const keepsVoterCount = /^(?:43e806fe|0e02a7e0|094ded6b)/
 
 /** Log events of a node that cannot go on with its data or its program. */
 const faultEvents = new Set(['fault', 'ended', 'fatal'])
