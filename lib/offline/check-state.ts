@@ -2,7 +2,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
-import { readU16, readU32, readU64 } from '../base/bytes.ts'
+import { readU16, readU32, readU64, toHex } from '../base/bytes.ts'
 import { StrettoError } from '../base/errors.ts'
 import { nullIfAbsent } from '../base/process/absent-files.ts'
 import { type LogId, logOrigin } from '../raft/types.ts'
@@ -190,7 +190,7 @@ class StateReader {
       if (!(error instanceof StrettoError)) throw error
       if (error.code === 'BAD_REQUEST') this.#newer = true
       this.#corrupt++
-      if (this.#corrupt <= rowFindingsMax) this.addFinding(error.message)
+      if (this.#corrupt <= rowFindingsMax) this.addFinding(`${error.message} (key ${toHex(key.subarray(0, 64))})`)
     }
   }
 

@@ -53,7 +53,7 @@
 //   kind 10 quotas         one row, written by each flush once there has been a quota
 //             value          msgpack [[[quota as in a query's answer, first key not counted yet | null], ...]]
 import { crc32 } from 'node:zlib'
-import { readU16, readU32, readU64, toHex, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
+import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import type { Index, LogId, Term } from '../../raft/types.ts'
@@ -363,6 +363,7 @@ export function newRowKey(kind: number, bytes: number): Buffer {
   return key
 }
 
+/** The message leaves out the key of the row, because it can reach other users and the health probes. */
 export function corruptRow(rowKey: Uint8Array): StrettoError {
-  return new StrettoError('CORRUPT', `a row of the state database is corrupt (key ${toHex(rowKey.subarray(0, 64))})`)
+  return new StrettoError('CORRUPT', `a row of the state database is corrupt, of kind ${String(rowKey[2])}`)
 }
