@@ -25,6 +25,7 @@ tests:
       # Long ago: there was none since the cluster was created.
       - { series: 'stretto_last_backup_timestamp_seconds{job="stretto",instance="n1"}', values: '-1000000000x180' }
       - { series: 'stretto_divergences_total{job="stretto",instance="n1"}', values: '0x180' }
+      - { series: 'stretto_metrics_restricted{job="stretto",instance="n1"}', values: '0x180' }
       - { series: 'stretto_quota_used_keys{job="stretto",instance="n1",prefix="a/"}', values: '80x180' }
       - { series: 'stretto_quota_limit_keys{job="stretto",instance="n1",prefix="a/"}', values: '100x180' }
     promql_expr_test:
@@ -52,6 +53,7 @@ tests:
       - { series: 'stretto_other_clusters{job="stretto",instance="n1"}', values: '1x180' }
       - { series: 'stretto_certificate_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '300000x180' }
       - { series: 'stretto_token_expiry_timestamp_seconds{job="stretto",instance="n1"}', values: '300000x180' }
+      - { series: 'stretto_metrics_restricted{job="stretto",instance="n1"}', values: '1x180' }
       - { series: 'stretto_quota_used_bytes{job="stretto",instance="n1",prefix="a/"}', values: '95x180' }
       - { series: 'stretto_quota_limit_bytes{job="stretto",instance="n1",prefix="a/"}', values: '100x180' }
     promql_expr_test:
@@ -74,6 +76,7 @@ tests:
           - { labels: '{alertname="StrettoTwoClusters"}', value: 1 }
           - { labels: '{alertname="StrettoCertificateExpires"}', value: 1 }
           - { labels: '{alertname="StrettoTokenExpires"}', value: 1 }
+          - { labels: '{alertname="StrettoMetricsRestricted"}', value: 1 }
           - { labels: '{alertname="StrettoQuotaNearlyUsed"}', value: 1 }
   - name: damage that the start of n1 has found, and n2 long ago
     interval: 1m

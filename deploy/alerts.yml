@@ -142,6 +142,14 @@ groups:
         annotations:
           summary: 'The continuous backup of {{ $labels.job }} belongs to another cluster'
           runbook: docs/guides/troubleshooting.md#strettocopyrefused
+      - alert: StrettoMetricsRestricted
+        # Alerts on quotas and queues cannot fire for those that Prometheus may not see.
+        expr: max by (job) (stretto_metrics_restricted) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Prometheus may not see all queues and quotas of {{ $labels.job }}'
+          runbook: docs/guides/troubleshooting.md#strettometricsrestricted
       - alert: StrettoQuotaNearlyUsed
         expr: >-
           max by (job, prefix) (stretto_quota_used_bytes / stretto_quota_limit_bytes) > 0.9

@@ -109,6 +109,7 @@ spec:
             - --ephemeral
             - --require-auth
             # Prometheus needs no login. The network policy decides who reaches the port.
+            # Once users are enabled, it needs one for queues and quotas: see docs/reference/metrics.md.
             - --open-metrics
             - --allow-host=stretto-client,stretto-client.default,stretto-client.default.svc,stretto-client.default.svc.cluster.local
             # The network between the pods is trusted here. For TLS see docs/guides/tls.md. Without --insecure, the three probes

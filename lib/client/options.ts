@@ -186,7 +186,7 @@ export interface ClientOptions<V = string> {
    * @defaultValue 5 s
    */
   readonly timeout?: Duration | undefined
-  /** Identifies this client in the logs and metrics of nodes. */
+  /** Identifies this client in the logs of nodes, and in their reports of active clients. */
   readonly name?: string | undefined
   /** The user to log in as, with `password`. Sent in plaintext only where an endpoint asks for it with `ws://`. */
   readonly user?: string | undefined

@@ -66,7 +66,7 @@ export interface ClientParts {
 export interface SessionOptions {
   /** The default timeout of calls; 5 s unless set. */
   readonly timeout?: Duration | undefined
-  /** Identifies this client in the logs and metrics of nodes. */
+  /** Identifies this client in the logs of nodes, and in their reports of active clients. */
   readonly name?: string | undefined
   readonly user?: string | undefined
   readonly password?: string | undefined

@@ -21,6 +21,7 @@ import { SlowLog } from '../../lib/server/clients/slow-log.ts'
 import { createMetrics } from '../../lib/server/http/metrics.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 import { faultClasses } from '../../lib/sim/faults/schedule.ts'
+import { crowdedMetrics, samplesOf } from '../helpers/cluster/crowded-metrics.ts'
 
 // Some sources are imported by their names.
 register()
@@ -143,6 +144,35 @@ t.test('documented metrics match the code', async t => {
   const inCode = [...text.matchAll(/^# TYPE (stretto_\w+) (\w+)$/gm)].map(match => `${match[1]} ${match[2]}`)
   const told = table('docs/reference/metrics.md', 'Metric').map(([name, kind]) => `${inBackticks(name!)[0]} ${kind}`)
   t.strictSame(told.toSorted(), inCode.toSorted())
+})
+
+t.test('every label of the metrics has a documented bound, and keeps it in the worst case', async t => {
+  const bounds = table('docs/reference/metrics.md', 'Label').map(([labels, metrics, values, bytes]) => ({
+    labels: inBackticks(labels!),
+    metrics: new RegExp(`^(${inBackticks(metrics!).join('|').replaceAll('*', '\\w+')})(_bucket|_sum|_count)?$`),
+    values: Number(values!.replace(',', '')),
+    bytes: Number(bytes)
+  }))
+  const text = await crowdedMetrics(stillStarting)
+  const valuesByLabel = new Map<string, Set<string>>()
+  for (const { name, labels } of samplesOf(text)) {
+    for (const [label, value] of Object.entries(labels)) {
+      const key = `${name} ${label}`
+      valuesByLabel.set(key, (valuesByLabel.get(key) ?? new Set<string>()).add(value))
+    }
+  }
+  const faults = [...valuesByLabel].flatMap(([key, values]) => {
+    const [name, label] = key.split(' ')
+    const bound = bounds.find(({ labels, metrics }) => labels.includes(label!) && metrics.test(name!))
+    if (bound === undefined) return `${key} has no bound`
+    const bytes = Math.max(...[...values].map(value => Buffer.byteLength(value)))
+    return values.size <= bound.values && bytes <= bound.bytes ? [] : `${key}: ${values.size} values, ${bytes} bytes`
+  })
+  t.strictSame(faults, [])
+  // A metric without series would hide its labels from this test.
+  const names = [...text.matchAll(/^# TYPE (stretto_\w+)/gm)].map(([, name]) => name!)
+  const isEmpty = (name: string): boolean => !new RegExp(`^${name}(_count)?[ {]`, 'm').test(text)
+  t.strictSame(names.filter(isEmpty), [])
 })
 
 t.test('documented status fields match the code', async t => {

@@ -1,5 +1,6 @@
 // Plain HTTP of a node with a fake backend: pages, keys, allowed callers, refusals and metrics.
 
+import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, type IncomingMessage, request, type Server } from 'node:http'
@@ -29,6 +30,7 @@ import { callerRules, checkCaller } from '../../lib/server/http/origin-check.ts'
 import { createFaultLog } from '../../lib/server/http/reply.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 import { AuthTable } from '../../lib/state/kv/auth/auth-table.ts'
+import { crowdedMetrics, samplesOf } from '../helpers/cluster/crowded-metrics.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 const status: NodeStatus = {
@@ -955,6 +957,37 @@ t.test('all nodes of a process share what observes the process', async t => {
   }
   collectDefaultMetrics({ register: new Registry() })
   t.same(begun, ['event loop', 'garbage collection'], 'this test would notice')
+})
+
+t.test('the metrics of a crowded node have exact totals, and a series for each distinct name', async t => {
+  const text = await crowdedMetrics(status)
+  const samples = samplesOf(text)
+  const valuesOf = (name: string): number[] => samples.filter(each => each.name === name).map(({ value }) => value)
+  const series = new Set(samples.map(({ name, labels }) => JSON.stringify([name, labels])))
+  t.equal(series.size, samples.length, 'no series occurs twice')
+  t.equal(valuesOf('stretto_quota_used_keys').length, 1_000)
+  t.same(valuesOf('stretto_queue_waiting_jobs'), [...Array.from({ length: 100 }, () => 1), 2_900])
+  t.same(valuesOf('stretto_unlisted_queues'), [2_900])
+  t.match(text, 'stretto_queue_dead_jobs{prefix="",queue=""} 1\n', 'an alert fires for the last queue')
+  t.match(text, 'stretto_queue_oldest_waiting_seconds{prefix="",queue=""} 2.999\n')
+  const prefixes = samples.filter(({ name }) => name === 'stretto_queue_paused').map(({ labels }) => labels['prefix'])
+  for (const name of ['a"b\\c\nd\re\0f', 'é'.repeat(128), '\uFFFD']) t.ok(prefixes.includes(name), 'a name is kept')
+
+  const skip = spawnSync('promtool', ['--version']).error === undefined ? false : 'promtool is not installed'
+  await t.test('promtool accepts them', { skip }, async t => {
+    t.match(spawnSync('promtool', ['check', 'metrics'], { input: text, encoding: 'utf8' }), { status: 0, stderr: /^$/ })
+  })
+})
+
+t.test('queues that are not counted yet have no series, instead of zeros', async t => {
+  const text = await createMetrics({
+    ...noMetrics,
+    queues: async () => null,
+    status: () => status,
+    counters: () => []
+  })()
+  t.notMatch(text, /^stretto_(queue_|unlisted_queues)/m)
+  t.match(text, /^stretto_term 7$/m)
 })
 
 t.test('metrics follow their counters', async t => {

@@ -1,4 +1,5 @@
 // The counts that a node keeps of its queues, compared with a count of the keys, while keys change and time passes.
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { dueTimeOf, rankOf } from '../../lib/client/queue/queue-keys.ts'
@@ -13,6 +14,7 @@ import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
 class Keys implements ObservableKeys {
   readonly present = new Set<string>()
   scanned = 0
+  scans = 0
   failure: Error | null = null
   #observer: KeyObserver | null = null
 
@@ -30,6 +32,7 @@ class Keys implements ObservableKeys {
     const { from, to } = readScan(request)
     const keys = [...this.present].filter(key => key >= keyText(from) && (to === null || key < keyText(to)))
     this.scanned += keys.length
+    this.scans++
     const bytes = pack([1, ...keys.map(key => [keyBytes(key), null, 1, 1, 1, 0])])
     return { page: (_, done) => queueMicrotask(() => done(this.failure, { bytes, last: true })), close: () => {} }
   }
@@ -77,11 +80,13 @@ void t.test('the census agrees with the keys, also if they change during a scan'
         const waiting = [...of('ready', 'line'), ...of('timed', 'scheduled').filter(time => time <= now)]
         const delayed = of('timed', 'scheduled').filter(time => time > now).length
         const counts = [waiting.length, delayed, of('active').length, of('dead').length]
-        return own.length === 0 ? [] : [[namespace, ...counts, now - Math.min(now, ...waiting)].join()]
+        return own.length === 0 ? [] : [[prefixOf(namespace), ...counts, now - Math.min(now, ...waiting)].join()]
       })
-      const found = (await reading).map(({ namespace, waiting, delayed, active, dead, oldestWaitingMs }) =>
-        [keyText(namespace), waiting, delayed, active, dead, oldestWaitingMs].join()
-      )
+      const found = (await reading)
+        .map(({ prefix, waiting, delayed, active, dead, oldestWaitingMs }) =>
+          [prefix, waiting, delayed, active, dead, oldestWaitingMs].join()
+        )
+        .toSorted()
       if (found.join(' ') !== expected.join(' ')) throw new Error(`${found.join(' ')} instead of ${expected.join(' ')}`)
     }
   })
@@ -106,4 +111,36 @@ void t.test('a later request reads only the jobs that have become due, and begin
   await t.rejects(census.read(), /corrupt/)
   keys.failure = null
   t.match(await census.read(), [{ waiting: 4_005, delayed: 4_995 }])
+})
+
+void t.test('a request for many queues reads only those with a job that is due, and lets other work run', async t => {
+  const keys = new Keys()
+  let now = 0
+  const census = new QueueCensus(keys, () => now)
+  for (let at = 1; at <= 3_000; at++) keys.toggle(prefixOf(`${at}/`) + keyOf.timed(1_000 * at))
+  await census.read()
+  keys.scans = 0
+  now = 1_000
+  let hasOtherWorkRun = false
+  setImmediate(() => {
+    hasOtherWorkRun = true
+  })
+  const queues = await census.read()
+  t.same([queues.length, queues.filter(({ waiting }) => waiting > 0).length], [3_000, 1])
+  t.equal(keys.scans, 2, 'the two lanes of one queue')
+  t.ok(hasOtherWorkRun)
+})
+
+void t.test('a request sees the writes from before it, at whatever step an earlier request is', async t => {
+  const keys = new Keys()
+  const census = new QueueCensus(keys, () => 0)
+  for (let at = 0; at < 2_500; at++) keys.toggle(prefixOf(`${at}/`) + keyOf.ready(0))
+  await census.read()
+  const readings: Promise<boolean>[] = []
+  for (let dead = 1; dead <= 10; dead++) {
+    keys.toggle(prefixOf('0/') + keyOf.dead(dead))
+    readings.push(census.read().then(([first]) => first!.dead >= dead))
+    await nextTurn()
+  }
+  t.notOk((await Promise.all(readings)).includes(false))
 })

@@ -8,6 +8,7 @@ import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { AuthTable, User } from '../../state/kv/auth/auth-table.ts'
 import { adminRefusal, loginNeededText, refusalError } from '../../state/kv/auth/refusals.ts'
+import { nodeItself, type Rights, unknownUser } from '../../state/kv/auth/rights.ts'
 import { GuessLimit } from './guess-limit.ts'
 import { createToken, type DeriveKey, hashToken, Secrets } from './secrets.ts'
 import { sharedUser } from './shared-token.ts'
@@ -135,6 +136,15 @@ export class Logins {
   isValid(caller: Caller): boolean {
     const users = this.#parts.users()
     return users === null || users.rightsOf(caller, this.#time).user !== null
+  }
+
+  /**
+   * The permissions of a caller as far as this node has applied them, which it knows without a leader. While users are
+   * not enabled, every caller has all permissions.
+   */
+  rightsOf(caller: Caller | null): Rights {
+    if (!this.required) return nodeItself
+    return this.#parts.users()?.rightsOf(caller, this.#time) ?? unknownUser
   }
 
   /**

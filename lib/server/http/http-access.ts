@@ -5,6 +5,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { identityOf, userOf } from '../../network/tls/identity.ts'
 import { textOfBytes } from '../../node/json-entry.ts'
 import type { Caller } from '../../protocol/record.ts'
+import type { Rights } from '../../state/kv/auth/rights.ts'
 import type { Audit } from '../auth/audit.ts'
 import type { ClientProofs } from '../auth/client-proofs.ts'
 import { noUsers } from '../auth/connection-login.ts'
@@ -21,6 +22,7 @@ export const httpPaths = {
   // Both only answer that they need a WebSocket.
   '/v1': 'admission',
   '/peer': 'admission',
+  // Each user gets only the series of the queues and quotas that it may see.
   '/metrics': 'login',
   '/status': 'login',
   '/init': 'login',
@@ -93,6 +95,22 @@ export class HttpAccess {
   }
 
   /**
+   * Returns a function for the current permissions of an admitted request for the metrics. `caller` is null if the
+   * request has needed no login. With `--open-metrics` it may still carry one, which then decides what it sees. If that
+   * login fails, the request is answered like one without a login, because the option promises an answer to everybody.
+   */
+  async rightsForMetrics(request: HttpRequest, caller: Caller | null): Promise<() => Rights> {
+    let user = caller
+    if (user === null && this.#logins.required && hasCredentials(request)) {
+      user = await this.authorize(request, '/metrics').catch((error: unknown) => {
+        if (error instanceof StrettoError) return null
+        throw error
+      })
+    }
+    return () => this.#logins.rightsOf(user)
+  }
+
+  /**
    * Authorizes a request again when its backup is open: only then has this node applied all changes of users that the
    * backup contains.
    * @throws StrettoError as `authorize`
@@ -114,6 +132,10 @@ export class HttpAccess {
 
 function needOf(path: string): HttpNeed {
   return Object.hasOwn(httpPaths, path) ? httpPaths[path as HttpPath] : 'login'
+}
+
+function hasCredentials(request: HttpRequest): boolean {
+  return request.headers.authorization !== undefined || credentialsOf(request).certificate !== null
 }
 
 /** @throws StrettoError UNAUTHENTICATED if the header cannot be read */

@@ -159,9 +159,10 @@ function createHttpHandler(
       ),
     '/v1': needsUpgrade,
     '/peer': needsUpgrade,
-    '/metrics': (request, response) =>
-      view.report
-        .metrics()
+    '/metrics': (request, response, caller) =>
+      view.access
+        .rightsForMetrics(request, caller)
+        .then(view.report.metrics)
         .then(text => send(response, 200, 'text/plain; version=0.0.4; charset=utf-8', text))
         .catch((error: unknown) => replyWithError(request, response, error, report)),
     '/': serveConsoleFile,

@@ -1,14 +1,25 @@
 // Prometheus metrics. They are collected from plain counters on each scrape, so that the hot path
 // only increments numbers.
+//
+// Every label needs a bound on the number and the length of its values, which `docs/reference/metrics.md` states. A
+// series that names keys is shown only to users who may see them: `maySeeUsage` decides that.
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import { LatencyHistogram, latencyBoundsMs } from '../../base/latency-histogram.ts'
+import { realEnv } from '../../base/process/real-env.ts'
+import type { QueueStats } from '../../client/queue/job-listing.ts'
+import { splitQueueKey } from '../../client/reserved-keys.ts'
 import type { PeerState } from '../../cluster/build-status.ts'
 import { spaceLevels } from '../../node/health/disk-space.ts'
 import type { NodeStatus } from '../../node/status.ts'
 import type { QuotaState } from '../../protocol/kv/quotas.ts'
+import { maySeeUsage } from '../../state/kv/auth/refusals.ts'
+import { nodeItself, type Rights } from '../../state/kv/auth/rights.ts'
+import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 import type { RequestSeries } from '../clients/traffic-history.ts'
+import { ListedQueues, type QueueSelection } from './listed-queues.ts'
+import { labelsText, labelValueOf } from './metric-labels.ts'
 import type { QueueSummary } from './queue-census.ts'
 
 export interface MetricSource {
@@ -23,8 +34,15 @@ export interface MetricSource {
   peers(): readonly PeerState[]
   usage(): NodeUsage
   quotas(): readonly QuotaState[]
-  queues(): Promise<readonly QueueSummary[]>
+  /** Resolves with null if the queues have not been counted. */
+  queues(): Promise<readonly QueueSummary[] | null>
 }
+
+/**
+ * Renders `/metrics`. `rights` returns the current permissions of the user who asks; without it, the text contains
+ * everything.
+ */
+export type RenderMetrics = (rights?: () => Rights) => Promise<string>
 
 export interface NodeUsage {
   /** Connections of clients. */
@@ -70,7 +88,7 @@ function observeProcess(): () => Promise<string> {
  * Returns a function that renders `/metrics`. Its first call begins to observe the process, which then wakes
  * up 100 times a second.
  */
-export function createMetrics(source: MetricSource): () => Promise<string> {
+export function createMetrics(source: MetricSource): RenderMetrics {
   const registry = new Registry()
   const info = new Gauge({
     name: 'stretto_info',
@@ -89,50 +107,37 @@ export function createMetrics(source: MetricSource): () => Promise<string> {
       const gauge = new Gauge({ name: `stretto_${name}`, help, registers: [registry] })
       return read => gauge.set(valueOf(read) ?? 0)
     })
-  /** One value for each of several things, which the labels name. */
-  const labelledGauges = <Read>(
-    labelNames: readonly string[],
-    list: readonly GaugeOf<Read>[],
-    labelsOf: (read: Read) => string[]
-  ) =>
-    list.map(([name, help, valueOf]) => {
-      const gauge = new Gauge({ name: `stretto_${name}`, help, labelNames, registers: [registry] })
-      return (all: readonly Read[]): void => {
-        gauge.reset()
-        for (const read of all) {
-          const value = valueOf(read)
-          if (value !== null) gauge.labels(...labelsOf(read)).set(value)
-        }
-      }
-    })
   const ofStatus = gaugesOf(statusGauges)
   const ofUsage = gaugesOf(usages)
-  const ofPeers = labelledGauges(['peer'], peers, ({ id }) => [id])
-  const ofQuotas = labelledGauges(['prefix'], quotas, ({ prefix }) => [Buffer.from(prefix).toString()])
-  // Prometheus gives targets on Kubernetes a label `namespace` of their own.
-  const ofQueues = labelledGauges(['prefix', 'queue'], queues, ({ namespace, queue }) => [
-    Buffer.from(namespace).toString(),
-    queue
-  ])
+  const listedQueues = new ListedQueues(realEnv())
   const counters = new Map<string, Counter>()
 
-  return async () => {
+  return async (currentRights = () => nodeItself) => {
     textOfProcess ??= observeProcess()
     const [general, queueSummaries] = await Promise.all([textOfProcess(), source.queues()])
+    // The permissions are read after the wait, so that they are not older than the data that they guard.
+    const rights = currentRights()
+    const visibleQuotas = source.quotas().filter(({ prefix }) => maySeeUsage(rights, keyText(prefix)))
+    const selection = queueSummaries === null ? null : await listedQueues.select(queueSummaries, rights)
     const status = source.status()
     info.reset()
     info.set({ id: status.id, cluster_id: status.clusterId, version: status.version }, 1)
     for (const each of roles) role.set({ role: each }, each === status.role ? 1 : 0)
     for (const set of ofStatus) set(status)
-    const [usage, peerStates, quotaStates] = [source.usage(), source.peers(), source.quotas()]
+    const usage = source.usage()
     for (const set of ofUsage) set(usage)
-    for (const set of ofPeers) set(peerStates)
-    for (const set of ofQuotas) set(quotaStates)
-    for (const set of ofQueues) set(queueSummaries)
     const groups = [...source.counters(), retiredCounters]
     for (const group of groups) setCounters(group, counters, registry)
-    const histograms = [requestText(source.requests()), ...groups.flatMap(histogramsIn)]
-    return `${general.replaceAll(misnamedGauge, '$1 untyped')}\n${await registry.metrics()}${histograms.join('')}`
+    // These gauges stay out of the registry, which the concurrent scrapes of all users share.
+    const others = [
+      gaugesText(peers, source.peers(), ({ id }) => ({ peer: id })),
+      gaugesText(restriction, [rights]),
+      gaugesText(quotas, visibleQuotas, ({ prefix }) => ({ prefix: labelValueOf(prefix) })),
+      queuesText(selection),
+      requestText(source.requests()),
+      ...groups.flatMap(histogramsIn)
+    ]
+    return `${general.replaceAll(misnamedGauge, '$1 untyped')}\n${await registry.metrics()}${others.join('')}`
   }
 }
 
@@ -175,7 +180,23 @@ const quotas: readonly GaugeOf<QuotaState>[] = [
   ['quota_limit_keys', 'Limit for that number.', ({ keysMax }) => keysMax]
 ]
 
-const queues: readonly GaugeOf<QueueSummary>[] = [
+const restriction: readonly GaugeOf<Rights>[] = [
+  [
+    'metrics_restricted',
+    '1 if the login of this scrape may not see all queues and quotas.',
+    rights => (maySeeUsage(rights, '') ? 0 : 1)
+  ]
+]
+
+const unlistedQueues: readonly GaugeOf<QueueSelection>[] = [
+  [
+    'unlisted_queues',
+    'Queues without series of their own; the series with an empty label queue sum them up.',
+    ({ unlistedCount }) => unlistedCount
+  ]
+]
+
+const queues: readonly GaugeOf<QueueStats>[] = [
   ['queue_waiting_jobs', 'Jobs that are due and wait for a worker.', ({ waiting }) => waiting],
   ['queue_delayed_jobs', 'Jobs that are due later.', ({ delayed }) => delayed],
   ['queue_active_jobs', 'Jobs that a worker has claimed.', ({ active }) => active],
@@ -270,9 +291,43 @@ function countOf(status: NodeStatus, role: 'voter' | 'learner'): number {
   return status.members.filter(member => member.role === role).length
 }
 
+/** Writes each gauge with one series for each item that has a value. */
+function gaugesText<Item>(
+  gauges: readonly GaugeOf<Item>[],
+  items: readonly Item[],
+  labelsOf?: (item: Item) => Readonly<Record<string, string>>
+): string {
+  const labels = items.map(item => (labelsOf === undefined ? '' : `{${labelsText(labelsOf(item))}}`))
+  const lines = gauges.flatMap(([name, help, valueOf]) => [
+    `# HELP stretto_${name} ${help}`,
+    `# TYPE stretto_${name} gauge`,
+    ...items.flatMap((item, at) => {
+      const value = valueOf(item)
+      return value === null ? [] : [`stretto_${name}${labels[at]!} ${value}`]
+    })
+  ])
+  return `${lines.join('\n')}\n`
+}
+
+/** While the queues are not counted, there are no series, because 0 would claim that there are no jobs. */
+function queuesText(selection: QueueSelection | null): string {
+  const series = (selection?.listed ?? []).map(({ prefix, ...stats }) => {
+    const { namespace, name } = splitQueueKey(prefix)!
+    // Prometheus gives targets on Kubernetes a label `namespace` of their own.
+    return { ...stats, labels: { prefix: labelValueOf(keyBytes(namespace)), queue: labelValueOf(keyBytes(name)) } }
+  })
+  // No queue has an empty name, so these labels are free for the sums.
+  if (selection !== null && selection.unlistedCount > 0)
+    series.push({ ...selection.unlisted, labels: { prefix: '', queue: '' } })
+  return (
+    gaugesText<(typeof series)[number]>(queues, series, ({ labels }) => labels) +
+    gaugesText(unlistedQueues, selection === null ? [] : [selection])
+  )
+}
+
 function requestText(series: readonly RequestSeries[]): string {
   const labelled = series.map(({ operation, outcome, histogram }) => {
-    return { labels: `operation="${operation}",outcome="${outcome}"`, histogram }
+    return { labels: labelsText({ operation, outcome }), histogram }
   })
   return histogramText('stretto_request_seconds', 'Time from the arrival of a request to its answer.', labelled)
 }

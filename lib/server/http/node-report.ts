@@ -18,7 +18,7 @@ import type { RequestObservers } from '../clients/request-observers.ts'
 import type { DiskMonitor } from '../maintenance/disk-monitor.ts'
 import type { StateMaintenance } from '../maintenance/state-maintenance.ts'
 import type { NodeTls } from '../node-tls.ts'
-import type { MetricSource, NodeUsage } from './metrics.ts'
+import type { MetricSource, NodeUsage, RenderMetrics } from './metrics.ts'
 import type { QueueCensus, QueueSummary } from './queue-census.ts'
 import type { ReadQueues } from './queues-http.ts'
 
@@ -45,7 +45,7 @@ interface NodeReportParts {
 /** Builds the status, the readiness and the metrics of a node on demand. */
 export class NodeReport {
   /** Prometheus text. */
-  readonly metrics: () => Promise<string>
+  readonly metrics: RenderMetrics
   readonly #parts: NodeReportParts
   readonly #startedAt: number
   readonly #isUnguarded: boolean
@@ -64,7 +64,7 @@ export class NodeReport {
       usage: () => this.#usage(),
       quotas: () => parts.machine()?.quotas?.() ?? [],
       // The other metrics matter most when the state cannot be read.
-      queues: async () => (await this.queues(0).catch(() => null)) ?? []
+      queues: () => this.queues(0).catch(() => null)
     })
   }
 
@@ -152,11 +152,11 @@ export class NodeReport {
 }
 
 /** Loads the registry of metrics with the first request for them. */
-function metricsOnDemand(source: MetricSource): () => Promise<string> {
-  let read: (() => Promise<string>) | undefined
-  return async () => {
+function metricsOnDemand(source: MetricSource): RenderMetrics {
+  let read: RenderMetrics | undefined
+  return async rights => {
     const { createMetrics } = await import('./metrics.ts')
     read ??= createMetrics(source)
-    return read()
+    return read(rights)
   }
 }

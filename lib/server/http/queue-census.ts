@@ -6,7 +6,9 @@
 // All counts are sums, so the scan and the changes can arrive in any order. Only time moves a job without a write: a
 // delayed job counts as waiting once the `horizon` of its queue has passed it, and the scan that finds these jobs
 // begins at the revision at which the horizon moves.
-import { setTimeout as sleep } from 'node:timers/promises'
+//
+// Memory and time grow with the number of queues that exist, so a request visits them in short turns.
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { QueueStats } from '../../client/queue/job-listing.ts'
 import { dueTimeOf, isClaimKey, isDue, laneOf, lanes, parseWaiting, pausedKey } from '../../client/queue/queue-keys.ts'
@@ -20,12 +22,12 @@ import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 
 /** A queue that has jobs, workers or other keys. */
 export interface QueueSummary extends QueueStats {
-  readonly queue: string
-  /** The prefix of its namespace; empty for none. */
-  readonly namespace: Uint8Array
+  /** The prefix of all its keys, with one character for each byte. `splitQueueKey` finds namespace and name in it. */
+  readonly prefix: string
 }
 
 const pageBytes = 65_536
+const queuesPerTurn = 1_000
 
 /** The queues of one state machine. */
 export class QueueCensus {
@@ -34,6 +36,7 @@ export class QueueCensus {
   /** By the prefix of all keys of the queue. */
   readonly #queues = new Map<string, QueueTally>()
   #isComplete = false
+  #isSummarizing = false
   #reading: Promise<QueueSummary[]> | null = null
 
   /** @param now - Unix milliseconds. */
@@ -42,8 +45,13 @@ export class QueueCensus {
     this.#now = now
   }
 
-  /** In the order of the keys. Rejects if the state cannot be read, and the next call then begins again. */
+  /**
+   * Returns the queues in the order in which the census has found them. Rejects if the state cannot be read, and the
+   * next call then begins again.
+   */
   read(): Promise<QueueSummary[]> {
+    // A summary that has begun can miss writes from before this call, which the caller expects to see.
+    if (this.#isSummarizing) return this.#reading!.then(() => this.read())
     this.#reading ??= this.#read()
       .catch((error: unknown) => {
         this.#keys.observe(null)
@@ -53,6 +61,7 @@ export class QueueCensus {
       })
       .finally(() => {
         this.#reading = null
+        this.#isSummarizing = false
       })
     return this.#reading
   }
@@ -63,16 +72,25 @@ export class QueueCensus {
       await this.#scan('', null, key => this.#count(key, 1))
       this.#isComplete = true
     }
-    // A queue that is added meanwhile has a new horizon, so the loop must not wait for it.
-    for (const [prefix, tally] of Array.from(this.#queues)) await this.#moveHorizon(prefix, tally)
+    await this.#visitQueues((prefix, tally) => this.#moveHorizon(prefix, tally))
+    this.#isSummarizing = true
+    const summaries: QueueSummary[] = []
     const now = this.#now()
-    return [...this.#queues]
-      .filter(([, { keys }]) => keys > 0)
-      .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .map(([prefix, tally]) => {
-        const { namespace, name } = splitQueueKey(prefix)!
-        return { queue: Buffer.from(keyBytes(name)).toString(), namespace: keyBytes(namespace), ...tally.stats(now) }
-      })
+    await this.#visitQueues((prefix, tally) => {
+      // A tally that became empty during the first scan could not be dropped then.
+      if (tally.keys === 0) this.#queues.delete(prefix)
+      else summaries.push({ prefix, ...tally.stats(now) })
+    })
+    return summaries
+  }
+
+  /** Leaves out the queues that are added meanwhile, because it might otherwise never end. */
+  async #visitQueues(visit: (prefix: string, tally: QueueTally) => Promise<void> | void): Promise<void> {
+    for (const [at, prefix] of Array.from(this.#queues.keys()).entries()) {
+      if (at > 0 && at % queuesPerTurn === 0) await nextTurn()
+      const tally = this.#queues.get(prefix)
+      if (tally !== undefined) await visit(prefix, tally)
+    }
   }
 
   #count(key: string, change: 1 | -1): void {
@@ -90,10 +108,11 @@ export class QueueCensus {
 
   /** Reads only the jobs that have become due since the last request, and still wait. */
   async #moveHorizon(prefix: string, tally: QueueTally): Promise<void> {
-    const from = dueTimeOf({ time: tally.horizon + 1, order: 0 })
-    tally.horizon = Math.max(tally.horizon, this.#now())
+    const before = tally.horizon
+    tally.horizon = Math.max(before, this.#now())
+    if (tally.horizon === before || tally.nextDue > tally.horizon) return
+    const from = dueTimeOf({ time: before + 1, order: 0 })
     const to = dueTimeOf({ time: tally.horizon + 1, order: 0 })
-    if (tally.delayed === 0 || from === to) return
     const scans = [lanes.scheduled.from, lanes.ready.from].map(lane =>
       this.#scan(prefix + lane + from, prefix + lane + to, key => tally.becameDue(key.slice(prefix.length)))
     )
@@ -127,16 +146,21 @@ export class QueueCensus {
 /** The counts of one queue. Its methods take keys without the prefix of the queue. */
 class QueueTally {
   keys = 0
-  delayed = 0
   /** Jobs that are due up to this time count as waiting, in Unix milliseconds. */
   horizon: number
   #active = 0
   #dead = 0
   #paused = 0
   readonly #waiting = new TimeHistogram()
+  readonly #delayed = new TimeHistogram()
 
   constructor(horizon: number) {
     this.horizon = horizon
+  }
+
+  /** No delayed job is due before this time; Infinity if there is none. */
+  get nextDue(): number {
+    return this.#delayed.earliest
   }
 
   count(key: string, change: 1 | -1): void {
@@ -145,7 +169,7 @@ class QueueTally {
     if (lane === 'scheduled' || lane === 'ready' || lane === 'timed' || key.startsWith('line/')) {
       const job = parseWaiting(key)
       if (isDue(job, this.horizon)) this.#waiting.add(job.time, change)
-      else this.delayed += change
+      else this.#delayed.add(job.time, change)
     } else if (isClaimKey(key)) this.#active += change
     else if (key.startsWith('dead/')) this.#dead += change
     else if (key === pausedKey) this.#paused += change
@@ -154,7 +178,7 @@ class QueueTally {
   becameDue(key: string): void {
     const { time, isImmediate } = parseWaiting(key)
     if (isImmediate) return
-    this.delayed--
+    this.#delayed.add(time, -1)
     this.#waiting.add(time, 1)
   }
 
@@ -163,7 +187,7 @@ class QueueTally {
     const oldestWaitingMs = Math.max(0, now - earliest)
     return {
       waiting,
-      delayed: this.delayed,
+      delayed: this.#delayed.total,
       active: this.#active,
       dead: this.#dead,
       oldestWaitingMs,
@@ -179,28 +203,31 @@ const bucketsMax = 1_024
 class TimeHistogram {
   total = 0
   #bucketMs = bucketMsMin
-  #buckets = new Map<number, number>()
+  /** Null while it is empty, because an empty map would take more memory than the rest of a tally. */
+  #buckets: Map<number, number> | null = null
 
   /** Too early by less than the width of a bucket; Infinity if it is empty. */
   get earliest(): number {
-    return Math.min(...this.#buckets.keys()) * this.#bucketMs
+    return Math.min(...(this.#buckets?.keys() ?? [])) * this.#bucketMs
   }
 
   add(time: number, change: number): void {
     this.total += change
-    this.#addTo(Math.floor(time / this.#bucketMs), change)
-    if (this.#buckets.size === 0) this.#bucketMs = bucketMsMin
-    while (this.#buckets.size > bucketsMax) {
-      const narrow = this.#buckets
-      this.#buckets = new Map()
+    let buckets = this.#buckets ?? new Map<number, number>()
+    addTo(buckets, Math.floor(time / this.#bucketMs), change)
+    if (buckets.size === 0) this.#bucketMs = bucketMsMin
+    while (buckets.size > bucketsMax) {
+      const narrow = buckets
+      buckets = new Map()
       this.#bucketMs *= 2
-      for (const [bucket, count] of narrow) this.#addTo(Math.floor(bucket / 2), count)
+      for (const [bucket, count] of narrow) addTo(buckets, Math.floor(bucket / 2), count)
     }
+    this.#buckets = buckets.size === 0 ? null : buckets
   }
+}
 
-  #addTo(bucket: number, change: number): void {
-    const count = (this.#buckets.get(bucket) ?? 0) + change
-    if (count === 0) this.#buckets.delete(bucket)
-    else this.#buckets.set(bucket, count)
-  }
+function addTo(buckets: Map<number, number>, bucket: number, change: number): void {
+  const count = (buckets.get(bucket) ?? 0) + change
+  if (count === 0) buckets.delete(bucket)
+  else buckets.set(bucket, count)
 }

@@ -1,6 +1,8 @@
 // `/queues`: the job queues of all namespaces with their counts, for the command line and the console.
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { splitQueueKey } from '../../client/reserved-keys.ts'
 import { jsonOfBytes } from '../../node/json-entry.ts'
+import { keyBytes } from '../../storage/rows/row-format.ts'
 import type { QueueSummary } from './queue-census.ts'
 import type { QueueRow } from './queue-row.ts'
 import { sendJson } from './reply.ts'
@@ -14,8 +16,11 @@ export async function serveQueues(read: ReadQueues, { url = '' }: IncomingMessag
   const summaries = await read(minRevision)
   if (summaries === null)
     return sendJson(response, 503, { error: 'this node has not counted its queues yet', counting: true })
-  const queues = summaries.map(({ queue, namespace, ...stats }): QueueRow => {
-    return { queue, ...(namespace.length > 0 && jsonOfBytes('namespace', namespace)), ...stats }
+  const sorted = summaries.toSorted((a, b) => (a.prefix < b.prefix ? -1 : 1))
+  const queues = sorted.map(({ prefix, ...stats }): QueueRow => {
+    const { namespace, name } = splitQueueKey(prefix)!
+    const queue = keyBytes(name).toString()
+    return { queue, ...(namespace !== '' && jsonOfBytes('namespace', keyBytes(namespace))), ...stats }
   })
   sendJson(response, 200, { queues })
 }

@@ -72,3 +72,11 @@ export function queueOf(key: string): { readonly prefix: string; readonly name: 
 export function rangeOfKey(key: string): TextRange {
   return { from: key, to: `${key}\0` }
 }
+
+/** The first key after all that begin with `prefix`; null where there is none. */
+export function endOfTextPrefix(prefix: string): string | null {
+  let length = prefix.length
+  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
+  if (length === 0) return null
+  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1)
+}

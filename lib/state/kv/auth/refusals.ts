@@ -9,7 +9,7 @@ import type { LeaseQuery } from '../../../protocol/kv/lease-queries.ts'
 import type { ReadRequest } from '../../../protocol/kv/queries.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
 import type { LeaseTable } from '../leases/lease-table.ts'
-import type { TextRange } from './key-ranges.ts'
+import { endOfTextPrefix, type TextRange } from './key-ranges.ts'
 import { type Rights, textRangeOf } from './rights.ts'
 
 type LeasesQuery = Extract<LeaseQuery, { readonly op: 'leases' }>
@@ -72,6 +72,14 @@ export function readRefusal(rights: Rights, range: TextRange): string | null {
 export function adminRefusal({ user, admin }: Rights): string | null {
   if (user === null) return loginNeededText
   return admin ? null : `user '${user}' needs a role that grants administration`
+}
+
+/**
+ * Whether the user may learn the name and the figures of a queue or quota whose keys begin with `prefix`. A user who
+ * may read all of these keys could count them itself, and an administrator may list all queues and quotas.
+ */
+export function maySeeUsage({ admin, read }: Rights, prefix: string): boolean {
+  return admin || read.coversRange({ from: prefix, to: endOfTextPrefix(prefix) })
 }
 
 export const loginNeededText = 'the cluster requires a login: user and password, or a token'

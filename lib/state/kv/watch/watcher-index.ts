@@ -1,4 +1,5 @@
 // Finds the watches of a key: by the key itself, by each watched prefix of it, and among all other ranges.
+import { endOfTextPrefix } from '../auth/key-ranges.ts'
 import { IntervalTree, type KeyInterval } from './interval-tree.ts'
 
 /** An index from a changed key to the watches that match it. */
@@ -59,15 +60,7 @@ function isKey({ from, to }: KeyInterval): boolean {
 
 /** The prefix that selects exactly this range; null if there is none. */
 function prefixOf({ from, to }: KeyInterval): string | null {
-  return to === endOfPrefix(from) ? from : null
-}
-
-/** The first key after all that begin with `prefix`; null where there is none. */
-function endOfPrefix(prefix: string): string | null {
-  let length = prefix.length
-  while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
-  if (length === 0) return null
-  return prefix.slice(0, length - 1) + String.fromCharCode(prefix.charCodeAt(length - 1) + 1)
+  return to === endOfTextPrefix(from) ? from : null
 }
 
 function addTo<W>(sets: Map<string, Set<W>>, name: string, watch: W): void {
