@@ -10,6 +10,7 @@ import { runProgram } from '../../bin/program.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { day } from '../helpers/daily.ts'
+import { installPackages, ownPackagesOf } from './released-packages.ts'
 
 /**
  * Released commits, oldest first: what was written for them or stored by them keeps working.
@@ -45,6 +46,8 @@ export const releases = released.filter((release, at) =>
 
 const repository = fileURLToPath(new URL('../..', import.meta.url))
 const run = promisify(execFile)
+/** Lists the packages that were installed for a build. */
+const ownPackagesFile = 'own-packages.json'
 
 interface Finished {
   /** Null after a signal. */
@@ -152,19 +155,10 @@ async function commandsOf(directory: string): Promise<typeof runProgram> {
   return commands.runProgram
 }
 
-/** A build without packages of its own uses those of the repository: they must be the ones it was released with. */
+/** A build uses packages of the repository, so it is out of date when it would need other ones of its own now. */
 function isUsable(directory: string): boolean {
-  return existsSync(directory) && (existsSync(join(directory, 'node_modules')) || hasSamePackages(directory))
-}
-
-function hasSamePackages(directory: string): boolean {
-  return lockedPackages(directory) === lockedPackages(repository)
-}
-
-/** Leaves out the entry of the project itself, whose version differs between releases. */
-function lockedPackages(directory: string): string {
-  const { packages } = JSON.parse(readFileSync(join(directory, 'package-lock.json'), 'utf8')) as { packages: object }
-  return JSON.stringify({ ...packages, '': null })
+  const file = join(directory, ownPackagesFile)
+  return existsSync(file) && readFileSync(file, 'utf8') === JSON.stringify(ownPackagesOf(directory, repository))
 }
 
 async function build(release: string, directory: string): Promise<void> {
@@ -172,26 +166,34 @@ async function build(release: string, directory: string): Promise<void> {
     throw new Error(`this clone lacks the released commit ${release}: fetch the whole history by git fetch --unshallow`)
   })
   // Outside of node_modules: the compiler emits nothing for sources below a directory of that name.
-  const source = mkdtempSync(join(tmpdir(), 'stretto-release-'))
+  const workspace = mkdtempSync(join(tmpdir(), 'stretto-release-'))
+  const source = join(workspace, 'source')
   const finished = `${directory}-${process.pid}`
   try {
-    const archive = join(source, 'source.tar')
-    await run('git', ['archive', '--output', archive, release], { cwd: repository })
-    await run('tar', ['-xf', archive, '-C', source])
-    const packages = join(source, 'node_modules')
-    if (hasSamePackages(source)) symlinkSync(join(repository, 'node_modules'), packages)
-    else await run('npm', ['ci', '--no-audit', '--no-fund', '--ignore-scripts'], { cwd: source }) // they would build it as well
+    const archive = join(workspace, 'source.tar')
+    await run('git', ['archive', '--prefix', 'source/', '--output', archive, release, ':!test'], { cwd: repository })
+    await run('tar', ['-xf', archive, '-C', workspace])
+    const ownPackages = ownPackagesOf(source, repository)
+    await installPackages(ownPackages, finished)
+    symlinkSync(join(finished, 'node_modules'), join(source, 'node_modules'))
+    symlinkSync(join(repository, 'node_modules'), join(workspace, 'node_modules'))
+    skipTypeCheck(join(source, 'tsconfig.build.json'))
     await run('npm', ['run', 'build'], { cwd: source })
     // Without the sources, which the launcher of a clone would prefer to the build.
     for (const name of ['bin/stretto.js', 'dist', 'examples', 'package.json', 'package-lock.json']) {
       cpSync(join(source, name), join(finished, name), { recursive: true })
     }
-    if (!hasSamePackages(source)) cpSync(packages, join(finished, 'node_modules'), { recursive: true })
+    writeFileSync(join(finished, ownPackagesFile), JSON.stringify(ownPackages))
     // Another test file may have finished first, and runs what it built.
     if (isUsable(directory)) return
     rmSync(directory, { recursive: true, force: true })
     renameSync(finished, directory)
   } finally {
-    for (const each of [source, finished]) rmSync(each, { recursive: true, force: true })
+    for (const each of [workspace, finished]) rmSync(each, { recursive: true, force: true })
   }
+}
+
+/** The types of a release were checked before it was released. Without the check, the compiler writes the same files. */
+function skipTypeCheck(configFile: string): void {
+  writeFileSync(configFile, readFileSync(configFile, 'utf8').replace('"compilerOptions": {', '$& "noCheck": true,'))
 }
