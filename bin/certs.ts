@@ -69,8 +69,20 @@ async function runCerts(options: CertsOptions, command: Command): Promise<void> 
     for (const [id, hosts] of issued?.nodes ?? []) if (!nodes.has(id)) addNode(id, hosts)
   }
   if (renew) for (const name of issued?.clients ?? []) clients.add(name)
+  if (renew && nodes.size + clients.size === 0) {
+    throw new UsageError(
+      `the CA in ${options.dir} has issued no certificate of a node or client there: name them with --cluster and --client`
+    )
+  }
   const orders = { nodes, clients: [...clients], days, renew }
   const made = await runOffline(() => makeCertificates(options.dir, orders))
+  const skipped = renew ? (issued?.others ?? []).filter(file => !made.some(({ cert }) => cert === file)) : []
+  if (skipped.length > 0) {
+    const reason = 'they are copies, or this command has not issued them with this CA'
+    process.stderr.write(
+      `${formatText(`warning: these files were not renewed, because ${reason}: ${skipped.join(', ')}`)}\n`
+    )
+  }
   if (outputOf(options) === 'json') for (const certificate of made) printJson(certificate)
   else await printCertificates(made)
 }

@@ -16,6 +16,7 @@ import {
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { isPortFree, LocalCluster } from './support/local-cluster.ts'
 import { readableLine } from './support/log-line.ts'
+import { runOffline } from './support/offline-options.ts'
 import { styled } from './support/print.ts'
 import { type EndSignal, stopOnSignal } from './support/process-end.ts'
 
@@ -189,13 +190,11 @@ async function refuseTaken(port: number): Promise<void> {
   throw new UsageError(`port ${port} is in use by another process: stop it, or choose another --base-port`)
 }
 
-/** Creates the certificates that are missing, and all of them once one has expired. */
+/** Creates the certificates that are missing, and replaces those that nodes would refuse, such as expired ones. */
 async function makeLocalCertificates(directory: string, ids: readonly string[]): Promise<void> {
   const { makeCertificates } = await import('../lib/network/tls/directory.ts')
   const orders = { nodes: new Map(ids.map(id => [id, ownHosts])), clients: [clientName], days: 365 }
-  const made = await makeCertificates(directory, { ...orders, renew: false })
-  if (made.some(({ expires }) => Date.parse(expires) < Date.now()))
-    await makeCertificates(directory, { ...orders, renew: true })
+  await runOffline(() => makeCertificates(directory, { ...orders, renew: 'if-needed' }))
 }
 
 function welcome(

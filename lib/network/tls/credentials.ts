@@ -7,6 +7,7 @@ import { isError, StrettoError } from '../../base/errors.ts'
 import { certificateFault } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
 import { identityOf, isIssuedTo } from './identity.ts'
+import { hasWrongKeyId, wrongKeyIdText } from './key-id.ts'
 import { isPem, pemInValue, pemOf } from './pem.ts'
 
 /** The contents of the files, which have been checked. */
@@ -16,7 +17,7 @@ export interface TlsCredentials extends TlsFiles {
 }
 
 /** The extended key usage of servers, RFC 5280. */
-const serverAuth = '1.3.6.1.5.5.7.3.1'
+export const serverAuth = '1.3.6.1.5.5.7.3.1'
 
 export const tlsVersionMin = 'TLSv1.2'
 
@@ -44,6 +45,20 @@ export async function checkTlsTexts(
   sources: TlsFiles,
   id: string | null
 ): Promise<TlsCredentials> {
+  const certificate = await checkTexts({ cert, key, ca }, sources, { id })
+  return { cert, key, ca, expiresAt: Date.parse(certificate.validTo) }
+}
+
+/** Checks that a node with this CA accepts the certificate from a client. @throws StrettoError BAD_REQUEST */
+export async function checkClientTexts(texts: TlsFiles, sources: TlsFiles): Promise<void> {
+  await checkTexts(texts, sources, 'client')
+}
+
+async function checkTexts(
+  { cert, key, ca }: TlsFiles,
+  sources: TlsFiles,
+  holder: 'client' | { readonly id: string | null }
+): Promise<X509Certificate> {
   const files = { cert: nameOf(sources, 'cert'), key: nameOf(sources, 'key'), ca: nameOf(sources, 'ca') }
   const certificate = parseCertificate(cert, files.cert)
   parseCertificate(ca, files.ca)
@@ -51,11 +66,13 @@ export async function checkTlsTexts(
     throw fault(`the private key in ${files.key} does not belong to the certificate in ${files.cert}`)
   }
   const { node } = identityOf(certificate)
+  const id = holder === 'client' ? null : holder.id
   if (node !== null && id !== null && !isIssuedTo(node, id))
     throw fault(`the certificate in ${files.cert} was issued to ${node}, not to ${id}`)
-  const refusal = await refusalAmongNodes({ cert, key, ca })
-  if (refusal !== null) throw fault(`the certificate in ${files.cert} ${refusalText(refusal, certificate, files)}`)
-  return { cert, key, ca, expiresAt: Date.parse(certificate.validTo) }
+  const refusal = await refusalAmongNodes({ cert, key, ca }, holder === 'client')
+  if (refusal === null) return certificate
+  const text = hasWrongKeyId(certificate, ca) ? wrongKeyIdText : refusalText(refusal, certificate, files)
+  throw fault(`the certificate in ${files.cert} ${text}`)
 }
 
 /** No message repeats what was given as a value, since it may contain a private key. */
@@ -106,9 +123,9 @@ function fault(text: string): StrettoError {
 
 /**
  * Tests the credentials in an in-memory handshake with themselves. Returns the code with which another node would
- * refuse the certificate, as a listener or as a dialler; null if none would.
+ * refuse the certificate, as a listener or as a dialler; null if none would. Only a listener sees that of a client.
  */
-function refusalAmongNodes({ cert, key, ca }: TlsFiles): Promise<string | null> {
+function refusalAmongNodes({ cert, key, ca }: TlsFiles, isClient: boolean): Promise<string | null> {
   const options = { cert, key, ca, minVersion: tlsVersionMin } as const
   const [near, far] = duplexPair()
   return new Promise((resolve, reject) => {
@@ -130,7 +147,7 @@ function refusalAmongNodes({ cert, key, ca }: TlsFiles): Promise<string | null> 
     dialler.on('error', failed)
     listener.on('secureConnection', accepted => {
       accepted.on('error', () => {})
-      end(() => resolve(refusalOf(dialler) ?? refusalOf(accepted)))
+      end(() => resolve((isClient ? null : refusalOf(dialler)) ?? refusalOf(accepted)))
     })
   })
 }

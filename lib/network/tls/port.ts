@@ -8,6 +8,7 @@ import { type Guard, unguarded } from '../../base/process/guard.ts'
 import { refusalOf, tlsVersionMin } from './credentials.ts'
 import { certificateFault } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
+import { hasWrongKeyId, wrongKeyIdText } from './key-id.ts'
 
 export interface TlsPort {
   /** Changes the credentials of new connections. Open ones stay. */
@@ -49,9 +50,10 @@ export function serveTls(
     rejectUnauthorized: false,
     handshakeTimeout: handshakeMs
   })
+  let trusted = credentials.ca
   secure.on('tlsClientError', (_error, socket) => socket.destroy())
   const accept = (socket: TLSSocket): void => {
-    const fault = clientCertificateFault(socket)
+    const fault = clientCertificateFault(socket, trusted)
     if (fault === null) serve(socket)
     else refuse(socket, '403 Forbidden', fault)
   }
@@ -65,7 +67,12 @@ export function serveTls(
   server.on('connection', (socket: Socket) => {
     peekStart(socket, 1, start => guard(() => acceptBegun(socket, start), end(socket)))
   })
-  return { setCredentials: changed => secure.setSecureContext(context(changed)) }
+  return {
+    setCredentials: changed => {
+      secure.setSecureContext(context(changed))
+      trusted = changed.ca
+    }
+  }
 }
 
 /** Keeps new connections from `server`, which serves those that the returned function gets. */
@@ -78,10 +85,11 @@ export function takeConnections(server: Server): (socket: Duplex) => void {
 }
 
 /** Null also for a client without a certificate: whether it needs one is decided where it makes a request. */
-function clientCertificateFault(socket: TLSSocket): string | null {
+function clientCertificateFault(socket: TLSSocket, ca: string): string | null {
   const code = refusalOf(socket)
-  if (code === null || socket.getPeerX509Certificate() === undefined) return null
-  return `the certificate of the client ${certificateFault(code)}`
+  const certificate = code === null ? undefined : socket.getPeerX509Certificate()
+  if (code === null || certificate === undefined) return null
+  return `the certificate of the client ${hasWrongKeyId(certificate, ca) ? wrongKeyIdText : certificateFault(code)}`
 }
 
 /** Calls `found` once the first bytes are there, and leaves them in the socket. */

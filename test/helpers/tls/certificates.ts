@@ -1,5 +1,6 @@
 // Certificates for tests: one CA for each file, and what it issues, also with faults.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { X509Certificate } from 'node:crypto'
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TlsFiles } from '../../../lib/network/tls/files.ts'
@@ -32,6 +33,15 @@ export class TestAuthority {
     return this.#issued.cert
   }
 
+  /** The same CA, but what it issues names another key id than the one that `ca` has. */
+  withOtherKeyId(): TestAuthority {
+    const { raw } = new X509Certificate(this.ca)
+    const keyIdHeader = Buffer.from('0603551d0e04160414', 'hex')
+    const changed = Buffer.from(raw)
+    changed[raw.indexOf(keyIdHeader) + keyIdHeader.length]! ^= 1
+    return new TestAuthority({ ...this.#issued, cert: new X509Certificate(changed).toString() })
+  }
+
   /** PEM texts for a node of this machine. */
   async node(id: string, more: Partial<CertificateSubject> = {}): Promise<TlsFiles> {
     const subject = { commonName: id, node: id, hosts: ['127.0.0.1', 'localhost'], ...validity(), ...more }
@@ -62,4 +72,11 @@ export class CertificateDirectory {
   remove(): void {
     rmSync(this.path, { recursive: true, force: true })
   }
+}
+
+/** The text of each file in a directory, by its name. */
+export function contentsOf(directory: string): Record<string, string> {
+  const files = readdirSync(directory, { withFileTypes: true }).filter(entry => entry.isFile())
+  const names = files.map(({ name }) => name).toSorted()
+  return Object.fromEntries(names.map(name => [name, readFileSync(join(directory, name), 'latin1')]))
 }

@@ -1,11 +1,22 @@
 // The directory that `stretto certs` creates: it works for nodes and clients, and a second run adds what is missing.
-import { chmodSync, chownSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync
+} from 'node:fs'
 import { t } from 'tap'
 import { readTlsFiles } from '../../../lib/network/tls/credentials.ts'
 import { clientDialOptions } from '../../../lib/network/tls/dial.ts'
 import { type CertificateOrders, makeCertificates } from '../../../lib/network/tls/directory.ts'
 import { tlsFilesIn } from '../../../lib/network/tls/files.ts'
-import { createAuthority } from '../../../lib/network/tls/issue.ts'
+import { createAuthority, issueCertificate } from '../../../lib/network/tls/issue.ts'
+import { contentsOf, validity } from '../../helpers/tls/certificates.ts'
 
 const orders: CertificateOrders = {
   nodes: new Map([['n1', ['10.0.0.1', '::1', 'localhost']]]),
@@ -111,3 +122,66 @@ t.test(
     t.same([uid, gid, mode & 0o777], [0, 12_346, 0o640])
   }
 )
+
+t.test('an expired certificate is not kept: it is refused, or issued again if that is wanted', async t => {
+  const authority = await createAuthority(validity(-20))
+  const expired = await issueCertificate(authority, { commonName: 'bob', node: null, hosts: [], ...validity(-9, -1) })
+  const directory = t.testdir({
+    'ca.crt': authority.cert,
+    'ca.key': authority.key,
+    'bob.crt': expired.cert,
+    'bob.key': expired.key
+  })
+  const withBob = { ...orders, clients: ['bob'] }
+  await t.rejects(makeCertificates(directory, withBob), { message: /bob\.crt has expired.*add --renew/ })
+  const [, , bob] = await makeCertificates(directory, { ...withBob, renew: 'if-needed' })
+  t.ok(Date.parse(bob!.expires) > Date.now())
+})
+
+t.test('if the last file cannot be written, no file is replaced', async t => {
+  const directory = t.testdir({})
+  await makeCertificates(directory, orders)
+  const before = contentsOf(directory)
+  // A directory has the name of the temporary file.
+  mkdirSync(`${directory}/bob.crt.part`)
+  await t.rejects(makeCertificates(directory, { ...orders, clients: ['bob'], renew: true }), { message: /bob\.crt/ })
+  t.same(contentsOf(directory), before)
+})
+
+t.test('if a key cannot be replaced, its certificate is put back', async t => {
+  const directory = t.testdir({})
+  await makeCertificates(directory, orders)
+  rmSync(`${directory}/n1.key`)
+  mkdirSync(`${directory}/n1.key`)
+  const before = contentsOf(directory)
+  await t.rejects(makeCertificates(directory, { ...orders, renew: true }), { message: /rename .*n1\.key/ })
+  t.same(contentsOf(directory), before)
+})
+
+t.test('the next run completes a pair of which a killed process has renamed one file', async t => {
+  for (const type of ['key', 'crt']) {
+    const directory = t.testdir({})
+    const file = `${directory}/n1.${type}`
+    await makeCertificates(directory, orders)
+    const old = readFileSync(file)
+    await makeCertificates(directory, { ...orders, renew: true })
+    const renewed = contentsOf(directory)
+    renameSync(file, `${file}.part`)
+    writeFileSync(file, old)
+    await makeCertificates(directory, orders)
+    t.same(contentsOf(directory), renewed)
+  }
+})
+
+t.test('the files of a process that was killed before its first rename are not used', async t => {
+  const directory = t.testdir({})
+  await makeCertificates(directory, orders)
+  const before = contentsOf(directory)
+  const other = await createAuthority(validity())
+  writeFileSync(`${directory}/n1.key.part`, other.key)
+  writeFileSync(`${directory}/n1.crt.part`, other.cert.slice(0, 100))
+  await makeCertificates(directory, orders)
+  t.has(contentsOf(directory), before)
+  await makeCertificates(directory, { ...orders, renew: true })
+  t.same(Object.keys(contentsOf(directory)), Object.keys(before), 'a renewal overwrites them')
+})

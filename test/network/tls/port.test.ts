@@ -146,7 +146,8 @@ t.test('a refused certificate is reported with the reason, on both sides', async
       await authority.client('alice', validity(-2, -1)),
       /refuses the connection: the certificate of the client has expired$/
     ],
-    [await stranger.client('alice'), /refuses the connection: the certificate of the client was issued by another CA$/]
+    [await stranger.client('alice'), /refuses the connection: the certificate of the client was issued by another CA$/],
+    [await authority.withOtherKeyId().client('alice'), /client names a wrong key id .*stretto certs --renew/]
   ] as const
   for (const [{ cert, key }, text] of clients) {
     const net = new WsNet({ ...options, tls: () => clientDialOptions({ ca: authority.ca, cert, key }) })
