@@ -193,7 +193,7 @@ async function build(release: string, directory: string): Promise<void> {
   }
 }
 
-/** The types of a release were checked before it was released. Without the check, the compiler writes the same files. */
+/** The types were checked before the release, so the compiler only needs to write its files. */
 function skipTypeCheck(configFile: string): void {
   writeFileSync(configFile, readFileSync(configFile, 'utf8').replace('"compilerOptions": {', '$& "noCheck": true,'))
 }

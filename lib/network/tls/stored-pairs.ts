@@ -1,7 +1,7 @@
 // Stores certificates with their private keys, as NAME.crt and NAME.key in one directory.
 //
-// A file system cannot replace two files in one step. So all new files are first written and synced as NAME.crt.part and
-// NAME.key.part, and only then renamed. If the process dies between the two renames of a pair, the missing half is
+// A file system cannot replace two files in one step. So all new files are first written and synced as NAME.crt.part
+// and NAME.key.part, and only then renamed. If the process dies between the two renames of a pair, the missing half is
 // complete on the disk, and `finishInterruptedPairs` puts it in place.
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { renameSync } from 'node:fs'
