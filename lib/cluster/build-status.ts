@@ -28,6 +28,8 @@ export interface StatusParts {
   readonly otherClusters: readonly OtherCluster[]
   readonly revision: number
   readonly compactedRevision: number
+  /** The revision of the last compact command; absent for a machine without history. */
+  readonly requestedCompaction?: number | undefined
   readonly space: { readonly level: SpaceLevel; readonly space: DiskSpaceReading }
   readonly stateBytes: number
   readonly uptimeMs: number

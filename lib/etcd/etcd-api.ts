@@ -27,11 +27,12 @@ import { kvService } from './services/kv-service.ts'
 import { leaseService } from './services/lease-service.ts'
 import { electionService, lockService } from './services/lock-service.ts'
 import { maintenanceService } from './services/maintenance-service.ts'
-import { watchService } from './services/watch-service.ts'
+import { WatchResumption } from './services/watch-resumption.ts'
+import { type SharedByWatches, watchService } from './services/watch-service.ts'
 import { SharedEvents } from './store/shared-events.ts'
 
 /** Creates the methods of one service. With `hasLogin`, the permissions of a user apply. */
-type Service = (node: NodeView, latest: SharedEvents, hasLogin: boolean) => EtcdMethods
+type Service = (node: NodeView, shared: SharedByWatches, hasLogin: boolean) => EtcdMethods
 
 export const services: Readonly<Record<string, Service>> = {
   KV: kvService,
@@ -62,7 +63,7 @@ export class EtcdApi {
   readonly #host: EtcdHost
   /** The methods for callers that need no login. */
   readonly #open: EtcdMethods
-  readonly #latest = new SharedEvents()
+  readonly #shared: SharedByWatches
   readonly #memory: RequestMemory
   readonly #guard: Guard
   /** Loaded for the first connection, so that a node without such clients does not pay for HTTP/2. */
@@ -81,9 +82,11 @@ export class EtcdApi {
       () => host.node.status().isStarting,
       socket => this.#serve(socket)
     )
+    const resumption = new WatchResumption(() => host.node.status())
+    this.#shared = { latest: new SharedEvents(), resumption }
     this.#open = Object.assign(
       {},
-      ...Object.values(services).map(service => service(host.node, this.#latest, false))
+      ...Object.values(services).map(service => service(host.node, this.#shared, false))
     ) as EtcdMethods
   }
 
@@ -138,9 +141,15 @@ export class EtcdApi {
     )
   }
 
+  /** Call it regularly, so that watches learn at which revision the members have changed. */
+  checkMembership(): void {
+    this.#shared.resumption.checkMembership()
+  }
+
   /** Accepts no further calls, and disconnects callers whose calls do not end in time. */
   close(): void {
     this.#isClosed = true
+    this.#shared.resumption.stop()
     this.#early.destroy()
     void this.#grpc?.then(grpc => grpc.close())
   }
@@ -153,7 +162,7 @@ export class EtcdApi {
     if (entering === null) return open
     return entering.then(node => {
       // Creating the methods takes 0.5 µs, less than it would cost to cache them for each login.
-      return node === null ? open : services[name.split('/')[0]!]!(node, this.#latest, true)[name]!
+      return node === null ? open : services[name.split('/')[0]!]!(node, this.#shared, true)[name]!
     })
   }
 }

@@ -22,6 +22,10 @@ export interface NodeFacts {
   readonly term: number
   readonly revision: number
   readonly compactedRevision: number
+  /** The revision of the last compact command. The history of this node may begin later. */
+  readonly requestedCompaction: number
+  /** A text that changes whenever a member joins, leaves or changes its role; null while the node is starting. */
+  readonly membership: string | null
   readonly commitIndex: number
   readonly appliedIndex: number
   readonly stateBytes: number

@@ -20,6 +20,8 @@ export interface ServerMachine {
   readonly revision: () => number
   /** History up to this revision is compacted; 0 if all of it is available. */
   readonly compactedRevision: () => number
+  /** The revision of the last compact command, 0 before the first; absent for a machine without history. */
+  readonly requestedCompaction?: () => number
   /** The revision to compact at by this retention policy, 0 for none; absent for a machine without history. */
   readonly revisionToCompactAt?: (terms: RetentionPolicy, done: Done<number>) => void
   /** Number of watches on a key, which is given as a string of its bytes; absent for a machine without keys. */

@@ -45,6 +45,7 @@ export function createKvMachine(
     isKeyValue: true,
     revision: () => machine.revision,
     compactedRevision: () => machine.compactedRevision,
+    requestedCompaction: () => machine.requestedCompaction,
     revisionToCompactAt: (terms, done) => machine.revisionToCompactAt(terms, done),
     watchersOf: key => machine.watchersOf(key),
     counts: machine.counts,

@@ -1,10 +1,11 @@
 // Several watches on one stream, with a store whose events and errors the test gives: requested progress, long
-// responses, lost stores.
+// responses, lost stores, and the notifications that let a quiet watch resume at another node.
 import { t } from 'tap'
 import { type ErrorCode, StrettoError } from '../../lib/base/errors.ts'
 import type { Batch } from '../../lib/client/watch/watch-options.ts'
 import type { Converse } from '../../lib/etcd/endpoint.ts'
 import { knownError } from '../../lib/etcd/errors.ts'
+import { WatchResumption } from '../../lib/etcd/services/watch-resumption.ts'
 import { watchService } from '../../lib/etcd/services/watch-service.ts'
 import { SharedEvents } from '../../lib/etcd/store/shared-events.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
@@ -18,6 +19,11 @@ class FakeWatch {
 
   constructor(from: number) {
     this.#from = from
+  }
+
+  /** The store has nothing more for this watch up to `revision`. */
+  progressed(revision: number): void {
+    this.push({ revision, changes: [], progress: true })
   }
 
   ready = async (): Promise<number> => this.#from
@@ -46,11 +52,17 @@ class FakeWatch {
   }
 }
 
+interface StreamOptions {
+  readonly sendMs?: number
+  readonly fragment?: boolean
+  readonly filters?: readonly string[]
+}
+
 /**
  * A stream of watches that have reached the revisions `from`. `sent`: the id and the revision of each response.
  * `outcome`: the error that has ended the call, if any. `turns`: how often the watches have waited for the next turn.
  */
-async function open(from: readonly number[], { fragment = false, sendMs = 0 } = {}) {
+async function open(from: readonly number[], { sendMs = 0, ...options }: StreamOptions = {}) {
   const time = new VirtualTime()
   const turns = { count: 0 }
   const clock = time.env('n1')
@@ -61,11 +73,15 @@ async function open(from: readonly number[], { fragment = false, sendMs = 0 } = 
       clock.defer(wake)
     }
   }
-  const status = { clusterId: '', id: 'n1', term: 1, revision: Math.max(...from), compactedRevision: 0 }
+  const history = { revision: Math.max(...from), compactedRevision: 0, requestedCompaction: 0 }
+  const status = { clusterId: '', id: 'n1', term: 1, membership: 'first' as string | null, ...history }
+  const resumption = new WatchResumption(() => status)
+  resumption.checkMembership()
   const watches: FakeWatch[] = []
-  const watch = () => watches[watches.push(new FakeWatch(from[watches.length]!)) - 1]
+  const starts = [...from]
+  const watch = () => watches[watches.push(new FakeWatch(starts[watches.length]!)) - 1]
   const node = { env, status: () => status, db: () => ({ watch }) }
-  const create = { create_request: { key: 'YQ==', fragment } }
+  const create = { create_request: { key: 'YQ==', ...options } }
   const requests: object[] = from.map(() => create)
   let wake = (): void => {}
   const incoming = async function* () {
@@ -76,27 +92,37 @@ async function open(from: readonly number[], { fragment = false, sendMs = 0 } = 
   }
   const sent: [id: number, revision: number][] = []
   const events: number[] = []
+  const compactRevisions: number[] = []
   const send = async (text: Uint8Array): Promise<void> => {
-    const { header, watch_id: id = 0, created, canceled, events: each = [] } = JSON.parse(Buffer.from(text).toString())
+    const response = JSON.parse(Buffer.from(text).toString())
+    const { header, watch_id: id = 0, created, canceled, events: each = [] } = response
+    if (response.compact_revision !== undefined) compactRevisions.push(Number(response.compact_revision))
     for (const { kv } of each) events.push(Number(kv.mod_revision))
     if (created === true && canceled !== true) return
     sent.push([Number(id), Number(header.revision)])
     if (sendMs > 0) await new Promise<void>(resolve => void env.after(sendMs, resolve))
   }
-  const { json } = watchService(node as never, new SharedEvents())['Watch/Watch']!
+  const { json } = watchService(node as never, { latest: new SharedEvents(), resumption })['Watch/Watch']!
   const served = (json as Converse)(incoming(), send, { timeout: 1_000, signal: new AbortController().signal })
   const outcome: { code: number; message: string }[] = []
   served.catch(({ code, message }) => outcome.push({ code, message }))
   for (let at = 0; at < 5; at++) await turn()
   return {
     node,
+    status,
+    resumption,
     turns,
     outcome,
     watches,
     sent,
     events,
-    create: () => {
-      requests.push(create)
+    compactRevisions,
+    /** Creates another watch, which begins after the revision `after` if that is given. */
+    create: (after?: number) => {
+      if (after !== undefined) starts.push(after)
+      requests.push({
+        create_request: { ...create.create_request, start_revision: after === undefined ? 0 : after + 1 }
+      })
       wake()
     },
     requestProgress: () => {
@@ -222,3 +248,118 @@ t.test('no response of another watch comes between the parts of a long one', asy
     [1, 12]
   ])
 })
+
+t.test('a quiet watch gets no notification while nothing threatens its history', async t => {
+  const { watches, status, sent, advance } = await open([10])
+  // The node opens its data again, and a client compacts the history, after which etcd sends nothing either.
+  for (const change of [
+    { membership: null },
+    { membership: 'first' },
+    { compactedRevision: 50, requestedCompaction: 50 }
+  ]) {
+    Object.assign(status, change, { revision: status.revision + 100_000 })
+    watches[0]!.progressed(status.revision)
+    await advance(3_600_000)
+  }
+  t.strictSame(sent, [])
+})
+
+const threats = {
+  'the members change': { membership: 'second' },
+  'the node drops the beginning of its log': { compactedRevision: 10, requestedCompaction: 5 }
+}
+
+for (const [threat, change] of Object.entries(threats)) {
+  t.test(`when ${threat}, each quiet watch is told once how far it has got`, async t => {
+    const { watches, status, sent, advance } = await open([10, 10, 10])
+    Object.assign(status, change, { revision: 90 })
+    watches[0]!.progressed(90)
+    watches[1]!.changed(90)
+    await advance(1)
+    status.revision = 200
+    for (const watch of watches) watch.progressed(200)
+    await advance(1)
+    for (const watch of watches) watch.progressed(300)
+    await advance(1)
+    t.strictSame(sent, [
+      [0, 90],
+      [1, 90],
+      [2, 200]
+    ])
+  })
+}
+
+t.test('a watch that resumes here from before a change of the members is notified, and a later one is not', async t => {
+  const { watches, status, resumption, sent, create, advance } = await open([10])
+  Object.assign(status, { membership: 'second', revision: 90 })
+  resumption.checkMembership()
+  status.revision = 200
+  for (const from of [89, 90]) {
+    create(from)
+    await advance(1)
+    watches.at(-1)!.progressed(200)
+    await advance(1)
+  }
+  t.strictSame(sent, [[1, 200]])
+})
+
+t.test('a stopping node tells each watch the revision that it has reached, unless it knows that already', async t => {
+  const { watches, status, resumption, sent, advance } = await open([10, 10, 10, 10])
+  status.revision = 100
+  watches[0]!.progressed(90)
+  watches[1]!.progressed(40)
+  watches[2]!.changed(50)
+  await advance(1)
+  resumption.stop()
+  t.strictSame(sent, [
+    [2, 50],
+    [0, 90],
+    [1, 40]
+  ])
+})
+
+t.test('a watch that filters out all events is notified like a quiet one', async t => {
+  const { watches, status, sent, advance } = await open([10], { filters: ['NOPUT', 'NODELETE'] })
+  Object.assign(status, { membership: 'second', revision: 90 })
+  watches[0]!.changed(90)
+  await advance(1)
+  t.strictSame(sent, [[0, 90]])
+})
+
+t.test('a watch that is to begin in the future is not told an earlier revision', async t => {
+  const { status, resumption, sent, create, advance } = await open([10])
+  create(499)
+  await advance(1)
+  status.revision = 90
+  resumption.stop()
+  t.strictSame(sent, [])
+})
+
+t.test('a slow watch is told no revision before it has the events up to it, and none behind them', async t => {
+  const { watches, status, resumption, sent, advance } = await open([10], { sendMs: 100 })
+  watches[0]!.changed(20)
+  await advance(1)
+  watches[0]!.changed(30)
+  watches[0]!.progressed(90)
+  Object.assign(status, { membership: 'second', revision: 90 })
+  await advance(1)
+  t.strictSame(sent, [[0, 20]])
+  await advance(100)
+  resumption.stop()
+  t.strictSame(sent.slice(1), [[0, 30]])
+  await advance(100)
+  t.strictSame(sent.slice(2), [[0, 90]])
+})
+
+t.test(
+  'a watch from the revision at which a node has dropped its history is refused, since deletions are lost',
+  async t => {
+    const { watches, status, compactRevisions, create, advance } = await open([90])
+    Object.assign(status, { compactedRevision: 50, requestedCompaction: 20 })
+    create(49)
+    await advance(1)
+    watches[1]!.push(new StrettoError('COMPACTED', 'compacted'))
+    await advance(1)
+    t.strictSame(compactRevisions, [51])
+  }
+)

@@ -20,6 +20,7 @@ import {
   watchResponse
 } from '../wire/messages.ts'
 import { type ProgressingWatch, revisionOf, WatchProgress } from './watch-progress.ts'
+import { firstWatchableRevision, type WatchResumption } from './watch-resumption.ts'
 
 /**
  * How often a watch without events gets the revision that it has reached: often for callers that
@@ -39,12 +40,18 @@ const noWatch = -1
 
 const filterOf = { noPut: 0, noDelete: 1 } as const
 
+/** What all watches of a node share, whichever user they belong to. */
+export interface SharedByWatches {
+  readonly latest: SharedEvents
+  readonly resumption: WatchResumption
+}
+
 /** @param hasLogin - The user may have no permission to watch some keys. */
-export function watchService(node: NodeView, latest: SharedEvents, hasLogin = false): EtcdMethods {
+export function watchService(node: NodeView, shared: SharedByWatches, hasLogin = false): EtcdMethods {
   const nextTurn = sharedTurn(node.env)
   return {
     'Watch/Watch': streaming(watchRequest, watchResponse, async (requests, send, { signal }) => {
-      const watches = new WatchStreams({ node, latest, hasLogin, nextTurn }, send, signal)
+      const watches = new WatchStreams({ ...shared, node, hasLogin, nextTurn }, send, signal)
       const serve = async (): Promise<void> => {
         for await (const { create, cancel, progress } of requests) {
           if (create) watches.create(create)
@@ -54,7 +61,8 @@ export function watchService(node: NodeView, latest: SharedEvents, hasLogin = fa
         // The end of the requests ends no watch.
         await watches.ended()
       }
-      await Promise.race([serve(), watches.failed])
+      const removeListener = shared.resumption.onStop(() => watches.notifyAllAtRisk())
+      await Promise.race([serve(), watches.failed]).finally(removeListener)
     })
   }
 }
@@ -64,13 +72,14 @@ interface OpenWatch extends ProgressingWatch {
   watch: Watch<Uint8Array>
   /** The revision of the store when the watch began, if that was to begin earlier; else 0. */
   behindUntil: number
+  /** The client knows that it has all events up to this revision, and would resume the watch after it. */
+  resumesAfter: number
   /** Resolves when the watch has ended. */
   done: Promise<void>
 }
 
-interface WatchParts {
+interface WatchParts extends SharedByWatches {
   readonly node: NodeView
-  readonly latest: SharedEvents
   readonly hasLogin: boolean
   readonly nextTurn: () => Promise<void>
 }
@@ -142,6 +151,11 @@ class WatchStreams {
     void this.#answered.then(() => this.#progress.request())
   }
 
+  /** Sends a progress notification to each watch that needs one to resume at another node. */
+  notifyAllAtRisk(): void {
+    for (const entry of this.#open.values()) if (this.#isAtRisk(entry)) void this.#notify(entry, entry.level)
+  }
+
   async ended(): Promise<void> {
     await this.#answered
     while (this.#open.size > 0) await Promise.all([...this.#open.values()].map(({ done }) => done))
@@ -159,6 +173,7 @@ class WatchStreams {
       ])
       await answered
       // If the client of a new watch loses the connection, it resumes after this revision.
+      entry.resumesAfter = from
       await this.#respond(startRevision === 0 ? from : this.#progress.revision, { watchId: entry.id, created: true })
       if (startRevision > 0) entry.behindUntil = this.#progress.revision
       // A watch that is to begin later has not reached anything yet.
@@ -184,7 +199,7 @@ class WatchStreams {
     if (startRevision < 0) throw knownError('outOfRange', 'mvcc: required revision has been compacted')
     const watch = this.#start(request, startRevision)
     const id = watchId === 0 ? this.#freeId() : watchId
-    const entry: OpenWatch = { id, request, watch, level: -1, behindUntil: 0, done: Promise.resolve() }
+    const entry: OpenWatch = { id, request, watch, level: -1, behindUntil: 0, resumesAfter: 0, done: Promise.resolve() }
     this.#open.set(id, entry)
     this.#progress.added()
     return entry
@@ -234,12 +249,13 @@ class WatchStreams {
     const end: Partial<WatchResponse> = { watchId: entry.id, canceled: true }
     try {
       await this.#forward(entry).catch((error: unknown) => {
-        if (!isCompacted(error) || startRevision !== this.#compacted || entry.level >= startRevision) throw error
+        const beginsAtCompaction = startRevision === this.#node.status().requestedCompaction
+        if (!isCompacted(error) || !beginsAtCompaction || entry.level >= startRevision) throw error
         return this.#forwardFromCompacted(entry)
       })
     } catch (error) {
       this.#failIfLost(error)
-      if (isCompacted(error)) Object.assign(end, { compactRevision: this.#compacted })
+      if (isCompacted(error)) Object.assign(end, { compactRevision: firstWatchableRevision(this.#node.status()) })
       else Object.assign(end, { cancelReason: toEtcdError(error).message })
     }
     this.#end(entry)
@@ -262,11 +278,6 @@ class WatchStreams {
     if (code !== grpcCode.unavailable && code !== grpcCode.unauthenticated) return
     this.#hasFailed = true
     this.#fail(knownError('unavailable', 'server stopped'))
-  }
-
-  /** The first revision that can still be read, and watched. */
-  get #compacted(): number {
-    return this.#node.status().compactedRevision
   }
 
   /** The changes of the revision up to which the history is compacted are gone, but not what they have left. */
@@ -311,17 +322,14 @@ class WatchStreams {
     }
     try {
       for await (const batch of watch) {
-        if (batch.progress === true) {
+        if (batch.progress === true || isSilent) {
           // Never before the events that it covers.
           await sending
           this.#progress.reach(entry, batch.revision)
-          if (!request.progressNotify || this.#node.env.now() - sentAt < noticeMs) continue
+          const isDue = request.progressNotify && this.#node.env.now() - sentAt >= noticeMs
+          if (!isDue && !this.#isAtRisk(entry)) continue
           sentAt = this.#node.env.now()
-          await this.#respond(batch.revision, { watchId: entry.id })
-          continue
-        }
-        if (isSilent) {
-          this.#progress.reach(entry, batch.revision)
+          await this.#notify(entry, batch.revision)
           continue
         }
         for (const change of batch.changes) {
@@ -337,11 +345,26 @@ class WatchStreams {
     }
   }
 
+  /**
+   * A notification must be beyond the last response. Clients would otherwise go back and get events twice, and older
+   * ones resume at the revision of a notification, not after it.
+   */
+  #isAtRisk({ level, resumesAfter }: OpenWatch): boolean {
+    return level > resumesAfter && this.#parts.resumption.isAtRisk(resumesAfter)
+  }
+
+  /** Tells one watch that it has all events up to `revision`. Some clients fail at a notification for all watches. */
+  #notify(entry: OpenWatch, revision: number): Promise<void> {
+    entry.resumesAfter = revision
+    return this.#respond(revision, { watchId: entry.id })
+  }
+
   /** @param reached - The revision of the last event. A client can ask to get long responses in parts. */
   async #sendEvents(entry: OpenWatch, events: readonly Partial<Event>[], reached: number): Promise<void> {
     // While a watch catches up, its header has the current revision.
     const revision = reached <= entry.behindUntil ? Math.max(reached, this.#progress.revision) : reached
     const parts = entry.request.fragment ? partsOf(events) : [events]
+    entry.resumesAfter = reached
     // Send all parts together, because clients drop a response of another watch that comes between them.
     const sent = parts.map((part, at) => {
       return this.#respond(revision, { watchId: entry.id, events: part, fragment: at < parts.length - 1 })

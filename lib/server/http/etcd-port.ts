@@ -25,6 +25,8 @@ import { credentialsOf, type HttpAccess } from './http-access.ts'
 import type { ClusterLogin } from './http-clients.ts'
 import { type CallerRules, checkCaller, isOfProgram } from './origin-check.ts'
 
+const membershipCheckMs = 1_000
+
 export interface EtcdSource {
   /**
    * Returns a client with this user's permissions, which other nodes accept with the `login`; null
@@ -122,7 +124,12 @@ export function createEtcdApi(
     }
   }
   const api = new EtcdApi(host, memory, guard)
-  halt.addEventListener('abort', () => api.close(), { once: true })
+  const timer = setInterval(() => api.checkMembership(), membershipCheckMs).unref()
+  const close = (): void => {
+    clearInterval(timer)
+    api.close()
+  }
+  halt.addEventListener('abort', close, { once: true })
   return api
 }
 
@@ -183,6 +190,15 @@ class ServedFacts implements NodeFacts {
 
   get compactedRevision() {
     return this.#parts.compactedRevision
+  }
+
+  get requestedCompaction() {
+    return this.#parts.requestedCompaction ?? 0
+  }
+
+  get membership() {
+    const membership = this.#parts.runtime?.node.raft.status.membership
+    return membership === undefined ? null : `${membership.voters.join()} ${membership.learners.join()}`
   }
 
   get machineVersion() {

@@ -122,6 +122,7 @@ export class NodeReport {
       space: diskMonitor,
       revision: machine()?.revision() ?? 0,
       compactedRevision: machine()?.compactedRevision() ?? 0,
+      requestedCompaction: machine()?.requestedCompaction?.(),
       stateBytes: stateMaintenance.stateBytes,
       uptimeMs: Math.round(env.now() - this.#startedAt),
       certificateExpiresAt: tls.expiresAt,

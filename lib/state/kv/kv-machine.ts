@@ -321,6 +321,11 @@ export class KvMachine implements StateMachine {
     return this.#table.compacted
   }
 
+  /** The revision of the last compact command, which is the same on all replicas; 0 before the first. */
+  get requestedCompaction(): number {
+    return this.#table.requestedCompaction
+  }
+
   /** Number of open scans and counts. */
   get openScans(): number {
     return this.#table.viewCount
