@@ -3,7 +3,8 @@ import { refuseInput } from '../base/errors.ts'
 import { shorten } from '../base/message-text.ts'
 import { catchRejection } from '../base/process/guard.ts'
 import { codecOf, encodeValue, json, type ValueCodec } from './encoding.ts'
-import { hasUnknownFields, withUnknownFields } from './unknown-fields.ts'
+import { addUnknownFields } from './unknown-fields/merge.ts'
+import { hasStrippedFields } from './unknown-fields/stripped-fields.ts'
 import { valueDifference } from './value-difference.ts'
 
 /** The Standard Schema interface, version 1: https://standardschema.dev. */
@@ -56,7 +57,7 @@ function checked(schema: StandardSchema): ValueCodec {
     decode(bytes) {
       const stored = json.decode(bytes)
       const known = validate(schema, stored)
-      if (hasUnknownFields(stored, known)) outdated.add(schema)
+      if (hasStrippedFields(stored, known)) outdated.add(schema)
       return known
     },
     hasMetUnknownFields: () => outdated.has(schema),
@@ -66,34 +67,22 @@ function checked(schema: StandardSchema): ValueCodec {
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 function keepUnknownFields(schema: StandardSchema, storedBytes: Uint8Array, bytes: Uint8Array): Uint8Array {
-  const changed = json.decode(bytes)
-  /** What a read returns for these bytes, as JSON; undefined if it fails. */
-  const read = (text: Uint8Array): unknown => {
-    try {
-      return JSON.parse(JSON.stringify(validate(schema, json.decode(text))))
-    } catch {
-      return undefined
-    }
-  }
   let stored: unknown
   try {
     stored = json.decode(storedBytes)
   } catch {
     return bytes
   }
-  // Of a value that is being repaired, the schema has understood nothing but what the new one has.
-  const known = read(storedBytes) ?? changed
-  if (!hasUnknownFields(stored, known)) return bytes
-  const merge = (keeps: (name: string) => boolean): Uint8Array =>
-    encodeValue(json, withUnknownFields(stored, known, changed, keeps))
-  // A field that changes what is read is not unknown: the schema converts it, or knows it in another variant.
-  const readsAsChanged = (merged: Uint8Array): boolean => valueDifference(read(merged), changed) === null
-  const names = new Set<string>()
-  const whole = merge(name => names.add(name).size > 0)
-  if (names.size === 0 || readsAsChanged(whole)) return whole
-  const kept = new Set<string>()
-  for (const name of names) if (!readsAsChanged(merge(each => kept.add(name).has(each)))) kept.delete(name)
-  return merge(name => kept.has(name))
+  // The schema gets a copy, because a validator may change its input.
+  const read = (value: unknown): unknown => {
+    try {
+      return JSON.parse(JSON.stringify(validate(schema, JSON.parse(JSON.stringify(value)))))
+    } catch {
+      return undefined
+    }
+  }
+  const changed = json.decode(bytes)
+  return addUnknownFields(stored, changed, read) ? encodeValue(json, changed) : bytes
 }
 
 /** @throws StrettoError BAD_REQUEST with the issues that the schema reports */

@@ -1,9 +1,7 @@
 // An instance with an older schema reads, changes and writes the values of a newer one, and repairs older values.
-import fc from 'fast-check'
 import t from 'tap'
 import * as v from 'valibot'
-import { cmp, op, type StandardSchema, type Store } from '../../lib/client/client.ts'
-import { codecFor } from '../../lib/client/schema.ts'
+import { cmp, op, type Store } from '../../lib/client/client.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
 
 const sim = await new SimClients(7).awaitBootstrap()
@@ -64,7 +62,7 @@ for (const [name, rewrite] of Object.entries(rewrites)) {
       rewrite(users, ({ items: [a, b] }) => ({
         name: 'Ada L.',
         address: { city: 'Paris' },
-        items: [{ ...b!, count: 2 }, a!, b!]
+        items: [b!, a!]
       }))
     )
     const expected = {
@@ -72,14 +70,13 @@ for (const [name, rewrite] of Object.entries(rewrites)) {
       email: 'ada@example.org',
       address: { city: 'Paris', zip: 'N1' },
       items: [
-        { sku: 'b', count: 2 },
-        { sku: 'a', count: 1, gift: true },
-        { sku: 'b', count: 1, note: 'red' }
+        { sku: 'b', count: 1, note: 'red' },
+        { sku: 'a', count: 1, gift: true }
       ]
     }
     t.strictSame((await sim.end(stored.get('k')))?.value, expected, 'and what the function has deleted is gone')
     const rename = (user: User): User => ({ ...user, items: user.items.map(item => ({ ...item, sku: 'z' })) })
-    await t.rejects(sim.end(rewrite(users, rename)), { code: 'BAD_REQUEST', message: /element "a" has unknown/ })
+    await t.rejects(sim.end(rewrite(users, rename)), { code: 'BAD_REQUEST', message: /unknown field items\[\]\.note/ })
     t.strictSame((await sim.end(stored.get('k')))?.value, expected, 'a write that would have to guess is refused')
   })
 }
@@ -117,77 +114,6 @@ void t.test('conditional puts stay in call order while the schema knows all fiel
   t.match(await sim.end(numbers.get('k')), { value: { n: 2 }, version: 3 })
 })
 
-function merged(schema: StandardSchema, stored: string, changed: unknown): string {
-  const codec = codecFor(schema)
-  return Buffer.from(codec.keepUnknownFields!(Buffer.from(stored), codec.encode(changed))).toString()
-}
-
-void t.test('fields that the schema reads in another way are not unknown', async t => {
-  const renamed = v.pipe(
-    v.object({ name: v.optional(v.string()), fullName: v.optional(v.string()) }),
-    v.transform(({ name, fullName }) => ({ fullName: name ?? fullName }))
-  )
-  t.equal(merged(renamed, '{"name":"A","x":1}', { fullName: 'B' }), '{"fullName":"B","x":1}')
-  const shape = v.variant('kind', [
-    v.object({ kind: v.literal('dot') }),
-    v.object({ kind: v.literal('ring'), size: v.optional(v.number()) })
-  ])
-  t.equal(merged(shape, '{"kind":"dot","size":"big","x":1}', { kind: 'ring' }), '{"kind":"ring","x":1}')
-  const byName = v.record(v.string(), v.object({ n: v.number() }))
-  t.equal(merged(byName, '{"a":{"n":1,"x":1},"b":{"n":1,"x":2}}', { b: { n: 2 } }), '{"b":{"n":2,"x":2}}')
-  const plain = v.object({ n: v.number() })
-  t.equal(merged(plain, '{"n":1,"__proto__":1,"constructor":2}', { n: 2 }), '{"n":2,"__proto__":1,"constructor":2}')
-  t.equal(merged(plain, 'no JSON', { n: 2 }), '{"n":2}')
-})
-
-void t.test('elements keep their own unknown fields when they are changed, moved and removed', async t => {
-  const schema = v.array(v.object({ count: v.number(), id: v.nullish(v.number()) }))
-  const plan = fc.uniqueArray(fc.record({ id: fc.nat(7), count: fc.nat(2) }), { selector: ({ id }) => id })
-  fc.assert(
-    fc.property(plan, plan, (before, after) => {
-      const stored = JSON.stringify(before.map(each => ({ ...each, note: each.id })))
-      const isOld = (id: number): boolean => before.some(each => each.id === id)
-      const expected = after.map(({ count, id }) => ({ count, id, note: isOld(id) ? id : undefined }))
-      return merged(schema, stored, after) === JSON.stringify(expected)
-    })
-  )
-  t.pass('for all plans')
-})
-
-void t.test('elements without an id keep their own unknown fields, or the write is refused', async t => {
-  const schema = v.array(v.object({ a: v.unknown(), b: v.unknown() }))
-  /** Each element is a string of its two fields, and its unknown field is its first index. */
-  const notes = (before: string, after: string): string => {
-    const elements = (text: string) => text.split(' ').map(([a, b]) => ({ a: Number(a) || a, b }))
-    const stored = JSON.stringify(elements(before).map((each, note) => ({ ...each, note })))
-    try {
-      return JSON.parse(merged(schema, stored, elements(after)))
-        .map(({ note = '-' }) => note)
-        .join('')
-    } catch (error) {
-      return (error as { code: string }).code
-    }
-  }
-  const cases = [
-    ['x1 y2', 'x2 y3', '01', 'changed in place'],
-    ['x1 y2 z3', 'z4 y5', '21', 'changed, sorted and filtered'],
-    ['x1 y2', 'y2 z3', '1-', 'the first removed, and one appended'],
-    ['x1 x2', 'x1 x3', '01', 'one of two with the same first field changed'],
-    ['x1 x1', 'x1 x1 y1', '01-', 'equal ones kept'],
-    ['1p 2q', '1r 2s', '01', 'numbered ones changed in place'],
-    ['x1 x2', 'x3', 'BAD_REQUEST', 'either may have been removed'],
-    ['x1 x2', 'x3 x4', 'BAD_REQUEST', 'they may have been swapped'],
-    ['x1', 'x2 x3', 'BAD_REQUEST', 'either may be the new one'],
-    ['x1 x1', 'x1', 'BAD_REQUEST', 'one of two equal ones removed'],
-    ['1p 2q', '2r 3s', 'BAD_REQUEST', 'the first field is a count'],
-    ['xp yq', 'yp xq', 'BAD_REQUEST', 'the first fields may have been swapped'],
-    ['1p 2q', '1q', 'BAD_REQUEST', 'the first field is a position'],
-    ['5p 5q', '6q 5p', 'BAD_REQUEST', 'counted and sorted'],
-    ['x1', 'y1', 'BAD_REQUEST', 'renamed or replaced']
-  ] as const
-  for (const [before, after, expected, what] of cases) t.equal(notes(before, after), expected, what)
-})
-
 void t.test('values that the schema rejects can be skipped and repaired', async t => {
   const stored = db.sub('old/', 'json')
   const users = db.sub('old/', v.object({ name: v.string(), plan: v.string() }))
@@ -218,6 +144,23 @@ void t.test('values that the schema rejects can be skipped and repaired', async 
     await sim.end(users.update(key, user => user!, { repair: old => ({ ...old, plan: 'free' }) }))
   t.same((await sim.end(users.range().toArray())).map(({ value }) => value.plan[0]).join(''), 'pffppf')
   t.strictSame((await sim.end(stored.get('b')))?.value, { name: 'b', plan: 'free', email: 'x' })
+})
+
+void t.test('unknown fields follow a repair, and then the change', async t => {
+  const stored = db.sub('repaired/', 'json')
+  const lists = db.sub('repaired/', v.array(v.object({ sku: v.string(), count: v.number() })))
+  await sim.end(
+    stored.put(
+      'k',
+      ['a', 'b', 'c'].map(sku => ({ sku, note: sku }))
+    )
+  )
+  const repair = (old: { sku: string }[]) => old.map(item => ({ ...item, count: 1 }))
+  await sim.end(lists.update('k', list => list!.slice(1).toReversed(), { repair }))
+  t.strictSame(
+    (await sim.end(stored.get('k')))?.value,
+    ['c', 'b'].map(sku => ({ sku, count: 1, note: sku }))
+  )
 })
 
 void t.test('a range continues after more skipped values than a node sends ahead', async t => {

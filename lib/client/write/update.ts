@@ -56,13 +56,16 @@ export async function update<V, In>(
   checkFunction(change, 'change')
   if (repair !== undefined) checkFunction(repair, 'repair')
   const { namespace } = store
-  const decode = (stored: Entry<Uint8Array>): Entry<unknown> => {
+  /** Returns the entry, and the bytes from which its value was decoded. */
+  const decode = (stored: Entry<Uint8Array>): readonly [Entry<unknown>, Uint8Array] => {
     try {
-      return withDecodedValue(stored, namespace)
+      return [withDecodedValue(stored, namespace), stored.value]
     } catch (error) {
       if (repair === undefined) throw error
       const repaired = repair(withDecodedValue(stored, namespace.within('', json)).value as In)
-      return withDecodedValue({ ...stored, value: namespace.value(repaired) }, namespace)
+      // The repair and the change are two edits, and the unknown fields follow each of them in turn.
+      const value = namespace.rewritten(stored.value, namespace.value(repaired))
+      return [withDecodedValue({ ...stored, value }, namespace), value]
     }
   }
   const storedKey = toBinaryString(namespace.toWrittenKey(key))
@@ -72,9 +75,9 @@ export async function update<V, In>(
     if (turn !== null) await turn
     for (;;) {
       const stored = await store.getBytes(key, attempts.options)
-      const entry = stored && (decode(stored) as Entry<V>)
+      const [entry, before] = stored === null ? [null] : (decode(stored) as readonly [Entry<V>, Uint8Array])
       const value = await change(entry === null ? null : entry.value, entry)
-      const bytes = namespace.rewritten(stored?.value, namespace.value(value))
+      const bytes = namespace.rewritten(before, namespace.value(value))
       const kept = entry !== null && entry.leaseId !== 0 ? { lease: entry.leaseIdText ?? entry.leaseId } : {}
       try {
         const ifRevision = entry === null ? 0 : entry.modRevision
