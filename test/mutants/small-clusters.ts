@@ -39,6 +39,12 @@ export const smallClusters: readonly Mutant[] = [
     'if (!isRecent(terms.pace, lease.renewedAt, at)) return null',
     ''
   ),
+  foundBy('backup-lease-counts-from-the-request', 'IB3', 'IB1')(
+    'counts-the-backup-lease-from-its-answer',
+    'lib/backup/upload/head-keeper.ts',
+    "{ kind: 'looked', at, hasRenewed: leads }",
+    "{ kind: 'looked', at: this.instant, hasRenewed: leads }"
+  ),
   foundBy('overtaken-claim-is-void', 'IB1', 'IB3')(
     'does-not-read-the-head-after-its-claim',
     'lib/backup/lease/take-backup.ts',
