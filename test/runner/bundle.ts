@@ -1,19 +1,17 @@
 // Compiles all test files at once: each then starts in half of the time that compiling its own imports takes.
 import { join } from 'node:path'
 import type { Plugin } from 'esbuild'
-import { compile, type Imports, root } from './compile.ts'
+import { compile, root } from './compile.ts'
 
 const currentFile = join(root, 'test/runner/current-file.ts')
 
 /**
  * Compiles the test files, given relative to the root, and returns the program that runs some of them in one process.
  */
-export async function bundle(
-  files: readonly string[]
-): Promise<{ readonly program: string; readonly imports: Imports }> {
+export async function bundle(files: readonly string[]): Promise<string> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
-  const { directory, imports } = await compile(['test/runner/test-process.ts', ...files], { plugins: [ownTest] })
-  return { program: join(directory, 'test/runner/test-process.js'), imports }
+  const { directory } = await compile(['test/runner/test-process.ts', ...files], { plugins: [ownTest] })
+  return join(directory, 'test/runner/test-process.js')
 }
 
 /** Gives each test file a `t` of its own, because several files run in one process. */

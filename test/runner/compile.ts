@@ -23,9 +23,6 @@ interface CompileSettings {
   readonly sourcemap?: boolean
 }
 
-/** For each source, the sources that it imports. All are relative to the root. */
-export type Imports = ReadonlyMap<string, readonly string[]>
-
 /**
  * Compiles these sources, given relative to the root. `directory` has the programs at the paths of their sources. It is
  * removed when this process ends.
@@ -33,12 +30,12 @@ export type Imports = ReadonlyMap<string, readonly string[]>
 export async function compile(
   files: readonly string[],
   { plugins = [], edit = text => text, sourcemap = true }: CompileSettings = {}
-): Promise<{ readonly directory: string; readonly imports: Imports }> {
+): Promise<{ readonly directory: string }> {
   // Within the clone, so that packages are found from there.
   mkdirSync(join(root, '.tap'), { recursive: true })
   const directory = mkdtempSync(join(root, '.tap/compiled-'))
   directories.push(directory)
-  const { metafile } = await build({
+  await build({
     absWorkingDir: root,
     entryPoints: [...files],
     outdir: directory,
@@ -53,12 +50,10 @@ export async function compile(
     ignoreAnnotations: true,
     sourcemap,
     sourcesContent: false,
-    metafile: true,
     logLevel: 'warning',
     plugins: [...plugins, sources(edit)]
   })
-  const inputs = Object.entries(metafile.inputs)
-  return { directory, imports: new Map(inputs.map(([file, { imports }]) => [file, imports.map(({ path }) => path)])) }
+  return { directory }
 }
 
 /** Compiles one program, and returns its path. */

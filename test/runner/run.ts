@@ -4,7 +4,6 @@ import { relative } from 'node:path'
 import { parseArgs } from 'node:util'
 import { day } from '../helpers/daily.ts'
 import { bundle } from './bundle.ts'
-import { changedFiles, distancesOf } from './changes.ts'
 import { root } from './compile.ts'
 import { type Duration, durationOf, measuredFile, readDurations, recordedFile, writeDurations } from './durations.ts'
 import { JobProcess } from './job-process.ts'
@@ -80,13 +79,10 @@ async function runQueue(queue: JobQueue, until: number, start: () => JobProcess)
 async function runAll(): Promise<boolean> {
   if (!/^\d+$/.test(values.until ?? '0')) refuse(`--until must be a Unix time in seconds, not '${values.until}'`)
   const jobs = chooseJobs()
-  if (!values.plan) await import('./build-if-changed.ts')
-  const { program, imports } = await bundle(jobs.filter(job => !isCommand(job)))
   const { due, spare } = plan({
     jobs,
     rotation: values.until === undefined ? [] : rotation.filter(job => jobs.includes(job)),
     durations,
-    distances: distancesOf(jobs, changedFiles(root), imports),
     day
   })
   if (values.plan) {
@@ -95,6 +91,8 @@ async function runAll(): Promise<boolean> {
     return true
   }
 
+  await import('./build-if-changed.ts')
+  const program = await bundle(jobs.filter(job => !isCommand(job)))
   // All jobs have the same day, also after midnight.
   Object.assign(process.env, { DAY: String(day), TAP_ONLY: values.only ? '1' : '0' })
   const report = new Report(values.times)

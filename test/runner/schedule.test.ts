@@ -1,14 +1,11 @@
 // What continuous integration runs, and in which order.
-import { execFileSync } from 'node:child_process'
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
-import { changedFiles, distancesOf } from './changes.ts'
 import { root } from './compile.ts'
 import { type Durations, readDurations, writeDurations } from './durations.ts'
 import { Report } from './report.ts'
-import { affectedSecondsMax, JobQueue, partOf, plan, turns } from './schedule.ts'
+import { JobQueue, partOf, plan, turns } from './schedule.ts'
 import { commands, rotation, testFiles } from './suites.ts'
 
 /** Each job has its seconds, and as many seconds of CPU time unless a second number follows. */
@@ -20,15 +17,13 @@ const long = Array.from({ length: 4 * turns }, (_, at) => `long-${at}`)
 const rotating = {
   jobs: ['ordinary', ...long],
   rotation: long,
-  durations: durationsOf(Object.fromEntries(long.map(job => [job, [40]]))),
-  distances: new Map<string, number>()
+  durations: durationsOf(Object.fromEntries(long.map(job => [job, [40]])))
 }
 
-t.test('affected jobs come first, then the longest, and a job without a duration counts as long', async t => {
+t.test('the longest jobs come first, and a job without a duration counts as long', async t => {
   const durations = durationsOf({ a: [1], b: [2], c: [30], d: [6], e: [1], f: [8] })
-  const distances = new Map(Object.entries({ e: 0, f: 7 }))
-  const { due } = plan({ jobs: [...durations.keys(), 'new'], rotation: [], durations, distances, day: 0 })
-  t.strictSame(due, ['f', 'e', 'c', 'new', 'd', 'a', 'b'])
+  const { due } = plan({ jobs: [...durations.keys(), 'new'], rotation: [], durations, day: 0 })
+  t.strictSame(due, ['c', 'new', 'f', 'd', 'a', 'b', 'e'])
 })
 
 t.test('each rotating job is due on one day of a round, and the next turn is the first to fill the time', async t => {
@@ -38,14 +33,6 @@ t.test('each rotating job is due on one day of a round, and the next turn is the
   for (const { due, spare } of plans) t.strictSame([...due, ...spare].toSorted(), rotating.jobs.toSorted())
   t.ok(plans.every(({ due }) => due.includes('ordinary')))
   t.strictSame(plans[0]!.spare.slice(0, 4), turnOf(plans[1]!))
-})
-
-t.test('a change of everything adds only the nearest rotating jobs, and displaces no turn', async t => {
-  const usual = plan({ ...rotating, day: 0 })
-  const nearest = usual.spare.at(-1)!
-  const { due } = plan({ ...rotating, day: 0, distances: new Map(long.map(job => [job, job === nearest ? 1 : 5])) })
-  t.equal(due.length - usual.due.length, Math.floor(affectedSecondsMax / 40))
-  t.ok([...usual.due, nearest].every(job => due.includes(job)))
 })
 
 t.test('parts contain each job once, and take about the same time', async t => {
@@ -72,35 +59,6 @@ t.test('more jobs than CPUs run only beside jobs that wait', async t => {
   t.notOk(begins('brief', 'brief'))
   t.notOk(begins('nodes', 'waits'))
   t.notOk(begins('waits', 'waits', 'waits', 'waits'))
-})
-
-t.test('a change affects the files that import it, and the commands that name it', async t => {
-  const imports = new Map(Object.entries({ near: ['a', 'b'], far: ['a'], a: ['b'], b: ['a'], other: ['c'], own: [] }))
-  const jobs = ['near', 'far', 'other', 'own', 'node script; true', 'node scripts']
-  const distances = distancesOf(jobs, new Set(['b', 'own', 'script']), imports)
-  t.strictSame(Object.fromEntries(distances), { near: 1, far: 2, own: 0, 'node script; true': 0 })
-  t.strictSame([...distancesOf(jobs, new Set(['lib/unused.ts']), imports).keys()], jobs.slice(-2))
-})
-
-t.test('the changes are those of the last day of the history, also in a shallow clone', async t => {
-  const directory = t.testdir({ full: {} })
-  const [full, shallow] = [join(directory, 'full'), join(directory, 'shallow')]
-  const git = (args: string, hour = 0): void => {
-    const env = { PATH: process.env['PATH'], GIT_COMMITTER_DATE: `${1e9 + 3_600 * hour} +0000` }
-    const user = ['-c', 'user.name=a', '-c', 'user.email=a@example.com']
-    execFileSync('git', [...user, ...args.split('|')], { cwd: full, env, stdio: 'ignore' })
-  }
-  git('init')
-  for (const [name, hour] of Object.entries({ first: 0, old: 1, recent: 30, last: 50 })) {
-    writeFileSync(join(full, name), '')
-    git('add|.')
-    git('commit|-m|change', hour)
-  }
-  git(`clone|--depth=2|${pathToFileURL(full).href}|${shallow}`)
-  writeFileSync(join(full, 'first'), 'edited')
-  t.strictSame([...changedFiles(full)].toSorted(), ['first', 'last', 'recent'])
-  t.strictSame([...changedFiles(shallow)], ['last'])
-  t.equal(changedFiles(join(directory, 'absent')).size, 0)
 })
 
 t.test('durations are read as they were written', async t => {

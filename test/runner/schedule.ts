@@ -3,8 +3,6 @@ import { type Duration, type Durations, durationOf } from './durations.ts'
 
 /** Each job of the rotation is due once in this many days. */
 export const turns = 5
-/** The recorded seconds of rotating jobs that a change makes due. So a hundred commits take no longer than one. */
-export const affectedSecondsMax = 90
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
 
@@ -13,8 +11,6 @@ export interface PlanInput {
   /** Those of the jobs that take turns. */
   readonly rotation: readonly string[]
   readonly durations: Durations
-  /** For the jobs that the last commits can affect, how many imports they are from a change. */
-  readonly distances: ReadonlyMap<string, number>
   readonly day: number
 }
 
@@ -25,27 +21,15 @@ export interface Plan {
   readonly spare: readonly string[]
 }
 
-export function plan({ jobs, rotation, durations, distances, day }: PlanInput): Plan {
+export function plan({ jobs, rotation, durations, day }: PlanInput): Plan {
   // The jobs whose turn is next have waited longest.
   const laterDays = Array.from({ length: turns - 1 }, (_, at) => day + at + 1)
-  const distance = (job: string): number => distances.get(job) ?? Number.MAX_SAFE_INTEGER
-  const waiting = laterDays
-    .flatMap(later => partOf(rotation, later % turns, turns, durations))
-    .toSorted((a, b) => distance(a) - distance(b))
-  let secondsLeft = affectedSecondsMax
-  const spare = waiting.filter(job => {
-    const { seconds } = durationOf(job, durations)
-    if (!distances.has(job) || seconds > secondsLeft) return true
-    secondsLeft -= seconds
-    return false
-  })
+  const spare = laterDays.flatMap(later => partOf(rotation, later % turns, turns, durations))
   const weight = (job: string): number => {
     const { seconds } = durationOf(job, durations)
     return seconds < longSeconds ? 0 : seconds
   }
-  const due = jobs
-    .filter(job => !spare.includes(job))
-    .toSorted((a, b) => Number(distances.has(b)) - Number(distances.has(a)) || weight(b) - weight(a))
+  const due = jobs.filter(job => !spare.includes(job)).toSorted((a, b) => weight(b) - weight(a))
   return { due, spare }
 }
 

@@ -139,7 +139,7 @@ async function run(): Promise<boolean> {
   await import('../../runner/build-if-changed.ts')
   const directory = buildCopy(sources, mutants)
   const { bundle } = (await import(pathToFileURL(join(directory, 'test/runner/bundle.ts')).href)) as typeof Bundle
-  const { program } = await bundle(files)
+  const program = await bundle(files)
 
   const alive = new Set(mutants.filter(({ location, change }) => !earlier.includes(`found ${location}  ${change}\n`)))
   const everReached = new Set<RandomMutant>()
