@@ -9,7 +9,7 @@ import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
 import { connectInNode } from '../lib/client/node-connect.ts'
 import { inheritedLogin } from './support/login-options.ts'
-import { readTlsOptions, tlsOptionsIn } from './support/tls-options.ts'
+import { clientTlsOf, tlsOptionsIn } from './support/tls-options.ts'
 
 const connect = connectInNode({ verifiesNode: false, warn: () => {} })
 
@@ -78,7 +78,7 @@ class Generator {
     const all = this.#clients.get(endpoints.join()) ?? []
     this.#clients.set(endpoints.join(), all)
     // A cluster that the benchmark has started itself has no TLS.
-    const tls = endpoints[0]?.startsWith('wss://') === true ? readTlsOptions(tlsOptionsIn(process.env)) : undefined
+    const tls = endpoints[0]?.startsWith('wss://') === true ? clientTlsOf(tlsOptionsIn(process.env)) : undefined
     while (all.length < count) {
       const more = Array.from({ length: Math.min(connectingMax, count - all.length) }, () => {
         return connect(endpoints, { valueEncoding: 'bytes', tls, ...inheritedLogin() })

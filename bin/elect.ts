@@ -6,7 +6,7 @@ import { addClientOptions, useClient } from './support/client-options.ts'
 import { acquireOptionsOf, addHoldingOptions, type HoldingOptions, holdUntilInterrupted } from './support/hold-lock.ts'
 import { formatBytes, formatText, printResult } from './support/print.ts'
 import { interruption } from './support/process-end.ts'
-import { untilReady } from './support/until-ready.ts'
+import { reportOutages, untilReady } from './support/until-ready.ts'
 
 export function elect(command: Command): void {
   command
@@ -23,6 +23,7 @@ export function elect(command: Command): void {
 async function runElect(name: string, value: string | undefined, options: HoldingOptions): Promise<void> {
   const interrupted = interruption()
   await useClient(options, async db => {
+    reportOutages(db)
     if (value === undefined) return await observe(db, name, options, interrupted)
     if (options.wait === undefined || options.wait === true) await untilReady(db, { signal: interrupted })
     const content = Buffer.from(value)

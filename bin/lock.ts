@@ -10,6 +10,7 @@ import { lockEnvironment } from './support/fencing.ts'
 import { acquireOptionsOf, addHoldingOptions, type HoldingOptions, holdUntilInterrupted } from './support/hold-lock.ts'
 import { formatText, printResult } from './support/print.ts'
 import { aborted, interruption } from './support/process-end.ts'
+import { reportOutages } from './support/until-ready.ts'
 
 /**
  * A lock counts as lost a tenth of its ttl before it can expire. The command is killed half of that time later, or
@@ -37,6 +38,7 @@ Without a command, the lock is held until Ctrl-C.`
 async function runLock(name: string, words: readonly string[], options: HoldingOptions): Promise<void> {
   const interrupted = interruption()
   await useClient(options, async db => {
+    reportOutages(db)
     const held = await db.lock(name, acquireOptionsOf(options, interrupted))
     try {
       const lostGraceMs = Math.min(parseDuration(options.ttl, ttlMsMax) * graceShare, stopGraceMs)

@@ -1,11 +1,11 @@
 // Runs one command line: parses arguments and environment, executes the command and returns its exit code.
 import { Command, CommanderError, type Option } from 'commander'
 import { shortenQuotations } from '../lib/base/message-text.ts'
+import { checkWord } from '../lib/base/pasted-value.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import { packageVersion } from '../lib/node/package-version.ts'
 import { closestName } from '../lib/options/closest-name.ts'
 import { environmentNameOf } from '../lib/options/environment.ts'
-import { checkWord } from '../lib/options/pasted-value.ts'
 import { readOptionPath, readPath } from '../lib/options/paths.ts'
 import { commands } from './commands.ts'
 import { describeVariables, ignoredVariables, readVariables } from './support/environment.ts'

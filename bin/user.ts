@@ -1,13 +1,15 @@
 // `stretto user ...`: adds, deletes and lists users, sets their passwords, and grants them roles.
+
 import type { Command } from 'commander'
+import { checkNewPassword } from '../lib/base/pasted-value.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { UserInfo } from '../lib/client/client.ts'
-import { checkNewPassword } from '../lib/options/pasted-value.ts'
+import { readLoginFile } from '../lib/network/secret-file.ts'
 import { type Actions, addActions, printDone } from './support/actions.ts'
 import { type ClientOptions } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { outputOf, printJson, printTable, printValue } from './support/print.ts'
-import { askSecret, readPipedSecret, readSecretFile } from './support/read-secret.ts'
+import { askSecret, readPipedSecret } from './support/read-secret.ts'
 
 interface UserOptions extends ClientOptions {
   readonly newPasswordFile?: string
@@ -100,7 +102,7 @@ async function readNewPassword({ newPasswordFile, password }: UserOptions): Prom
   if (password === false) return null
   const source = 'the new password'
   if (newPasswordFile !== undefined)
-    return checkNewPassword(source, readSecretFile('--new-password-file', newPasswordFile))
+    return checkNewPassword(source, readLoginFile('password', '--new-password-file', newPasswordFile))
   if (!process.stdin.isTTY) return checkNewPassword(source, await readPipedSecret())
   const first = await askSecret('new password: ')
   if ((await askSecret('the same again: ')) === first) return checkNewPassword(source, first)

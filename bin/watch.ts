@@ -9,7 +9,7 @@ import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/ke
 import { formatText, type Output, outputDrained, outputOf, printJson, printLine } from './support/print.ts'
 import { jsonOfChange, printChange } from './support/print-change.ts'
 import { interruption } from './support/process-end.ts'
-import { untilReady } from './support/until-ready.ts'
+import { reportOutages, untilReady } from './support/until-ready.ts'
 
 interface WatchOptions extends ClientOptions, RangeOptions {
   readonly fromRevision?: string
@@ -52,6 +52,7 @@ async function runWatch(text: string, words: readonly string[], options: WatchOp
   }
   const output = outputOf(options)
   await useClient(options, async db => {
+    reportOutages(db)
     await untilReady(db)
     if ('key' in watchOptions && text.endsWith('/'))
       process.stderr.write(`watching the single key '${formatText(text)}': add --prefix for all keys below it\n`)

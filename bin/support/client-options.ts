@@ -6,9 +6,16 @@ import type { Client } from '../../lib/client/client.ts'
 import { formatAddress, parseAddress } from '../../lib/options/address.ts'
 import { listOf } from '../../lib/options/option-value.ts'
 import { isLargeId, type LeaseId } from '../../lib/protocol/kv/fields.ts'
-import { addLoginOptions, explainLogin, type Login, type LoginOptions, readLogin } from './login-options.ts'
+import {
+  addLoginOptions,
+  explainLogin,
+  type Login,
+  type LoginOptions,
+  readLogin,
+  withLoginFiles
+} from './login-options.ts'
 import { type Output, outputs } from './print.ts'
-import { addTlsOptions, readTlsOptions, type TlsOptions } from './tls-options.ts'
+import { addTlsOptions, clientTlsOf, commandTlsTerms, type TlsOptions } from './tls-options.ts'
 
 export const defaultEndpoints = '127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003'
 
@@ -53,12 +60,16 @@ export async function useClient(
 ): Promise<void> {
   const endpoints = readEndpoints(options.endpoints)
   const timeout = parseDuration(options.timeout)
-  const tls = readTlsOptions(options)
+  const tls = clientTlsOf(options)
   const login = await readLogin(options)
   const { connectInNode } = await import('../../lib/client/node-connect.ts')
   // The secret is often in the environment anyway, and a command has to work with nodes of earlier releases.
-  const connect = connectInNode({ verifiesNode: false, warn: text => process.stderr.write(`${text}\n`) })
-  const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...login })
+  const connect = connectInNode({
+    verifiesNode: false,
+    warn: text => process.stderr.write(`${text}\n`),
+    tlsTerms: commandTlsTerms
+  })
+  const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...withLoginFiles(login, options) })
   try {
     await run(db, login)
   } catch (error) {

@@ -1,24 +1,32 @@
 // `stretto import --from-etcd`: copies a running etcd cluster, and follows it until its clients have moved.
 
+import type { ConnectionOptions } from 'node:tls'
 import { errorText, systemErrorCode, UsageError } from '../../lib/base/usage-error.ts'
 import { type Client, StrettoError } from '../../lib/client/client.ts'
 import { grpcCode } from '../../lib/etcd/errors.ts'
 import { GrpcClient, GrpcError, noOutcome } from '../../lib/etcd/import/grpc-client.ts'
 import { EtcdImporter } from '../../lib/etcd/import/importer.ts'
 import { authenticateRequest, authenticateResponse, nothing, statusResponse } from '../../lib/etcd/wire/messages.ts'
+import { clientDialling } from '../../lib/network/tls/dial.ts'
 import { refuseCredentials } from '../../lib/options/address.ts'
-import { readPath } from '../../lib/options/paths.ts'
+import { readOptionPath } from '../../lib/options/paths.ts'
 import { CommandError, exitCode } from './exit-code.ts'
 import { type Output, printJson, printLine } from './print.ts'
 import { stopOnSignal } from './process-end.ts'
 import { secretInEnvironment } from './read-secret.ts'
-import { readPemFile } from './tls-options.ts'
+import { commandTlsTerms } from './tls-options.ts'
 
 interface ImportOptions {
   readonly endpoints: string
   /** Continues after the first importer, until a signal arrives. */
   readonly follow: boolean
   readonly output: Output
+}
+
+interface EtcdSource {
+  readonly urls: readonly string[]
+  /** The TLS options for the next connection. */
+  readonly tls: () => ConnectionOptions
 }
 
 const retryMs = 500
@@ -36,7 +44,8 @@ export async function importFromEtcd(
   const stop = new AbortController()
   stopOnSignal(() => stop.abort(new CommandError(exitCode.interrupted, 'interrupted: run it again to copy everything')))
   const urls = endpoints.split(',').map(endpointOf)
-  const importer = new EtcdImporter(await connectFirst(urls), db)
+  const source = { urls, tls: urls.some(url => url.startsWith('https:')) ? readEtcdTls() : () => ({}) }
+  const importer = new EtcdImporter(await connectFirst(source), db)
   importer.onStoreOutage = error => process.stderr.write(`${errorText(error)}; retrying until Ctrl-C\n`)
   try {
     await importer.copy(stop.signal)
@@ -47,7 +56,7 @@ export async function importFromEtcd(
     )
     if (!follow) return
     if (output !== 'json') printLine('following changes: stop the clients that write to etcd, then press Ctrl-C')
-    await followAll(importer, urls, stop.signal)
+    await followAll(importer, source, stop.signal)
     report(importer, output, `${importer.changes} changes copied: all up to revision ${importer.revision} of etcd`)
   } finally {
     importer.etcd.close()
@@ -60,24 +69,24 @@ function report({ keys, leases, changes, revision }: EtcdImporter, output: Outpu
 }
 
 /** Continues at another endpoint when one fails, and waits while none answers. */
-async function followAll(importer: EtcdImporter, urls: readonly string[], stop: AbortSignal): Promise<void> {
+async function followAll(importer: EtcdImporter, source: EtcdSource, stop: AbortSignal): Promise<void> {
   for (;;) {
     try {
       return await importer.follow(stop)
     } catch (error) {
       if (!isOutage(error)) throw error
       importer.etcd.close()
-      importer.etcd = await reconnect(urls, stop)
+      importer.etcd = await reconnect(source, stop)
     }
   }
 }
 
 /** Tries again until an endpoint answers, or the user gives up. */
-async function reconnect(urls: readonly string[], stop: AbortSignal): Promise<GrpcClient> {
+async function reconnect(source: EtcdSource, stop: AbortSignal): Promise<GrpcClient> {
   for (let isReported = false; ; isReported = true) {
     await new Promise(resolve => setTimeout(resolve, retryMs))
     try {
-      return await connectFirst(urls)
+      return await connectFirst(source)
     } catch (error) {
       if (stop.aborted || error instanceof RefusedLogin) throw error
       if (!isReported) process.stderr.write(`${errorText(error)}; retrying until Ctrl-C\n`)
@@ -106,11 +115,11 @@ function isTls(): boolean {
 }
 
 /** The first endpoint that answers and has a leader. @throws CommandError */
-async function connectFirst(urls: readonly string[]): Promise<GrpcClient> {
+async function connectFirst({ urls, tls }: EtcdSource): Promise<GrpcClient> {
   const reasons: string[] = []
   let isRefused = false
   for (const url of urls) {
-    const client = new GrpcClient(url, tlsFiles())
+    const client = new GrpcClient(url, tls())
     // A member that loses contact with the others ends the watch, which would wait for ever.
     client.metadata = { hasleader: 'true' }
     try {
@@ -127,10 +136,11 @@ async function connectFirst(urls: readonly string[]): Promise<GrpcClient> {
   throw new (isRefused ? RefusedLogin : CommandError)(exitCode.unavailable, text)
 }
 
-function tlsFiles() {
-  const read = (name: string): string | undefined =>
-    readPemFile(name, readPath(name, process.env[name] ?? '') || undefined)
-  return { ca: read('ETCDCTL_CACERT'), cert: read('ETCDCTL_CERT'), key: read('ETCDCTL_KEY') }
+function readEtcdTls(): EtcdSource['tls'] {
+  const names = { ca: 'ETCDCTL_CACERT', cert: 'ETCDCTL_CERT', key: 'ETCDCTL_KEY' }
+  const read = (part: keyof typeof names): string | undefined =>
+    readOptionPath(names[part], `tls-${part}`, process.env[names[part]] ?? '') || undefined
+  return clientDialling({ ca: read('ca'), cert: read('cert'), key: read('key') }, { ...commandTlsTerms, names })
 }
 
 async function logIn(client: GrpcClient): Promise<void> {

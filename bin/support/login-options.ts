@@ -3,9 +3,11 @@
 import type { Command } from 'commander'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { readPeerSecret, readSecretValue } from '../../lib/options/peer-secret.ts'
+import { isRegularFile } from '../../lib/network/renewable.ts'
+import { readLoginFile, readPeerSecret } from '../../lib/network/secret-file.ts'
+import { readSecretValue } from '../../lib/options/peer-secret.ts'
 import { CommandError, errorLine, exitCodeOf } from './exit-code.ts'
-import { askSecret, readSecretFile, secretInEnvironment } from './read-secret.ts'
+import { askSecret, secretInEnvironment } from './read-secret.ts'
 
 export interface LoginOptions {
   readonly user?: string
@@ -70,16 +72,23 @@ function peerSecretOf({ peerSecretFile: file }: LoginOptions): Uint8Array | null
 async function readUser({ user, passwordFile, tokenFile }: LoginOptions): Promise<Login> {
   if (user === undefined) {
     if (passwordFile !== undefined) throw new UsageError('--password-file requires --user')
-    if (tokenFile !== undefined) return { token: readSecretFile('--token-file', tokenFile).trim() }
+    if (tokenFile !== undefined) return { token: readLoginFile('token', '--token-file', tokenFile) }
     const token = secretInEnvironment('STRETTO_TOKEN').trim()
     return token === '' ? {} : { token }
   }
   if (tokenFile !== undefined) throw new UsageError('--token-file and --user cannot be used together')
-  if (passwordFile !== undefined) return { user, password: readSecretFile('--password-file', passwordFile) }
+  if (passwordFile !== undefined) return { user, password: readLoginFile('password', '--password-file', passwordFile) }
   const password = secretInEnvironment('STRETTO_PASSWORD')
   if (password !== '') return { user, password }
   if (process.stdin.isTTY) return { user, password: await askSecret(`password of ${user}: `) }
   throw new UsageError('the password is missing: add --password-file, or set STRETTO_PASSWORD')
+}
+
+/** Replaces the token or password by the name of its file, which a client reads again when it reconnects. */
+export function withLoginFiles(login: Login, { tokenFile, passwordFile }: LoginOptions): object {
+  if (tokenFile !== undefined && isRegularFile(tokenFile)) return { ...login, token: undefined, tokenFile }
+  if (passwordFile !== undefined && isRegularFile(passwordFile)) return { ...login, password: undefined, passwordFile }
+  return login
 }
 
 /** Adds what may be wrong with a login that the cluster has refused, though a name or password can be so. */

@@ -7,12 +7,13 @@ import { type ErrorCode, StrettoError } from '../../lib/base/errors.ts'
 import { clientEnv } from '../../lib/base/process/client-env.ts'
 import { parseEndpoint } from '../../lib/client/connection/endpoints.ts'
 import { challengeHeader, createProof, proofHeader } from '../../lib/network/secret-proof.ts'
-import { clientDialOptions } from '../../lib/network/tls/dial.ts'
+import { defaultDialOptions } from '../../lib/network/tls/context.ts'
+import { clientDialling } from '../../lib/network/tls/dial.ts'
 import { dialFault } from '../../lib/network/tls/fault-text.ts'
 import { parseAddress } from '../../lib/options/address.ts'
 import { readEndpoints } from './client-options.ts'
 import { authorizationOf, type Login } from './login-options.ts'
-import { readTlsOptions, type TlsOptions } from './tls-options.ts'
+import { clientTlsOf, commandTlsTerms, type TlsOptions } from './tls-options.ts'
 
 const answerBytesMax = 4_194_304
 const loginErrors: ReadonlyMap<number, ErrorCode> = new Map([
@@ -40,7 +41,7 @@ export class NodeHttp {
    * Endpoints without a scheme: if their nodes speak no TLS, they are asked without it, as long as no secret is sent.
    */
   readonly #undecided: ReadonlySet<string>
-  readonly #tls: ConnectionOptions
+  readonly #tls: () => ConnectionOptions
   readonly #headers: Readonly<Record<string, string>>
   readonly #peerSecret: Uint8Array | undefined
   /** Why a node cannot be asked before an option changes; null if none was found that refuses. */
@@ -51,11 +52,11 @@ export class NodeHttp {
     const authorization = authorizationOf(login)
     this.#headers = authorization === undefined ? {} : { authorization }
     this.#peerSecret = login.peerSecret
-    const tls = readTlsOptions(options)
+    const tls = clientTlsOf(options)
     const texts = readEndpoints(options.endpoints)
     const given = texts.map(text => parseEndpoint(text, true, tls && 'wss'))
     const hosts = given.map(({ text }) => parseAddress(text).host)
-    this.#tls = tls === undefined ? {} : clientDialOptions(tls, hosts)
+    this.#tls = tls === undefined ? defaultDialOptions : clientDialling(tls, { ...commandTlsTerms, hosts })
     const isOpen = authorization === undefined && tls === undefined
     this.#undecided = new Set(isOpen ? texts.map(text => text.trim()) : [])
     this.#secure = new Map(given.map(({ text, scheme }) => [text, scheme === 'wss']))
@@ -125,7 +126,7 @@ export class NodeHttp {
       fail(this.#refused(`${endpoint} speaks TLS: write wss://${endpoint}`))
     }
     const request = isSecure
-      ? getSecurely(`https://${endpoint}${path}`, { ...terms, ...this.#tls }, answered)
+      ? getSecurely(`https://${endpoint}${path}`, { ...terms, ...this.#tls() }, answered)
       : get(`http://${endpoint}${path}`, terms, answered)
     request.on('timeout', () => request.destroy(new Error('no response in time')))
     request.on('error', error => {

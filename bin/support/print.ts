@@ -1,10 +1,10 @@
 // Output formats of the commands: tables, JSON lines and plain values.
 import { once } from 'node:events'
 import { styleText } from 'node:util'
+import { formatText } from '../../lib/base/pasted-value.ts'
 import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../lib/node/json-entry.ts'
-import { formatText } from '../../lib/options/pasted-value.ts'
 
-export { formatText } from '../../lib/options/pasted-value.ts'
+export { formatText } from '../../lib/base/pasted-value.ts'
 
 export const outputs = ['table', 'json', 'value'] as const
 export type Output = (typeof outputs)[number]

@@ -1,11 +1,12 @@
 // Reads a secret that must not be in the arguments of a process or in the history of a shell: from the terminal without
-// showing it, from a file, or the first line of standard input.
-import { readFileSync } from 'node:fs'
+// showing it, from a variable, or the first line of standard input.
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
+import { checkEncoding, checkPassword } from '../../lib/base/pasted-value.ts'
 import { textOf } from '../../lib/base/text.ts'
-import { errorText, systemErrorCode, UsageError } from '../../lib/base/usage-error.ts'
-import { checkEncoding, checkPassword } from '../../lib/options/pasted-value.ts'
+import { errorText, UsageError } from '../../lib/base/usage-error.ts'
+import { secretLineIn } from '../../lib/network/secret-file.ts'
+import { withoutFinalLineBreak } from '../../lib/network/secret-value.ts'
 import { exitCode } from './exit-code.ts'
 import { readInput } from './read-input.ts'
 
@@ -29,41 +30,21 @@ export async function askSecret(prompt: string): Promise<string> {
   return checkEncoding('the typed text', answer)
 }
 
-/** The text of the file without empty lines at its end. @throws UsageError */
-export function readSecretFile(option: string, file: string): string {
-  let text: string
-  try {
-    text = textOf(readFileSync(file))
-  } catch (error) {
-    // Somebody may have written the secret itself.
-    if (systemErrorCode(error) === 'ENOENT' && !file.includes('/'))
-      throw new UsageError(`cannot read the file of ${option}: there is no such file in this directory`)
-    // The text of a system error names the file itself.
-    const name = systemErrorCode(error) === undefined ? `${file}, ` : ''
-    throw new UsageError(`cannot read the file of ${option}: ${name}${errorText(error)}`)
-  }
-  return secretIn(`the file of ${option}`, text, file)
-}
-
 /** @throws UsageError */
 export async function readPipedSecret(): Promise<string> {
   const bytes = await readInput(secretBytesMax)
   try {
-    return secretIn('standard input', textOf(bytes))
+    return secretLineIn('standard input', textOf(bytes))
   } catch (error) {
     throw error instanceof UsageError ? error : new UsageError(`cannot read standard input: ${errorText(error)}`)
   }
 }
 
-/** Empty if the variable is not set. @throws UsageError */
+/**
+ * Empty if the variable is not set. A platform that fills a variable from a file keeps its last line break.
+ * @throws UsageError
+ */
 export function secretInEnvironment(variable: string): string {
-  return checkPassword(variable, checkEncoding(variable, process.env[variable] ?? ''))
-}
-
-function secretIn(source: string, text: string, file = ''): string {
-  const secret = text.replace(/[\r\n]\s*$/, '')
-  if (secret !== '' && !secret.includes('\n'))
-    return checkPassword(file === '' ? source : `${source}, ${file},`, secret)
-  const found = secret === '' ? 'is empty' : 'has several lines'
-  throw new UsageError(`${source} ${found}: write the password or token in a single line`)
+  const text = checkEncoding(variable, process.env[variable] ?? '')
+  return checkPassword(variable, text.endsWith('\n') ? withoutFinalLineBreak(text) : text)
 }

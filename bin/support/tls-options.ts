@@ -1,9 +1,8 @@
 // The TLS options of the commands that connect to a cluster.
-import { readFileSync } from 'node:fs'
 import type { Command } from 'commander'
-import { errorText, UsageError } from '../../lib/base/usage-error.ts'
+import { UsageError } from '../../lib/base/usage-error.ts'
 import type { ClientTls } from '../../lib/network/tls/client-tls.ts'
-import { isPem, pemInValue, pemOf } from '../../lib/network/tls/pem.ts'
+import type { ClientDialTerms } from '../../lib/network/tls/dial.ts'
 
 export interface TlsOptions {
   readonly tlsCa?: string
@@ -31,31 +30,16 @@ export function tlsOptionsIn(environment: NodeJS.ProcessEnv): TlsOptions {
   return { ...(tlsCa && { tlsCa }), ...(tlsCert && { tlsCert }), ...(tlsKey && { tlsKey }) }
 }
 
-/**
- * The contents of the files; undefined if none is given.
- * @throws UsageError
- */
-export function readTlsOptions({ tlsCa, tlsCert, tlsKey }: TlsOptions): ClientTls | undefined {
-  if (tlsCa === undefined && tlsCert === undefined && tlsKey === undefined) return undefined
-  if ((tlsCert === undefined) !== (tlsKey === undefined))
-    throw new UsageError('--tls-cert and --tls-key must be used together')
-  return {
-    ca: readPemFile('--tls-ca', tlsCa),
-    cert: readPemFile('--tls-cert', tlsCert),
-    key: readPemFile('--tls-key', tlsKey)
+/** How a command names these options and reports their faults. */
+export const commandTlsTerms: ClientDialTerms = {
+  names: { cert: '--tls-cert', key: '--tls-key', ca: '--tls-ca' },
+  warn: text => void process.stderr.write(`${text}\n`),
+  refuse: text => {
+    throw new UsageError(text)
   }
 }
 
-/** `option` names the file for errors. @throws UsageError */
-export function readPemFile(option: string, file: string | undefined): string | undefined {
-  if (file === undefined) return undefined
-  if (isPem(file)) return pemInValue(file)
-  let text: string
-  try {
-    text = pemOf(readFileSync(file))
-  } catch (error) {
-    throw new UsageError(`cannot read the file of ${option}: ${errorText(error)}`)
-  }
-  if (isPem(text)) return text
-  throw new UsageError(`the file of ${option}, ${file}, is not in PEM format`)
+/** The option `tls` of a client, which reads the files itself; undefined if none is given. */
+export function clientTlsOf({ tlsCa: ca, tlsCert: cert, tlsKey: key }: TlsOptions): ClientTls | undefined {
+  return ca === undefined && cert === undefined && key === undefined ? undefined : { ca, cert, key }
 }

@@ -33,7 +33,10 @@ export function connectOver(origin: ClientPlace, netOf: CreateNet): Connect {
 }
 
 /** Options of `connectMachine`. */
-export type MachineOptions = Pick<ClientOptions<never>, 'timeout' | 'name' | 'tls' | 'token' | 'peerSecret'>
+export type MachineOptions = Pick<
+  ClientOptions<never>,
+  'timeout' | 'name' | 'tls' | 'token' | 'tokenFile' | 'peerSecret' | 'peerSecretFile'
+>
 
 /** A client of a cluster with an application's own state machine. End it with `close`. */
 export type MachineConnection = Pick<

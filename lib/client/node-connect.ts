@@ -1,13 +1,17 @@
-// What `connect` and `connectMachine` do in Node and not in a web page: they prove the peer secret, and warn.
+// What `connect` and `connectMachine` do in Node and not in a web page: they read secrets and certificates, prove the
+// peer secret, and warn.
 import type { Env } from '../base/env.ts'
 import { refuseInput } from '../base/errors.ts'
 import { errorText } from '../base/usage-error.ts'
 import type { ClientLinkHandler, ClientNet } from '../network/net.ts'
+import { readPeerSecret, withoutEncoding } from '../network/secret-file.ts'
 import { secretOf } from '../network/secret-value.ts'
 import type { ClientTls } from '../network/tls/client-tls.ts'
+import { type ClientDialTerms, clientDialling } from '../network/tls/dial.ts'
 import { clientFrameKind, ignoredLoginFlag } from '../protocol/client.ts'
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
-import { createNet, thisProcess } from './node-net.ts'
+import { readLoginFiles } from './node-login.ts'
+import { createClientNet, thisProcess } from './node-net.ts'
 import type { ClientOptions } from './options.ts'
 import { warnOfClientVariables } from './unread-variables.ts'
 
@@ -15,6 +19,8 @@ import { warnOfClientVariables } from './unread-variables.ts'
 interface ClientConduct {
   readonly verifiesNode: boolean
   readonly warn: (text: string) => void
+  /** How faults of the TLS options are reported, if not as for a program. */
+  readonly tlsTerms?: ClientDialTerms
 }
 
 const ofLibrary: ClientConduct = { verifiesNode: true, warn: text => process.emitWarning(text) }
@@ -22,7 +28,10 @@ const ofLibrary: ClientConduct = { verifiesNode: true, warn: text => process.emi
 export function connectInNode(conduct = ofLibrary): Connect {
   const origin = thisProcess()
   return <V>(endpoints: readonly string[], options: ClientOptions<V> = {}) => {
-    const client = connectOver(origin, netFor(options, conduct))<V>(endpoints, withoutSecret(options))
+    const [netOf, plain] = readSecrets(options, conduct)
+    // Nodes of earlier releases count white space as part of a token, though none that they have issued contains any.
+    const token = typeof plain?.token === 'string' && { token: plain.token.trim() }
+    const client = connectOver(origin, netOf)<V>(endpoints, token ? { ...plain, ...token } : plain)
     warnOfClientVariables(options)
     return client
   }
@@ -30,29 +39,41 @@ export function connectInNode(conduct = ofLibrary): Connect {
 
 export function connectMachineInNode(): ConnectMachine {
   return (endpoints, options = {}) => {
-    const client = connectMachineOver(netFor(options, ofLibrary))(endpoints, withoutSecret(options))
+    const [netOf, plain] = readSecrets(options, ofLibrary)
+    const client = connectMachineOver(netOf)(endpoints, plain)
     warnOfClientVariables(options, ['token', 'tls'])
     return client
   }
 }
 
-type LoginOptions = Pick<ClientOptions, 'peerSecret' | 'user' | 'token'>
+type SecretOptions = Omit<ClientOptions, 'valueEncoding'>
 
-/** The secret belongs to the network. Options that are no object are left for the client to refuse. */
-function withoutSecret<Options extends LoginOptions>(options: Options): Options {
-  return options?.peerSecret === undefined ? options : { ...options, peerSecret: undefined }
+/** The client knows nothing of files and of the peer secret: they belong to its network. */
+const networkOptions = ['peerSecret', 'peerSecretFile', 'tokenFile', 'passwordFile'] as const
+
+/** Returns the function that creates the network, and the options that remain for the client. */
+function readSecrets<Options extends SecretOptions>(options: Options, { verifiesNode, warn, tlsTerms }: ClientConduct) {
+  // Options that are no object are left for the client to refuse.
+  const [secret, renewing] = readLoginFiles(options ?? {}, warn)
+  const taken = networkOptions.filter(name => options?.[name] !== undefined).map(name => [name, undefined] as const)
+  const plain: Options = taken.length === 0 ? options : { ...options, ...Object.fromEntries(taken), ...secret }
+  const netOf = (env: Env, tls: ClientTls | undefined, endpoints: readonly string[]): ClientNet => {
+    const secrets = readPeerSecretOption(options)
+    const dialling = tls !== undefined && {
+      tls: clientDialling(tls, { hosts: hostsOf(endpoints), warn, ...tlsTerms })
+    }
+    const net = createClientNet({ env, ...dialling }, secrets === null ? null : { secrets, verifiesNode })
+    if (plain.user === undefined && plain.token === undefined) return net
+    const text = (): string =>
+      `the cluster at ${endpoints.join(', ')} has no users, so it ignores the login of this client`
+    return renewing(onIgnoredLogin(net, () => warn(text())))
+  }
+  return [netOf, plain] as const
 }
 
-function netFor(options: LoginOptions, { verifiesNode, warn }: ClientConduct) {
-  return (env: Env, tls: ClientTls | undefined, endpoints: readonly string[]): ClientNet => {
-    const { peerSecret } = options
-    const terms = peerSecret === undefined ? null : { secrets: [readSecret(peerSecret)], verifiesNode }
-    const net = createNet(env, tls, endpoints, terms)
-    if (options.user === undefined && options.token === undefined) return net
-    return onIgnoredLogin(net, () =>
-      warn(`the cluster at ${endpoints.join(', ')} has no users, so it ignores the login of this client`)
-    )
-  }
+/** Invalid endpoints have none: the client refuses them. */
+function hostsOf(endpoints: readonly string[]): string[] {
+  return Array.isArray(endpoints) ? endpoints.flatMap(text => /^(?:wss?:\/\/)?([^/:]+):/.exec(text)?.[1] ?? []) : []
 }
 
 /** Calls `report` for the first welcome with `ignoredLoginFlag`. It is at the start of its message. */
@@ -72,10 +93,19 @@ function onIgnoredLogin(net: ClientNet, report: () => void): ClientNet {
   return { dial: (address, handler) => net.dial(address, watching(handler)) }
 }
 
-/** @throws StrettoError BAD_REQUEST */
-function readSecret(value: unknown): Uint8Array {
+/**
+ * Returns the secrets that the client proves; null if it has none. A value is read as a node reads it, without the
+ * marks of its encoding. A node of an earlier release has kept those marks, so the client proves that form too.
+ * @throws StrettoError BAD_REQUEST
+ */
+function readPeerSecretOption({ peerSecret: value, peerSecretFile: file }: SecretOptions): Uint8Array[] | null {
+  if (value !== undefined && file !== undefined) refuseInput('peerSecretFile and peerSecret cannot be used together')
   try {
-    return secretOf(value, 'peerSecret')
+    if (file !== undefined) return [readPeerSecret(file)]
+    if (value === undefined) return null
+    const marked = secretOf(value, 'peerSecret')
+    const plain = secretOf(typeof value === 'string' ? value.trim() : withoutEncoding(Buffer.from(value)), 'peerSecret')
+    return Buffer.compare(plain, marked) === 0 ? [plain] : [plain, marked]
   } catch (error) {
     refuseInput(errorText(error))
   }

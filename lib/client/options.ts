@@ -195,13 +195,23 @@ export interface ClientOptions<V = string> {
   /** Logs in with a token from `db.auth.createToken`, instead of `user` and `password`. */
   readonly token?: string | undefined
   /**
+   * A file with the token, instead of `token`. The client reads it again for each connection, so it uses a renewed
+   * token. This works only in Node.
+   */
+  readonly tokenFile?: string | undefined
+  /** A file with the password of `user`, instead of `password`. It is read like `tokenFile`. */
+  readonly passwordFile?: string | undefined
+  /**
    * The peer secret of the cluster, which admits the client to nodes with `requireAuth`. It is never sent: client and
    * node prove to each other that they know it. This works only in Node.
    */
   readonly peerSecret?: string | Uint8Array | undefined
+  /** A file with the peer secret, instead of `peerSecret`. This works only in Node. */
+  readonly peerSecretFile?: string | undefined
   /**
-   * `{ ca, cert, key, serverName }`, with certificates and key as PEM strings. Endpoints without a scheme are then
-   * dialled with TLS. This works only in Node, because a browser uses its own certificates.
+   * `{ ca, cert, key, serverName }`. Certificates and key are PEM, or names of files, which the client reads again for
+   * each connection. Endpoints without a scheme are then dialled with TLS. This works only in Node, because a browser
+   * uses its own certificates.
    */
   readonly tls?: ClientTls | undefined
 }

@@ -2,9 +2,9 @@
 
 /** Each variable, and the options of which one says that the caller has thought of it. */
 const clientVariables: Readonly<Record<string, readonly string[]>> = {
-  STRETTO_USER: ['user', 'token'],
-  STRETTO_TOKEN: ['token', 'user'],
-  STRETTO_TOKEN_FILE: ['token', 'user'],
+  STRETTO_USER: ['user', 'token', 'tokenFile'],
+  STRETTO_TOKEN: ['token', 'tokenFile', 'user'],
+  STRETTO_TOKEN_FILE: ['token', 'tokenFile', 'user'],
   STRETTO_TLS_CA: ['tls'],
   STRETTO_TLS_CERT: ['tls']
 }

@@ -1,5 +1,6 @@
 // The client in a node's own process reads entries from the local state. The node asks the leader only for the read
 // index, and not even for that if the consistency is `session`.
+import { refuseInput } from '../base/errors.ts'
 import { loginOf } from '../client/auth/login.ts'
 import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../client/connection/seen-state.ts'
 import { KvSessionClient } from '../client/kv-session-client.ts'
@@ -25,6 +26,7 @@ const avoidedMs = 2_000
 /** A client session that prefers the node in its own process for reads. */
 export class OwnNodeSession extends KvSessionClient {
   readonly #connection: OwnClientParts['ownConnection']
+  readonly #hasLoginFile: boolean
   /** Reads for the next query. */
   #gathered: OwnRead[] = []
   /** The number of reads without an answer. */
@@ -35,10 +37,12 @@ export class OwnNodeSession extends KvSessionClient {
   constructor(parts: OwnClientParts, endpoints: readonly string[], options: SessionOptions) {
     super(parts, endpoints, options)
     this.#connection = parts.ownConnection
+    this.#hasLoginFile = parts.net.login !== undefined
   }
 
   /** Logs in with another token from now on. Pending calls continue on the new connections. */
   setToken(token: string): void {
+    if (this.#hasLoginFile) refuseInput('this store reads its login from a file: write the new token to tokenFile')
     Object.assign(this.hello, loginOf({ token }))
     const { connections } = this.context
     const { active } = connections

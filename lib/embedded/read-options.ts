@@ -72,9 +72,9 @@ function warnOfVariables(
   options: object,
   others: readonly string[]
 ): void {
-  const logins = ['user', 'password', 'token'].filter(name => others.includes(name))
+  const logins = ['user', 'password', 'token', 'tokenFile'].filter(name => others.includes(name))
   const hasLogin = logins.some(name => name in options)
-  const known = [...optionNames, ...(hasLogin ? [] : logins)]
+  const known = [...optionNames, ...(hasLogin ? [] : logins.filter(name => name !== 'tokenFile'))]
   for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
     if (option === null || isEmpty || flags[option] !== undefined) continue
     warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))

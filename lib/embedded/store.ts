@@ -2,6 +2,7 @@
 import { refuseInput } from '../base/errors.ts'
 import { type Codec, isCodec } from '../client/encoding.ts'
 import { Client } from '../client/kv-client.ts'
+import { readLoginFiles } from '../client/node-login.ts'
 import type { ClientOptions } from '../client/options.ts'
 import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
 import { logOrDefault } from './default-log.ts'
@@ -14,7 +15,7 @@ import { createStoreServer } from './store-server.ts'
 import { reportOnStderr, type WaitReport } from './wait-report.ts'
 
 /** Options of the client. Where the cluster has users, it logs in as one. */
-const clientNames = ['valueEncoding', 'timeout', 'user', 'password', 'token'] as const
+const clientNames = ['valueEncoding', 'timeout', 'user', 'password', 'passwordFile', 'token', 'tokenFile'] as const
 
 /** Options of `startStore`. */
 export interface StoreOptions<V = string>
@@ -94,17 +95,18 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
   const known = await readEmbeddedOptions(options, ['log', 'startTimeout', 'thread', ...clientNames], wait)
   const serverOptions = { ...known, mayStandBy: true }
   const { valueEncoding, timeout, user, password, token } = options
+  const [secret, renewing] = readLoginFiles(options, text => process.emitWarning(text))
   const log = logOrDefault('startStore', options.log)
   wait.waitsFor('loading its code')
   const { server, links, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
   // Before the start, which would be in vain with an invalid option.
   const [parts, own] = clientPartsOf(links, serverOptions)
   const endpoints = [...own, ...otherEndpoints(links, serverOptions)]
-  const login = { user, password, token }
+  const login = { user, password, token: typeof token === 'string' ? token.trim() : token, ...secret }
   const codec = isCodec(valueEncoding) ? new LatestCodec(valueEncoding) : null
   let db: StoreClient<V>
   try {
-    db = new StoreClient<V>(parts, endpoints, {
+    db = new StoreClient<V>({ ...parts, net: renewing(parts.net) }, endpoints, {
       valueEncoding: codec ?? valueEncoding,
       timeout,
       ...login,
@@ -155,7 +157,7 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
   /**
    * Lets `db` log in with another token from now on. Its calls, watches and locks continue.
    *
-   * @throws StrettoError BAD_REQUEST if the token is no string
+   * @throws StrettoError BAD_REQUEST if the token is no string, or if the login of the store is in a file
    * @example
    * store.setToken(await store.db.auth.createToken('shop-2', { ttl: '90d' }))
    */

@@ -28,6 +28,8 @@ export interface Net {
 export interface ClientNet {
   dial(address: string, handler: ClientLinkHandler): ClientLink
   readonly isLocal?: Net['isLocal']
+  /** The token or password for the link that has just opened, if it can differ from that in the client's options. */
+  readonly login?: () => { readonly token?: string; readonly password?: string }
 }
 
 export type ClientLink = Pick<Link, 'send' | 'close' | 'bytesReceived'>

@@ -1,4 +1,4 @@
-// The peer secret as text or bytes, wherever it comes from. No message repeats it.
+// Secrets as text or bytes, wherever they come from. No message repeats them.
 import type { TextPart } from '../base/option-text.ts'
 import { usageError } from '../base/usage-error.ts'
 
@@ -18,4 +18,11 @@ export function secretOf(value: unknown, source: TextPart): Uint8Array {
   if (secret.length < secretBytesMin)
     throw usageError`${source} is shorter than ${secretBytesMin} bytes: make one with 'openssl rand -hex 32'`
   return Uint8Array.from(secret)
+}
+
+/** Editors and `echo` end a file with a line break, which is not part of the password in it. */
+export function withoutFinalLineBreak(text: string): string {
+  const end = text.trimEnd().length
+  const lineBreak = text.slice(end).search(/[\r\n]/)
+  return lineBreak === -1 ? text : text.slice(0, end + lineBreak)
 }

@@ -11,6 +11,7 @@ import { StrettoError } from '../base/errors.ts'
 import { type Guard, unguarded } from '../base/process/guard.ts'
 import { HttpUpgrades } from './http-upgrades.ts'
 import type { Link, LinkHandler, Listener, Net } from './net.ts'
+import { defaultDialOptions } from './tls/context.ts'
 import { WsLink, type WsLinkOptions } from './ws-link.ts'
 
 export interface WsNetOptions {
@@ -104,7 +105,7 @@ export class WsNet implements Net {
     if (this.#options.mask === 'zero') options.generateMask = zeroMask
     let socket: WebSocket
     try {
-      if (url.startsWith('wss:')) Object.assign(options, this.#options.tls?.())
+      if (url.startsWith('wss:')) Object.assign(options, (this.#options.tls ?? defaultDialOptions)())
       socket = new WebSocket(url, this.#subprotocols, options)
     } catch (error) {
       const link = new WsLink(this.#linkOptions, null)

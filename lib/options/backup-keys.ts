@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
 import { usageError } from '../base/usage-error.ts'
-import { readSmallFile, withoutEncoding } from './secret-file.ts'
+import { readSmallFile, withoutEncoding } from '../network/secret-file.ts'
 
 /** The first key is written with. Null stands for no encryption. */
 type Keys = readonly (Uint8Array | null)[]

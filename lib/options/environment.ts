@@ -1,8 +1,8 @@
 // Options in environment variables: `data-dir` as STRETTO_DATA_DIR, and hints for misspelt names.
 
+import { formatText } from '../base/pasted-value.ts'
 import { UsageError } from '../base/usage-error.ts'
 import { closestName } from './closest-name.ts'
-import { formatText } from './pasted-value.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 

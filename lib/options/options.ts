@@ -228,7 +228,8 @@ async function gatherValues({ flags, env, directory, isReload = false }: OptionS
   const check = (source: TextPart, name: string, value: string): string =>
     paths.has(name) ? readOptionPath(source, name, value, directory) : value
   const given = (name: string) => {
-    const flag = flags[name]
+    // A property that some package has added to all objects must not become an option such as `insecure`.
+    const flag = Object.hasOwn(flags, name) ? flags[name] : undefined
     if (flag !== undefined) return check(optionNamed(name), name, String(flag))
     const variable = environmentNameOf(name)
     const value = env[variable]

@@ -4,9 +4,10 @@
 import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import type { TextPart } from '../base/option-text.ts'
+import { checkVisible, checkWord } from '../base/pasted-value.ts'
 import { usageError } from '../base/usage-error.ts'
+import { looksLikeSecret } from '../network/secret-file.ts'
 import { isPem } from '../network/tls/pem.ts'
-import { checkVisible, checkWord } from './pasted-value.ts'
 
 const faults: readonly (readonly [pattern: RegExp, fault: string])[] = [
   [/^~/, "begins with '~', which only a shell expands: write the whole path"],
@@ -36,9 +37,6 @@ export function readPath(source: TextPart, text: string, directory = process.cwd
   return checkPathText(source, text)
 }
 
-/** Hexadecimal or Base64, as secrets are written; PEM in Base64; and the lines of PEM without its first one. */
-const secretLike = [/^[\da-f]{32,}$/i, /^[\w+/]{40,}={1,2}$/, /^LS0tLS1CRUdJT/, /^M[\w+/]{63}/]
-
 /**
  * Returns the path in the option `name`; the options of TLS take PEM itself, too. A secret in the place of its file is
  * not repeated in the error.
@@ -47,7 +45,7 @@ const secretLike = [/^[\da-f]{32,}$/i, /^[\w+/]{40,}={1,2}$/, /^LS0tLS1CRUdJT/, 
 export function readOptionPath(source: TextPart, name: string, text: string, directory = process.cwd()): string {
   if (name.startsWith('tls-') && isPem(text)) return text
   const isForSecret = /secret|key|token|password/.test(name)
-  const isSecret = isForSecret && (isPem(text) || secretLike.some(pattern => pattern.test(text.trim())))
+  const isSecret = isForSecret && (isPem(text) || looksLikeSecret(text))
   if (isSecret && !existsSync(resolve(directory, text)))
     throw usageError`${source} names no file, and looks like the secret itself`
   return readPath(source, text, directory)

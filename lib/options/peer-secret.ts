@@ -5,18 +5,10 @@ import { randomBytes } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { optionNamed, type TextPart } from '../base/option-text.ts'
+import { checkEncoding, checkPassword } from '../base/pasted-value.ts'
 import { systemErrorCode, usageError } from '../base/usage-error.ts'
+import { readPeerSecret, readSmallFile, withoutEncoding } from '../network/secret-file.ts'
 import { secretOf } from '../network/secret-value.ts'
-import { checkEncoding, checkPassword } from './pasted-value.ts'
-import { readSmallFile, withoutEncoding } from './secret-file.ts'
-
-/**
- * The content of the file without surrounding white space and marks of its encoding.
- * @throws UsageError if the file cannot be read, has an invalid size, or is readable by all users
- */
-export function readPeerSecret(file: string): Uint8Array {
-  return trimmed(withoutEncoding(readSmallFile(file, 'the peer secret')), file)
-}
 
 /**
  * The content that earlier versions have read where it differs: with the marks of its encoding.
@@ -25,11 +17,7 @@ export function readPeerSecret(file: string): Uint8Array {
  */
 function readMarkedSecret(file: string): Uint8Array | null {
   const bytes = readSmallFile(file, 'the peer secret')
-  return withoutEncoding(bytes) === bytes ? null : trimmed(bytes, file)
-}
-
-function trimmed(bytes: Buffer, file: string): Uint8Array {
-  return secretOf(bytes, `the peer secret in ${file}`)
+  return withoutEncoding(bytes) === bytes ? null : secretOf(bytes, `the peer secret in ${file}`)
 }
 
 /** `$NAME`, `${NAME}`, `$(NAME)`, a command and the like. All nodes would agree on it, and anybody can guess it. */

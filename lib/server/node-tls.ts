@@ -1,13 +1,15 @@
 // TLS of a node: on its port, and for what it dials itself. Changed certificate files are taken over while it runs.
 import { X509Certificate } from 'node:crypto'
 import type { Server as HttpServer } from 'node:http'
-import { type ConnectionOptions, checkServerIdentity } from 'node:tls'
+import type { ConnectionOptions } from 'node:tls'
 import type { Cancel, Env } from '../base/env.ts'
 import type { Guard } from '../base/process/guard.ts'
 import { errorText } from '../base/usage-error.ts'
-import { checkTlsTexts, readTlsTexts } from '../network/tls/credentials.ts'
+import { isIssuedForHost } from '../network/tls/context.ts'
+import { checkTlsTexts, namesOfSources, readTlsTexts } from '../network/tls/credentials.ts'
 import { nodeDialOptions } from '../network/tls/dial.ts'
 import { anyNode, identityOf } from '../network/tls/identity.ts'
+import { refuseHalfWritten } from '../network/tls/pem.ts'
 import { serveTls, type TlsPort } from '../network/tls/port.ts'
 import type { WsNetOptions } from '../network/ws-net.ts'
 import { parseAddress } from '../options/address.ts'
@@ -102,7 +104,7 @@ export class NodeTls {
     const certificate = new X509Certificate(this.#active!.credentials.cert)
     // Clients accept it for the name by which they have found the cluster.
     if (identityOf(certificate).node === anyNode) return
-    if (checkServerIdentity(host, certificate.toLegacyObject()) === undefined) return
+    if (isIssuedForHost(certificate, host)) return
     const remedy = `issue one with 'stretto certs --renew --cluster ${id}=${advertise}'`
     this.#parts.warn(
       `the certificate of this node is not valid for its address ${host}, so that clients refuse it: ${remedy}`
@@ -130,6 +132,7 @@ export class NodeTls {
     const { files, credentials } = active
     try {
       const texts = await readTlsTexts(files)
+      refuseHalfWritten(texts, credentials, namesOfSources(files))
       const isSame = texts.cert === credentials.cert && texts.key === credentials.key && texts.ca === credentials.ca
       const read = isSame ? null : await checkTlsTexts(texts, files, this.#parts.options.id)
       // A reload may have named other files meanwhile.

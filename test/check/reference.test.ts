@@ -41,7 +41,10 @@ t.test('each call of a client is in the reference, with an example', async t => 
 t.test('the documented options are those that the client accepts', async t => {
   const calls = [types.function('connect'), ...types.members('Client')]
   // Only `connect` of Node takes the secret, before the options are checked.
-  const accepted = { connect: [...knownOptions.client, 'peerSecret'], ...knownOptions }
+  const accepted = {
+    connect: [...knownOptions.client, 'peerSecret', 'peerSecretFile', 'tokenFile', 'passwordFile'],
+    ...knownOptions
+  }
   for (const name of ['connect', 'put', 'delete', 'get', 'getMany', 'range', 'count', 'deleteRange'] as const) {
     const { options } = calls.find(call => call.name === name)!.shape!
     t.strictSame(options.map(option => option.name).toSorted(), accepted[name].toSorted(), name)

@@ -7,11 +7,12 @@ import { t } from 'tap'
 import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
 import { formatSize, parseSize } from '../../lib/base/size-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
+import { readPeerSecret } from '../../lib/network/secret-file.ts'
 import { formatAddress, isLoopback, parseAddress } from '../../lib/options/address.ts'
 import { closestName } from '../../lib/options/closest-name.ts'
 import { environmentNameOf, refuseMisspeltVariables } from '../../lib/options/environment.ts'
 import { defaultMemory, memoryShare } from '../../lib/options/options.ts'
-import { makePeerSecret, readPeerSecret } from '../../lib/options/peer-secret.ts'
+import { makePeerSecret } from '../../lib/options/peer-secret.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 
 const directory = t.testdir({})

@@ -53,10 +53,10 @@ t.test('an edit keeps the line ends around it', t => {
 
 t.test('a CA or key that cannot be read is named as the cause', t => {
   const certificate = '-----BEGIN CERTIFICATE-----\n  AAAA\n-----END CERTIFICATE-----\n'
-  const refusal = { code: 'BAD_REQUEST', message: /^tls\.ca has no readable certificate/ }
+  const refusal = { code: 'BAD_REQUEST', message: /^tls\.ca contains a damaged or incomplete certificate/ }
   t.throws(() => connect(['127.0.0.1:1'], { tls: { ca: certificate } }), refusal)
   const key = certificate.replaceAll('CERTIFICATE', 'PRIVATE KEY')
-  const other = { message: 'tls.ca needs a certificate, and this is a private key' }
+  const other = { message: 'tls.ca contains no certificate in PEM format, but a private key' }
   t.throws(() => connect(['127.0.0.1:1'], { tls: { ca: key } }), other)
   t.end()
 })

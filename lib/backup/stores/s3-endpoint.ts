@@ -2,9 +2,11 @@
 import { AwsV4Signer } from 'aws4fetch'
 import { concatBytes } from '../../base/bytes.ts'
 import { errorText, UsageError } from '../../base/usage-error.ts'
+import { defaultDialOptions } from '../../network/tls/context.ts'
 import type { BucketAddress, S3Credentials } from '../../options/backup-url.ts'
 import { signForGoogle } from './google-signature.ts'
 import type { SendS3Request } from './s3-store.ts'
+import { fetchVerified } from './verified-fetch.ts'
 
 interface S3Endpoint extends BucketAddress {
   /** Called for each request, since temporary credentials expire. */
@@ -48,7 +50,7 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
     signal.throwIfAborted()
     const content = body && { body: body as Uint8Array<ArrayBuffer> }
     // The global `fetch` uses the proxy and the dispatcher of the process.
-    const response = await fetch(
+    const response = await fetchVerified(
       signed.url,
       overHttp1({
         method,
@@ -93,7 +95,7 @@ export function overHttp1(init: RequestInit): RequestInit {
 const providerPackage = '@aws-sdk/credential-provider-node'
 
 interface ProviderPackage {
-  readonly defaultProvider: () => S3Endpoint['credentials']
+  readonly defaultProvider: (options: object) => S3Endpoint['credentials']
 }
 
 /**
@@ -105,19 +107,34 @@ interface ProviderPackage {
 export function platformCredentials(url: string): S3Endpoint['credentials'] {
   const { createRequire } = process.getBuiltinModule('node:module')
   const { realpathSync } = process.getBuiltinModule('node:fs')
+  const { Agent } = process.getBuiltinModule('node:https')
+  // The SDK asks the token services of AWS through this agent. Its own one would follow NODE_TLS_REJECT_UNAUTHORIZED.
+  const clientConfig = { requestHandler: { httpsAgent: new Agent(defaultDialOptions()) } }
   for (const importer of [() => realpathSync(process.argv[1]!), () => `${process.cwd()}/`]) {
     let provide: S3Endpoint['credentials']
     try {
-      provide = (createRequire(importer())(providerPackage) as ProviderPackage).defaultProvider()
+      provide = (createRequire(importer())(providerPackage) as ProviderPackage).defaultProvider({ clientConfig })
     } catch {
       continue
     }
-    return () =>
-      provide().catch((error: unknown) => {
+    return async () => {
+      refuseUnverifiedCredentials()
+      return await provide().catch((error: unknown) => {
         const advice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give this machine a role'
         throw new Error(`there are no credentials (${errorText(error)}): ${advice}`)
       })
+    }
   }
   const forRoles = `for roles and profiles, install the package ${providerPackage}`
   throw new UsageError(`${url} needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; ${forRoles}`)
+}
+
+/** The SDK takes no agent for the endpoint of a container. ECS and EKS serve that endpoint without TLS. */
+function refuseUnverifiedCredentials(): void {
+  const { AWS_CONTAINER_CREDENTIALS_FULL_URI: endpoint = '', NODE_TLS_REJECT_UNAUTHORIZED: verifies } = process.env
+  if (verifies !== '0' || !/^https:/i.test(endpoint)) return
+  throw new UsageError(
+    'the AWS SDK would not verify the server of AWS_CONTAINER_CREDENTIALS_FULL_URI: ' +
+      'remove NODE_TLS_REJECT_UNAUTHORIZED=0, and name a private CA in NODE_EXTRA_CA_CERTS'
+  )
 }

@@ -4,7 +4,8 @@
 import { createHash } from 'node:crypto'
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
-import { errorText, UsageError } from '../../base/usage-error.ts'
+import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
+import { isUnknownIssuer } from '../../network/tls/fault-text.ts'
 import type { ListRange, ObjectStore } from './object-store.ts'
 
 export interface S3Request {
@@ -202,7 +203,9 @@ export class S3Store implements ObjectStore {
 
   #unreachable(error: Error): Error {
     const reason = errorText(error.cause ?? '') || errorText(error)
-    return new Error(`${this.url} cannot be reached: ${reason}`, { cause: error })
+    const isUntrusted = isUnknownIssuer(systemErrorCode(error.cause ?? error) ?? '')
+    const advice = isUntrusted ? '; if the service has a private CA, name its file in NODE_EXTRA_CA_CERTS' : ''
+    return new Error(`${this.url} cannot be reached: ${reason}${advice}`, { cause: error })
   }
 
   #withoutConditions({ status }: S3Answer): UsageError {

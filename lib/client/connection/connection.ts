@@ -136,7 +136,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   open(link: ClientLink): void {
     if (this.#closed) return
     this.#open = true
-    link.send(writeHello(this.#parts.hello))
+    link.send(writeHello({ ...this.#parts.hello, ...this.#parts.net.login?.() }))
   }
 
   message(bytes: Uint8Array): void {

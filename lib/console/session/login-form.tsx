@@ -15,7 +15,7 @@ export function LoginForm({ fault, login }: LoginFormProps) {
     const fields = new FormData(event.currentTarget as HTMLFormElement)
     const [user, secret] = [fields.get('user') as string, fields.get('secret') as string]
     setBusy(true)
-    await login(user === '' ? { token: secret } : { user, password: secret })
+    await login(user === '' ? { token: secret.trim() } : { user, password: secret })
     setBusy(false)
   }
   return (

@@ -5,6 +5,7 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { overHttp1 } from '../../backup/stores/s3-endpoint.ts'
+import { fetchVerified } from '../../backup/stores/verified-fetch.ts'
 import { isBytes } from '../../base/bytes.ts'
 import { proxyVariables } from './process-settings.ts'
 import { fromSentError, type SentError, toSentError } from './sent-error.ts'
@@ -81,7 +82,7 @@ export async function answerFetch({ url, init, port }: FetchCall): Promise<void>
   port.on('message', () => {}).once('close', () => request.abort())
   const post = (answer: FetchAnswer): void => port.postMessage(answer, [])
   try {
-    const { status, headers, body } = await fetch(url, overHttp1({ ...init, signal: request.signal }))
+    const { status, headers, body } = await fetchVerified(url, overHttp1({ ...init, signal: request.signal }))
     post({ head: { status, headers: [...headers] } })
     // A port copies the whole buffer behind a view.
     for await (const piece of body ?? []) post(new Uint8Array(piece))

@@ -1,6 +1,9 @@
 // The TLS options of a client. Their type needs none of Node's, which programs in a browser do not have.
 
-/** The TLS options of a client. Certificates and key are PEM strings. */
+/**
+ * The TLS options of a client. Each of `ca`, `cert` and `key` is PEM, or the name of a file with it. The
+ * client reads the files again for each connection, so it uses renewed certificates.
+ */
 export interface ClientTls {
   /** The authorities that have issued the certificates of the nodes. Default: those that Node trusts. */
   readonly ca?: string | Uint8Array | undefined

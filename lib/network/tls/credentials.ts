@@ -1,25 +1,21 @@
 // The certificate, key and CA of a node: read from files and tried out, so that a fault shows here and not in a link.
-import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { X509Certificate } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { duplexPair } from 'node:stream'
-import { connect, createSecureContext, createServer, type TLSSocket } from 'node:tls'
+import { connect, createServer, type TLSSocket } from 'node:tls'
 import { isError, StrettoError } from '../../base/errors.ts'
-import { certificateFault } from './fault-text.ts'
+import { clientAuth, contextOptions, createContext, serverAuth } from './context.ts'
+import { certificateFault, isUnknownIssuer } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
 import { identityOf, isIssuedTo } from './identity.ts'
 import { hasWrongKeyId, wrongKeyIdText } from './key-id.ts'
-import { isPem, pemInValue, pemOf } from './pem.ts'
+import { checkPemTexts, isPem, pemOf, readableCertificates } from './pem.ts'
 
 /** The contents of the files, which have been checked. */
 export interface TlsCredentials extends TlsFiles {
   /** When the certificate expires, in milliseconds since 1970. */
   readonly expiresAt: number
 }
-
-/** The extended key usage of servers, RFC 5280. */
-export const serverAuth = '1.3.6.1.5.5.7.3.1'
-
-export const tlsVersionMin = 'TLSv1.2'
 
 /**
  * Reads and checks the files of node `id`.
@@ -59,61 +55,70 @@ async function checkTexts(
   sources: TlsFiles,
   holder: 'client' | { readonly id: string | null }
 ): Promise<X509Certificate> {
-  const files = { cert: nameOf(sources, 'cert'), key: nameOf(sources, 'key'), ca: nameOf(sources, 'ca') }
-  const certificate = parseCertificate(cert, files.cert)
-  parseCertificate(ca, files.ca)
-  if (!certificate.checkPrivateKey(parseKey(key, files.key))) {
-    throw fault(`the private key in ${files.key} does not belong to the certificate in ${files.cert}`)
-  }
+  const files = namesOfSources(sources)
+  checkPemTexts({ cert, key, ca }, files)
+  const certificate = new X509Certificate(cert)
   const { node } = identityOf(certificate)
   const id = holder === 'client' ? null : holder.id
   if (node !== null && id !== null && !isIssuedTo(node, id))
     throw fault(`the certificate in ${files.cert} was issued to ${node}, not to ${id}`)
   const refusal = await refusalAmongNodes({ cert, key, ca }, holder === 'client')
   if (refusal === null) return certificate
-  const text = hasWrongKeyId(certificate, ca) ? wrongKeyIdText : refusalText(refusal, certificate, files)
+  const text = hasWrongKeyId(certificate, ca) ? wrongKeyIdText : refusalText(refusal, certificate, files, cert + ca)
   throw fault(`the certificate in ${files.cert} ${text}`)
 }
 
 /** No message repeats what was given as a value, since it may contain a private key. */
-function nameOf(sources: TlsFiles, part: keyof TlsFiles): string {
-  return isPem(sources[part]) ? `the value of tls-${part}` : sources[part]
+export function namesOfSources(sources: TlsFiles): TlsFiles {
+  const nameOf = (part: keyof TlsFiles): string => (isPem(sources[part]) ? `the value of tls-${part}` : sources[part])
+  return { cert: nameOf('cert'), key: nameOf('key'), ca: nameOf('ca') }
 }
 
-function refusalText(code: string, certificate: X509Certificate, { ca }: TlsFiles): string {
-  const { validFrom, validTo } = certificate
-  if (code === 'CERT_HAS_EXPIRED') return `has expired (${validTo}): make a new one, such as with 'stretto certs'`
-  if (code === 'CERT_NOT_YET_VALID') return `is not valid before ${validFrom}: check the clock of this machine`
-  if (code === 'INVALID_PURPOSE' && !certificate.keyUsage?.includes(serverAuth)) {
+/** OpenSSL reports the same code for a fault of the certificate and for one of its CAs, which are in `others`. */
+function refusalText(code: string, certificate: X509Certificate, { ca }: TlsFiles, others: string): string {
+  const chain = chainOf(certificate, readableCertificates(others))
+  const nameOf = ({ subject }: X509Certificate): string => `'${identityName(subject)}'`
+  const expired = chain.find(({ validTo }) => Date.parse(validTo) < Date.now())
+  if ((code === 'CERT_HAS_EXPIRED' || code === 'UNABLE_TO_GET_ISSUER_CERT') && expired !== undefined) {
+    if (expired === certificate) return `has expired (${expired.validTo}): make a new one, such as with 'stretto certs'`
+    return `depends on the CA ${nameOf(expired)}, which has expired (${expired.validTo}): renew that CA`
+  }
+  const early = chain.find(({ validFrom }) => Date.parse(validFrom) > Date.now())
+  if (code === 'CERT_NOT_YET_VALID' && early !== undefined) {
+    const which = early === certificate ? '' : `depends on the CA ${nameOf(early)}, which `
+    return `${which}is not valid before ${early.validFrom}: check the clock of this machine`
+  }
+  const usages = certificate.keyUsage ?? [serverAuth, clientAuth]
+  if (code === 'INVALID_PURPOSE' && usages.includes(clientAuth)) {
+    if (usages.includes(serverAuth))
+      return 'cannot be used for TLS: its key usage, or that of one of its CAs, forbids it'
     return `belongs to a client, ${identityOf(certificate).commonName}: use one that was issued to a node`
   }
-  const text = certificateFault(code)
-  return text === certificateFault('UNABLE_TO_VERIFY_LEAF_SIGNATURE') ? `was not issued by the CA in ${ca}` : text
+  if (!isUnknownIssuer(code)) return certificateFault(code)
+  const last = chain.at(-1)!
+  if (last.issuer === last.subject) return `was not issued by the CA in ${ca}`
+  const advice = 'if that is an intermediate CA, append its certificate to that of the node'
+  return `was not issued by the CA in ${ca}, but by '${identityName(last.issuer)}': ${advice}`
+}
+
+/** The certificate, followed by those of `others` that are named as its issuer, as the issuer of that, and so on. */
+function chainOf(certificate: X509Certificate, others: readonly X509Certificate[]): X509Certificate[] {
+  const chain = [certificate]
+  for (const { issuer } of chain) chain.push(...others.filter(each => each.subject === issuer && !chain.includes(each)))
+  return chain
+}
+
+/** Node writes each part of a distinguished name on a line of its own. */
+function identityName(name: string | undefined): string {
+  return (name ?? '').replaceAll('\n', ', ')
 }
 
 async function readText(file: string, what: string): Promise<string> {
-  if (isPem(file)) return pemInValue(file)
+  if (isPem(file)) return pemOf(file)
   try {
     return pemOf(await readFile(file))
   } catch (error) {
     throw fault(`cannot read the ${what}: ${isError(error) ? error.message : String(error)}`)
-  }
-}
-
-function parseCertificate(text: string, file: string): X509Certificate {
-  try {
-    return new X509Certificate(text)
-  } catch {
-    throw fault(`${file} contains no certificate in PEM format`)
-  }
-}
-
-function parseKey(text: string, file: string): KeyObject {
-  if (text.includes('ENCRYPTED')) throw fault(`the private key in ${file} is encrypted: store it without a passphrase`)
-  try {
-    return createPrivateKey(text)
-  } catch {
-    throw fault(`${file} contains no private key in PEM format`)
   }
 }
 
@@ -126,7 +131,8 @@ function fault(text: string): StrettoError {
  * refuse the certificate, as a listener or as a dialler; null if none would. Only a listener sees that of a client.
  */
 function refusalAmongNodes({ cert, key, ca }: TlsFiles, isClient: boolean): Promise<string | null> {
-  const options = { cert, key, ca, minVersion: tlsVersionMin } as const
+  const secureContext = createContext({ cert, key, ca })
+  const options = contextOptions({ cert, key, ca })
   const [near, far] = duplexPair()
   return new Promise((resolve, reject) => {
     const listener = createServer({ ...options, requestCert: true, rejectUnauthorized: false })
@@ -140,7 +146,7 @@ function refusalAmongNodes({ cert, key, ca }: TlsFiles, isClient: boolean): Prom
     listener.emit('connection', far)
     const dialler = connect({
       socket: near,
-      secureContext: createSecureContext(options),
+      secureContext,
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined
     })

@@ -13,16 +13,27 @@ export function certificateFault(code: string): string {
       return 'was issued for another purpose: a node needs serverAuth and clientAuth, a client clientAuth'
     case 'CERT_REVOKED':
       return 'has been revoked'
+    case 'UNABLE_TO_GET_ISSUER_CERT':
+      return 'has a chain that ends at an intermediate CA: renew that CA if it has expired, or trust its root too'
     case 'CERT_SIGNATURE_FAILURE':
     case 'DEPTH_ZERO_SELF_SIGNED_CERT':
     case 'SELF_SIGNED_CERT_IN_CHAIN':
-    case 'UNABLE_TO_GET_ISSUER_CERT':
     case 'UNABLE_TO_GET_ISSUER_CERT_LOCALLY':
     case 'UNABLE_TO_VERIFY_LEAF_SIGNATURE':
       return otherAuthority
     default:
       return `is not accepted (${code})`
   }
+}
+
+/** OpenSSL reports these codes for the certificate itself, and for each of its CAs. */
+export function isAboutValidity(code: string): boolean {
+  return code === 'CERT_HAS_EXPIRED' || code === 'CERT_NOT_YET_VALID'
+}
+
+/** Whether the code says that no trusted CA has issued a certificate. */
+export function isUnknownIssuer(code: string): boolean {
+  return certificateFault(code) === otherAuthority
 }
 
 interface DialFault {
@@ -53,8 +64,13 @@ export function dialFault(error: TlsError, address: string): DialFault | null {
     return { kind: 'refused', text: `${its} was issued for another name: ${reason}` }
   }
   if (/^(?:CERT|INVALID|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO)_[A-Z_]+$/.test(code)) {
-    const fault = certificateFault(code)
-    return { kind: 'refused', text: `${its} ${fault}${fault === otherAuthority ? ': name it with --tls-ca' : ''}` }
+    const whose = isAboutValidity(code) ? `${its}, or that of its CA,` : its
+    const advice = isUnknownIssuer(code) ? ': name it with --tls-ca' : ''
+    // The server has shown only its own certificate, whose issuer may well be a CA below the trusted one.
+    const chain = code === 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' ? ', or give the node its intermediate certificates' : ''
+    return { kind: 'refused', text: `${whose} ${certificateFault(code)}${advice}${chain}` }
   }
+  if (/alert protocol version|alert handshake failure|unsupported protocol/.test(message))
+    return { kind: 'refused', text: `${address} refuses TLS: it must offer TLS 1.2 or later with a strong cipher` }
   return code.startsWith('ERR_SSL_') ? { kind: 'refused', text: `${address} refuses TLS: ${reason}` } : null
 }

@@ -5,8 +5,9 @@ import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { createServer, type TLSSocket } from 'node:tls'
 import { type Guard, unguarded } from '../../base/process/guard.ts'
-import { refusalOf, tlsVersionMin } from './credentials.ts'
-import { certificateFault } from './fault-text.ts'
+import { contextOptions } from './context.ts'
+import { refusalOf } from './credentials.ts'
+import { certificateFault, isAboutValidity } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
 import { hasWrongKeyId, wrongKeyIdText } from './key-id.ts'
 
@@ -41,9 +42,8 @@ export function serveTls(
   { plaintext = false, http2 = false, guard = unguarded }: TlsPortOptions = {}
 ): TlsPort {
   const serve = takeConnections(server)
-  const context = ({ cert, key, ca }: TlsFiles) => ({ cert, key, ca, minVersion: tlsVersionMin }) as const
   const secure = createServer({
-    ...context(credentials),
+    ...contextOptions(credentials),
     // In the order of preference: browsers speak both.
     ...(http2 && { ALPNProtocols: ['http/1.1', 'h2'] }),
     requestCert: true,
@@ -69,7 +69,7 @@ export function serveTls(
   })
   return {
     setCredentials: changed => {
-      secure.setSecureContext(context(changed))
+      secure.setSecureContext(contextOptions(changed))
       trusted = changed.ca
     }
   }
@@ -89,7 +89,12 @@ function clientCertificateFault(socket: TLSSocket, ca: string): string | null {
   const code = refusalOf(socket)
   const certificate = code === null ? undefined : socket.getPeerX509Certificate()
   if (code === null || certificate === undefined) return null
-  return `the certificate of the client ${hasWrongKeyId(certificate, ca) ? wrongKeyIdText : certificateFault(code)}`
+  if (hasWrongKeyId(certificate, ca)) return `the certificate of the client ${wrongKeyIdText}`
+  const isCurrent = Date.parse(certificate.validFrom) <= Date.now() && Date.now() <= Date.parse(certificate.validTo)
+  const whose =
+    isAboutValidity(code) && isCurrent ? "a CA of the client's certificate" : 'the certificate of the client'
+  const chain = code === 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' ? ', or lacks its intermediate certificates' : ''
+  return `${whose} ${certificateFault(code)}${chain}`
 }
 
 /** Calls `found` once the first bytes are there, and leaves them in the socket. */

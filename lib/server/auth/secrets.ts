@@ -4,6 +4,7 @@
 // all clients connect again after a fault, each user costs scrypt once.
 import { createHash, createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 import { StrettoError } from '../../base/errors.ts'
+import { withoutFinalLineBreak } from '../../network/secret-value.ts'
 
 const cost = { logN: 15, r: 8, p: 1 } as const
 const saltAt = 4
@@ -27,6 +28,14 @@ const deriveWithScrypt: DeriveKey = (password, hash) => {
       else reject(error)
     })
   })
+}
+
+/**
+ * A password that a program has read from a file ends with a line break. Only the node can tell whether that is part of
+ * the password, because `addUser` accepts any text. So it tries the password as it is, and then without the line break.
+ */
+function readingsOf(password: string): string[] {
+  return [...new Set([password, withoutFinalLineBreak(password)])]
 }
 
 /** Hashes and verifies passwords and tokens. */
@@ -53,7 +62,9 @@ export class Secrets {
   /** True if this password was verified before, with the same stored hash. */
   wasVerified(user: string, password: string, hash: Uint8Array): boolean {
     const known = this.#verified.get(user)
-    return known !== undefined && timingSafeEqual(known, this.#fingerprint(password, hash))
+    return (
+      known !== undefined && readingsOf(password).some(each => timingSafeEqual(known, this.#fingerprint(each, hash)))
+    )
   }
 
   /**
@@ -64,10 +75,13 @@ export class Secrets {
     return await this.#enqueue(async () => {
       // Another login with the same password may have been verified while this one waited.
       if (hash !== null && this.wasVerified(user, password, hash)) return true
-      const equal = timingSafeEqual(await this.#derive(password, stored), stored.subarray(hashAt))
-      if (hash === null || !equal) return false
-      this.#verified.set(user, this.#fingerprint(password, hash))
-      return true
+      for (const each of readingsOf(password)) {
+        const equal = timingSafeEqual(await this.#derive(each, stored), stored.subarray(hashAt))
+        if (hash === null || !equal) continue
+        this.#verified.set(user, this.#fingerprint(each, hash))
+        return true
+      }
+      return false
     })
   }
 
@@ -97,8 +111,11 @@ export function createToken(): { readonly token: string; readonly hash: Uint8Arr
   return { token, hash: hashToken(token) }
 }
 
+/** White space around a token, such as the line break at the end of its file, is not part of it. */
 export function hashToken(token: string): Uint8Array {
-  return createHash('sha256').update(token).digest()
+  return createHash('sha256')
+    .update(token.trim() || token)
+    .digest()
 }
 
 /** Kind, cost and a new salt; the hash itself is 0. */

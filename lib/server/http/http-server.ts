@@ -86,6 +86,8 @@ export function createHttpServer(view: HttpBackend, report: FaultReport): Server
       requestTimeout: 15_000,
       keepAliveTimeout: idleMsMax,
       connectionsCheckingInterval: 1_000,
+      // With --insecure-http-parser, a request could hide another one from a proxy in front of the node.
+      insecureHTTPParser: false,
       maxHeaderSize: headerBytesMax + urlBytesMax,
       ...connectionOptions
     },

@@ -46,7 +46,7 @@ export class WaitingPort {
     const options = await serverOptionsOf(this.#given, { id, address: `127.0.0.1:${port}`, isPlaceholder: !hasGivenId })
     const log = await this.#openLog(options)
     const { listen, tls, insecure } = options
-    const server = createServer(({ url = '' }, response) => {
+    const server = createServer({ insecureHTTPParser: false }, ({ url = '' }, response) => {
       const path = url.replace(/\?.*/, '')
       const reasons = this.#reasons
       // An open connection would keep the port from the node.

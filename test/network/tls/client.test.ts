@@ -2,11 +2,9 @@
 import { once } from 'node:events'
 import http from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { connect as dial } from 'node:tls'
 import { type Test, t } from 'tap'
 import { connect } from '../../../lib/client/client.ts'
 import type { ClientTls } from '../../../lib/network/tls/client-tls.ts'
-import { clientDialOptions } from '../../../lib/network/tls/dial.ts'
 import { serveTls } from '../../../lib/network/tls/port.ts'
 import { TestAuthority, validity } from '../../helpers/tls/certificates.ts'
 
@@ -81,23 +79,14 @@ t.test('each certificate that is not accepted is named with its fault', async t 
   for (const [tls, at, message] of cases) await t.rejects(client(t, [at], tls).get('a'), { message })
 })
 
-t.test('certificates and keys are read in each encoding', async t => {
-  const { ca, cert, key } = await authority.client('alice')
-  const mark = '\ufeff'
-  const saved: ClientTls = { ca: mark + ca, cert: Buffer.from(mark + cert, 'utf16le'), key: Buffer.from(mark + key) }
-  const [host, port] = (await serve(t)).split(':')
-  const socket = dial({ ...clientDialOptions(saved), host, port: Number(port) })
-  t.teardown(() => socket.destroy())
-  await once(socket, 'secureConnect')
-  t.ok(socket.authorized)
-})
-
 t.test('invalid certificates and keys that do not match are refused', async t => {
   const [alice, bob] = [await authority.client('alice'), await authority.client('bob')]
   const cases: readonly (readonly [ClientTls, RegExp])[] = [
     [{ ca: 'ca.crt' }, /PEM/],
-    [{ cert: alice.cert }, /both cert and key/],
-    [{ cert: alice.cert, key: bob.key }, /tls.key does not belong to tls.cert/]
+    [{ ca: '' }, /^tls.ca must be text in PEM format, or the name of a file with it$/],
+    [{ cert: alice.cert, key: btoa(alice.key) }, /^tls.key is neither PEM .*, and looks like the secret itself$/],
+    [{ cert: alice.cert }, /^tls.cert and tls.key must be used together$/],
+    [{ cert: alice.cert, key: bob.key }, /^the private key in tls.key does not belong to the certificate in tls.cert$/]
   ]
   for (const [tls, message] of cases) {
     t.throws(() => connect([closedPort], { tls }), { code: 'BAD_REQUEST', message }, String(message))

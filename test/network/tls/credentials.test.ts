@@ -46,7 +46,7 @@ t.test('valid files are accepted, and each error in them is one line', async t =
     [directory.write('n2', await authority.node('n2')), /n2\.crt was issued to n2, not to n1$/],
     [directory.write('alice', await authority.client('alice')), /alice\.crt belongs to a client, alice: use one that/],
     [{ ...files, key: directory.file('old.key') }, /old\.key does not belong to the certificate in .*n1\.crt$/],
-    [{ ...files, cert: files.key }, /n1\.key contains no certificate in PEM format$/],
+    [{ ...files, cert: files.key }, /n1\.key contains no certificate in PEM format, but a private key$/],
     [{ ...files, key: files.cert }, /n1\.crt contains no private key in PEM format$/],
     [{ ...files, ca: directory.file('nowhere') }, /cannot read the CA: ENOENT/],
     ...(process.getuid?.() === 0 ? [] : [[unreadable, /cannot read the private key: EACCES/] as const])

@@ -12,7 +12,7 @@ import {
 } from 'node:fs'
 import { t } from 'tap'
 import { readTlsFiles } from '../../../lib/network/tls/credentials.ts'
-import { clientDialOptions } from '../../../lib/network/tls/dial.ts'
+import { clientDialling } from '../../../lib/network/tls/dial.ts'
 import { type CertificateOrders, makeCertificates } from '../../../lib/network/tls/directory.ts'
 import { tlsFilesIn } from '../../../lib/network/tls/files.ts'
 import { createAuthority, issueCertificate } from '../../../lib/network/tls/issue.ts'
@@ -39,7 +39,7 @@ t.test('the files work for nodes and clients, and only their owner can read the 
   const { expiresAt } = await readTlsFiles(tlsFilesIn(directory, 'n1'), 'n1')
   t.equal(new Date(expiresAt).toISOString(), made[1]!.expires)
   const [cert, key] = [made[2]!.cert, made[2]!.key].map(file => readFileSync(file, 'latin1'))
-  t.ok(clientDialOptions({ ca: readFileSync(made[0]!.cert), cert, key }).secureContext)
+  t.ok(clientDialling({ ca: readFileSync(made[0]!.cert), cert, key })().secureContext)
   if (process.platform !== 'win32') for (const { key: file } of made) t.equal(statSync(file).mode & 0o777, 0o600)
 })
 

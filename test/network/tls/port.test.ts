@@ -7,7 +7,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { type Test, t } from 'tap'
 import { createGuard } from '../../../lib/base/process/guard.ts'
 import type { Closed, Link } from '../../../lib/network/net.ts'
-import { clientDialOptions, nodeDialOptions } from '../../../lib/network/tls/dial.ts'
+import { clientDialling, nodeDialOptions } from '../../../lib/network/tls/dial.ts'
 import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 import { peekStart, serveTls } from '../../../lib/network/tls/port.ts'
 import { WsNet, type WsNetOptions } from '../../../lib/network/ws-net.ts'
@@ -90,8 +90,8 @@ t.test('each side reads the identity of the other one from its certificate', asy
   const alice = await authority.client('alice')
   const cases = [
     [nodeDialOptions(n1), { commonName: 'n1', node: 'n1' }],
-    [clientDialOptions(alice), { commonName: 'alice', node: null }],
-    [clientDialOptions({ ca: authority.ca }), null]
+    [clientDialling(alice)(), { commonName: 'alice', node: null }],
+    [clientDialling({ ca: authority.ca })(), null]
   ] as const
   for (const [tls, identity] of cases) {
     const recorder = new LinkRecorder()
@@ -125,7 +125,10 @@ t.test('a client with the wrong protocol gets an error that names the right one'
 
 t.test('a refused certificate is reported with the reason, on both sides', async t => {
   const faults = [
-    [await authority.node('n1', validity(-2, -1)), /^the certificate of 127.0.0.1:\d+ has expired$/],
+    [
+      await authority.node('n1', validity(-2, -1)),
+      /^the certificate of 127.0.0.1:\d+, or that of its CA, has expired$/
+    ],
     [await authority.node('n1', validity(1, 2)), /^the certificate of .* is not valid yet: compare the clocks/],
     [await stranger.node('n1'), /^the certificate of .* was issued by another CA: name it with --tls-ca$/],
     [
@@ -135,7 +138,7 @@ t.test('a refused certificate is reported with the reason, on both sides', async
   ] as const
   for (const [credentials, text] of faults) {
     const { address } = await serve(t, { credentials })
-    const net = new WsNet({ ...options, tls: () => clientDialOptions({ ca: authority.ca }) })
+    const net = new WsNet({ ...options, tls: () => clientDialling({ ca: authority.ca })() })
     const { reason, fault } = await closedReason(net, `wss://${address}/peer`)
     t.match(reason, text)
     t.equal(fault, 'refused')
@@ -146,11 +149,14 @@ t.test('a refused certificate is reported with the reason, on both sides', async
       await authority.client('alice', validity(-2, -1)),
       /refuses the connection: the certificate of the client has expired$/
     ],
-    [await stranger.client('alice'), /refuses the connection: the certificate of the client was issued by another CA$/],
+    [
+      await stranger.client('alice'),
+      /refuses the connection: the certificate of the client was issued by another CA, or lacks its/
+    ],
     [await authority.withOtherKeyId().client('alice'), /client names a wrong key id .*stretto certs --renew/]
   ] as const
   for (const [{ cert, key }, text] of clients) {
-    const net = new WsNet({ ...options, tls: () => clientDialOptions({ ca: authority.ca, cert, key }) })
+    const net = new WsNet({ ...options, tls: () => clientDialling({ ca: authority.ca, cert, key })() })
     const { reason, fault } = await closedReason(net, `wss://${address}/peer`)
     t.match(reason, text)
     t.equal(fault, 'refused')
@@ -185,7 +191,7 @@ t.test('during a rolling change both protocols are served, and a node dials with
 
 t.test('new credentials apply to new connections, and open ones stay', async t => {
   const port = await serve(t)
-  const net = new WsNet({ ...options, tls: () => clientDialOptions({ ca: authority.ca }) })
+  const net = new WsNet({ ...options, tls: () => clientDialling({ ca: authority.ca })() })
   const before = new LinkRecorder()
   net.dial(`wss://${port.address}/peer`, before)
   t.ok(await eventually(() => before.opened === 1))

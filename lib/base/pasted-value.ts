@@ -1,6 +1,6 @@
 // Refuses values with unintended characters, which env files, word processors and shells add to paths and passwords.
-import type { TextPart } from '../base/option-text.ts'
-import { usageError } from '../base/usage-error.ts'
+import type { TextPart } from './option-text.ts'
+import { usageError } from './usage-error.ts'
 
 /** Characters that control a terminal, end a line or change the direction of text. */
 // oxlint-disable-next-line no-control-regex -- matches control characters on purpose

@@ -1,0 +1,84 @@
+// Sends a request with the `fetch` of the process, but only to a server whose certificate is valid.
+//
+// The application's dispatcher may be the only way to the bucket, for example through a proxy, so it has to be used.
+// It may also accept any certificate, by its own options or because of NODE_TLS_REJECT_UNAUTHORIZED, and `fetch` has no
+// option against that. But Node announces the socket of each request just before it writes the first byte. The socket
+// is checked at that moment, and destroyed if it is not safe.
+import { X509Certificate } from 'node:crypto'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { TLSSocket } from 'node:tls'
+import { isIssuedForHost, otherNameError } from '../../network/tls/context.ts'
+import { certificateFault } from '../../network/tls/fault-text.ts'
+
+const beforeWrite = 'undici:client:sendHeaders'
+
+interface Announcement {
+  /** The head of the request as it will be written. */
+  readonly headers: string
+  readonly socket: TLSSocket & { readonly servername?: string | false | null }
+}
+
+/** The request must be signed: its Authorization header tells it from the requests of the application. */
+export async function fetchVerified(url: string | URL, init: RequestInit): Promise<Response> {
+  const { protocol, hostname } = new URL(url)
+  if (protocol !== 'https:') return await fetch(url, init)
+  const signature = new Headers(init.headers).get('authorization') ?? ''
+  let refusal: Error | null = null
+  const check = (message: unknown): void => {
+    const { headers, socket } = message as Announcement
+    if (!socket.encrypted || !headers.includes(signature)) return
+    refusal = whyUnsafe(socket, socket.servername || hostname)
+    // Node's client ends the process if an open socket fails with the code for a wrong name, so the code is left out.
+    if (refusal !== null) socket.destroy(new Error(refusal.message))
+  }
+  subscribe(beforeWrite, check)
+  try {
+    // Bun has a `fetch` of its own, which announces nothing and has this option instead.
+    return await fetch(
+      url,
+      'bun' in process.versions ? Object.assign(init, { tls: { rejectUnauthorized: true } }) : init
+    )
+  } catch (error) {
+    throw refusal ?? error
+  } finally {
+    unsubscribe(beforeWrite, check)
+  }
+}
+
+function whyUnsafe(socket: TLSSocket, host: string): Error | null {
+  const version = socket.getProtocol()
+  if (version === 'TLSv1' || version === 'TLSv1.1') return new Error(`it speaks ${version}, and TLS 1.2 is required`)
+  if (socket.getCipher().name.includes('NULL')) return new Error('it has chosen a cipher that does not encrypt')
+  const code = String(socket.authorizationError)
+  if (!socket.authorized && code !== 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return Object.assign(new Error(`the certificate ${certificateFault(code)}`), { code })
+  const certificate = certificateOf(socket)
+  if (certificate === null) return new Error('it has shown no certificate')
+  return socket.authorized && isIssuedForHost(certificate, host) ? null : otherNameError(certificate, host)
+}
+
+/**
+ * Node neither checks the name nor shows the certificate on a resumed session, although the first connection of that
+ * session may have had a certificate for another name. OpenSSL keeps the certificate in the session, which is a DER
+ * sequence, as the field with the tag [3].
+ */
+function certificateOf(socket: TLSSocket): X509Certificate | null {
+  const { raw } = socket.getPeerCertificate()
+  if (raw !== undefined) return new X509Certificate(raw)
+  const session = socket.getSession()
+  if (session === undefined) return null
+  for (let at = contentAt(session, 0).start; at < session.length; ) {
+    const { start, end } = contentAt(session, at)
+    if (session[at] === 0xa3) return new X509Certificate(session.subarray(start, end))
+    at = end
+  }
+  return null
+}
+
+/** Where the content of the DER element that begins at `at` lies. */
+function contentAt(der: Buffer, at: number): { readonly start: number; readonly end: number } {
+  const first = der[at + 1]!
+  const lengthBytes = first < 0x80 ? 0 : first - 0x80
+  const start = at + 2 + lengthBytes
+  return { start, end: start + (lengthBytes === 0 ? first : der.readUIntBE(at + 2, lengthBytes)) }
+}
