@@ -80,14 +80,17 @@ export function addUnknownFields(stored: unknown, changed: unknown, validate: Re
   const unrecognized = groupsOf(unclear).find(fields => output === undefined || ignores(fields))
   if (unrecognized !== undefined) {
     refuseInput(
-      `the object that has the unknown field ${pathText(unrecognized[0]!)} may have been changed, replaced or moved, and the write would have to guess; give array elements an \`id\` that does not change, remove an object and add another one in separate writes, or ${keepThemInSchema}`
+      `the object that has the unknown field ${pathText(unrecognized[0]!)} may have been changed, replaced or moved, ` +
+        'and the write would have to guess; give array elements an `id` that does not change, ' +
+        `remove an object and add another one in separate writes, or ${keepThemInSchema}`
     )
   }
   const hidden =
     output === undefined ? findInRepairedArray(containers, known) : findInConverted(containers, stored, known, ignores)
   if (hidden !== undefined) {
     refuseInput(
-      `the unknown field ${pathText(hidden)} would be lost, because it is in an object or array element that the schema or the repair renames or converts; add the field to the schema, or ${keepThemInSchema}`
+      `the unknown field ${pathText(hidden)} would be lost, because it is in an object or array element that the ` +
+        `schema or the repair renames or converts; add the field to the schema, or ${keepThemInSchema}`
     )
   }
   const kept = withoutConverted(returning, changed, read)
