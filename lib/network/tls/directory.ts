@@ -13,8 +13,8 @@ import { checkClientTexts, checkTlsTexts } from './credentials.ts'
 import { tlsFilesIn } from './files.ts'
 import { anyNode, identityOf } from './identity.ts'
 import { createAuthority, type IssuedCertificate, issueCertificate, signingAlgorithmOf } from './issue.ts'
-import { certificatesIn, hasWrongKeyId, isSignedBy } from './key-id.ts'
-import { pemOf } from './pem.ts'
+import { hasWrongKeyId, isSignedBy } from './key-id.ts'
+import { pemOf, readableCertificates } from './pem.ts'
 import { finishInterruptedPairs, readIfExists, storePairs } from './stored-pairs.ts'
 
 export interface CertificateOrders {
@@ -111,7 +111,7 @@ export async function issuedIn(directory: string): Promise<IssuedNames | null> {
   for (const file of (await readdir(directory)).toSorted()) {
     const name = file.replace(/\.crt$/, '')
     if (name === file || name === authorityName) continue
-    const [certificate] = certificatesIn(pemOf(await readFile(join(directory, file))))
+    const [certificate] = readableCertificates(pemOf(await readFile(join(directory, file))))
     const holder = certificate !== undefined && isSignedBy(certificate, issuer) ? holderOf(certificate) : null
     // Under another name the file is a copy.
     if (holder?.name !== name) others.push(join(directory, file))
@@ -157,7 +157,7 @@ async function openAuthority(directory: string): Promise<Authority | null> {
   const stored = await readPair(directory, authorityName)
   if (stored === null) return null
   const files = tlsFilesIn(directory, authorityName)
-  const certificates = certificatesIn(stored.cert)
+  const certificates = readableCertificates(stored.cert)
   if (certificates.length === 0) throw badRequest(`${files.cert} contains no certificate in PEM format: restore it`)
   const key = signingKeyIn(stored.key, files.key)
   const own = certificates.find(certificate => certificate.checkPrivateKey(key))
@@ -194,7 +194,7 @@ async function pairToKeep(
   if (stored === null) return null
   const fault = await faultOf(directory, authority, holder, stored)
   if (fault === null) return stored
-  const [certificate] = certificatesIn(stored.cert)
+  const [certificate] = readableCertificates(stored.cert)
   const { cert, key } = tlsFilesIn(directory, holder.name)
   if (certificate === undefined || !isSignedBy(certificate, new X509Certificate(authority.cert))) {
     throw badRequest(`${fault}; to get a new certificate from this CA, remove ${cert} and ${key}`)

@@ -1,6 +1,7 @@
 // Recognises certificates that their CA has signed, but that name another key id than that of the CA. OpenSSL finds no
 // issuer for such a certificate, and reports that with the same code as for a certificate of another CA.
-import { X509Certificate } from 'node:crypto'
+import type { X509Certificate } from 'node:crypto'
+import { readableCertificates } from './pem.ts'
 
 /** The cause and the remedy, as the end of a sentence about the certificate. */
 export const wrongKeyIdText =
@@ -8,22 +9,11 @@ export const wrongKeyIdText =
 
 /** Whether one of the CA certificates in the PEM text `ca` has signed the certificate under another key id. */
 export function hasWrongKeyId(certificate: X509Certificate, ca: string): boolean {
-  const signers = certificatesIn(ca).filter(authority => authority.ca && isSignedBy(certificate, authority))
+  const signers = readableCertificates(ca).filter(authority => authority.ca && isSignedBy(certificate, authority))
   return signers.length > 0 && !signers.some(authority => certificate.checkIssued(authority))
 }
 
 /** Compares the name and checks the signature. Unlike `checkIssued`, this ignores the key id. */
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
   return certificate.issuer === authority.subject && certificate.verify(authority.publicKey)
-}
-
-/** The certificates in a PEM text, without the blocks that cannot be parsed. */
-export function certificatesIn(text: string): X509Certificate[] {
-  return (text.match(/-----BEGIN ([A-Z0-9 ]*CERTIFICATE)-----[^-]*-----END \1-----/g) ?? []).flatMap(block => {
-    try {
-      return [new X509Certificate(block)]
-    } catch {
-      return []
-    }
-  })
 }
