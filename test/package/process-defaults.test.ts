@@ -1,7 +1,7 @@
 // The guards hold in a process whose application has weakened the defaults of Node for some other service.
 import { execFile } from 'node:child_process'
 import { once } from 'node:events'
-import { statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { createSecureServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
@@ -142,6 +142,8 @@ t.test('no request for credentials reaches a server of another CA', async t => {
 t.test('an embedded node keeps its guards', async t => {
   const [port] = await freePorts(1)
   const dataDir = directory.file('data')
+  // A platform creates its volumes like this.
+  mkdirSync(dataDir, { mode: 0o755 })
   const options = { id: 'n1', dataDir, listen: `127.0.0.1:${port}`, ballast: '0', tls: files }
   const program = `${library}
     const ask = (options, request) => new Promise(resolve => {
@@ -164,7 +166,9 @@ t.test('an embedded node keeps its guards', async t => {
     })`
   const answers = { plain: 426, usual: '200', old: 'refused', unencrypted: 'refused', ambiguous: '400' }
   t.equal(await run(['-e', program]), `${JSON.stringify(answers)}\n`)
-  t.equal(statSync(dataDir).mode & 0o777, 0o700, 'other users cannot enter the data directory that it has created')
+  const isShared = (name: string): boolean => (statSync(join(dataDir, name)).mode & 0o077) !== 0
+  t.ok(readdirSync(dataDir).includes('log'))
+  t.strictSame(readdirSync(dataDir).filter(isShared), [], 'other users can read nothing that it has created')
 })
 
 t.test('a node sends nothing to a peer of another CA', async t => {

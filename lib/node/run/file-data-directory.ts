@@ -1,5 +1,6 @@
 // The data directory of a node on a real disk: the log in LevelDB, the metadata in a file, and
 // states in subdirectories.
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Done } from '../../base/env.ts'
 import { awaitReadableLog } from '../../storage/leveldb/await-readable-log.ts'
@@ -35,7 +36,14 @@ export class FileDataDirectory implements DataDirectory {
   }
 
   log(): Level {
-    return createLogDatabase(join(this.#path, 'log'))
+    const path = join(this.#path, 'log')
+    try {
+      // LevelDB would create the directory with the umask of the application, which may let other users read the log.
+      mkdirSync(path, { mode: 0o700 })
+    } catch {
+      // Usually the directory exists. Opening the database reports every other error.
+    }
+    return createLogDatabase(path)
   }
 
   metadataSlots(): MetadataSlots {
