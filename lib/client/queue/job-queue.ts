@@ -3,7 +3,7 @@
 // A queue consists of ordinary keys, transactions, locks and watches; nodes know nothing about it. `queue-keys.ts` has
 // its format, `job-table.ts` its atomic steps, and `worker.ts` and `dispatcher.ts` run the jobs.
 import { refuseInput } from '../../base/errors.ts'
-import { type Codec, encodeText, type Namespace } from '../encoding.ts'
+import { type Codec, encodeText, type Namespace, shownKey } from '../encoding.ts'
 import {
   type CallOptions,
   checkList,
@@ -13,6 +13,7 @@ import {
   rejectUnknownOptions,
   type WriteOptions
 } from '../options.ts'
+import { keyOfPageCursor } from '../read/page.ts'
 import { reservedPrefix } from '../reserved-keys.ts'
 import type { Entry } from '../results.ts'
 import type { StandardSchema } from '../schema.ts'
@@ -44,7 +45,7 @@ import {
 import { awaitResult, type JobEnd } from './job-result.ts'
 import type { JobHandler } from './job-run.ts'
 import { JobTable } from './job-table.ts'
-import { idOfPosition, jobKey, lanes, pausedKey, rankOf, reservePrefix } from './queue-keys.ts'
+import { deadKey, idOfPosition, jobKey, lanes, pausedKey, rankOf, reservePrefix } from './queue-keys.ts'
 import {
   type AddOptions,
   addOptionNames,
@@ -265,7 +266,7 @@ export class JobQueue<V = unknown, In = V> {
     rejectUnknownOptions(options, [...knownOptions.call, 'limit', 'cursor'])
     const { limit = 100, cursor, ...terms } = options
     parseCount(limit, 'limit', 1)
-    const after = keyOfCursor(cursor ?? '')
+    const after = keyOfCursor(cursor ?? '', state)
     const { snapshot } = await readPauseState(this.#jobs, terms)
     // One more position shows whether another page follows.
     const positions = await readPositions(this.#jobs, state, after, limit + 1, snapshot)
@@ -431,10 +432,17 @@ function checkState(state: JobState, allowed: readonly JobState[]): void {
   if (!allowed.includes(state)) refuseInput(`the state must be one of ${allowed.join(', ')}`)
 }
 
-function keyOfCursor(cursor: string): string {
+/**
+ * A cursor is the key of the last position of a page, encoded for a URL. For dead jobs, 0.2.1 returned the id in
+ * base64url instead. The two forms cannot be confused, because only the first one contains a percent sign.
+ */
+function keyOfCursor(cursor: string, state: JobState): string {
   try {
     const key = decodeURIComponent(cursor)
     if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key)) return key
   } catch {}
+  const bytes = state === 'dead' ? keyOfPageCursor(cursor) : null
+  const id = bytes === null ? null : shownKey(bytes)
+  if (typeof id === 'string') return deadKey(id)
   refuseInput('cursor must be that of a page of jobs')
 }

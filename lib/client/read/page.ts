@@ -29,6 +29,14 @@ export function cursorAfter({ key, keyBytes }: Entry<unknown>): string {
   return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 }
 
+/** Returns null if the cursor is malformed. @throws StrettoError TOO_LARGE */
+export function keyOfPageCursor(cursor: string): Uint8Array | null {
+  if (typeof cursor !== 'string') return null
+  checkKeyLength(Math.floor(cursor.length * 0.75))
+  if (!/^[\w-]+$/.test(cursor) || cursor.length % 4 === 1) return null
+  return fromBinaryString(atob(cursor.replaceAll('-', '+').replaceAll('_', '/')))
+}
+
 /**
  * The part of a range that follows a cursor. Cursors come back from untrusted callers, so one can
  * only narrow the range.
@@ -40,11 +48,9 @@ export function rangeAfterCursor(
   reverse: boolean,
   namespace: Namespace
 ): KeyRange {
-  if (typeof cursor === 'string') checkKeyLength(Math.floor(cursor.length * 0.75))
-  if (typeof cursor !== 'string' || !/^[\w-]+$/.test(cursor) || cursor.length % 4 === 1) {
-    refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
-  }
-  const last = namespace.toStoredKey(fromBinaryString(atob(cursor.replaceAll('-', '+').replaceAll('_', '/'))))
+  const key = keyOfPageCursor(cursor)
+  if (key === null) refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
+  const last = namespace.toStoredKey(key)
   if (reverse) return { from, to: to !== null && compareBytes(to, last) < 0 ? to : last }
   const next = boundAfter(last)
   return next === null ? { from, to: from } : { from: compareBytes(next, from) > 0 ? next : from, to }

@@ -134,6 +134,26 @@ void t.test('invalid data, a timeout and a broken backoff make dead jobs, and th
   t.match(signal?.reason, { code: 'TIMED_OUT' })
 })
 
+t.test('dead() also continues after a cursor of 0.2.1, which is the id of a job in base64url', async t => {
+  const queue = createQueue(db, 'cursors')
+  const ids = ['a', 'dead/b', 'ü???>>>', '\ufeffz']
+  await sim.end(Promise.all(ids.map(id => queue.add(0, { id }))))
+  const worker = queue.work(() => Promise.reject(new Error('away')), { attempts: 1, onError: () => {} })
+  await sim.rest(1000)
+  await sim.end(worker.stop())
+  for (const [at, id] of ids.entries()) {
+    const { jobs } = await sim.end(queue.dead({ cursor: Buffer.from(id).toString('base64url') }))
+    t.same(
+      jobs.map(job => job.id),
+      ids.slice(at + 1)
+    )
+  }
+  const refusal = { code: 'BAD_REQUEST', message: 'cursor must be that of a page of jobs' }
+  for (const cursor of ['_w', 'YWJjZ', 'YQ==', 7 as never])
+    t.match(await sim.rejection(queue.dead({ cursor })), refusal, `${cursor} encodes no id`)
+  t.match(await sim.rejection(queue.list('waiting', { cursor: 'YQ' })), refusal, 'only dead jobs had such cursors')
+})
+
 void t.test('a long job keeps its claim; that of a paused worker returns, and only one completion counts', async t => {
   const queue = createQueue(db, 'long')
   const options = { ttl: '2s', backoff: 0 }
