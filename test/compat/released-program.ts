@@ -44,10 +44,37 @@ export const releases = released.filter((release, at) =>
     : chosen === 'all' || chosen.split(',').some(start => release.startsWith(start))
 )
 
-const repository = fileURLToPath(new URL('../..', import.meta.url))
+/** Releases of 0.1.0 between two milestones. They are tried only on their day, to keep a run short. */
+const minorReleases = ['2024d851', 'e942115e', 'dd54fbcb', '362aa804', '4507a623'].map(releaseNamed)
+
+/** Every run of `artifacts.test.ts` tries these releases. A new release is one of them without a further entry. */
+const milestones = released.filter(release => !minorReleases.includes(release))
+
+/** The releases of this run and, unless `RELEASES` is set, the milestones. */
+export const releasesWithMilestones = released.filter(
+  release => releases.includes(release) || (chosen === undefined && milestones.includes(release))
+)
+
+/** The released commit that begins with this text. */
+export function releaseNamed(start: string): string {
+  const release = released.find(commit => commit.startsWith(start))
+  if (release === undefined) throw new Error(`${start} is not a release: add its commit to the list of releases`)
+  return release
+}
+
+/** Whether `release` is the one whose commit begins with `first`, or a later one. */
+export function isSince(release: string, first: string): boolean {
+  return released.indexOf(release) >= released.indexOf(releaseNamed(first))
+}
+
+export const repository = fileURLToPath(new URL('../..', import.meta.url))
 const run = promisify(execFile)
 /** Lists the packages that were installed for a build. */
 const ownPackagesFile = 'own-packages.json'
+
+interface Manifest {
+  readonly exports: Readonly<Record<string, { readonly default: string }>>
+}
 
 interface Finished {
   /** Null after a signal. */
@@ -84,6 +111,12 @@ export class Program {
     this.launcher = launcher
     this.load = load
     this.#loadCommands = loadCommands
+  }
+
+  /** Imports an entry point of the package, such as `./queue`. */
+  async loadEntry<Entry>(name: string): Promise<Entry> {
+    const { exports } = JSON.parse(readFileSync(join(this.directory, 'package.json'), 'utf8')) as Manifest
+    return (await import(pathToFileURL(join(this.directory, exports[name]!.default)).href)) as Entry
   }
 
   /**
