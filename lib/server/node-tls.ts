@@ -59,7 +59,7 @@ export class NodeTls {
     if (this.#active !== null) this.#dialOptions = nodeDialOptions(this.#active.credentials)
   }
 
-  /** When the certificate expires, in milliseconds since 1970; null without TLS. */
+  /** When the certificate or a CA of its chain expires, in milliseconds since 1970; null without TLS. */
   get expiresAt(): number | null {
     return this.#active?.credentials.expiresAt ?? null
   }
@@ -148,10 +148,12 @@ export class NodeTls {
 
   /** Once a day, from two weeks before. */
   #announceExpiry(): void {
-    const days = Math.floor((this.#active!.credentials.expiresAt - Date.now()) / dayMs)
+    const { expiresAt, expiringCa } = this.#active!.credentials
+    const days = Math.floor((expiresAt - Date.now()) / dayMs)
     if (days >= expiryNoticeDays || days === this.#announcedDays) return
     this.#announcedDays = days
     const when = days < 0 ? 'has expired: other nodes and clients refuse it' : `expires in ${days + 1} days or less`
-    this.#parts.warn(`the certificate of this node ${when}`)
+    const cause = expiringCa === undefined ? '' : `; it ends with the CA '${expiringCa}', so renew that CA first`
+    this.#parts.warn(`the certificate of this node ${when}${cause}`)
   }
 }

@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { duplexPair } from 'node:stream'
 import { connect, createServer, type TLSSocket } from 'node:tls'
 import { isError, StrettoError } from '../../base/errors.ts'
+import { expiryOf, firstToExpire } from './chain-end.ts'
 import { clientAuth, contextOptions, createContext, serverAuth } from './context.ts'
 import { certificateFault, isUnknownIssuer } from './fault-text.ts'
 import type { TlsFiles } from './files.ts'
@@ -13,8 +14,10 @@ import { checkPemTexts, isPem, pemOf, readableCertificates } from './pem.ts'
 
 /** The contents of the files, which have been checked. */
 export interface TlsCredentials extends TlsFiles {
-  /** When the certificate expires, in milliseconds since 1970. */
+  /** When the certificate or a CA of its chain expires, in milliseconds since 1970. */
   readonly expiresAt: number
+  /** The name of the CA that expires at that time; absent if only the certificate does. */
+  readonly expiringCa?: string
 }
 
 /**
@@ -42,7 +45,9 @@ export async function checkTlsTexts(
   id: string | null
 ): Promise<TlsCredentials> {
   const certificate = await checkTexts({ cert, key, ca }, sources, { id })
-  return { cert, key, ca, expiresAt: Date.parse(certificate.validTo) }
+  const first = firstToExpire(cert, ca)
+  const cause = !first.raw.equals(certificate.raw) && { expiringCa: identityName(first.subject) }
+  return { cert, key, ca, expiresAt: expiryOf(first), ...cause }
 }
 
 /** Checks that a node with this CA accepts the certificate from a client. @throws StrettoError BAD_REQUEST */
@@ -109,7 +114,7 @@ function chainOf(certificate: X509Certificate, others: readonly X509Certificate[
 }
 
 /** Node writes each part of a distinguished name on a line of its own. */
-function identityName(name: string | undefined): string {
+export function identityName(name: string | undefined): string {
   return (name ?? '').replaceAll('\n', ', ')
 }
 

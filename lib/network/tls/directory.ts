@@ -8,8 +8,9 @@ import { mkdir, readdir, readFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { join } from 'node:path'
 import { StrettoError } from '../../base/errors.ts'
+import { expiryOf, firstToExpire, latestOf } from './chain-end.ts'
 import { serverAuth } from './context.ts'
-import { checkClientTexts, checkTlsTexts } from './credentials.ts'
+import { checkClientTexts, checkTlsTexts, identityName } from './credentials.ts'
 import { tlsFilesIn } from './files.ts'
 import { anyNode, identityOf } from './identity.ts'
 import { createAuthority, type IssuedCertificate, issueCertificate, signingAlgorithmOf } from './issue.ts'
@@ -32,7 +33,7 @@ export interface StoredCertificate {
   readonly kind: 'ca' | 'node' | 'client'
   readonly cert: string
   readonly key: string
-  /** When it expires, in ISO 8601. */
+  /** When it or a CA of its chain expires, in ISO 8601. */
   readonly expires: string
   /** False: it existed before, and was kept. */
   readonly isNew: boolean
@@ -77,13 +78,11 @@ export async function makeCertificates(directory: string, orders: CertificateOrd
     )
   }
   const authority = storedAuthority ?? (await newAuthority())
-  if (endOf(authority).getTime() <= Date.now()) {
-    throw badRequest(`the CA in ${directory} has expired: create a new one in a new directory`)
-  }
+  refuseExpired(directory, authority)
   const newPairs = new Map<string, IssuedCertificate>(storedAuthority === null ? [[authorityName, authority]] : [])
   const describe = (name: string, kind: StoredCertificate['kind'], pair: IssuedCertificate): StoredCertificate => {
     const { cert, key } = tlsFilesIn(directory, name)
-    return { name, kind, cert, key, expires: endOf(pair).toISOString(), isNew: newPairs.has(name) }
+    return { name, kind, cert, key, expires: endOf(pair, authority).toISOString(), isNew: newPairs.has(name) }
   }
   const certificates = [describe(authorityName, 'ca', authority)]
   for (const holder of holders) {
@@ -160,7 +159,8 @@ async function openAuthority(directory: string): Promise<Authority | null> {
   const certificates = readableCertificates(stored.cert)
   if (certificates.length === 0) throw badRequest(`${files.cert} contains no certificate in PEM format: restore it`)
   const key = signingKeyIn(stored.key, files.key)
-  const own = certificates.find(certificate => certificate.checkPrivateKey(key))
+  // A CA that has been renewed with the same key may be in the file twice.
+  const own = latestOf(certificates.filter(certificate => certificate.checkPrivateKey(key)))
   if (own === undefined) {
     throw badRequest(`${files.key} is not the key of the CA in ${files.cert}: put the key of that CA there`)
   }
@@ -212,8 +212,9 @@ async function issueCheckedPair(
   days: number
 ): Promise<IssuedCertificate> {
   const { notBefore, notAfter } = validity(days)
-  // A certificate is useless once its CA has expired, and monitoring checks only the node's own expiry date.
-  const end = notAfter < endOf(authority) ? notAfter : endOf(authority)
+  // A certificate is useless once a CA of its chain has expired, and outside monitoring may check only its own date.
+  const chainEnd = endOf(authority, authority)
+  const end = notAfter < chainEnd ? notAfter : chainEnd
   const { name: commonName, node, hosts } = holder
   const pair = await issueCertificate(authority, { commonName, node, hosts, notBefore, notAfter: end })
   const fault = await faultOf(directory, authority, holder, pair)
@@ -251,8 +252,17 @@ function validity(days: number): { readonly notBefore: Date; readonly notAfter: 
   return { notBefore: new Date(now - backdatedMs), notAfter: new Date(now + days * dayMs) }
 }
 
-function endOf({ cert }: IssuedCertificate): Date {
-  return new Date(new X509Certificate(cert).validTo)
+function endOf({ cert }: IssuedCertificate, { trusted }: Authority): Date {
+  return new Date(expiryOf(firstToExpire(cert, trusted)))
+}
+
+function refuseExpired(directory: string, { cert, trusted }: Authority): void {
+  const first = firstToExpire(cert, trusted)
+  if (expiryOf(first) > Date.now()) return
+  const fault = first.raw.equals(new X509Certificate(cert).raw)
+    ? 'has expired: create a new one in a new directory'
+    : `depends on the CA '${identityName(first.subject)}', which has expired: put its renewed certificate into ca.crt`
+  throw badRequest(`the CA in ${directory} ${fault}`)
 }
 
 /** Null if neither file exists. */

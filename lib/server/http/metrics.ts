@@ -223,7 +223,7 @@ const statusGauges: readonly GaugeOf<NodeStatus>[] = [
   ],
   [
     'certificate_expiry_timestamp_seconds',
-    'When the TLS certificate of this node expires, in seconds since 1970; 0 without TLS.',
+    'When the TLS certificate of this node or a CA of its chain expires, in seconds since 1970; 0 without TLS.',
     status => (status.certificateExpiresAt ?? 0) / 1_000
   ],
   [

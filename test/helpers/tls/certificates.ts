@@ -26,7 +26,7 @@ export class TestAuthority {
   }
 
   static async create(): Promise<TestAuthority> {
-    return new TestAuthority(await createAuthority(validity()))
+    return new TestAuthority(await createAuthority(validity(-1, 365)))
   }
 
   get ca(): string {

@@ -11,12 +11,14 @@ export interface ChainLink {
   readonly cert: string
   readonly key: string
   readonly subject: string
-  readonly signingKey: webcrypto.CryptoKey
+  readonly keys: webcrypto.CryptoKeyPair
 }
 
 interface LinkTerms extends Partial<ReturnType<typeof validity>> {
   /** Without it, the certificate is self-signed. */
   readonly issuer?: ChainLink
+  /** The certificate that this one renews with the same key. */
+  readonly keyOf?: ChainLink
   /** The extended key usages, as object identifiers. Without them, the certificate may be used for anything. */
   readonly usages?: string[]
 }
@@ -34,8 +36,10 @@ export function createLeaf(issuer: ChainLink): Promise<ChainLink> {
   return create('n1', { issuer }, new x509.SubjectAlternativeNameExtension(names))
 }
 
-async function create(name: string, { issuer, usages, ...dates }: LinkTerms, kind: x509.Extension): Promise<ChainLink> {
-  const { publicKey, privateKey } = await crypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])
+async function create(name: string, terms: LinkTerms, kind: x509.Extension): Promise<ChainLink> {
+  const { issuer, keyOf, usages, ...dates } = terms
+  const keys = keyOf?.keys ?? (await crypto.subtle.generateKey(algorithm, true, ['sign', 'verify']))
+  const { publicKey, privateKey } = keys
   const subject = `CN=${name}`
   const certificate = await x509.X509CertificateGenerator.create({
     subject,
@@ -43,10 +47,16 @@ async function create(name: string, { issuer, usages, ...dates }: LinkTerms, kin
     ...validity(),
     ...dates,
     publicKey,
-    signingKey: issuer?.signingKey ?? privateKey,
+    signingKey: issuer?.keys.privateKey ?? privateKey,
     signingAlgorithm: algorithm,
-    extensions: usages === undefined ? [kind] : [kind, new x509.ExtendedKeyUsageExtension(usages)]
+    extensions: [
+      kind,
+      // The key ids let OpenSSL tell two CAs of the same name apart.
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer?.keys.publicKey ?? publicKey),
+      ...(usages === undefined ? [] : [new x509.ExtendedKeyUsageExtension(usages)])
+    ]
   })
   const key = KeyObject.from(privateKey).export({ type: 'pkcs8', format: 'pem' }).toString()
-  return { cert: `${certificate.toString('pem')}\n`, key, subject, signingKey: privateKey }
+  return { cert: `${certificate.toString('pem')}\n`, key, subject, keys }
 }
