@@ -4,9 +4,10 @@
 // and NAME.key.part, and only then renamed. If the process dies between the two renames of a pair, the missing half is
 // complete on the disk, and `finishInterruptedPairs` puts it in place.
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { renameSync } from 'node:fs'
+import { lstatSync, renameSync } from 'node:fs'
 import { open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { refuseInput } from '../../base/errors.ts'
 import { systemErrorCode } from '../../base/usage-error.ts'
 import { tlsFilesIn } from './files.ts'
 import type { IssuedCertificate } from './issue.ts'
@@ -16,9 +17,13 @@ const partOf = (file: string): string => `${file}.part`
 /**
  * Stores each pair under its name. If one of the files cannot be written, none is replaced. If one cannot be renamed,
  * each name has either its old pair or its new one.
- * @throws system errors
+ * @throws StrettoError BAD_REQUEST, system errors
  */
 export async function storePairs(directory: string, pairs: ReadonlyMap<string, IssuedCertificate>): Promise<void> {
+  for (const { cert, key } of [...pairs.keys()].map(name => tlsFilesIn(directory, name))) {
+    refuseLink(cert)
+    refuseLink(key)
+  }
   try {
     for (const [name, { cert, key }] of pairs) {
       const files = tlsFilesIn(directory, name)
@@ -31,6 +36,14 @@ export async function storePairs(directory: string, pairs: ReadonlyMap<string, I
     await removeParts(directory, [...pairs.keys()]).catch(() => {})
     throw error
   }
+}
+
+/** A rename would replace the link itself, and whoever reads its target would keep the old file without knowing it. */
+function refuseLink(file: string): void {
+  if (lstatSync(file, { throwIfNoEntry: false })?.isSymbolicLink() !== true) return
+  refuseInput(
+    `no file was changed, because ${file} is a symbolic link: move its target here, and link to this file from there`
+  )
 }
 
 async function renamePair({ cert, key }: IssuedCertificate): Promise<void> {

@@ -5,9 +5,11 @@ import {
   existsSync,
   mkdirSync,
   readFileSync,
+  readlinkSync,
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync
 } from 'node:fs'
 import { t } from 'tap'
@@ -184,4 +186,21 @@ t.test('the files of a process that was killed before its first rename are not u
   t.has(contentsOf(directory), before)
   await makeCertificates(directory, { ...orders, renew: true })
   t.same(Object.keys(contentsOf(directory)), Object.keys(before), 'a renewal overwrites them')
+})
+
+t.test('a symbolic link is read, but never replaced by a file', async t => {
+  for (const file of ['alice@example.org.crt', 'alice@example.org.key']) {
+    const directory = `${t.testdir({})}/${file}`
+    await makeCertificates(directory, orders)
+    renameSync(`${directory}/${file}`, `${directory}/target`)
+    symlinkSync('target', `${directory}/${file}`)
+    const before = contentsOf(directory)
+    await makeCertificates(directory, orders)
+    await t.rejects(makeCertificates(directory, { ...orders, renew: true }), {
+      code: 'BAD_REQUEST',
+      message: `no file was changed, because ${directory}/${file} is a symbolic link`
+    })
+    t.same(contentsOf(directory), before)
+    t.equal(readlinkSync(`${directory}/${file}`), 'target')
+  }
 })
