@@ -79,15 +79,28 @@ export function refuseHalfWritten(texts: PemTexts, previous: PemTexts, names: Tl
   }
 }
 
+/** OpenSSL stops at a damaged certificate without an error, so that certificate and all later ones would be missing. */
+function hasDamagedCertificate(text: string): boolean {
+  const blocks = text.split(/^[ \t]*(?=-----BEGIN )/m).filter(block => block.startsWith('-----BEGIN CERTIFICATE-----'))
+  const endsInFirstLine = /^-----BEGIN [A-Z]*-*$/.test(text.trimEnd().split('\n').at(-1)!)
+  return endsInFirstLine || blocks.some(block => readableCertificates(block).length === 0)
+}
+
+/** Returns the first certificate of the text. */
 function parseCertificate(text: string, name: string): X509Certificate {
+  if (hasDamagedCertificate(text)) refuseDamaged(name)
   try {
     return new X509Certificate(text)
   } catch {
     const label = /-----BEGIN ([A-Z\d ]+)-----/.exec(text)?.[1]
-    if (label === 'CERTIFICATE') refuseInput(`${name} contains a damaged or incomplete certificate: copy it again`)
+    if (label === 'CERTIFICATE') refuseDamaged(name)
     const found = label === undefined ? '' : `, but a ${label.toLowerCase()}`
     refuseInput(`${name} contains no certificate in PEM format${found}`)
   }
+}
+
+function refuseDamaged(name: string): never {
+  refuseInput(`${name} contains a damaged or incomplete certificate: copy it again`)
 }
 
 function parseKey(text: string, name: string): KeyObject {

@@ -67,6 +67,22 @@ t.test('a node and a client accept each form of PEM, as a value and in a file', 
   }
 })
 
+t.test('a node and a client refuse a file in which any certificate is damaged', async t => {
+  const whole = { cert: leaf.cert + issuing.cert, key: leaf.key, ca: root.cert }
+  const lines = sibling.cert.split('\n')
+  const damaged = [sibling.cert.slice(0, 200), sibling.cert.slice(0, 15), lines.toSpliced(2, 1).join('\n')]
+  for (const part of ['cert', 'ca'] as const) {
+    for (const rest of [...damaged, `${damaged[0]}\n${root.cert}`]) {
+      const texts = { ...whole, [part]: whole[part] + rest }
+      const message = new RegExp(`tls.${part} contains a damaged or incomplete certificate`)
+      await t.rejects(readTlsFiles(texts, 'n1'), { message })
+      t.throws(() => clientDialling(texts), { message })
+    }
+  }
+  const comments = `----- retired -----\n${sibling.cert.replaceAll(/^/gm, '# ')}\n`
+  await t.resolves(readTlsFiles({ ...whole, ca: root.cert + comments }, 'n1'), 'a comment is no damage')
+})
+
 t.test('an intermediate CA is trusted without its root, and the other CAs of that root are not', async t => {
   const own = { cert: leaf.cert, key: leaf.key, ca: issuing.cert }
   const dial = await serve(t, await readTlsFiles(own, 'n1'))
@@ -125,6 +141,10 @@ t.test('a client uses renewed files at its next dial, and the previous ones whil
   t.equal(await dial(current()), 'before')
   const steps: readonly (readonly [write: () => void, warning: RegExp])[] = [
     [() => writeFileSync(files.ca, root.cert + authority.ca.slice(0, 200)), /client\.ca\) ends in the middle/],
+    [
+      () => writeFileSync(files.ca, `${root.cert}${authority.ca.slice(0, 200)}\n${root.cert}`),
+      /ca\) contains a damaged/
+    ],
     [() => writeFileSync(files.ca, ''), /client\.ca, is not in PEM format/],
     [() => rmSync(files.ca), /ENOENT/],
     [() => directory.write('client', { ...before, cert: after.cert }), /client\.key\) does not belong to/]
