@@ -11,7 +11,7 @@ import { type ClientDialTerms, clientDialling } from '../network/tls/dial.ts'
 import { clientFrameKind, ignoredLoginFlag } from '../protocol/client.ts'
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
 import { readLoginFiles } from './node-login.ts'
-import { createClientNet, thisProcess } from './node-net.ts'
+import { createClientNet, onLockout, thisProcess } from './node-net.ts'
 import type { ClientOptions } from './options.ts'
 import { warnOfClientVariables } from './unread-variables.ts'
 
@@ -19,11 +19,13 @@ import { warnOfClientVariables } from './unread-variables.ts'
 interface ClientConduct {
   readonly verifiesNode: boolean
   readonly warn: (text: string) => void
+  /** A watch or a wait for a lock has no deadline, so only a warning shows that the client cannot reconnect. */
+  readonly warnsOfLockout?: boolean
   /** How faults of the TLS options are reported, if not as for a program. */
   readonly tlsTerms?: ClientDialTerms
 }
 
-const ofLibrary: ClientConduct = { verifiesNode: true, warn: text => process.emitWarning(text) }
+const ofLibrary: ClientConduct = { verifiesNode: true, warnsOfLockout: true, warn: text => process.emitWarning(text) }
 
 export function connectInNode(conduct = ofLibrary): Connect {
   const origin = thisProcess()
@@ -52,7 +54,8 @@ type SecretOptions = Omit<ClientOptions, 'valueEncoding'>
 const networkOptions = ['peerSecret', 'peerSecretFile', 'tokenFile', 'passwordFile'] as const
 
 /** Returns the function that creates the network, and the options that remain for the client. */
-function readSecrets<Options extends SecretOptions>(options: Options, { verifiesNode, warn, tlsTerms }: ClientConduct) {
+function readSecrets<Options extends SecretOptions>(options: Options, conduct: ClientConduct) {
+  const { verifiesNode, warn, warnsOfLockout = false, tlsTerms } = conduct
   // Options that are no object are left for the client to refuse.
   const [secret, renewing] = readLoginFiles(options ?? {}, warn)
   const taken = networkOptions.filter(name => options?.[name] !== undefined).map(name => [name, undefined] as const)
@@ -62,7 +65,9 @@ function readSecrets<Options extends SecretOptions>(options: Options, { verifies
     const dialling = tls !== undefined && {
       tls: clientDialling(tls, { hosts: hostsOf(endpoints), warn, ...tlsTerms })
     }
-    const net = createClientNet({ env, ...dialling }, secrets === null ? null : { secrets, verifiesNode })
+    const silent = createClientNet({ env, ...dialling }, secrets === null ? null : { secrets, verifiesNode })
+    const report = (reason: string): void => warn(`the client of stretto cannot reconnect, and keeps trying: ${reason}`)
+    const net = warnsOfLockout ? onLockout(silent, report) : silent
     if (plain.user === undefined && plain.token === undefined) return net
     const text = (): string =>
       `the cluster at ${endpoints.join(', ')} has no users, so it ignores the login of this client`

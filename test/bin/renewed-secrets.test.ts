@@ -145,12 +145,22 @@ t.test('a watch says why it cannot reconnect, and continues once its certificate
   const { cert, key, ca } = directory.write('app', { ...(await first.client('app')), ca: second.ca })
   const flags = ['--tls-cert', cert, '--tls-key', key, '--tls-ca', ca, '--endpoints', listen]
   const watch = begin(t, ['watch', 'mode', '--from-revision', '1', ...flags])
+  const warnings: string[] = []
+  t.capture(process, 'emitWarning', (text: string) => warnings.push(text))
+  await using db = connect([listen], { tls: { cert, key, ca }, timeout: '60s' })
+  const changes = db.watch({ key: 'mode', fromRevision: 1 })
+  await changes.next()
   await until('the watch has begun', () => watch.out.includes('before'))
   await store.stop()
   await start(second.ca, 'after')
   const reason = /still waiting for the cluster: .*the certificate of the client was issued by another CA/
   await until('the watch gives the reason', () => reason.test(watch.err))
+  await until('the program is warned', () => warnings.length > 0)
   directory.write('app', await second.client('app'))
+  for await (const batch of changes) if (batch.changes.some(change => JSON.stringify(change).includes('after'))) break
+  t.equal(warnings.length, 1)
+  t.match(warnings[0], /keeps trying: .*the certificate of the client was issued by another CA/)
   await until('the watch continues', () => watch.out.includes('after') && watch.err.includes('answers again'))
   t.equal(watch.err.split('\n').filter(line => reason.test(line)).length, 1)
+  t.notMatch(watch.err, /keeps trying/, 'the command does not give the reason twice')
 })
