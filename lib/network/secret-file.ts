@@ -94,9 +94,13 @@ export function looksLikeSecret(text: string): boolean {
   return secretLike.some(pattern => pattern.test(text.trim()))
 }
 
+/** The end of a sentence about a value that `looksLikeSecret`. */
+export const misplacedSecretText =
+  'names no file, and looks like the secret itself: write the secret to a file, and give the name of that file'
+
 /** Says why a file could not be read, without repeating a secret that somebody has given in place of its name. */
 export function whyUnreadable(file: string, error: unknown): string {
   const isAbsent = ['ENOENT', 'ENAMETOOLONG', 'ERR_INVALID_ARG_VALUE'].includes(systemErrorCode(error) ?? '')
   const isSecret = isAbsent && (looksLikeSecret(file) || /\n|-----/.test(file))
-  return isSecret ? 'the value names no file, and looks like the secret itself' : errorText(error)
+  return isSecret ? `the value ${misplacedSecretText}` : errorText(error)
 }

@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import type { TextPart } from '../base/option-text.ts'
 import { checkVisible, checkWord } from '../base/pasted-value.ts'
 import { usageError } from '../base/usage-error.ts'
-import { looksLikeSecret } from '../network/secret-file.ts'
+import { looksLikeSecret, misplacedSecretText } from '../network/secret-file.ts'
 import { isPem } from '../network/tls/pem.ts'
 
 const faults: readonly (readonly [pattern: RegExp, fault: string])[] = [
@@ -46,8 +46,7 @@ export function readOptionPath(source: TextPart, name: string, text: string, dir
   if (name.startsWith('tls-') && isPem(text)) return text
   const isForSecret = /secret|key|token|password/.test(name)
   const isSecret = isForSecret && (isPem(text) || looksLikeSecret(text))
-  if (isSecret && !existsSync(resolve(directory, text)))
-    throw usageError`${source} names no file, and looks like the secret itself`
+  if (isSecret && !existsSync(resolve(directory, text))) throw usageError`${source} ${misplacedSecretText}`
   return readPath(source, text, directory)
 }
 

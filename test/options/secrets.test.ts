@@ -21,6 +21,7 @@ async function refusalOf(...args: string[]): Promise<string> {
 t.test('no command repeats a secret that stands in the place of its file', async t => {
   const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
   const pemForms = [Buffer.from(pem).toString('base64'), pem.slice(pem.indexOf('\n') + 1)]
+  const remedy = 'write the secret to a file, and give the name of that file'
   const options = [
     ['get', '--peer-secret-file'],
     ['get', '--token-file'],
@@ -30,7 +31,7 @@ t.test('no command repeats a secret that stands in the place of its file', async
   ] as const
   for (const [command, option] of options) {
     for (const secret of [hexadecimal, base64, ...pemForms]) {
-      const line = `2 stretto ${command}: ${option} names no file, and looks like the secret itself\n`
+      const line = `2 stretto ${command}: ${option} names no file, and looks like the secret itself: ${remedy}\n`
       t.equal(await refusalOf(command, 'key', option, secret), line)
     }
   }

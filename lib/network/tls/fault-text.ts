@@ -1,6 +1,8 @@
 // Explains why TLS failed: one clause for each error of OpenSSL that an operator can cause.
 
 const otherAuthority = 'was issued by another CA'
+/** This fits programs and commands, whether or not they have named a CA. */
+const trustAdvice = 'add that CA to the trusted ones (--tls-ca for a command, tls.ca in a program)'
 
 /** What is wrong with a certificate that was not accepted, as the end of a sentence about it. */
 export function certificateFault(code: string): string {
@@ -13,6 +15,9 @@ export function certificateFault(code: string): string {
       return 'was issued for another purpose: a node needs serverAuth and clientAuth, a client clientAuth'
     case 'CERT_REVOKED':
       return 'has been revoked'
+    // Node has this one code for all the newer errors of OpenSSL.
+    case 'UNSPECIFIED':
+      return "violates a name constraint of its CA, or another rule of OpenSSL: 'openssl verify' shows which"
     case 'UNABLE_TO_GET_ISSUER_CERT':
       return 'has a chain that ends at an intermediate CA: renew that CA if it has expired, or trust its root too'
     case 'CERT_SIGNATURE_FAILURE':
@@ -63,9 +68,9 @@ export function dialFault(error: TlsError, address: string): DialFault | null {
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
     return { kind: 'refused', text: `${its} was issued for another name: ${reason}` }
   }
-  if (/^(?:CERT|INVALID|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO)_[A-Z_]+$/.test(code)) {
+  if (code === 'UNSPECIFIED' || /^(?:CERT|INVALID|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|PATH_LENGTH)_[A-Z_]+$/.test(code)) {
     const whose = isAboutValidity(code) ? `${its}, or that of its CA,` : its
-    const advice = isUnknownIssuer(code) ? ': name it with --tls-ca' : ''
+    const advice = isUnknownIssuer(code) ? `: ${trustAdvice}` : ''
     // The server has shown only its own certificate, whose issuer may well be a CA below the trusted one.
     const chain = code === 'UNABLE_TO_VERIFY_LEAF_SIGNATURE' ? ', or give the node its intermediate certificates' : ''
     return { kind: 'refused', text: `${whose} ${certificateFault(code)}${advice}${chain}` }

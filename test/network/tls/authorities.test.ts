@@ -122,7 +122,7 @@ const unusable: Readonly<Record<string, readonly [write: (directory: string) => 
   'a constraint that excludes the names of the node': [
     directory =>
       writePair(directory, 'ca', { extensions: [...caExtensions, 'nameConstraints=excluded;DNS:localhost'] }),
-    refusedByNodes
+    /nodes would refuse .*n1\.crt violates a name constraint of its CA/
   ]
 }
 

@@ -67,7 +67,11 @@ t.test('each certificate that is not accepted is named with its fault', async t 
   const address = await serve(t)
   const expired = await authority.client('alice', validity(-2, -1))
   const cases: readonly (readonly [ClientTls, string, RegExp])[] = [
-    [{ ca: stranger.ca }, address, /^the certificate of 127\.0\.0\.1:\d+ was issued by another CA: name it/],
+    [
+      { ca: stranger.ca },
+      address,
+      /^the certificate of 127\.0\.0\.1:\d+ was issued by another CA: add that CA to .*tls\.ca/
+    ],
     [{ ca: authority.ca, serverName: 'db.example.org' }, address, /was issued for another name: .*db\.example\.org/],
     [expired, address, /refuses the connection: the certificate of the client has expired$/],
     [
@@ -84,7 +88,10 @@ t.test('invalid certificates and keys that do not match are refused', async t =>
   const cases: readonly (readonly [ClientTls, RegExp])[] = [
     [{ ca: 'ca.crt' }, /PEM/],
     [{ ca: '' }, /^tls.ca must be text in PEM format, or the name of a file with it$/],
-    [{ cert: alice.cert, key: btoa(alice.key) }, /^tls.key is neither PEM .*, and looks like the secret itself$/],
+    [
+      { cert: alice.cert, key: btoa(alice.key) },
+      /^tls.key is neither PEM .*, and looks like the secret itself: write the secret to a file/
+    ],
     [{ cert: alice.cert }, /^tls.cert and tls.key must be used together$/],
     [{ cert: alice.cert, key: bob.key }, /^the private key in tls.key does not belong to the certificate in tls.cert$/]
   ]

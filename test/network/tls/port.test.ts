@@ -130,7 +130,7 @@ t.test('a refused certificate is reported with the reason, on both sides', async
       /^the certificate of 127.0.0.1:\d+, or that of its CA, has expired$/
     ],
     [await authority.node('n1', validity(1, 2)), /^the certificate of .* is not valid yet: compare the clocks/],
-    [await stranger.node('n1'), /^the certificate of .* was issued by another CA: name it with --tls-ca$/],
+    [await stranger.node('n1'), /^the certificate of .* was issued by another CA: add that CA to .*--tls-ca.*\)$/],
     [
       await authority.node('n1', { hosts: ['10.0.0.1'] }),
       /^the certificate of .* was issued for another name: .*10\.0\.0\.1/

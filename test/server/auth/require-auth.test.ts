@@ -234,7 +234,10 @@ t.test('options that would leave the node open, or show a secret, are refused', 
   await t.rejects(start({ peerSecretFile: 'file' }), { message: /also given as a value/ })
   await t.rejects(start({ peerSecret: `"${peerSecret}"` }), { message: /^the peer secret is in quotation marks/ })
   const misplaced = { peerSecret: undefined, peerSecretFile: 'ab'.repeat(32) }
-  await t.rejects(start(misplaced), { message: '`peerSecretFile` names no file, and looks like the secret itself' })
+  await t.rejects(start(misplaced), {
+    message:
+      '`peerSecretFile` names no file, and looks like the secret itself: write the secret to a file, and give the name of that file'
+  })
 })
 
 t.test('a store is warned before its token expires, and takes a new one', async t => {
