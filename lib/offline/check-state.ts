@@ -190,7 +190,8 @@ class StateReader {
       if (!(error instanceof StrettoError)) throw error
       if (error.code === 'BAD_REQUEST') this.#newer = true
       this.#corrupt++
-      if (this.#corrupt <= rowFindingsMax) this.addFinding(`${error.message} (key ${toHex(key.subarray(0, 64))})`)
+      const where = error.code === 'CORRUPT' ? ` (key ${toHex(key.subarray(0, 64))})` : ''
+      if (this.#corrupt <= rowFindingsMax) this.addFinding(error.message + where)
     }
   }
 
