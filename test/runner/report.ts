@@ -48,7 +48,7 @@ export class Report {
   }
 
   fail(name: string, why: string): void {
-    this.#failures.push(`${name}\n${why.replace(/^/gm, '    ')}`)
+    this.#addFailure(`${name}\n${why.replace(/^/gm, '    ')}`)
     this.#failed++
     if (name !== '') this.#outcomes.set(name, 'failed')
   }
@@ -59,11 +59,17 @@ export class Report {
   }
 
   print(day: number): void {
-    for (const failure of this.#failures) console.log(`\nFAIL ${failure}`)
+    if (!this.ok) console.log(`\nThe failures, which are explained above:\n  ${this.#failures.join('\n  ')}`)
     if (!this.ok) console.log(`\nDAY=${day} repeats the seeds of this run`)
     if (this.#showsTimes) console.log(`\n${processorSeconds().toFixed(1)} s of processor time in all`)
     if (this.#skipped.length > 0) console.log(`\n${this.#skipped.length} skipped:\n  ${this.#skipped.join('\n  ')}`)
     console.log(`\n${this.#passed} passed, ${this.#failed} failed`)
+  }
+
+  /** Prints the details now, so that a run which is cut off has them too. The end of the report repeats the name. */
+  #addFailure(text: string): void {
+    console.log(`\nFAIL ${text}\n`)
+    this.#failures.push(text.split('\n', 1)[0]!)
   }
 
   /** Counts the innermost named tests below `path`; a file without named tests counts as one. */
@@ -93,7 +99,7 @@ export class Report {
       found++
       // The closing line of a suite repeats what has failed inside it.
       if (suite && suite.fail > 0) return
-      this.#failures.push(`${[...path, result.name].join(' > ')}\n${describe(result)}`)
+      this.#addFailure(`${[...path, result.name].join(' > ')}\n${describe(result)}`)
       if (children > 0 && !suite) this.#failed++
     })
     parser.on('complete', (results: FinalResults) => {
