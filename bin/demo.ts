@@ -15,10 +15,10 @@ import { printLine, styled } from './support/print.ts'
 import { stopOnSignal } from './support/process-end.ts'
 
 const writersCount = 16
-const beforeMs = 1_500
-const afterMs = 2_500
-const waitsMax = 5
-const demoMsMax = 28_000
+/** How long the writers run with all nodes, and again after the first write that the new leader has acknowledged. */
+const writingMs = 1_500
+/** The demo takes a few seconds. This limit only ends one that hangs, so it allows for a very busy machine. */
+const demoMsMax = 120_000
 
 export function demo(command: Command): void {
   command.action(runDemo)
@@ -77,16 +77,17 @@ async function runScenario(cluster: LocalCluster, nodes: ReadonlyMap<string, str
 
   const writes = new Writes(db)
   const writing = writes.run()
-  await sleep(beforeMs)
+  await Promise.race([writes.nextAcknowledged(), writing])
+  await sleep(writingMs)
   const before = writes.acknowledged.size
-  if (before === 0) throw broken('no write was acknowledged while all nodes were running')
   printLine(`${writersCount} writers: ${before} writes acknowledged. Killing ${leader} with SIGKILL...`)
   cluster.kill(leader)
   writes.killed()
-  // A busy machine needs longer, which the demo reports as a longer pause.
-  for (let waits = 0; waits < waitsMax && writes.acknowledgedAfterKill === 0; waits++) await sleep(afterMs)
+  // The failover has no fixed length. It is short if the system closes the sockets of the killed process. Wine sometimes
+  // leaves them open, as a machine that loses power does, and the client then needs 3 s to notice the silence.
+  await Promise.race([writes.nextAcknowledged(), writing])
+  await sleep(writingMs)
   await writes.stop(writing)
-  if (writes.acknowledgedAfterKill === 0) throw broken('no write was acknowledged after the leader was killed')
   const next = await findLeader(others.map(id => nodes.get(id)!))
   printLine(
     `${next} is the new leader. The longest pause between two acknowledgements was ${styled('bold', `${Math.round(writes.gapMs)} ms`)}.`
@@ -107,13 +108,12 @@ class Writes {
   refused = 0
   /** The longest pause between two acknowledgements that ended after the kill. */
   gapMs = 0
-  /** Acknowledged writes that began after the kill. */
-  acknowledgedAfterKill = 0
   readonly #db: Client
   #count = 0
   #last = 0
   #killed = false
   #stopped = false
+  #awaited: { readonly after: number; readonly resolve: () => void } | null = null
 
   constructor(db: Client) {
     this.#db = db
@@ -122,6 +122,11 @@ class Writes {
   async run(): Promise<void> {
     this.#last = performance.now()
     await Promise.all(Array.from({ length: writersCount }, () => this.#write()))
+  }
+
+  /** Resolves when a write that begins after this call is acknowledged. */
+  nextAcknowledged(): Promise<void> {
+    return new Promise(resolve => (this.#awaited = { after: this.#count, resolve }))
   }
 
   killed(): void {
@@ -136,7 +141,6 @@ class Writes {
   async #write(): Promise<void> {
     while (!this.#stopped) {
       const number = ++this.#count
-      const afterKill = this.#killed
       const key = `demo/${String(number).padStart(8, '0')}`
       try {
         await this.#db.put(key, `value ${number}`)
@@ -149,7 +153,7 @@ class Writes {
       const now = performance.now()
       if (this.#killed) this.gapMs = Math.max(this.gapMs, now - this.#last)
       this.#last = now
-      if (afterKill) this.acknowledgedAfterKill++
+      if (this.#awaited !== null && number > this.#awaited.after) this.#awaited.resolve()
       this.acknowledged.set(key, `value ${number}`)
     }
   }
@@ -165,7 +169,7 @@ async function countLost(db: Client, acknowledged: ReadonlyMap<string, string>):
 
 async function findLeader(endpoints: readonly string[]): Promise<string> {
   for (const endpoint of endpoints) {
-    const status = await new NodeHttp({ endpoints: endpoint }).getJson(endpoint, '/status', 2_000)
+    const status = await new NodeHttp({ endpoints: endpoint }).getJson(endpoint, '/status', demoMsMax)
     if (typeof status !== 'object' || status === null || !('leader' in status)) continue
     if (typeof status.leader === 'string') return status.leader
   }
@@ -174,7 +178,7 @@ async function findLeader(endpoints: readonly string[]): Promise<string> {
 
 function connectTo(endpoints: readonly string[]): Client {
   // The login and the certificates of the environment are for another cluster.
-  return connect(endpoints, { valueEncoding: 'utf8', user: undefined, tls: undefined })
+  return connect(endpoints, { valueEncoding: 'utf8', timeout: demoMsMax, user: undefined, tls: undefined })
 }
 
 function broken(text: string): CommandError {
