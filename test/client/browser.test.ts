@@ -4,7 +4,7 @@ import { t } from 'tap'
 import { bundle } from '../helpers/client/bundle.ts'
 
 /** With users, roles, the administration of a cluster, and calls of an application's own state machine. */
-const bytesMax = 56_320
+const bytesMax = 56_448
 
 t.test('the client can be bundled for a web page and stays small', async t => {
   const { text, files } = await bundle(`export * from './lib/client/browser.ts'`)

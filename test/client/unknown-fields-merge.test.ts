@@ -117,7 +117,7 @@ class Editor {
     if (this.#random(3) === 0) list.splice(this.#random(list.length), 0, ...(this.create(shape, false) as Json[]))
     const isIn = (others: Json[]) => (each: Json) => others.some(other => isDeepStrictEqual(each, other))
     const hasLostUnknown = (value as Json[]).some(each => !isIn(list)(each) && JSON.stringify(each).includes('unknown'))
-    if (shape.list === 'withoutIds' && hasLostUnknown && !list.every(isIn(value))) this.mayBeRefused = true
+    if (shape.list === 'withoutIds' && hasLostUnknown && !list.every(isIn(value as Json[]))) this.mayBeRefused = true
     return list
   }
 
@@ -193,6 +193,12 @@ void t.test('a write that moves an object, or puts another one in its field, is 
   t.match(merged(board, stored, { done: [one] }), /moved/, 'also out of an array that is removed')
   t.strictSame(merged(board, stored, { open: [], done: [two] }), { open: [], done: [two] })
   t.match(merged(board, { done: [], current: stored.open[0] }, { done: [], current: two }), /current\.note/)
+  const boards = v.array(v.object({ id: v.string(), tasks: v.array(task) }))
+  const both = [
+    { id: 'a', tasks: stored.open },
+    { id: 'b', tasks: [] }
+  ]
+  t.match(merged(boards, both, [{ id: 'b', tasks: [one] }]), /moved/, 'also out of an object that is removed')
   const byName = v.record(v.string(), v.object({ n: v.number() }))
   const entries = { a: { n: 1, x: 1 }, b: { n: 1, x: 2 } }
   t.strictSame(merged(byName, entries, { b: { n: 2 } }), { b: { n: 2, x: 2 } })
@@ -229,6 +235,40 @@ void t.test('an unknown field in an object that the schema renames or converts i
   const named = v.object({ name: v.union([v.string(), parts]) })
   t.strictSame(merged(named, { name: { first: 'A', last: 'L' } }, { name: 'B' }), { name: 'B' })
   t.match(merged(named, { name: { first: 'A', last: 'L', title: 'Dr' } }, { name: 'B' }), /field name\.title/)
+})
+
+void t.test('a default that differs for each read hides no unknown field', async t => {
+  let count = 0
+  const generated = v.optional(v.number(), () => ++count)
+  const items = v.array(v.object({ id: generated, sku: v.string() }))
+  t.match(merged(items, [{ sku: 'a', note: 1 }], [{ id: 0, sku: 'a' }]), /would have to guess/, 'it is no stored id')
+  // Like the current time, this default is the same in some reads that follow each other.
+  for (const period of [1, 2, 3, 4]) {
+    count = 0
+    const at = v.optional(v.number(), () => Math.floor(count++ / period))
+    const order = v.object({ at, items: v.array(v.object({ sku: v.string() })) })
+    const stored = { items: [{ sku: 'a', note: 1 }], extra: { x: 1 } }
+    t.strictSame(merged(order, stored, { at: -1, items: [{ sku: 'a' }] }), { at: -1, ...stored })
+    t.match(merged(order, stored, { at: -1, items: [{ sku: 'b' }] }), /would have to guess/)
+  }
+})
+
+void t.test('an added element of a tuple, and a field that only another variant renames, are not lost', async t => {
+  t.match(merged(v.tuple([v.number(), v.number()]), [1, 2, 3], [1, 2]), /would be lost/)
+  const person = renaming({ title: v.string(), kind: v.literal('person') }, 'name', 'title')
+  const list = v.array(v.union([person, v.object({ kind: v.literal('firm'), vat: v.string() })]))
+  const stored = [
+    { kind: 'person', name: 'A' },
+    { kind: 'firm', vat: '1', name: 'F' }
+  ]
+  t.match(
+    merged(list, stored, [
+      { kind: 'person', title: 'B' },
+      { kind: 'firm', vat: '2' }
+    ]),
+    /would have to guess/
+  )
+  t.strictSame(merged(list, [stored[0]], [{ kind: 'person', title: 'B' }]), [{ kind: 'person', title: 'B' }])
 })
 
 void t.test('a schema that sorts or filters an array does not mix its elements up', async t => {

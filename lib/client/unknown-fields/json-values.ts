@@ -20,6 +20,15 @@ export function valueAt(value: unknown, path: Path): unknown {
   return path.reduce((part, step) => (hasFields(part) && Object.hasOwn(part, step) ? part[step] : undefined), value)
 }
 
+/** Returns `one` without the parts in which `other` differs from it. */
+export function commonPart(one: unknown, other: unknown): unknown {
+  if (!haveSameShape(one, other)) return one === other ? one : undefined
+  const common = (part: unknown, step: string | number): unknown => commonPart(part, valueAt(other, [step]))
+  if (Array.isArray(one)) return one.map(common)
+  const fields = Object.entries(one as Fields).map(([name, part]) => [name, common(part, name)] as const)
+  return Object.fromEntries(fields.filter(([, part]) => part !== undefined))
+}
+
 /** Counts all parts of a value, at any depth, by their descriptions. */
 export function countParts(
   value: unknown,

@@ -12,7 +12,7 @@
 import { refuseInput } from '../../base/errors.ts'
 import { shorten } from '../../base/message-text.ts'
 import { valueDifference } from '../value-difference.ts'
-import { countParts, type Fields, groupBy, hasFields, type Path, valueAt } from './json-values.ts'
+import { commonPart, countParts, type Fields, groupBy, hasFields, type Path, valueAt } from './json-values.ts'
 import { successorsIn } from './object-identity.ts'
 import {
   findStrippedFields,
@@ -34,8 +34,8 @@ interface ReturningField {
 
 /** Ordinary values need fewer than 50 validations. The limit keeps the time of a write linear in its size. */
 const validationsMax = 500
-/** Up to this many fields of one name, the merge tries out each field alone. */
-const singleTrialsMax = 8
+/** Up to this many fields, the merge tries out each field alone. */
+const singleTrialsMax = 32
 const labelLengthMax = 200
 /** A value that no schema expects. */
 const foreignValue = { '\0': 0 }
@@ -53,19 +53,22 @@ export function addUnknownFields(stored: unknown, changed: unknown, validate: Re
     refuseInput(`the schema converts too many fields of this value to tell which are unknown; ${keepThemInSchema}`)
   }
   const output = read(stored)
-  // Of a value that it rejects, the schema has understood nothing but what the new value has.
-  const known = output === undefined ? changed : output
-  if (!hasStrippedFields(stored, known)) return false
+  if (!hasStrippedFields(stored, output === undefined ? changed : output)) return false
+  // Of a value that it rejects, the schema has understood nothing but what the new value has. A default that it
+  // generates anew for each read, such as a random id, was different when the application read the value.
+  const known = output === undefined ? changed : commonPart(output, read(stored))
 
   const root = { holder: { value: stored }, name: 'value', value: stored, label: '' }
   const follow = successorsIn(known, changed)
   const returning: ReturningField[] = []
   const unclear: StoredField[] = []
   const containers: StrippedField[] = []
+  const surplus: StrippedField[] = []
   for (const field of findStrippedFields(root, known)) {
     const owner = follow(field.owner)
     if (owner === 'removed') continue
     if (hasFields(field.value)) containers.push(field)
+    if (field.kind === 'surplus') surplus.push(field)
     if (field.kind !== 'missing') continue
     if (owner === 'unclear') unclear.push(field)
     else if (!Object.hasOwn(valueAt(changed, owner) as Fields, field.name)) returning.push({ ...field, owner })
@@ -75,9 +78,11 @@ export function addUnknownFields(stored: unknown, changed: unknown, validate: Re
     for (const { holder, name } of fields) holder[name] = foreignValue
     const result = read(root.holder.value)
     for (const { holder, name, value } of fields) holder[name] = value
-    return valueDifference(result, known) === null
+    const isPartOfResult = (part: unknown): boolean => valueDifference(commonPart(part, result), part) === null
+    // The difference may be a default with the current time, which a later read of the stored value shows as well.
+    return result !== undefined && (isPartOfResult(known) || isPartOfResult(commonPart(known, read(stored))))
   }
-  const unrecognized = groupsOf(unclear).find(fields => output === undefined || ignores(fields))
+  const unrecognized = trialsOf(unclear).find(fields => output === undefined || ignores(fields))
   if (unrecognized !== undefined) {
     refuseInput(
       `the object that has the unknown field ${pathText(unrecognized[0]!)} may have been changed, replaced or moved, ` +
@@ -86,11 +91,13 @@ export function addUnknownFields(stored: unknown, changed: unknown, validate: Re
     )
   }
   const hidden =
-    output === undefined ? findInRepairedArray(containers, known) : findInConverted(containers, stored, known, ignores)
+    output === undefined
+      ? findInRepairedArray(containers, known)
+      : (findInConverted(containers, stored, known, ignores) ?? trialsOf(surplus).find(ignores)?.[0])
   if (hidden !== undefined) {
     refuseInput(
-      `the unknown field ${pathText(hidden)} would be lost, because it is in an object or array element that the ` +
-        `schema or the repair renames or converts; add the field to the schema, or ${keepThemInSchema}`
+      `the unknown field ${pathText(hidden)} would be lost, because it is in an object or array that the ` +
+        `schema or the repair renames, converts or shortens; add the field to the schema, or ${keepThemInSchema}`
     )
   }
   const kept = withoutConverted(returning, changed, read)
@@ -115,8 +122,8 @@ function findInConverted(
   const isLost = ({ value, name }: StoredField): boolean =>
     (after.get(describe(value, name)) ?? 0) < before.get(describe(value, name))!
   const incomplete = containers.filter(container => leavesOf(container).some(isLost))
-  const converted = findRejected(groupsOf(incomplete), groups => ignores(groups.flat())).flat()
-  return groupsOf(converted.flatMap(leavesOf).filter(isLost)).find(ignores)?.[0]
+  const converted = findRejected(trialsOf(incomplete), groups => ignores(groups.flat())).flat()
+  return trialsOf(converted.flatMap(leavesOf).filter(isLost)).find(ignores)?.[0]
 }
 
 /**
@@ -125,7 +132,7 @@ function findInConverted(
  */
 function findInRepairedArray(containers: readonly StrippedField[], repaired: unknown): StoredField | undefined {
   const names = countParts(repaired, (_, name) => name)
-  const leaves = containers.filter(({ kind }) => kind === 'unmatched').flatMap(leavesOf)
+  const leaves = containers.filter(({ kind }) => kind === 'unmatched' || kind === 'surplus').flatMap(leavesOf)
   return leaves.find(({ holder, name }) => !Array.isArray(holder) && !names.has(name))
 }
 
@@ -180,8 +187,12 @@ function addFields(target: unknown, fields: readonly ReturningField[]): void {
     Object.defineProperty(valueAt(target, owner), name, { value, enumerable: true })
 }
 
-/** The elements of an array share a schema, so one validation answers for a field of all of them. */
-function groupsOf(fields: readonly StoredField[]): StoredField[][] {
+/**
+ * Divides fields into the groups that one validation each tries out. A few fields are tried alone, because the elements
+ * of an array can be different variants. Otherwise one validation answers for a field of all elements.
+ */
+function trialsOf(fields: readonly StoredField[]): StoredField[][] {
+  if (fields.length <= singleTrialsMax) return fields.map(field => [field])
   return [...groupBy(fields, ({ label }) => label).values()]
 }
 

@@ -59,10 +59,13 @@ export function successorsIn(before: unknown, after: unknown): (path: Path) => P
       old = (old as Fields)[step]
       found.push(next)
       if (!haveSameShape(old, changed)) {
-        // An array has no identity, so the outermost object on the rest of the path stands for it.
-        for (let depth = found.length; Array.isArray(old) && depth < path.length; depth++)
-          old = old[path[depth] as number]
-        return hasMoved(old) ? 'unclear' : 'removed'
+        const gone = path
+          .slice(found.length)
+          .reduce<unknown[]>((parts, name) => [...parts, valueAt(parts.at(-1), [name])], [old])
+        // Objects without an id inside a removed one are often equal to others by chance, so they prove no move.
+        const objects = gone.filter(part => !Array.isArray(part))
+        const isMove = objects.some((object, depth) => (depth === 0 || idOf(object) !== undefined) && hasMoved(object))
+        return isMove ? 'unclear' : 'removed'
       }
       // A field may have got another object, or the object another id.
       if (idOf(old) !== undefined && idOf(changed) !== undefined && idOf(old) !== idOf(changed)) return 'unclear'

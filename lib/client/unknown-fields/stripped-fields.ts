@@ -16,9 +16,10 @@ export interface StrippedField extends StoredField {
   readonly owner: Path
   /**
    * A `missing` field is not in the value that was read. A `converted` one is an object or an array that the schema
-   * has turned into another type. An `unmatched` one is an element that the schema has removed or changed.
+   * has turned into another type. An `unmatched` one is an element that the schema has removed or changed. It is
+   * `surplus` if the schema has kept only some of the elements, as that of a tuple does with an added one.
    */
-  readonly kind: 'missing' | 'converted' | 'unmatched'
+  readonly kind: 'missing' | 'converted' | 'unmatched' | 'surplus'
 }
 
 /** A quick test for each read: false if the schema has stripped nothing from `stored` to get `known`. */
@@ -38,10 +39,12 @@ export function findStrippedFields(root: StoredField, known: unknown): StrippedF
       return
     }
     const indexes = Array.isArray(field.value) ? indexesAfterRead(field.value, read as unknown[]) : null
+    const { length } = read as unknown[]
+    const elementKind = length > 0 && length < (field.value as unknown as unknown[]).length ? 'surplus' : 'unmatched'
     for (const [at, part] of fieldsOf(field).entries()) {
       const step = indexes === null ? part.name : indexes[at]!
       if (Object.hasOwn(read as Fields, step)) visit(part, (read as Fields)[step], [...path, step])
-      else found.push({ ...part, owner: path, kind: indexes === null ? 'missing' : 'unmatched' })
+      else found.push({ ...part, owner: path, kind: indexes === null ? 'missing' : elementKind })
     }
   }
   visit(root, known, [])
