@@ -10,7 +10,7 @@ import { connect } from '../../lib/client/client.ts'
 import { type EmbeddedStore, type StoreOptions, startStore } from '../../lib/embedded/embed.ts'
 import { readEmbeddedOptions } from '../../lib/embedded/read-options.ts'
 import { replaceFunction } from '../helpers/replace-function.ts'
-import { awaited } from '../helpers/time/awaited.ts'
+import { awaited, until } from '../helpers/time/awaited.ts'
 
 t.test('three instances are the cluster, and each reads from its own node', async t => {
   const directory = t.testdir({})
@@ -306,13 +306,21 @@ t.test('a call before the other members run says for which it waits', async t =>
   const directory = t.testdir({})
   const startOne = (id: string): Promise<EmbeddedStore> =>
     startStore({ id, cluster, dataDir: join(directory, id), ballast: '0', timeout: '1s' })
-  const reported = new Promise(resolve => t.intercept(process.stderr, 'write', { value: resolve }))
+  const reported: string[] = []
+  t.intercept(process.stderr, 'write', { value: (line: string) => reported.push(line) })
   const stores = [await startOne('n1')]
   const remote = connect([first, second], { timeout: '1s' })
   const awaited = (id: string, address: string): string => `waiting for ${id}: cannot reach ${address}: .*`
   const both = new RegExp(`${awaited('n2', second)}; ${awaited('n3', third)}`)
-  t.match(stores[0]!.status().reasons.join('; '), both)
+  await until('the node has tried both members', () => both.test(stores[0]!.status().reasons.join('; ')))
   for (const db of [stores[0]!.db, remote]) {
+    // A client knows the reason once it has reached the node, which can take longer than one call on a busy machine.
+    await until('the client has reached the node', () =>
+      db.ready().then(
+        () => false,
+        ({ message }) => both.test(message)
+      )
+    )
     const calls: Promise<unknown>[] = [
       db.put('a', '1'),
       db.get('a'),
@@ -324,7 +332,8 @@ t.test('a call before the other members run says for which it waits', async t =>
     for (const { reason } of errors as PromiseRejectedResult[])
       t.match(reason, { code: 'TIMED_OUT', fate: 'not-applied', message: both })
   }
-  t.match(await reported, new RegExp(`^startStore: .*${both.source}\n$`))
+  const line = new RegExp(`^startStore: .*${both.source}\n$`)
+  await until('a line on standard error names both members', () => reported.some(each => line.test(each)))
   const overHttp = await fetch(`http://${first}/v1/kv/a`)
   t.equal(overHttp.status, 503)
   t.match(await overHttp.json(), { code: 'UNAVAILABLE', error: both })
@@ -336,10 +345,14 @@ t.test('a call before the other members run says for which it waits', async t =>
   await Promise.all(stores.map(store => store.stop()))
 
   const alone = await startOne('n1')
-  await t.rejects(alone.db.put('a', '2', { timeout: '3s' }), {
-    code: 'TIMED_OUT',
-    message: new RegExp(`cannot reach (${second}, ${third}|${third}, ${second}), and ${first} knows no leader`)
-  })
+  const message = new RegExp(`cannot reach (${second}, ${third}|${third}, ${second}), and ${first} knows no leader`)
+  await until('the client has tried all members', () =>
+    alone.db.get('a').then(
+      () => false,
+      error => message.test(error.message)
+    )
+  )
+  await t.rejects(alone.db.put('a', '2', { timeout: '3s' }), { code: 'TIMED_OUT', message })
   await alone.stop()
 })
 
