@@ -57,9 +57,9 @@ t.test('each invariant that the simulator checks has a mutant', async t => {
   }
 })
 
-t.test('mutants change only files below lib/', async t => {
+t.test('mutants change only the code of the product, and no test', async t => {
   for (const { name, patches } of planted) {
-    for (const { file } of patches) if (!file.startsWith('lib/')) t.fail(`${name} patches ${file}`)
+    for (const { file } of patches) if (!/^(lib|bin)\//.test(file)) t.fail(`${name} patches ${file}`)
   }
   t.ok(planted.length > 0)
 })
