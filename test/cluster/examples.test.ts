@@ -60,7 +60,9 @@ function run(
       })
     }
     child.on('error', reject)
-    child.on('close', code => resolve({ code, out }))
+    // A store reports on its start only if that takes long, as it can on a busy machine.
+    const progress = /^start(?:Store|Node): the node is (?:ready|not ready yet: .*)\n/gm
+    child.on('close', code => resolve({ code, out: out.replaceAll(progress, '') }))
   })
 }
 
