@@ -411,10 +411,13 @@ t.test('without a leader, reads over HTTP and of etcd name the reason long befor
   }
   // The first ones wait for an election. The others fail although the clock of the node stands still.
   await Promise.all(Object.entries(reads).map(([name, read]) => t.rejects(read(), /no leader/, name)))
-  const now = performance.now()
-  const clock = t.intercept(performance, 'now', { value: () => now })
+  // The wall clock stops too. Otherwise the client concludes that the computer has slept, and drops its connection.
+  const clocks = [performance, Date].map((clock: { now(): number }) => {
+    const now = clock.now()
+    return t.intercept(clock, 'now', { value: () => now })
+  })
   await Promise.all(Object.entries(reads).map(([name, read]) => t.rejects(awaited(name, read()), /no leader/, name)))
-  clock.restore()
+  for (const clock of clocks) clock.restore()
   const local = await client.call('KV/Range', [rangeRequest, rangeResponse], {
     key: Buffer.from('a'),
     serializable: true
