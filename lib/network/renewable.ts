@@ -4,7 +4,7 @@ import { errorText } from '../base/usage-error.ts'
 
 /**
  * Calls `read` now, and again at each call of the returned function. Only the first call may throw. A later fault is
- * usually a file that is being written, so the previous value remains in use, and `warn` is told once.
+ * usually a file that is being written, so the previous value remains in use, and `warn` is called once.
  */
 export function renewable<Value>(read: (previous: Value | null) => Value, warn: (fault: string) => void): () => Value {
   let value = read(null)

@@ -30,7 +30,7 @@ export interface ClientDialTerms {
   readonly names?: TlsFiles
   /** Throws the error for an option that is missing or names no PEM file. A command reports that as a usage error. */
   readonly refuse?: (text: string) => never
-  /** Is told why changed files are not used. */
+  /** Called with the reason why changed files are not used. */
   readonly warn?: (text: string) => void
 }
 
