@@ -83,8 +83,8 @@ async function runScenario(cluster: LocalCluster, nodes: ReadonlyMap<string, str
   printLine(`${writersCount} writers: ${before} writes acknowledged. Killing ${leader} with SIGKILL...`)
   cluster.kill(leader)
   writes.killed()
-  // The failover has no fixed length. It is short if the system closes the sockets of the killed process. Wine sometimes
-  // leaves them open, as a machine that loses power does, and the client then needs 3 s to notice the silence.
+  // The failover has no fixed length. It is short if the system closes the sockets of the killed process. Wine
+  // sometimes leaves them open, as a power failure does, and the client then needs 3 s to notice the silence.
   await Promise.race([writes.nextAcknowledged(), writing])
   await sleep(writingMs)
   await writes.stop(writing)
