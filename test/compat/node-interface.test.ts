@@ -1,6 +1,7 @@
 // What monitoring uses of a node is still there: options in the environment, HTTP, status, metrics, log lines.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { transformSync } from 'esbuild'
 import { type Test, t } from 'tap'
 import { ask, NodeProcess } from '../helpers/cluster/real-cluster.ts'
 import type { Line } from '../helpers/cluster/running-node.ts'
@@ -113,8 +114,9 @@ function seriesOf(metrics: string): string[] {
 function namesIn({ directory }: Program): string[] {
   const dist = join(directory, 'dist')
   const files = readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter(name => /^(bin|lib).*\.js$/.test(name))
-  // The build removes spaces, and wraps long lines also within strings.
-  const code = files.map(name => readFileSync(join(dist, name), 'utf8').replaceAll('\\\n', ''))
+  // Some builds keep comments, which name variables of other programs. Others wrap long lines, also within strings.
+  const plain = { minifyWhitespace: true, legalComments: 'none' } as const
+  const code = files.map(name => transformSync(readFileSync(join(dist, name), 'utf8'), plain).code)
   const names = code.flatMap(text => text.match(/\bevent:\s*"[a-z-]+"|\bSTRETTO_[A-Z_]+/g) ?? [])
   return [...new Set(names.map(name => name.replaceAll(/\s/g, '')))]
 }
