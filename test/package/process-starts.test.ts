@@ -68,7 +68,12 @@ const proxy = createServer(forward).on('connect', (_, socket) => {
 })
 const throughProxy = { ...hiddenBucket, HTTP_PROXY: `http://127.0.0.1:${await portOf(proxy)}`, NO_PROXY: '' }
 const credentials = await (await TestAuthority.create()).node('n1')
-const secureBucket = { AWS_ENDPOINT_URL: `https://127.0.0.1:${await portOf(createSecureServer(credentials, forward))}` }
+// Each request needs a new connection, so that most of them resume a TLS session.
+const secureServer = createSecureServer(credentials, (request, response) => {
+  request.headers.connection = 'close'
+  forward(request, response)
+})
+const secureBucket = { AWS_ENDPOINT_URL: `https://127.0.0.1:${await portOf(secureServer)}` }
 const trust = project.write('trust.cjs', `require('tls').setDefaultCACertificates([${JSON.stringify(credentials.ca)}])`)
 
 async function portOf(server: Server): Promise<number> {

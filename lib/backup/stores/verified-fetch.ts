@@ -7,6 +7,7 @@
 import { X509Certificate } from 'node:crypto'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { TLSSocket } from 'node:tls'
+import { errorText } from '../../base/usage-error.ts'
 import { isIssuedForHost, otherNameError } from '../../network/tls/context.ts'
 import { certificateFault } from '../../network/tls/fault-text.ts'
 
@@ -27,7 +28,12 @@ export async function fetchVerified(url: string | URL, init: RequestInit): Promi
   const check = (message: unknown): void => {
     const { headers, socket } = message as Announcement
     if (!socket.encrypted || !headers.includes(signature)) return
-    refusal = whyUnsafe(socket, socket.servername || hostname)
+    try {
+      refusal = whyUnsafe(socket, socket.servername || hostname)
+    } catch (cause) {
+      // Node ends the process if a subscriber throws, and would still send the request.
+      refusal = new Error(`its certificate cannot be read: ${errorText(cause)}`)
+    }
     // Node's client ends the process if an open socket fails with the code for a wrong name, so the code is left out.
     if (refusal !== null) socket.destroy(new Error(refusal.message))
   }
@@ -59,15 +65,23 @@ function whyUnsafe(socket: TLSSocket, host: string): Error | null {
 
 /**
  * Node neither checks the name nor shows the certificate on a resumed session, although the first connection of that
- * session may have had a certificate for another name. OpenSSL keeps the certificate in the session, which is a DER
- * sequence, as the field with the tag [3].
+ * session may have had a certificate for another name.
  */
 function certificateOf(socket: TLSSocket): X509Certificate | null {
   const { raw } = socket.getPeerCertificate()
-  if (raw !== undefined) return new X509Certificate(raw)
-  const session = socket.getSession()
-  if (session === undefined) return null
-  for (let at = contentAt(session, 0).start; at < session.length; ) {
+  return raw === undefined ? certificateInSession(socket.getSession() ?? Buffer.alloc(0)) : new X509Certificate(raw)
+}
+
+/**
+ * OpenSSL stores a session as a DER sequence, in which the certificate is the field with the tag [3]. Newer releases of
+ * Node put a header of their own before that sequence, so it is recognized by reaching exactly to the end.
+ */
+export function certificateInSession(session: Buffer): X509Certificate | null {
+  const begin = session.findIndex(
+    (tag, at) => tag === 0x30 && session[at + 1] === 0x82 && contentAt(session, at).end === session.length
+  )
+  if (begin === -1) return null
+  for (let at = contentAt(session, begin).start; at < session.length; ) {
     const { start, end } = contentAt(session, at)
     if (session[at] === 0xa3) return new X509Certificate(session.subarray(start, end))
     at = end
