@@ -18,11 +18,11 @@ export interface BackupPace {
   readonly uploadMs: number
   /** Between two signs of life. Each is a request that the bucket charges for, also while the cluster is idle. */
   readonly headMs: number
-  /** Between two checks of the objects, for each page that their listing has. */
+  /** Between two inventories of the objects, for each page that their listing has. */
   readonly checkMs: number
   /** Between two removals of old objects, unless a full backup or a fault causes one earlier. */
   readonly retentionMs: number
-  /** A new full backup follows after this many bytes of log, or as many as the last one had. */
+  /** A new full backup follows after this many bytes of log, or as many as the last one had (`logLimitsAfter`). */
   readonly logBytesMin: number
   readonly stateMsMax: number
   /** Size of the parts of a full backup. */

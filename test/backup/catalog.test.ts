@@ -1,10 +1,18 @@
 // The objects of a generation are checked against their names and against each other.
 import { t } from 'tap'
 import { byPosition, listLogs, readLogObject } from '../../lib/backup/objects/catalog.ts'
-import { claimGeneration } from '../../lib/backup/objects/lineage.ts'
-import { type LogObject, logName, type StateObject } from '../../lib/backup/objects/object-names.ts'
+import { claimGeneration, type Restorable, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
+import {
+  type LogObject,
+  logName,
+  partName,
+  type StateObject,
+  stateDirectory
+} from '../../lib/backup/objects/object-names.ts'
+import { usualPace } from '../../lib/backup/pace.ts'
 import { blocksOfGeneration } from '../../lib/backup/restore/read-objects.ts'
-import { surveyGeneration } from '../../lib/backup/upload/generation-writer.ts'
+import { logLimitsAfter } from '../../lib/backup/upload/generation-writer.ts'
+import { surveyGeneration } from '../../lib/backup/upload/survey.ts'
 import { concatBytes } from '../../lib/base/bytes.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { type Block, lastIndexOf } from '../../lib/raft/types.ts'
@@ -17,6 +25,7 @@ const blocks = chainOf(start, 1, 4)
 /** The same indexes in another term. */
 const otherBlocks = chainOf(start, 2, 4)
 const corrupt = { code: 'CORRUPT' }
+const complete = { kind: 'complete' } as const
 
 async function emptyGeneration() {
   const bucket = new MemoryBucket()
@@ -83,5 +92,66 @@ t.test('a log in the first layout is continued with the chain value of its last 
   put(blocks, { name: `${cluster}/log/${numbers(start.index + 1, index, 1)}` })
   const upgraded = { ...generation, hasFirstLayout: true }
   t.match(await listLogs(store, upgraded, start.index), [{ index, chain: null }])
-  t.match((await surveyGeneration(store, upgraded, false)).end, { index, chain, stateIndex: start.index })
+  t.match((await surveyGeneration(store, upgraded, complete)).end, { index, chain, stateIndex: start.index })
+})
+
+/** A full backup, an object for each block, and a head that reports the first two of them. */
+async function writtenGeneration() {
+  const parts = await emptyGeneration()
+  const { bucket, store, generation, put } = parts
+  const putState = ({ index, chain }: Pick<StateObject, 'index' | 'chain'>): string => {
+    const name = stateDirectory(generation, { index, chain, time: 1, revision: 0, bytes: 1 }, 0) + partName(0, true)
+    bucket.objects.set(name, new Uint8Array(1))
+    return name
+  }
+  putState(start)
+  const logs = blocks.map(block => put([block]))
+  const at = (log: number, stateIndex = start.index): Restorable => {
+    const { index, chain } = logs[log]!
+    return { index, chain, time: 1, stateIndex }
+  }
+  const head = { nonce: 1, isClosed: false, revision: 0, promised: at(1).index, restorable: at(1) }
+  await writeBackupHead(store, generation, head)
+  const quickly = (restorable: Restorable | null, number = generation.number) =>
+    surveyGeneration(store, generation, { kind: 'quick', known: { generation: { ...generation, number }, restorable } })
+  return { ...parts, logs, putState, at, quickly }
+}
+
+t.test('a quick survey lists only what follows the known position, or else that of the head', async t => {
+  const { bucket, store, generation, logs, at, quickly } = await writtenGeneration()
+  bucket.objects.delete(logs[1]!.name)
+  t.match(await quickly(null), { end: at(3), objects: 2 })
+  t.match(await quickly(at(2)), { end: at(3), objects: 1 })
+  t.match(await quickly(at(2), 2), { end: at(3), objects: 2 }, 'a position in another generation says nothing')
+  t.match(await quickly(at(0)), { end: at(0) }, 'a known gap overrules the head')
+  t.match(await surveyGeneration(store, generation, complete), { end: at(0), promised: at(1).index })
+})
+
+t.test('a quick survey finds a new full backup, and does not replace a lost one with an older one', async t => {
+  const { bucket, logs, putState, at, quickly } = await writtenGeneration()
+  const newer = putState(logs[2]!)
+  const stateIndex = logs[2]!.index
+  t.match(await quickly(null), { end: at(3, stateIndex), objects: 1 })
+  t.match(await quickly(at(3)), { end: at(3, stateIndex), objects: 0 })
+  bucket.objects.delete(newer)
+  t.match(await quickly(at(3, stateIndex)), { end: null, trusted: at(3, stateIndex), objects: 0 })
+})
+
+t.test('an ephemeral cluster makes a full backup after less log, unless its state is large', async t => {
+  const MiB = 1_048_576
+  const limitsOf = (isEphemeral: boolean): number[][] =>
+    [2, 100, 1_000].map(size => {
+      const { objects, bytes } = logLimitsAfter(size * MiB, usualPace, isEphemeral)
+      return [objects, bytes / MiB]
+    })
+  t.strictSame(limitsOf(true), [
+    [1_000, 16],
+    [6_400, 100],
+    [43_200, 1_000]
+  ])
+  t.strictSame(limitsOf(false), [
+    [43_200, 64],
+    [43_200, 100],
+    [43_200, 1_000]
+  ])
 })

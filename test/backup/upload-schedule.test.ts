@@ -1,7 +1,12 @@
 // When a leader checks its backup, and what it uploads.
 import { t } from 'tap'
 import { usualPace as pace } from '../../lib/backup/pace.ts'
-import { advanceUploads, firstSchedule, type UploadEvent } from '../../lib/backup/upload/upload-schedule.ts'
+import {
+  advanceUploads,
+  firstSchedule,
+  type UploadAction,
+  type UploadEvent
+} from '../../lib/backup/upload/upload-schedule.ts'
 
 class Leader {
   now = 1_000
@@ -23,34 +28,82 @@ class Leader {
         this.now
       )
       this.#schedule = next
-      text = actions.map(action => (action.kind === 'wait' ? `wait ${action.ms}` : action.kind)).join(', ')
+      text = actions.map(textOf).join(', ')
     }
     return text
   }
 }
 
+function textOf(action: UploadAction): string {
+  if (action.kind === 'wait') return `wait ${action.ms}`
+  return action.kind === 'check' && action.isComplete ? 'complete check' : action.kind
+}
+
 const due = { kind: 'due' } as const
 const confirmed = { kind: 'confirmed', isStateDue: false } as const
 const granted = { kind: 'granted', pages: 1, isStateDue: false } as const
+const grantedQuickly = { ...granted, pages: null } as const
+const intact = { kind: 'inventory-ended', pages: 1, isDamaged: false } as const
 const sent = { kind: 'log-sent' } as const
 const failed = { kind: 'failed' } as const
 const urged = { kind: 'urged' } as const
 
-t.test('a check gives the right to upload for an interval for each page of its listing', async t => {
+t.test(
+  'an inventory runs beside the turns: after a quick check, and after an interval for each of its pages',
+  async t => {
+    const leader = new Leader()
+    t.equal(leader.after(due), 'confirm')
+    t.equal(leader.after(due), '', 'one turn at a time')
+    t.equal(leader.after(confirmed), 'check')
+    t.equal(leader.after(grantedQuickly), 'remove-old, take-inventory, send-log')
+    leader.now += 500
+    t.equal(leader.after(sent), `wait ${pace.uploadMs - 500}`)
+    leader.now += 2 * pace.checkMs
+    t.equal(leader.after(due, confirmed), 'send-log', 'no turn waits for it')
+    t.equal(leader.after(sent, { ...intact, pages: 3 }), '')
+    leader.now += 3 * pace.checkMs - 1
+    t.equal(leader.after(due, confirmed), 'send-log')
+    leader.now++
+    t.equal(leader.after(sent, due, confirmed), 'take-inventory, send-log')
+    t.equal(leader.after(sent, { kind: 'doubted' }, due, confirmed, grantedQuickly), 'send-log', 'one at a time')
+    t.equal(leader.after(sent, intact, due, confirmed), 'take-inventory, send-log', 'it began before the doubt')
+  }
+)
+
+t.test('only damage causes a complete check, which is repeated until it succeeds', async t => {
+  const damaged = { ...intact, isDamaged: true }
   const leader = new Leader()
-  t.equal(leader.after(due), 'confirm')
-  t.equal(leader.after(due), '', 'one turn at a time')
-  t.equal(leader.after(confirmed), 'check')
-  t.equal(leader.after({ ...granted, pages: 3 }), 'remove-old, send-log')
-  leader.now += 500
-  t.equal(leader.after(sent), `wait ${pace.uploadMs - 500}`)
-  leader.now = 1_000 + 3 * pace.checkMs - 1
-  t.equal(leader.after(due, confirmed), 'send-log')
-  leader.now++
-  t.equal(leader.after(sent, due, confirmed), 'check')
+  t.equal(leader.after(due, confirmed, grantedQuickly, sent, damaged), 'confirm')
+  t.equal(leader.after(confirmed), 'complete check')
+  t.equal(leader.after(failed, due, confirmed), 'complete check')
+  t.equal(leader.after(granted), 'send-log')
+  t.equal(leader.after(failed, due, confirmed), 'check')
+  t.equal(leader.after(grantedQuickly, failed, due, confirmed, damaged, grantedQuickly, sent), 'wait 0')
+  t.equal(leader.after(due, confirmed), 'complete check', 'a quick check does not repair the damage')
 })
 
-t.test('a fault, a doubt and a full backup each take that right away', async t => {
+t.test('an inventory that fails delays no upload, and is repeated after a pause that grows', async t => {
+  const leader = new Leader()
+  leader.after(due, confirmed, grantedQuickly)
+  for (const pauseMs of [1_000, 2_000, 4_000]) {
+    leader.after(sent, { kind: 'inventory-failed' })
+    leader.now += pauseMs - 1
+    t.equal(leader.after(due, confirmed), 'send-log')
+    leader.now++
+    t.equal(leader.after(sent, due, confirmed), 'take-inventory, send-log')
+  }
+})
+
+t.test('a removal follows a complete full backup, unless the node is ephemeral', async t => {
+  const events = [due, confirmed, granted, sent, { kind: 'removal-ended' }] as const
+  const after = (leader: Leader, hasFailed: boolean): string =>
+    leader.after(...events, { kind: 'state-ended', hasFailed }, due, confirmed, granted)
+  t.equal(after(new Leader(), false), 'remove-old, send-log')
+  t.equal(after(new Leader(true), false), 'send-log')
+  t.equal(after(new Leader(true), true), 'remove-old, send-log', 'the store may be full')
+})
+
+t.test('a fault, a doubt and a full backup each cause a check', async t => {
   const stateEnded = { kind: 'state-ended', hasFailed: false } as const
   for (const events of [[due, failed], [{ kind: 'doubted' }], [stateEnded]] as const) {
     const leader = new Leader()

@@ -86,8 +86,8 @@ export const continuousBackups: readonly Mutant[] = [
   }),
   acrossClusters('never-checks-the-objects-again', {
     file: schedule,
-    find: 'now + event.pages * pace.checkMs',
-    replace: 'Number.POSITIVE_INFINITY'
+    find: '!schedule.isTakingInventory && now >= schedule.inventoryAt',
+    replace: 'false'
   }),
   acrossClusters('does-not-continue-the-backup-after-a-recovery', {
     file: claim,
@@ -126,7 +126,7 @@ export const continuousBackups: readonly Mutant[] = [
   }),
   acrossClusters(
     'removes-old-objects-only-after-a-full-backup',
-    { file: schedule, find: 'checkAt: 0, retentionAt: 0, faults }', replace: 'checkAt: 0, faults }' },
+    { file: schedule, find: 'retentionAt: 0, faults }', replace: 'faults }' },
     { file: schedule, find: '[{ ...schedule, retentionAt: 0 }]', replace: '[schedule]' },
     { file: schedule, find: 'now + pace.retentionMs', replace: 'Number.POSITIVE_INFINITY' },
     {
@@ -136,8 +136,8 @@ export const continuousBackups: readonly Mutant[] = [
     },
     {
       file: schedule,
-      find: 'stateAt, checkAt: 0, retentionAt: 0 }',
-      replace: 'stateAt, checkAt: 0, ...(!event.hasFailed && { retentionAt: 0 }) }'
+      find: 'terms.isEphemeral && !event.hasFailed ? schedule.retentionAt : 0',
+      replace: 'event.hasFailed ? schedule.retentionAt : 0'
     }
   ),
   acrossClusters('refuses-members-that-restore-later', {

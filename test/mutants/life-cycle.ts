@@ -137,9 +137,9 @@ export const lifeCycle: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/backup/upload/last-upload.ts',
-        find: 'surveyGeneration(store, generation, isInHurry)',
-        replace: 'surveyGeneration(store, generation, true)'
+        file: 'lib/backup/upload/survey.ts',
+        find: 'const start = base && startOf(base, trusted)',
+        replace: "const start = (scope.kind === 'quick' ? reported : null) ?? (base && startOf(base, trusted))"
       }
     ],
     by: { scenario: 'scaling-to-zero-loses-no-write' }

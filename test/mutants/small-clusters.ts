@@ -63,12 +63,12 @@ export const smallClusters: readonly Mutant[] = [
     'JSON.stringify(head) + uploads + restoring',
     'JSON.stringify(head) + uploads'
   ),
-  lostObjects('closes-the-backup-without-a-check', lastUpload, 'this.send(false)', 'this.send()'),
+  lostObjects('closes-the-backup-without-a-check', lastUpload, 'this.send(true)', 'this.send()'),
   lostObjects('closes-a-generation-without-its-record', lastUpload, '!(await this.#hasRecord(generation))', 'false'),
   lostObjects(
     'closes-a-generation-without-its-full-backup',
-    lastUpload,
-    'restorable.stateIndex < this.#stateIndex',
+    'lib/backup/upload/survey.ts',
+    'base.index < trusted.stateIndex',
     'false'
   ),
   lastLearner('learner-hides-a-loss', uploader, 'isOnlyReplica && !isKept', 'isFinal && !isKept'),

@@ -44,15 +44,34 @@ export async function listStates(store: ObjectStore, generation: Generation, fro
     .toSorted(byPosition)
 }
 
+/** `hint`: the index of a recent full backup. The earlier ones are listed only if that one is lost. */
+export async function findNewestState(
+  store: ObjectStore,
+  generation: Generation,
+  hint: Index = 0
+): Promise<StateObject | undefined> {
+  const state = (await listStates(store, generation, hint)).at(-1)
+  return state !== undefined || hint === 0 ? state : (await listStates(store, generation)).at(-1)
+}
+
 export function byPosition(a: ObjectPosition, b: ObjectPosition): number {
   return a.index - b.index || a.time - b.time
 }
 
-/** The objects with records after `index`, in the order of their first records. */
-export async function listLogs(store: ObjectStore, generation: Generation, index: Index): Promise<LogObject[]> {
+/**
+ * The objects with records after `index`, in the order of their first records.
+ * @param from - Only `logsAfter` is sure to find an object that also has records up to `index`. For that it lists a
+ *   whole directory, which can have 10,000 earlier objects.
+ */
+export async function listLogs(
+  store: ObjectStore,
+  generation: Generation,
+  index: Index,
+  from: 'logsAfter' | 'logsBeginningAfter' = 'logsAfter'
+): Promise<LogObject[]> {
   const logs: LogObject[] = []
   for (const layout of layoutsOf(generation)) {
-    for await (const names of listPages(store, layout, layout.logPrefix, layout.logsAfter(index)))
+    for await (const names of listPages(store, layout, layout.logPrefix, layout[from](index)))
       logs.push(...readLogNames(names).filter(log => log.index > index))
   }
   return logs.toSorted((a, b) => a.first - b.first)

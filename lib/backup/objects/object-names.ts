@@ -134,6 +134,8 @@ export interface BackupLayout {
   readonly statesFrom: (index: Index) => string
   /** Sorts before all objects of the log that have records after this index. */
   readonly logsAfter: (index: Index) => string
+  /** Sorts before all objects of the log that begin after this index. */
+  readonly logsBeginningAfter: (index: Index) => string
 }
 
 export function secondLayoutOf(generation: GenerationId): BackupLayout {
@@ -144,11 +146,13 @@ export function secondLayoutOf(generation: GenerationId): BackupLayout {
     logPrefix: `${prefix}0`,
     pageNames: 1_000,
     statesFrom: index => `${prefix}state/${padded(index)}`,
-    logsAfter: index => logDirectory(generation, index + 1)
+    logsAfter: index => logDirectory(generation, index + 1),
+    logsBeginningAfter: index => `${logDirectory(generation, index + 1)}log/${padded(index + 1)}`
   }
 }
 
 export function firstLayoutOf(cluster: string): BackupLayout & { readonly originName: string } {
+  const logsAfter = (index: Index): string => `${cluster}/log/${padded(Math.max(0, index + 1 - firstLayoutRecordsMax))}`
   return {
     originName: `${cluster}/origin`,
     statePrefix: `${cluster}/state/`,
@@ -156,7 +160,8 @@ export function firstLayoutOf(cluster: string): BackupLayout & { readonly origin
     // The whole log is in one directory, which has to be read again for each page.
     pageNames: 20_000,
     statesFrom: index => `${cluster}/state/${padded(index)}`,
-    logsAfter: index => `${cluster}/log/${padded(Math.max(0, index + 1 - firstLayoutRecordsMax))}`
+    logsAfter,
+    logsBeginningAfter: logsAfter
   }
 }
 

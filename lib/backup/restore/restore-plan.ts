@@ -8,7 +8,7 @@ import { revisionOffset } from '../../offline/adopt-state.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
-import { followLog, listLogs, listStates, readLogObject, readObject } from '../objects/catalog.ts'
+import { findNewestState, followLog, listLogs, listStates, readLogObject, readObject } from '../objects/catalog.ts'
 import {
   type Branch,
   findParent,
@@ -103,7 +103,7 @@ interface LastOwner {
 /** Skips the claims that have never become a cluster with data: the generation before them may have gone on. */
 async function readLastOwner(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<LastOwner> {
   const head = await readBackupHead(store, generation)
-  const state = (await listStates(store, generation)).at(-1)
+  const state = await findNewestState(store, generation, head?.restorable?.stateIndex)
   const isVoid =
     generation.record === 'first-layout'
       ? state === undefined && generation.parent === null && (head?.promised ?? 0) === 0

@@ -20,17 +20,16 @@ import {
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planNewest } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { contradicts, type GenerationWriterParts, type Survey, surveyGeneration } from './generation-writer.ts'
+import { contradicts, type GenerationWriterParts } from './generation-writer.ts'
+import { type Survey, type SurveyScope, surveyGeneration } from './survey.ts'
 
-export interface GenerationClaimParts extends Pick<GenerationWriterParts, 'store' | 'machine' | 'wallTime'> {
-  readonly options: GenerationWriterParts['options'] & { readonly ephemeral?: boolean }
+export interface GenerationClaimParts
+  extends Pick<GenerationWriterParts, 'store' | 'options' | 'machine' | 'wallTime'> {
   readonly runtime: NodeRuntime
   readonly watch: OwnerWatch
   readonly warn: (line: string) => void
   /** Resolves with an index after which nothing was committed before the call; infinite if the node cannot know one. */
   readonly commitLimit: () => Promise<Index>
-  /** The node stops, and has no time to list more than the newest objects. */
-  readonly isInHurry: boolean
   /**
    * `hasSeenBackup`: this process has found its cluster's generation, so the store is the right one even if it is
    * empty.
@@ -45,16 +44,14 @@ export type GenerationClaim =
 
 const moveAdvice = 'choose another location for this one'
 
-export async function claimBackup(parts: GenerationClaimParts): Promise<GenerationClaim> {
+export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScope): Promise<GenerationClaim> {
   const { store, runtime } = parts
   const cluster = runtime.metadataStore.metadata.clusterId!
-  // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
-  const end = parts.options.ephemeral === true ? await readLineageEnd(store) : null
-  const lineage = end?.at(-1)?.cluster === cluster ? end : await readLineage(store)
+  const lineage = await readRelevantLineage(parts)
   const owner = lineage.at(-1)
   if (owner?.cluster === cluster) {
     if (owner.number === 0) return beginGeneration(parts, lineage, null)
-    const survey = await surveyGeneration(store, owner, parts.isInHurry)
+    const survey = await surveyGeneration(store, owner, scope)
     if (await isOtherHistory(parts, survey)) {
       const why = `${store.url} has another history of this cluster than its log, which may come from an older snapshot of a disk`
       return takeOver(parts, lineage, why, null)
@@ -77,6 +74,20 @@ export async function claimBackup(parts: GenerationClaimParts): Promise<Generati
   return takeOver(parts, lineage, `this cluster replaces cluster ${owner.cluster} in ${store.url}`, origin)
 }
 
+/** A complete survey that changes nothing in the store; null if the claim of this generation no longer holds. */
+export async function surveyClaimed(parts: GenerationClaimParts, claimed: Generation): Promise<Survey | null> {
+  const owner = (await readRelevantLineage(parts)).at(-1)
+  if (owner?.cluster !== claimed.cluster || owner.number !== claimed.number || owner.record === 'missing') return null
+  const survey = await surveyGeneration(parts.store, owner, { kind: 'complete' })
+  return (await isOtherHistory(parts, survey)) ? null : survey
+}
+
+/** Each cold start of an ephemeral cluster adds a generation, so the owner must not read them all. */
+async function readRelevantLineage({ store, runtime, options }: GenerationClaimParts): Promise<Lineage> {
+  const end = options.ephemeral === true ? await readLineageEnd(store) : []
+  return end.at(-1)?.cluster === runtime.metadataStore.metadata.clusterId ? end : readLineage(store)
+}
+
 /** Why a cluster must not begin its first generation after `owner`, or in an empty location; null if it may. */
 export async function refusalOfLocation(
   { url }: ObjectStore,
@@ -91,7 +102,7 @@ export async function refusalOfLocation(
   return `${url} no longer has the backup of this cluster: mount its disk or check the endpoint, or ${moveAdvice}`
 }
 
-async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {
+export async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {
   // Everything in the store was committed before the survey, so a log of the same history has all of it.
   const highest = Math.max(survey.promised, ...survey.positions.map(({ index }) => index))
   return highest > (await commitLimit()) || contradicts(runtime, survey)
@@ -153,7 +164,7 @@ async function beginGeneration(
   const number = (lineage.at(-1)?.number ?? 0) + 1
   const generation = await claim(parts, lineage, number, { parent, time: parts.wallTime() })
   // Another node of this cluster may have been first, and may have written already.
-  const survey = await surveyGeneration(parts.store, generation, false)
+  const survey = await surveyGeneration(parts.store, generation, { kind: 'complete' })
   if (generation.cluster === parts.runtime.metadataStore.metadata.clusterId && !(await isOtherHistory(parts, survey)))
     return { kind: 'granted', generation, survey }
   return { kind: 'waiting', reason: `another cluster has claimed ${parts.store.url} at the same time` }

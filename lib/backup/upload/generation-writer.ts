@@ -13,20 +13,20 @@ import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../raft/types.ts'
 import { readLogId } from '../../storage/log/log.ts'
 import { freezeBackup, type OpenBackup } from '../full/create-backup.ts'
-import { chainsDiffer, followLog, listLogs, listStates, readLogObject } from '../objects/catalog.ts'
-import { type Generation, type Restorable, readBackupHead, writeBackupHead } from '../objects/lineage.ts'
+import { chainsDiffer } from '../objects/catalog.ts'
+import { type Generation, type Restorable, writeBackupHead } from '../objects/lineage.ts'
 import { type LogObject, logName, type ObjectPosition, partName, stateDirectory } from '../objects/object-names.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import type { BackupPace } from '../pace.ts'
-import { baseOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { RecordTimes } from './record-times.ts'
+import { earliestTimeOf, type Survey } from './survey.ts'
 
 export interface GenerationWriterParts {
   readonly env: Env
   readonly store: ObjectStore
   readonly pace: BackupPace
-  readonly options: PeerSecrets
+  readonly options: PeerSecrets & { readonly ephemeral?: boolean }
   readonly machine: () => Pick<ServerMachine, 'revision'> | null
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
@@ -34,58 +34,26 @@ export interface GenerationWriterParts {
   readonly completed: () => void
 }
 
-/** What a listing of the generation has shown. */
-export interface Survey {
-  /** The highest index that was ever reported as restorable. */
-  readonly promised: Index
-  /** The end of what can be restored; null if nothing can. */
-  readonly end: Restorable | null
-  readonly state: { readonly time: number; readonly bytes: number } | null
-  /** Size and number of the objects after the full backup. */
-  readonly logBytes: number
-  readonly objects: number
-  /** Positions that the log of the owner has had. */
-  readonly positions: readonly ObjectPosition[]
-}
-
 const logObjectBytes = 4_194_304
 /** Uploads every 2 s give this many objects in a day. Uploads that commits wait for give them much sooner. */
 const logObjectsMax = 43_200
 
-/** @param quickly - Trusts the head, and lists only the log after it. */
-export async function surveyGeneration(store: ObjectStore, generation: Generation, quickly: boolean): Promise<Survey> {
-  const head = await readBackupHead(store, generation)
-  const reported = head?.restorable ?? null
-  const trusted = quickly ? reported : null
-  const states = trusted === null ? await listStates(store, generation, reported?.stateIndex) : []
-  const isStateLost = states.length === 0 && reported !== null && trusted === null
-  const state = (isStateLost ? await listStates(store, generation) : states).at(-1) ?? null
-  const base = state ?? baseOf(generation)
-  const start = trusted ?? (base && { ...base, stateIndex: base.index })
-  // The first layout is expensive to list, and only its own full backups, which have no chain value, depend on it.
-  const source = start?.chain === null ? generation : { ...generation, hasFirstLayout: false }
-  const listed = start === null ? [] : await listLogs(store, source, start.index)
-  const logs = start === null ? [] : followLog(listed, start)
-  const last = logs.at(-1)
-  // Names in the first layout have no chain value.
-  const chain =
-    last?.chain === null ? (await readLogObject(store, last)).at(-1)!.chain : ((last ?? start)?.chain ?? null)
-  const index = (last ?? start)?.index ?? 0
-  const time = Math.max(earliestTimeOf(last), reported !== null && reported.index <= index ? reported.time : 0)
-  const end = start && { index, chain, time, stateIndex: start.stateIndex }
-  return {
-    promised: head?.promised ?? 0,
-    end,
-    state,
-    logBytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
-    objects: listed.length,
-    positions: [reported, state, end, listed.at(-1)].filter(position => position != null)
-  }
-}
+const ephemeralLogObjectsMin = 1_000
+/** The full backups of an ephemeral cluster add at most this much to the store for each object of the log. */
+const stateBytesPerLogObject = 16_384
 
-/** Every write that was acknowledged before this time is in the object, or before it. */
-function earliestTimeOf(log: Pick<LogObject, 'time' | 'slackMs'> | undefined): number {
-  return log === undefined ? 0 : Math.max(0, Math.floor(log.time - log.slackMs))
+/**
+ * How much log may follow a full backup of `stateBytes` before the next one is due. A restore reads all that log, and
+ * an ephemeral cluster may be down for a restore in each deploy, so it allows less.
+ */
+export function logLimitsAfter(
+  stateBytes: number,
+  { logBytesMin }: BackupPace,
+  isEphemeral: boolean
+): { readonly bytes: number; readonly objects: number } {
+  if (!isEphemeral) return { bytes: Math.max(logBytesMin, stateBytes), objects: logObjectsMax }
+  const objects = Math.max(ephemeralLogObjectsMin, Math.ceil(stateBytes / stateBytesPerLogObject))
+  return { bytes: Math.max(logBytesMin / 4, stateBytes), objects: Math.min(objects, logObjectsMax) }
 }
 
 /** Whether the log of this node has another history than the backup, as far as it has applied its records. */
@@ -133,14 +101,22 @@ export class GenerationWriter {
   }
 
   /** Continues at the end of what the store has, so that objects that were lost are written again. */
-  adopt({ promised, end, state, logBytes, objects }: Survey): void {
+  adopt(survey: Survey): void {
+    const { promised, end, state } = survey
     this.restorable = end
     this.#promised = Math.max(this.#promised, promised)
+    if (state?.time !== this.#state?.time) this.#logBytes = this.#logObjects = 0
     this.#state = state
-    this.#logBytes = logBytes
-    this.#logObjects = objects
+    this.countLog(survey)
     const canContinue = end !== null && end.index >= this.#log.base
     if (canContinue || !this.#isSendingState) this.#sent = canContinue ? end : null
+  }
+
+  /** Learns how much log follows the full backup. A quick survey sees only a part, and a slow one may be outdated. */
+  countLog({ state, logBytes, objects }: Survey): void {
+    if (state?.time !== this.#state?.time) return
+    this.#logBytes = Math.max(this.#logBytes, logBytes)
+    this.#logObjects = Math.max(this.#logObjects, objects)
   }
 
   /** The log cannot continue the backup. */
@@ -149,12 +125,13 @@ export class GenerationWriter {
   }
 
   get isStateDue(): boolean {
-    const { pace, wallTime } = this.#parts
+    const { pace, options, wallTime } = this.#parts
     if (this.needsState || this.#state === null) return true
     const { time, bytes } = this.#state
     // A full backup in the first layout is replaced, so that the checks need not list that layout any more.
-    if (bytes === 0 || this.#logObjects > logObjectsMax) return true
-    return this.#logBytes > Math.max(pace.logBytesMin, bytes) || wallTime() - time > pace.stateMsMax
+    if (bytes === 0) return true
+    const limits = logLimitsAfter(bytes, pace, options.ephemeral === true)
+    return this.#logObjects > limits.objects || this.#logBytes > limits.bytes || wallTime() - time > pace.stateMsMax
   }
 
   /**
@@ -187,8 +164,11 @@ export class GenerationWriter {
       this.restorable = { ...this.restorable, time: Math.max(time, this.restorable.time) }
   }
 
-  /** Uploads a full backup while the log upload continues. The backup counts once a survey has found it. */
-  async sendState(): Promise<void> {
+  /**
+   * Uploads a full backup while the log upload continues, and resolves with its position. The backup counts once a
+   * survey has found it.
+   */
+  async sendState(): Promise<Restorable> {
     const { env, machine, completed, wallTime } = this.#parts
     const backup = await freezeBackup(env, this.runtime, completed)
     this.#isSendingState = true
@@ -199,6 +179,7 @@ export class GenerationWriter {
       const state = { ...end, time: wallTime(), revision: machine()?.revision() ?? 0, bytes: backup.size }
       if (this.needsState) this.#sent = end
       await this.#sendParts(backup, stateDirectory(this.generation, state, env.random(0x1_0000_0000)))
+      return { ...end, stateIndex: index }
     } finally {
       this.#isSendingState = false
       backup.close()

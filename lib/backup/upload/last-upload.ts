@@ -6,14 +6,16 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'
 import { endMark, setMark } from '../lease/directory-marks.ts'
+import { followLog, listLogs } from '../objects/catalog.ts'
 import { type Generation, readGeneration, unlessCorrupt } from '../objects/lineage.ts'
-import { claimBackup, type GenerationClaim } from './generation-claim.ts'
-import { contradicts, GenerationWriter, surveyGeneration } from './generation-writer.ts'
-import { replicatedIndex, type UploadParts } from './leader-uploads.ts'
+import { claimBackup, type GenerationClaim, isOtherHistory } from './generation-claim.ts'
+import { GenerationWriter } from './generation-writer.ts'
+import { type LeaderUploads, replicatedIndex, type UploadParts } from './leader-uploads.ts'
+import { type KnownEnd, type SurveyScope, surveyGeneration } from './survey.ts'
 
 export interface LastUploadParts extends UploadParts {
-  /** Resolves when the leader's full backup is no longer in progress. */
-  readonly fullBackup: () => Promise<unknown>
+  /** Null unless this node has been uploading as the leader. */
+  readonly leadership: () => Pick<LeaderUploads, 'writer' | 'fullBackup' | 'isDamaged'> | null
   /** Aborts when the time for the stop is over. */
   readonly signal: AbortSignal
 }
@@ -26,8 +28,8 @@ export class LastUpload {
   isKept = false
   readonly #parts: LastUploadParts
   readonly #runtime: NodeRuntime
-  /** The index of the newest full backup that the head or a listing has shown. */
-  #stateIndex: Index = 0
+  /** What the next quick survey trusts; null before the first one. */
+  #known: KnownEnd | null = null
 
   constructor(parts: LastUploadParts, runtime: NodeRuntime) {
     this.#parts = parts
@@ -36,22 +38,21 @@ export class LastUpload {
 
   /**
    * Uploads the log. Resolves with null if the node has nothing to upload, or if its cluster may not write.
-   * @param isInHurry - Trusts the head. Otherwise it lists the objects, and replaces those that are lost.
+   * @param isComplete - Lists all objects that a restore needs, and replaces those that are lost.
    */
-  async send(isInHurry = true): Promise<GenerationWriter | null> {
-    const { times, wallTime, sampleClock, fullBackup } = this.#parts
+  async send(isComplete = false): Promise<GenerationWriter | null> {
+    const { times, wallTime, sampleClock, leadership } = this.#parts
     const runtime = this.#runtime
     if (this.#end === 0) return null
-    let writer = await this.#open(isInHurry)
-    if (writer !== null && (this.#lacksState(writer) || writer.restorable!.index < this.#end)) this.isKept = false
-    if (writer !== null && (this.#lacksState(writer) || writer.needsState)) {
+    let writer = await this.#open(isComplete)
+    if (writer !== null && (writer.restorable?.index ?? 0) < this.#end) this.isKept = false
+    if (writer?.needsState === true) {
       if (runtime.node.applied === 0) return null
-      await fullBackup()
-      // A survey in a hurry trusts the head, which does not name a new full backup yet.
-      writer = await this.#open(false)
-      if (writer !== null && (this.#lacksState(writer) || writer.needsState)) {
-        await writer.sendState()
-        writer = await this.#open(false)
+      await leadership()?.fullBackup
+      writer = await this.#open()
+      if (writer?.needsState === true) {
+        this.#known = { generation: writer.generation, restorable: await writer.sendState() }
+        writer = await this.#open()
       }
     }
     if (writer === null) return null
@@ -85,14 +86,29 @@ export class LastUpload {
     if (tenure.name === 'replaced') throw new Error(`cluster ${tenure.successor} has taken the backup over`)
     this.isKept = true
     if (writer === null || !isSoleVoter(runtime)) return
-    // Objects may have been removed since the leader's last check, and nobody can replace them after this node. The
-    // listing can be long, so it comes after the upload.
-    const checked = await this.#persist(() => this.send(false))
-    this.isKept = true
+    // Objects may have been removed since the leader's last inventory, and nobody can replace them after this node.
+    let checked = writer
+    if (this.#parts.leadership()?.isDamaged === true || (await this.#persist(() => this.#seesDamage(writer)))) {
+      this.isKept = false
+      checked = await this.#persist(() => this.send(true))
+      this.isKept = true
+    }
     // The next cluster begins as soon as the closed head arrives, so this node must not serve again after a crash.
     await setMark(runtime.directory, endMark(writer.generation.cluster))
     await heads.end()
     await this.#persist(() => checked.sendHead('closed').then(() => true))
+  }
+
+  /**
+   * Whether a listing of the log objects contradicts the writer. The service is down until the backup is closed, so a
+   * listing that takes long is given up.
+   */
+  async #seesDamage({ generation, restorable }: GenerationWriter): Promise<boolean> {
+    const { env, store, pace, signal } = this.#parts
+    const { index, stateIndex } = restorable!
+    const base = { index: stateIndex, chain: null, time: 0 }
+    const logs = await Promise.race([listLogs(store, generation, stateIndex), sleep(env, pace.uploadMs / 4, signal)])
+    return logs !== undefined && (followLog(logs, base).at(-1) ?? base).index !== index
   }
 
   /** Repeats the attempt until it has a result. */
@@ -115,47 +131,45 @@ export class LastUpload {
     return this.#parts.heads.lease === null ? this.#runtime.node.applied : replicatedIndex(this.#runtime)
   }
 
-  /** Whatever has removed the newest full backup may also have removed what a restore would begin with instead. */
-  #lacksState({ restorable }: GenerationWriter): boolean {
-    return restorable === null || restorable.stateIndex < this.#stateIndex
-  }
-
   /** Only a sole voter knows that the whole cluster stops, and that it has every write. */
   #isWholeCluster(index: Index): boolean {
     return isSoleVoter(this.#runtime) && index === this.#runtime.log.tail.index
   }
 
   /** Null if the cluster may not write. */
-  async #open(isInHurry: boolean): Promise<GenerationWriter | null> {
-    const claim = await this.#claim(isInHurry)
+  async #open(isComplete = false): Promise<GenerationWriter | null> {
+    const known = this.#known ?? this.#parts.leadership()?.writer ?? null
+    const claim = await this.#claim(isComplete ? { kind: 'complete' } : { kind: 'quick', known })
     if (claim.kind === 'refused' && this.#parts.heads.lease === null) return null
     if (claim.kind !== 'granted') throw new Error(claim.reason)
-    this.writer = new GenerationWriter(this.#parts, this.#runtime, claim.generation)
-    this.writer.adopt(claim.survey)
-    this.#stateIndex = Math.max(this.#stateIndex, claim.survey.end?.stateIndex ?? 0)
+    const { generation, survey } = claim
+    this.writer = new GenerationWriter(this.#parts, this.#runtime, generation)
+    this.writer.adopt(survey)
+    // The next head no longer names a full backup that is lost, but the next survey must still miss it.
+    this.#known = { generation, restorable: survey.end ?? survey.trusted }
     return this.writer
   }
 
-  async #claim(isInHurry: boolean): Promise<GenerationClaim> {
+  async #claim(scope: SurveyScope): Promise<GenerationClaim> {
     const { store, heads } = this.#parts
     const runtime = this.#runtime
     const tenure = heads.lease === null ? null : await heads.findTenure(runtime)
     const limit = (): Index => (isSoleVoter(runtime) ? runtime.log.tail.index : Number.POSITIVE_INFINITY)
-    const claimAnew = (): Promise<GenerationClaim> =>
-      claimBackup({ ...this.#parts, runtime, commitLimit: () => Promise.resolve(limit()), isInHurry })
-    if (tenure === null || !('generation' in tenure)) return claimAnew()
+    const parts = { ...this.#parts, runtime, commitLimit: () => Promise.resolve(limit()) }
+    if (tenure === null || !('generation' in tenure)) return claimBackup(parts, scope)
     const { generation } = tenure
-    if (!isInHurry && tenure.name === 'owner' && !(await this.#hasRecord(generation))) {
+    if (tenure.name === 'owner' && !(await this.#hasRecord(generation))) {
       this.isKept = false
-      const claim = await claimAnew()
+      // An emptied store begins with generation 1, and a full backup that arrived later in this one would hide that.
+      await this.#parts.leadership()?.fullBackup
+      const claim = await claimBackup(parts, scope)
       if (claim.kind === 'granted')
         heads.note({ kind: 'found', tenure: { name: 'owner', generation: claim.generation } })
       return claim
     }
     // A cluster that was replaced completes its own generation too, since the claim of its successor may be void.
-    const survey = await surveyGeneration(store, generation, isInHurry)
-    if (!(await contradicts(runtime, survey)) && (survey.end?.index ?? 0) <= limit())
-      return { kind: 'granted', generation, survey }
+    const survey = await surveyGeneration(store, generation, scope)
+    if (!(await isOtherHistory(parts, survey))) return { kind: 'granted', generation, survey }
     return { kind: 'refused', reason: `${store.url} has another history of this cluster than its log` }
   }
 

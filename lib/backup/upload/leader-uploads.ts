@@ -8,14 +8,15 @@ import { fewestVoters, quorumValue } from '../../raft/membership.ts'
 import type { Index, Term } from '../../raft/types.ts'
 import { awaitReadIndex } from '../full/create-backup.ts'
 import { type LeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
-import { claimBackup, type GenerationClaimParts } from './generation-claim.ts'
+import { claimBackup, type GenerationClaimParts, surveyClaimed } from './generation-claim.ts'
 import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
 import type { HeadKeeper } from './head-keeper.ts'
 import type { RecordTimes } from './record-times.ts'
 import { removeOldObjects } from './retention.ts'
+import type { Survey, SurveyScope } from './survey.ts'
 import { advanceUploads, firstSchedule, type UploadAction, type UploadEvent } from './upload-schedule.ts'
 
-export type Activity = 'log' | 'head' | 'full backup' | 'removal of old objects'
+export type Activity = 'log' | 'head' | 'full backup' | 'removal of old objects' | 'listing of the backup'
 
 /** What the uploads of one process share. */
 export interface UploadParts extends GenerationWriterParts, Pick<GenerationClaimParts, 'watch' | 'warn'> {
@@ -65,6 +66,11 @@ export class LeaderUploads {
     return !run.hasEnded && raft.status.role === 'leader' && raft.status.term === this.term
   }
 
+  /** Objects are known to be missing, and `writer` does not know yet which. */
+  get isDamaged(): boolean {
+    return this.#schedule.isDamaged
+  }
+
   start(): void {
     const { heads, env, terms } = this.#parts
     heads.note({ kind: 'current', at: env.now() })
@@ -107,13 +113,18 @@ export class LeaderUploads {
       case 'confirm':
         return this.#step(this.#confirm())
       case 'check':
-        return this.#step(this.#check())
+        return this.#step(this.#check(action.isComplete))
       case 'send-log':
         return this.#step(this.#sendLog(this.writer!))
       case 'send-state':
         this.fullBackup = this.#job('full backup', this.writer!.sendState()).then(hasFailed => {
           this.hasTriedFullBackup = true
           this.dispatch({ kind: 'state-ended', hasFailed })
+        })
+        return
+      case 'take-inventory':
+        void this.#job('listing of the backup', this.#takeInventory(this.writer!)).then(hasFailed => {
+          if (hasFailed) this.dispatch({ kind: 'inventory-failed' })
         })
         return
       case 'remove-old':
@@ -132,7 +143,7 @@ export class LeaderUploads {
   }
 
   /** Resolves with whether the work has failed. */
-  async #job(activity: Activity, work: Promise<void>): Promise<boolean> {
+  async #job(activity: Activity, work: Promise<unknown>): Promise<boolean> {
     const { writer } = this
     const problem = await work.then(
       () => null,
@@ -173,15 +184,21 @@ export class LeaderUploads {
     return { kind: 'confirmed', isStateDue: this.writer?.isStateDue === true }
   }
 
-  /** Finds out from the objects whether this cluster still owns the backup, and where that ends. */
-  async #check(): Promise<UploadEvent> {
-    const { store, heads, warn, report } = this.#parts
-    const { runtime, writer: previous } = this
-    const before = previous?.restorable ?? null
+  get #claimParts(): GenerationClaimParts {
+    const { runtime } = this
     // With `waitForCopy`, an earlier leader may have uploaded records that this one has not committed yet.
     const commitLimit = (): Promise<Index> =>
       this.#commitsAfterUpload ? Promise.resolve(Number.POSITIVE_INFINITY) : appliedAfterReadIndex(runtime)
-    const claim = await claimBackup({ ...this.#parts, runtime, commitLimit, isInHurry: false })
+    return { ...this.#parts, runtime, commitLimit }
+  }
+
+  /** Finds out from the objects whether this cluster still owns the backup, and where that ends. */
+  async #check(isComplete: boolean): Promise<UploadEvent> {
+    const { store, heads, warn, report } = this.#parts
+    const { runtime, writer: previous } = this
+    const before = previous?.restorable ?? null
+    const scope: SurveyScope = isComplete ? { kind: 'complete' } : { kind: 'quick', known: previous }
+    const claim = await claimBackup(this.#claimParts, scope)
     if (claim.kind === 'granted') await heads.sawBackup(runtime)
     if (this.#isPaused) return { kind: 'failed' }
     this.isRefused = claim.kind === 'refused'
@@ -204,7 +221,20 @@ export class LeaderUploads {
     if (this.writer === null) heads.schedule(0)
     this.writer ??= new GenerationWriter(this.#parts, runtime, generation)
     this.writer.adopt(survey)
-    return { kind: 'granted', pages: 1 + Math.floor(survey.objects / namesPerPage), isStateDue: this.writer.isStateDue }
+    return { kind: 'granted', pages: isComplete ? pagesOf(survey) : null, isStateDue: this.writer.isStateDue }
+  }
+
+  /** Looks whether the store still has all that the writer relies on. It leaves the repair to a check. */
+  async #takeInventory(writer: GenerationWriter): Promise<void> {
+    // The writer advances during the listing, which is sure to show only what was uploaded before it.
+    const expected = writer.restorable
+    const survey = await surveyClaimed(this.#claimParts, writer.generation)
+    if (survey === null) return this.dispatch({ kind: 'inventory-ended', pages: 1, isDamaged: true })
+    writer.countLog(survey)
+    const { end } = survey
+    const isDamaged =
+      expected !== null && (end === null || end.index < expected.index || end.stateIndex < expected.stateIndex)
+    this.dispatch({ kind: 'inventory-ended', pages: pagesOf(survey), isDamaged })
   }
 
   async #sendLog(writer: GenerationWriter): Promise<UploadEvent> {
@@ -238,6 +268,10 @@ export function replicatedIndex({ node, log }: NodeRuntime): Index {
   if (status.role !== 'leader') return node.applied
   const index = quorumValue(status.membership, key => (key === status.self ? status.durable : status.match(key)))
   return index > node.applied && log.idAt(index)?.term === status.term ? index : node.applied
+}
+
+function pagesOf({ objects }: Survey): number {
+  return 1 + Math.floor(objects / namesPerPage)
 }
 
 async function appliedAfterReadIndex(runtime: NodeRuntime): Promise<Index> {

@@ -1,12 +1,15 @@
 // Decides what a leader uploads next: a function of (schedule, event, now) that returns the next schedule and the
 // actions to carry out. It uses no clock or store. `leader-uploads.ts` carries out the actions.
 //
-// The leader works in turns: it confirms how far its log is committed, checks the objects if that is due, and uploads
-// the log. A full backup and the removal of old objects run beside the turns.
+// The leader works in turns: it confirms how far its log is committed, checks the backup if that is due, and uploads
+// the log. A full backup, the removal of old objects and the inventory, which lists all objects that a restore needs,
+// run beside the turns.
 //
 // Invariants:
-// - One turn, one full backup and one removal are in progress at most.
+// - One turn, one full backup, one removal and one inventory are in progress at most.
 // - Only a check gives the right to upload. A check follows each fault and each full backup, which counts only then.
+// - Commits may wait for a turn, so a check is quick (`survey.ts`), and an inventory follows it. A check is complete
+//   only after an inventory has found damage, when no upload can be restored before the repair anyway.
 import { type BackupPace, pauseAfterFaults } from '../pace.ts'
 
 interface UploadTerms {
@@ -18,32 +21,39 @@ interface UploadTerms {
 interface UploadSchedule {
   /** When the turn in progress began; null between two turns. */
   readonly turnAt: number | null
-  /** Commits wait for the next turn. */
+  /** The next turn follows without a pause. */
   readonly isUrgent: boolean
-  readonly checkAt: number
+  readonly needsCheck: boolean
+  /** An inventory has found damage, and no complete check has followed yet. */
+  readonly isDamaged: boolean
+  readonly inventoryAt: number
   readonly retentionAt: number
   readonly stateAt: number
-  /** Faults in a row, of turns and of full backups. */
+  /** Faults in a row, of turns, of full backups and of inventories. */
   readonly faults: number
   readonly stateFaults: number
+  readonly inventoryFaults: number
   readonly isSendingState: boolean
   readonly isRemoving: boolean
+  readonly isTakingInventory: boolean
 }
 
 export type UploadEvent =
   | { readonly kind: 'due' }
-  /** There are records whose commit waits for their upload. */
+  /** There are records that cannot wait for the next regular turn. */
   | { readonly kind: 'urged' }
   | { readonly kind: 'confirmed'; readonly isStateDue: boolean }
-  /** `pages`: of the listing. */
-  | { readonly kind: 'granted'; readonly pages: number; readonly isStateDue: boolean }
+  /** `pages`: of the listing of a complete check; null after a quick one. */
+  | { readonly kind: 'granted'; readonly pages: number | null; readonly isStateDue: boolean }
   /** `isFinal`: only the operator can change that. */
   | { readonly kind: 'denied'; readonly isFinal: boolean }
   | { readonly kind: 'log-sent' }
   | { readonly kind: 'failed' }
   | { readonly kind: 'state-ended'; readonly hasFailed: boolean }
   | { readonly kind: 'removal-ended' }
-  /** Another cluster may own the backup now. */
+  | { readonly kind: 'inventory-ended'; readonly pages: number; readonly isDamaged: boolean }
+  | { readonly kind: 'inventory-failed' }
+  /** Another cluster may own the backup now, or the store may have been emptied. */
   | { readonly kind: 'doubted' }
   /** The store may be full, and removing old objects may make room. */
   | { readonly kind: 'head-failed' }
@@ -55,26 +65,32 @@ export type UploadAction =
   /** `confirmed` or `failed`. */
   | { readonly kind: 'confirm' }
   /** `granted`, `denied` or `failed`. */
-  | { readonly kind: 'check' }
+  | { readonly kind: 'check'; readonly isComplete: boolean }
   /** `log-sent` or `failed`. */
   | { readonly kind: 'send-log' }
   /** `state-ended`. */
   | { readonly kind: 'send-state' }
   /** `removal-ended`. */
   | { readonly kind: 'remove-old' }
+  /** `inventory-ended` or `inventory-failed`. */
+  | { readonly kind: 'take-inventory' }
 
 type UploadTransition = readonly [UploadSchedule, ...UploadAction[]]
 
 export const firstSchedule: UploadSchedule = {
   turnAt: null,
   isUrgent: false,
-  checkAt: 0,
+  needsCheck: true,
+  isDamaged: false,
+  inventoryAt: 0,
   retentionAt: 0,
   stateAt: 0,
   faults: 0,
   stateFaults: 0,
+  inventoryFaults: 0,
   isSendingState: false,
-  isRemoving: false
+  isRemoving: false,
+  isTakingInventory: false
 }
 
 export function advanceUploads(
@@ -89,37 +105,57 @@ export function advanceUploads(
     case 'due':
       return isIdle ? beginTurn(schedule, now) : [schedule]
     case 'urged':
-      if (schedule.faults > 0 || (isIdle && schedule.checkAt === 0)) return [schedule]
+      if (schedule.faults > 0 || (isIdle && schedule.needsCheck)) return [schedule]
       return isIdle ? beginTurn(schedule, now) : [{ ...schedule, isUrgent: true }]
     case 'confirmed':
-      if (now < schedule.checkAt) return upload(pace, schedule, event.isStateDue, now)
-      // A full backup that completes during the check sets this to 0 again.
-      return [{ ...schedule, checkAt: Number.POSITIVE_INFINITY }, { kind: 'check' }]
+      if (!schedule.needsCheck) return upload(pace, schedule, event.isStateDue, now)
+      // A full backup that completes during the check asks for another one.
+      return [
+        { ...schedule, needsCheck: false },
+        { kind: 'check', isComplete: schedule.isDamaged }
+      ]
     case 'granted': {
-      const checkAt = Math.min(schedule.checkAt, now + event.pages * pace.checkMs)
-      return upload(pace, { ...schedule, checkAt }, event.isStateDue, now)
+      const { pages, isStateDue } = event
+      const changes =
+        pages === null ? { inventoryAt: 0 } : { inventoryAt: now + pages * pace.checkMs, isDamaged: false }
+      return upload(pace, { ...schedule, ...changes }, isStateDue, now)
     }
     case 'denied':
-      return endTurn({ ...schedule, checkAt: 0 }, event.isFinal ? pace.checkMs : pace.headMs / 8, now)
+      return endTurn({ ...schedule, needsCheck: true }, event.isFinal ? pace.checkMs : pace.headMs / 8, now)
     case 'log-sent':
-      return endTurn(schedule, schedule.checkAt === 0 || schedule.isUrgent ? 0 : pace.uploadMs, now)
+      return endTurn(schedule, schedule.needsCheck || schedule.isUrgent ? 0 : pace.uploadMs, now)
     case 'failed': {
       const faults = schedule.faults + 1
-      const next = { ...schedule, turnAt: null, checkAt: 0, retentionAt: 0, faults }
+      const next = { ...schedule, turnAt: null, needsCheck: true, retentionAt: 0, faults }
       return [next, { kind: 'wait', ms: pauseAfter(terms, faults) }]
     }
     case 'state-ended': {
       const stateFaults = event.hasFailed ? schedule.stateFaults + 1 : 0
       const stateAt = now + (event.hasFailed ? pauseAfterFaults(pace, stateFaults) : pace.uploadMs)
-      const next = { ...schedule, isSendingState: false, stateFaults, stateAt, checkAt: 0, retentionAt: 0 }
+      // An ephemeral cluster may make several full backups in a minute. A removal after each would cost too much, since
+      // it may read thousands of generations.
+      const retentionAt = terms.isEphemeral && !event.hasFailed ? schedule.retentionAt : 0
+      const next = { ...schedule, isSendingState: false, stateFaults, stateAt, needsCheck: true, retentionAt }
       return isIdle && !event.hasFailed
         ? [next, { kind: 'wait', ms: terms.isEphemeral ? 0 : pace.uploadMs / 8 }]
         : [next]
     }
     case 'removal-ended':
       return [{ ...schedule, isRemoving: false }]
+    case 'inventory-ended': {
+      const inventoryAt = Math.min(schedule.inventoryAt, now + event.pages * pace.checkMs)
+      const next = { ...schedule, isTakingInventory: false, inventoryFaults: 0, inventoryAt }
+      if (!event.isDamaged) return [next]
+      const damaged = { ...next, needsCheck: true, isDamaged: true }
+      return isIdle && !schedule.needsCheck ? beginTurn(damaged, now) : [damaged]
+    }
+    case 'inventory-failed': {
+      const inventoryFaults = schedule.inventoryFaults + 1
+      const inventoryAt = Math.min(schedule.inventoryAt, now + pauseAfterFaults(pace, inventoryFaults))
+      return [{ ...schedule, isTakingInventory: false, inventoryFaults, inventoryAt }]
+    }
     case 'doubted':
-      return [{ ...schedule, checkAt: 0 }]
+      return [{ ...schedule, needsCheck: true }]
     case 'head-failed':
       return [{ ...schedule, retentionAt: 0 }]
   }
@@ -140,15 +176,19 @@ function endTurn(schedule: UploadSchedule, intervalMs: number, now: number): Upl
 function upload(pace: BackupPace, schedule: UploadSchedule, isStateDue: boolean, now: number): UploadTransition {
   const removes = !schedule.isRemoving && now >= schedule.retentionAt
   // A full backup that has just completed is not due again: the next check finds it.
-  const sendsState = !schedule.isSendingState && isStateDue && now >= schedule.stateAt && schedule.checkAt !== 0
+  const sendsState = !schedule.isSendingState && isStateDue && now >= schedule.stateAt && !schedule.needsCheck
+  const takesInventory = !schedule.isTakingInventory && now >= schedule.inventoryAt && !schedule.needsCheck
   return [
     {
       ...schedule,
       ...(removes && { isRemoving: true, retentionAt: now + pace.retentionMs }),
-      ...(sendsState && { isSendingState: true })
+      ...(sendsState && { isSendingState: true }),
+      // A quick check during the inventory sets the time to 0 again.
+      ...(takesInventory && { isTakingInventory: true, inventoryAt: Number.POSITIVE_INFINITY })
     },
     ...(removes ? [{ kind: 'remove-old' } as const] : []),
     ...(sendsState ? [{ kind: 'send-state' } as const] : []),
+    ...(takesInventory ? [{ kind: 'take-inventory' } as const] : []),
     { kind: 'send-log' }
   ]
 }

@@ -65,7 +65,7 @@ export class BackupUploader implements BackupGate {
       signal: requests.signal,
       sampleClock: (runtime, written) => this.#sampleClock(runtime, written),
       report: (activity, problem) => this.#report(activity, problem),
-      fullBackup: () => this.#leadership?.fullBackup ?? Promise.resolve()
+      leadership: () => this.#leadership
     }
   }
 

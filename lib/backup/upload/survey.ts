@@ -1,0 +1,88 @@
+// Finds out how far a generation of a continuous backup can be restored, and so where an upload continues.
+//
+// A complete survey lists every object that a restore needs, so its time grows with the log. A quick one takes three
+// requests: it trusts a position that is known to have been restorable, makes sure that its full backup still exists,
+// and lists only what follows. So it misses the loss of a log object. It may also miss an object that overlaps that
+// position, whose records are then uploaded once more.
+import type { Index } from '../../raft/types.ts'
+import { findNewestState, followLog, listLogs, readLogObject } from '../objects/catalog.ts'
+import { type Generation, type Restorable, readBackupHead } from '../objects/lineage.ts'
+import type { LogObject, ObjectPosition } from '../objects/object-names.ts'
+import { baseOf } from '../restore/restore-plan.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+
+/** What a listing of the generation has shown. */
+export interface Survey {
+  /** The highest index that was ever reported as restorable. */
+  readonly promised: Index
+  /** The position that a quick survey has relied on, even if its full backup has turned out to be lost. */
+  readonly trusted: Restorable | null
+  /** The end of what can be restored; null if nothing can. */
+  readonly end: Restorable | null
+  readonly state: { readonly time: number; readonly bytes: number } | null
+  /** Size and number of the listed objects after the full backup. */
+  readonly logBytes: number
+  readonly objects: number
+  /** Positions that the log of the owner has had. */
+  readonly positions: readonly ObjectPosition[]
+}
+
+/** How far this process has seen a generation to be restorable. */
+export interface KnownEnd {
+  readonly generation: Generation
+  readonly restorable: Restorable | null
+}
+
+/** A quick survey trusts `known`, or the head if that says nothing about the generation. */
+export type SurveyScope = { readonly kind: 'complete' } | { readonly kind: 'quick'; readonly known: KnownEnd | null }
+
+export async function surveyGeneration(
+  store: ObjectStore,
+  generation: Generation,
+  scope: SurveyScope
+): Promise<Survey> {
+  const head = await readBackupHead(store, generation)
+  const reported = head?.restorable ?? null
+  const trusted = scope.kind === 'quick' ? (knownEndOf(generation, scope.known) ?? reported) : null
+  const state = (await findNewestState(store, generation, (trusted ?? reported)?.stateIndex)) ?? null
+  const base = state ?? baseOf(generation)
+  const start = base && startOf(base, trusted)
+  // The first layout is expensive to list, and only its own full backups, which have no chain value, depend on it.
+  const source = base?.chain === null ? generation : { ...generation, hasFirstLayout: false }
+  const from = scope.kind === 'quick' ? 'logsBeginningAfter' : 'logsAfter'
+  const listed = start === null ? [] : await listLogs(store, source, start.index, from)
+  const logs = start === null ? [] : followLog(listed, start)
+  const last = logs.at(-1)
+  // Names in the first layout have no chain value.
+  const chain =
+    last?.chain === null ? (await readLogObject(store, last)).at(-1)!.chain : ((last ?? start)?.chain ?? null)
+  const index = (last ?? start)?.index ?? 0
+  const times = [reported, trusted].map(each => (each !== null && each.index <= index ? each.time : 0))
+  const end = start && { index, chain, time: Math.max(earliestTimeOf(last), ...times), stateIndex: start.stateIndex }
+  return {
+    promised: head?.promised ?? 0,
+    trusted,
+    end,
+    state,
+    logBytes: logs.reduce((sum, { bytes }) => sum + bytes, 0),
+    objects: listed.length,
+    positions: [reported, state, end, listed.at(-1)].filter(position => position != null)
+  }
+}
+
+function knownEndOf({ number }: Generation, known: KnownEnd | null): Restorable | null {
+  return known?.generation.number === number ? known.restorable : null
+}
+
+/** Where the listing of the log begins; null if only a new full backup helps. `base`: where a restore begins. */
+function startOf(base: ObjectPosition, trusted: Restorable | null): Restorable | null {
+  // Whatever has removed the newest full backup may also have removed what a restore would begin with instead.
+  if (trusted !== null && base.index < trusted.stateIndex) return null
+  const { index, chain, time } = trusted !== null && trusted.index >= base.index ? trusted : base
+  return { index, chain, time, stateIndex: base.index }
+}
+
+/** Every write that was acknowledged before this time is in the object, or before it. */
+export function earliestTimeOf(log: Pick<LogObject, 'time' | 'slackMs'> | undefined): number {
+  return log === undefined ? 0 : Math.max(0, Math.floor(log.time - log.slackMs))
+}
