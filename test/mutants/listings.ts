@@ -1,4 +1,5 @@
-// Bugs by which writes, stops or restores become slower as the log in the backup grows.
+// Bugs by which writes, stops or restores become slower as the log in the backup grows, or by which a short
+// log is lost to it.
 import type { Mutant } from './mutant.ts'
 
 const lastUpload = 'lib/backup/upload/last-upload.ts'
@@ -49,5 +50,6 @@ export const listings: readonly Mutant[] = [
     'this.#logObjects > limits.objects',
     'this.#logObjects > logObjectsMax'
   ),
-  longLog('forgets-the-objects-of-earlier-leaders', leader, 'writer.countLog(survey)', '')
+  longLog('forgets-the-objects-of-earlier-leaders', leader, 'writer.countLog(survey)', ''),
+  foundBy('short-log-leaves-no-gap', 'ID7')('compacts-a-burst-before-its-upload', leader, 'isLogFilling || ', '')
 ]

@@ -50,6 +50,8 @@ export class LeaderUploads {
   #schedule = firstSchedule
   /** The turn uploads the log up to `index`, which has every write that was acknowledged before `time` and `at`. */
   #target = { index: 0, time: 0, at: 0 }
+  /** The bytes that this node had proposed when the last turn began. */
+  #proposedBytes = 0
   #cancelWait: Cancel | null = null
   #isPaused = false
   /** A head has been sent early, to report the first restorable moment. */
@@ -72,10 +74,10 @@ export class LeaderUploads {
   }
 
   start(): void {
-    const { heads, env, terms } = this.#parts
+    const { heads, env } = this.#parts
     heads.note({ kind: 'current', at: env.now() })
     if (heads.lease !== null) heads.schedule(0)
-    if (terms.waitForCopy) this.#watchLog()
+    if (heads.lease !== null) this.#watchLog()
     this.dispatch({ kind: 'due' })
   }
 
@@ -170,7 +172,11 @@ export class LeaderUploads {
 
   #watchLog(): void {
     if (this.#isPaused || !this.isCurrent) return
-    if (this.#commitsAfterUpload && replicatedIndex(this.runtime) > this.#target.index) this.dispatch({ kind: 'urged' })
+    const { counters, limits } = this.runtime.node
+    // The log of an ephemeral node is short. A burst of writes must be uploaded before compaction removes it.
+    const isLogFilling = counters.proposedBytes - this.#proposedBytes > limits.logBytesMax / 4
+    if (isLogFilling || (this.#commitsAfterUpload && replicatedIndex(this.runtime) > this.#target.index))
+      this.dispatch({ kind: 'urged' })
     this.runtime.node.afterNextTurn(() => this.#watchLog())
   }
 
@@ -178,6 +184,7 @@ export class LeaderUploads {
     const { env, wallTime, sampleClock } = this.#parts
     const { runtime } = this
     const [time, at] = [wallTime(), env.now()]
+    this.#proposedBytes = runtime.node.counters.proposedBytes
     const index = await (this.#commitsAfterUpload ? this.#awaitUploadable() : appliedAfterReadIndex(runtime))
     this.#target = { index, time, at }
     sampleClock(runtime, index)
