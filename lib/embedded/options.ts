@@ -60,7 +60,10 @@ export interface EmbeddedOptions {
    * can reach. The node's own client needs nothing further.
    */
   readonly requireAuth?: boolean | undefined
-  /** The size at which the log is compacted, such as `1GiB`. */
+  /**
+   * The size at which the log is compacted, such as `1GiB`.
+   * @defaultValue 1 GiB, or 8 to 64 MiB with `ephemeral` and no `history`
+   */
   readonly logMax?: string | undefined
   /**
    * Where the cluster keeps its continuous backup: `s3://BUCKET/PREFIX`, or a directory as
@@ -89,7 +92,7 @@ export interface EmbeddedOptions {
   readonly waitForCopy?: boolean | undefined
   /**
    * The size of the file that is deleted when the disk is full, such as `16MiB`; `0` disables it.
-   * @defaultValue up to 64 MiB
+   * @defaultValue up to 64 MiB, or 0 with `ephemeral`
    */
   readonly ballast?: string | undefined
   /** 0 to 1000: votes and leadership move to the nodes with the highest priority. Default: 100. */

@@ -60,7 +60,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
     summary: 'refuse clients that show no certificate of the CA, peer secret or login'
   },
   { name: 'memory', placeholder: 'SIZE', summary: 'memory for recent writes and cached values (default: 256MiB)' },
-  { name: 'log-max', placeholder: 'SIZE', summary: 'log size that starts compaction (default: 1GiB)' },
+  {
+    name: 'log-max',
+    placeholder: 'SIZE',
+    summary: 'log size that starts compaction (default: 1GiB, or 8 to 64MiB with --ephemeral and no --history)'
+  },
   {
     name: 'copy-to',
     placeholder: 'URL',
@@ -90,7 +94,8 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   {
     name: 'ballast',
     placeholder: 'SIZE',
-    summary: 'size of the ballast file that is deleted when the disk is full; 0 disables it (default: up to 64MiB)'
+    summary:
+      'size of the ballast file that is deleted when the disk is full; 0 disables it (default: up to 64MiB, or 0 with --ephemeral)'
   },
   {
     name: 'priority',

@@ -119,6 +119,8 @@ const memoryBytesMin = 16_777_216
 /** The other parts of a node take up to this much: measured in a container of 256 MiB whose 400 MB of data are read. */
 const otherPartsBytes = 251_658_240
 const logBytesMin = 1_048_576
+/** The default log of an ephemeral node takes this part of the memory limit, within these bounds. */
+const ephemeralLog = { divisor: 16, bytesMin: 8_388_608, bytesMax: 67_108_864 }
 /** A node that restarts, or gets a new state, is silent for some time. */
 const forgetAfterMsMin = 60_000
 const slowMsDefault = 500
@@ -197,11 +199,11 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
     insecure,
     requireAuth,
     memoryBytes: readMemory(values.get('memory')),
-    logBytesMax: readLogMax(values.get('log-max')),
+    logBytesMax: readLogMax(values),
     ...readBackupOptions(values),
     backupKeys: readBackupKeys(values, directory),
     history: readHistory(values.get('history')),
-    ballastBytes: readBallast(values.get('ballast')),
+    ballastBytes: readBallast(values),
     priority: readPriority(values.get('priority')),
     forgetAfterMs: readForgetAfter(values.get('forget-after')),
     leaseReads: isOn('lease-reads', values),
@@ -270,8 +272,22 @@ function readMemory(text: string | undefined): number {
   return bytes
 }
 
-function readLogMax(text: string | undefined): number {
-  if (text === undefined) return nodeLimits.logBytesMax
+/**
+ * The directory of an ephemeral node is often in memory, where the free space of the file system says nothing.
+ * @param limit - Of the memory of the container or service; 0 or a huge number for none.
+ */
+export function defaultEphemeralLogMax(limit: number): number {
+  const { divisor, bytesMin, bytesMax } = ephemeralLog
+  return limit === 0 ? bytesMax : Math.min(bytesMax, Math.max(bytesMin, Math.floor(limit / divisor)))
+}
+
+function readLogMax(values: ReadonlyMap<string, string>): number {
+  const text = values.get('log-max')
+  if (text === undefined) {
+    // History is read from the log, so a short log would overrule that option.
+    const isShort = isOn('ephemeral', values) && !values.has('history')
+    return isShort ? defaultEphemeralLogMax(process.constrainedMemory()) : nodeLimits.logBytesMax
+  }
   const bytes = parseOption('log-max', text, parseSize)
   if (bytes < logBytesMin) throw usageError`--log-max '${text}' is too small: use at least 1MiB`
   return bytes
@@ -308,8 +324,10 @@ function readHistory(text: string | undefined): HistoryRetention | null {
   return { ageMs, bytes: sizes[0] === undefined ? null : parseOption('history', sizes[0], parseSize) }
 }
 
-function readBallast(text: string | undefined): number | null {
-  if (text === undefined) return null
+function readBallast(values: ReadonlyMap<string, string>): number | null {
+  const text = values.get('ballast')
+  // In a directory that is in memory, a ballast would only bring the container closer to its limit.
+  if (text === undefined) return isOn('ephemeral', values) ? 0 : null
   return text.trim() === '0' ? 0 : parseOption('ballast', text, parseSize)
 }
 

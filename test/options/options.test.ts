@@ -11,7 +11,7 @@ import { readPeerSecret } from '../../lib/network/secret-file.ts'
 import { formatAddress, isLoopback, parseAddress } from '../../lib/options/address.ts'
 import { closestName } from '../../lib/options/closest-name.ts'
 import { environmentNameOf, refuseMisspeltVariables } from '../../lib/options/environment.ts'
-import { defaultMemory, memoryShare } from '../../lib/options/options.ts'
+import { defaultEphemeralLogMax, defaultMemory, memoryShare } from '../../lib/options/options.ts'
 import { makePeerSecret } from '../../lib/options/peer-secret.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 
@@ -671,6 +671,24 @@ t.test('closest name', async t => {
   t.equal(closestName('lsiten', known), 'listen', 'two letters swapped')
   t.equal(closestName('zzzzzzzz', known), null)
   t.equal(closestName('x', []), null)
+})
+
+t.test('an ephemeral node has a short log and no ballast, unless an option asks for more', async t => {
+  const MiB = 1_048_576
+  t.same(
+    [0, 18_446_744_073_709_552_000, 4_096 * MiB, 512 * MiB, 256 * MiB, 64 * MiB].map(
+      limit => defaultEphemeralLogMax(limit) / MiB
+    ),
+    [64, 64, 64, 32, 16, 8]
+  )
+  const sizesOf = async (flags: Given): Promise<(number | null)[]> => {
+    const { logBytesMax, ballastBytes } = await read(flags)
+    return [logBytesMax, ballastBytes]
+  }
+  t.strictSame(await sizesOf({}), [1_024 * MiB, null])
+  t.strictSame(await sizesOf({ ephemeral: true }), [defaultEphemeralLogMax(process.constrainedMemory()), 0])
+  t.strictSame(await sizesOf({ ephemeral: true, 'log-max': '2GiB', ballast: '16MiB' }), [2_048 * MiB, 16 * MiB])
+  t.strictSame(await sizesOf({ ephemeral: true, history: '1h' }), [1_024 * MiB, 0])
 })
 
 t.test('a small container leaves a node less memory', t => {
