@@ -2,26 +2,27 @@
 //
 // Some platforms list an instance only once it is healthy, and a node is healthy only once it has joined. So a node
 // that is not listed takes the address by which it reaches those that are, and joins them.
-import { createSocket } from 'node:dgram'
-import { once } from 'node:events'
-import { connect, isIP } from 'node:net'
-import { hostname, networkInterfaces } from 'node:os'
-import { setTimeout as pass } from 'node:timers/promises'
+import { isIP } from 'node:net'
+import type { Env } from '../../base/env.ts'
 import { isError } from '../../base/errors.ts'
+import { realEnv } from '../../base/process/real-env.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import { errorText, UsageError, usageError } from '../../base/usage-error.ts'
-import { type Address, isWildcard, parseAddress } from '../../options/address.ts'
+import { isWildcard, parseAddress } from '../../options/address.ts'
 import { type DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'
 import {
   beginCurrency,
   currencyAfter,
   type DnsAnswer,
+  type DnsCurrency,
   DnsMembers,
   type DnsResolver,
   type FoundMember,
   idOfAddress,
   memberAt
 } from './dns-members.ts'
+import { type Machine, thisMachine } from './this-machine.ts'
 
 /** What the options and the data directory say about this node. */
 interface OwnHints {
@@ -32,9 +33,15 @@ interface OwnHints {
   readonly addresses: readonly string[]
 }
 
+type Clock = Pick<Env, 'now' | 'after'>
+
 export interface OwnRecordSources {
   /** Absent: that of the system. */
   readonly resolver?: DnsResolver
+  /** Absent: the clock of this process. */
+  readonly clock?: Clock
+  /** Absent: the machine that this process runs on. */
+  readonly machine?: Machine
   /** Ends the search, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal
   readonly pollMs?: number
@@ -43,7 +50,7 @@ export interface OwnRecordSources {
 
 /** A query that takes longer is reported as the reason of the wait. */
 const slowQueryMs = 500
-const connectMsMax = 1_000
+const shortListMs = 30_000
 
 /**
  * Calls `waits` with the reason whenever the node has to wait.
@@ -52,31 +59,37 @@ const connectMsMax = 1_000
 export async function findOwnRecord(
   cluster: DnsCluster,
   hints: OwnHints,
-  { resolver, signal, pollMs = 1_000, timeoutMs = 300_000 }: OwnRecordSources,
+  {
+    resolver,
+    clock: env = realEnv(),
+    machine = thisMachine,
+    signal,
+    pollMs = 1_000,
+    timeoutMs = 300_000
+  }: OwnRecordSources,
   waits: (reason: string) => Promise<void>
 ): Promise<FoundMember> {
   const { host } = cluster
-  const dns = new DnsMembers(cluster, resolver)
+  const dns = new DnsMembers(cluster, resolver, undefined, () => env.now())
   const cancel = (): void => dns.cancel()
   signal?.addEventListener('abort', cancel)
-  let currency = beginCurrency(performance.now())
+  let currency = beginCurrency(env.now())
   try {
     for (let isFirst = true; ; isFirst = false) {
       const reading = dns.read().catch((error: Error) => error)
-      if (isFirst && (await Promise.race([reading, pass(slowQueryMs, null, { ref: false })])) === null)
-        await waits(`waiting for an answer of DNS for ${host}`)
+      if (isFirst && (await isSlow(env, reading))) await waits(`waiting for an answer of DNS for ${host}`)
       const answer = await reading
       signal?.throwIfAborted()
-      const isLate = performance.now() - currency.since >= timeoutMs
+      const isLate = env.now() - currency.since >= timeoutMs
       if (isError(answer)) {
         if (isLate) throw new UsageError(`DNS does not answer for ${host} (${errorText(answer)}): check its servers`)
         await waits(`DNS does not answer for ${host}: ${errorText(answer)}`)
       } else {
-        currency = currencyAfter(currency, answer, performance.now())
+        currency = currencyAfter(currency, answer, env.now())
         const own =
-          (await listedRecord(dns, cluster, hints, answer)) ??
-          (mayJoinUnlisted(cluster, hints, answer, currency.isCurrent)
-            ? await unlistedRecord(cluster, hints, answer)
+          (await listedRecord(machine, dns, cluster, hints, answer)) ??
+          (mayJoinUnlisted(cluster, hints, answer, currency, env.now())
+            ? await unlistedRecord(machine, cluster, hints, answer)
             : null)
         if (own !== null) return { ...own, id: hints.id ?? own.id }
         const ids = answer.members.map(({ id }) => id).join(', ') || 'none'
@@ -84,28 +97,36 @@ export async function findOwnRecord(
           throw usageError`none of the members in DNS for ${host} (${ids}) runs on this machine: add --advertise and --id`
         await waits(`waiting for DNS to list this node under ${host}, which has ${ids}`)
       }
-      await pass(pollMs, null, { signal }).catch(() => signal?.throwIfAborted())
+      await sleep(env, pollMs, signal)
     }
   } finally {
     signal?.removeEventListener('abort', cancel)
   }
 }
 
+function isSlow(env: Clock, reading: Promise<unknown>): Promise<boolean> {
+  return new Promise(resolve => {
+    const cancel = env.after(slowQueryMs, () => resolve(true))
+    void reading.then(cancel).then(() => resolve(false))
+  })
+}
+
 async function listedRecord(
+  machine: Machine,
   dns: DnsMembers,
   cluster: DnsCluster,
   { id, isHeld, addresses }: OwnHints,
   { members }: DnsAnswer
 ): Promise<FoundMember | null> {
   const named = members.find(member => member.id === id && (cluster.hasGivenId || !isNamedByAddress(member)))
-  const own = named ?? membersHere(members, addresses)[0]
+  const own = named ?? membersHere(members, addresses, machine)[0]
   if (cluster.hasGivenId && members.length >= cluster.members && own?.id !== id && !isHeld) {
     const ids = members.map(each => each.id).join(', ')
     throw usageError`--id '${id!}' is not in --cluster, which lists ${ids}`
   }
   if (own !== undefined) return own
   // The host of an SRV record may be called anything, such as the id of a task.
-  const local = localAddresses()
+  const local = machine.localAddresses()
   const isHere = async ({ address }: FoundMember): Promise<boolean> => {
     const { host } = parseAddress(address)
     const addresses = isIP(host) === 0 ? await dns.addressesOf(host).catch(() => []) : []
@@ -126,64 +147,53 @@ function isNamedByAddress({ id, address }: FoundMember): boolean {
 
 /**
  * Among addresses, a later record will call this node the same. An SRV record may not, so it gets its time to appear.
+ * While DNS lists too few members, they may all be starting, and that time is longer. It must still end, because a
+ * DNS that lists only healthy instances is also short after the loss of one.
  */
-function mayJoinUnlisted(cluster: DnsCluster, hints: OwnHints, answer: DnsAnswer, isCurrent: boolean): boolean {
+function mayJoinUnlisted(
+  cluster: DnsCluster,
+  hints: OwnHints,
+  answer: DnsAnswer,
+  { since, isCurrent }: DnsCurrency,
+  now: number
+): boolean {
   if (cluster.hasGivenId && !hints.isHeld) return false
-  return answer.hasServices ? isCurrent && answer.members.length >= cluster.members : answer.members.length > 0
+  if (!answer.hasServices || answer.members.length === 0) return answer.members.length > 0
+  return isCurrent && (answer.members.length >= cluster.members || now - since >= shortListMs)
 }
 
 /** Null if there is no route to the members, or if they may be no nodes at all. */
-async function unlistedRecord(cluster: DnsCluster, hints: OwnHints, answer: DnsAnswer): Promise<FoundMember | null> {
+async function unlistedRecord(
+  machine: Machine,
+  cluster: DnsCluster,
+  hints: OwnHints,
+  answer: DnsAnswer
+): Promise<FoundMember | null> {
   // Until the name has records, a wildcard in the search list may answer. The id and the address are kept for good.
+  const isListening = ({ address }: FoundMember): Promise<boolean> => machine.isListening(parseAddress(address))
   if (answer.isFallback && !hints.isHeld && !(await Promise.all(answer.members.map(isListening))).includes(true))
     return null
   const other = parseAddress(answer.members[0]!.address)
   const given = hints.addresses.map(parseAddress).find(({ host }) => isIP(host) !== 0 && !isWildcard(host))
-  const host = given?.host ?? (await addressToward(other))
+  const host = given?.host ?? (await machine.addressToward(other))
   return host === null ? null : memberAt(host, answer.hasServices ? (cluster.statedPort ?? other.port) : cluster.port)
-}
-
-async function isListening({ address }: FoundMember): Promise<boolean> {
-  const socket = connect(parseAddress(address))
-  try {
-    await once(socket, 'connect', { signal: AbortSignal.timeout(connectMsMax) })
-    return true
-  } catch {
-    return false
-  } finally {
-    socket.destroy()
-  }
-}
-
-/** The address of this machine that the routing table chooses. Connecting a UDP socket sends nothing. */
-async function addressToward({ host, port }: Address): Promise<string | null> {
-  const socket = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4')
-  try {
-    socket.connect(port, host)
-    await once(socket, 'connect')
-    return socket.address().address
-  } catch {
-    return null
-  } finally {
-    socket.close()
-  }
 }
 
 /**
  * The members that run here: that of `--advertise` or `--listen`, else those with the name or an
  * address of this machine.
  */
-export function membersHere(members: readonly FoundMember[], given: readonly (string | undefined)[]): FoundMember[] {
+export function membersHere(
+  members: readonly FoundMember[],
+  given: readonly (string | undefined)[],
+  machine = thisMachine
+): FoundMember[] {
   const listed = members.find(({ address }) => given.includes(address))
   if (listed !== undefined) return [listed]
-  const local = localAddresses()
-  const own = new Set([hostname().split('.')[0]!.toLowerCase(), ...local, ...local.map(idOfAddress)])
+  const local = machine.localAddresses()
+  const own = new Set([machine.hostname().split('.')[0]!.toLowerCase(), ...local, ...local.map(idOfAddress)])
   return members.filter(({ id, address }) => {
     const host = parseAddress(address).host.toLowerCase()
     return own.has(id) || own.has(host) || own.has(host.split('.')[0]!)
   })
-}
-
-function localAddresses(): string[] {
-  return Object.values(networkInterfaces()).flatMap(addresses => addresses?.map(({ address }) => address) ?? [])
 }

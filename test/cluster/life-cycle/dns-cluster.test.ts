@@ -11,12 +11,14 @@ import { freePorts } from '../../../bin/support/local-cluster.ts'
 import { DnsMembers, type DnsResolver } from '../../../lib/cluster/dns/dns-members.ts'
 import { findOwnRecord } from '../../../lib/cluster/dns/own-record.ts'
 import { fullNamesOf, SystemResolver } from '../../../lib/cluster/dns/system-resolver.ts'
+import { thisMachine } from '../../../lib/cluster/dns/this-machine.ts'
 import { silentLog } from '../../../lib/node/run/log.ts'
 import { takeDnsCluster } from '../../../lib/options/dns-cluster.ts'
 import { compareOptions } from '../../../lib/options/reload.ts'
 import { locateNode } from '../../../lib/server/locate-node.ts'
 import { slotBytesMax, writeMetadata } from '../../../lib/storage/log/metadata/format.ts'
 import { answerDns } from '../../helpers/deploy/dns-answer.ts'
+import { realEnv } from '../../helpers/time/real-time.ts'
 
 const example = { host: 'db.example', port: 7001, statedPort: null, members: 3, hasGivenId: false }
 
@@ -354,6 +356,27 @@ t.test('a node that DNS does not list takes the address by which it reaches the 
     id: '127-0-0-1',
     advertise: '127.0.0.1:7001'
   })
+})
+
+t.test('a node that SRV records do not list joins too few members as well, but only after half a minute', async t => {
+  const resolver = await resolverOf(t, { srv: [['n1.db.example', 7001]] })
+  let now = 0
+  const clock = { now: () => now, after: realEnv.after }
+  const machine = {
+    ...thisMachine,
+    hostname: () => 'new',
+    localAddresses: () => [],
+    addressToward: async () => '10.0.0.9'
+  }
+  const hints = { id: undefined, isHeld: false, addresses: [] }
+  const own = await findOwnRecord(
+    example,
+    hints,
+    { resolver, clock, machine, pollMs: 1 },
+    async () => void (now += 10_000)
+  )
+  t.equal(own.id, '10-0-0-9')
+  t.ok(now >= 30_000)
 })
 
 t.test('a node with data takes its present address, also if its former one is still in DNS', async t => {
