@@ -1,9 +1,11 @@
 // Assembles the continuous backup that the options of a node ask for (`--copy-to`): its uploader, and the start of a
 // new cluster from it.
+import { sleep } from '../base/process/sleep.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
 import type { StateDisk } from '../offline/state-directory.ts'
 import type { ServerOptions } from '../options/options.ts'
+import { assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
 import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
 import { OwnerWatch } from './lease/owner-watch.ts'
@@ -37,7 +39,10 @@ export interface ContinuousBackup {
 
 interface NodeAccess
   extends Pick<ColdStartParts, 'env' | 'warn' | 'waits' | 'restart' | 'halt'>,
-    Pick<BackupUploaderParts, 'runtime' | 'machine'> {}
+    Pick<BackupUploaderParts, 'runtime' | 'machine'> {
+  /** Absent: the node neither uses the backup through other nodes, nor lets them use it through this one. */
+  readonly relay?: RelayNetwork | undefined
+}
 
 interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'wallTime' | 'completed'> {
   readonly options: ColdStartParts['options'] & BackupUploaderParts['options']
@@ -64,16 +69,19 @@ export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | nu
 
 /** The simulator calls this with its own clock and bucket. */
 export function assembleContinuousBackup(parts: ContinuousBackupParts): ContinuousBackup {
-  const { env, options, open } = parts
-  const common = { ...parts, pace: usualPace, store: open(parts.halt) }
-  // The last upload follows `halt`, so the uploader has requests of its own.
-  const requests = new AbortController()
-  const uploader = new BackupUploader({ ...common, store: open(requests.signal), requests })
-  const searchWatch =
-    options.ephemeral === true
-      ? new OwnerWatch(common.store, env, usualPace, { isEphemeral: true, secrets: options })
-      : undefined
-  const origin = new ColdStart({ ...common, searchWatch })
+  const { env, options, halt } = parts
+  // The last upload follows `halt`, and so may the closing of a claim. So each has requests of its own.
+  const [requests, claimRequests] = [new AbortController(), new AbortController()]
+  halt.addEventListener('abort', () => {
+    const abort = (): void => claimRequests.abort(halt.reason)
+    sleep(env, usualPace.stopMs, requests.signal).then(abort, abort)
+  })
+  const { access, open, serve } = assembleAccess({ ...parts, signal: requests.signal })
+  const common = { ...parts, pace: usualPace, store: open(halt) }
+  const uploader = new BackupUploader({ ...common, store: open(requests.signal), access, requests })
+  const claimStore = options.ephemeral === true ? open(claimRequests.signal) : undefined
+  const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, { isEphemeral: true, secrets: options })
+  const origin = new ColdStart({ ...common, alone: claimStore && { watch: searchWatch!, claimStore } })
   // A platform lets an instance live until it is ready. Otherwise each restore could be longer than the last one.
   const overdueReasons = (): string[] =>
     origin.isFullBackupOverdue && uploader.isBeforeFullBackup
@@ -95,6 +103,7 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
       backedUpTo: () => uploader.backedUpTo
     }),
     start: () => {
+      serve()
       origin.start()
       uploader.start()
     }

@@ -31,6 +31,8 @@ export interface Contact {
    * The last attempt was refused by a node, for example for its secret. That is no answer, but the node is not gone.
    */
   isRefused: boolean
+  /** The last attempt has found no process at the port. */
+  isPortClosed: boolean
   /** Why the last attempt has failed; null before the first failure, and after an answer. */
   fault: string | null
   /** The cluster that has answered here last; null if the last answer named none. */
@@ -84,6 +86,7 @@ export class Contacts {
       link: null,
       silentSince,
       isRefused: false,
+      isPortClosed: false,
       fault: null,
       clusterId: null,
       consents: false,
@@ -124,9 +127,10 @@ export class Contacts {
         }
         return { ...handler, closed }
       },
-      failed: (reason, refusal) => {
+      failed: (reason, refusal, isPortClosed) => {
         if (!isCurrent()) return
         contact.fault = refusal?.text ?? `cannot reach ${contact.address}: ${reason}`
+        contact.isPortClosed = isPortClosed
         contact.silentSince ??= this.#identity.env.now()
         // `refused` is also the code for another program at the port.
         contact.isRefused = refusal !== null && refusal.code !== 'refused'

@@ -30,6 +30,8 @@ export interface BootstrapPlan {
    * The owner of the backup is silent, so a silent address that is no longer named is given up, even that of a member.
    */
   readonly forgetsMembers?: true
+  /** The listed addresses at which no cluster can be serving, although nothing answers there (`areDead`). */
+  readonly dead?: readonly string[]
   /** Members that the options do not name may run. */
   readonly awaitsProbes?: true
 }
@@ -38,14 +40,34 @@ export interface BootstrapPlan {
 export interface BootstrapSurvey {
   /** The clusters that answer now. */
   readonly clusters: readonly FoundCluster[]
-  /** The addresses at which no node responds at all, with the time since when. */
-  readonly silent: readonly { readonly address: string; readonly since: number }[]
+  readonly silent: readonly SilentAddress[]
   /** The addresses of nodes that never vote. */
   readonly learners: readonly string[]
   /** What keeps a cluster from being created. */
   readonly waiting: readonly AwaitedNode[]
   /** The latest `stretto init` that another node has passed on. */
   readonly init: InitCall | null
+}
+
+/** An address at which no node responds at all. */
+export interface SilentAddress {
+  readonly address: string
+  readonly since: number
+  /** Its machine answers that no process listens there. */
+  readonly isPortClosed: boolean
+}
+
+/** A machine that restarts, or a platform that replaces an instance, leaves an address silent for less. */
+const deadAfterMs = 30_000
+
+/**
+ * Whether an ephemeral cluster gives up these addresses of its list, which never lose their entry as those in DNS do.
+ * Call it only while the owner of the backup is silent. A cluster that serves without the backup has three voters or
+ * more, of which at least two run. So one address may have a node that is cut off, but two may not.
+ */
+export function areDead(silent: readonly SilentAddress[], now: number): boolean {
+  const mayRun = silent.filter(({ isPortClosed }) => !isPortClosed)
+  return mayRun.length < 2 && silent.every(({ since }) => now - since >= deadAfterMs)
 }
 
 export interface FoundCluster {

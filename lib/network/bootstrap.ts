@@ -333,8 +333,8 @@ export class Bootstrap {
     // A second cluster should have had its chance to answer before the first one is joined.
     this.#hasFirstAnswers ||=
       contacts.length > 0 && contacts.every(each => each.silentSince === null || each.fault !== null)
-    const silent = contacts.flatMap(({ address, silentSince: since, isRefused }) =>
-      since === null || isRefused ? [] : [{ address, since }]
+    const silent = contacts.flatMap(({ address, silentSince: since, isRefused, isPortClosed }) =>
+      since === null || isRefused ? [] : [{ address, since, isPortClosed }]
     )
     const learners = contacts.filter(({ staysLearner }) => staysLearner).map(({ address }) => address)
     const survey = { clusters: this.#hasFirstAnswers ? clusters : [], silent, learners, waiting, init: this.#heardInit }
@@ -350,7 +350,7 @@ export class Bootstrap {
   }
 
   #awaitedOthers(contacts: readonly Contact[]): AwaitedNode[] {
-    const overruled = this.#plan.init?.overruled ?? []
+    const overruled = [...(this.#plan.init?.overruled ?? []), ...(this.#plan.dead ?? [])]
     const now = this.#options.env.now()
     const isForgotten = ({ isNamed, silentSince }: Contact): boolean =>
       this.#plan.forgetsMembers === true && !isNamed && now - (silentSince ?? now) >= goneAfterMs

@@ -62,11 +62,11 @@ export class Dialler {
         if (owner.isWanted()) this.dialLater()
         return handler
       },
-      failed: (reason, refusal) => {
+      failed: (reason, refusal, isPortClosed) => {
         this.#attempt = null
         this.#misses++
         if (refusal?.code === 'wrong-secret' || refusal?.code === 'refused') this.#usesOldSecret = !this.#usesOldSecret
-        owner.failed(reason, refusal)
+        owner.failed(reason, refusal, isPortClosed)
         this.dialLater()
       }
     })

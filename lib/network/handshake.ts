@@ -44,7 +44,7 @@ export interface Identity {
   readonly priority?: number
   readonly traits?: Pick<
     Hello,
-    'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address' | 'reportsBackup'
+    'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address' | 'reportsBackup' | 'knowsBackupAccess'
   >
   /** The id of the current start, followed by those of earlier starts. */
   readonly startIds?: readonly number[]
@@ -66,7 +66,7 @@ export interface HandshakeHandler {
   /** Both sides are authenticated. The returned handler gets all further messages. */
   proven(link: Link, hello: Hello): LinkHandler
   /** The handshake failed. `refusal` is that of either side, or null if the link just closed. */
-  failed(reason: string, refusal: LinkRefusal | null): void
+  failed(reason: string, refusal: LinkRefusal | null, isPortClosed: boolean): void
 }
 
 type Side = 'dialler' | 'listener'
@@ -126,7 +126,7 @@ export class Handshake implements LinkHandler {
     this.#timer?.()
     if (this.#next !== null) return this.#next.closed(by)
     const refusal = by.fault === undefined || by.fault === 'full' ? null : refused(by.reason)
-    this.#handler.failed(by.reason, this.#refusal ?? refusal)
+    this.#handler.failed(by.reason, this.#refusal ?? refusal, by.isPortClosed === true)
   }
 
   #begin(link: Link): void {

@@ -29,6 +29,12 @@ export class MemoryNetwork {
     return ++this.#port
   }
 
+  /** Whether nothing listens at the port of this address, under any path. */
+  isPortClosed(address: string): boolean {
+    const portOf = (each: string): string | undefined => each.split('/')[0]
+    return ![...this.listeners.keys()].some(each => portOf(each) === portOf(address))
+  }
+
   isCut(from: string, to: string): boolean {
     return this.#cut.has(`${from} ${to}`)
   }
@@ -98,7 +104,8 @@ export class MemoryNet implements Net {
     this.env.defer(() => {
       if (near.ended) return
       if (this.network.silent.has(address.split('/')[0]!)) return near.endAfterSilence()
-      if (target === undefined || this.network.listeners.get(address) !== target) return near.end('them', 'refused')
+      if (target === undefined || this.network.listeners.get(address) !== target)
+        return near.end('them', 'refused', this.network.isPortClosed(address))
       if (this.network.isCut(this.host, target.host) || this.network.isCut(target.host, this.host)) {
         near.endAfterSilence()
         return
@@ -259,10 +266,10 @@ export class MemoryLink implements Link {
     this.peer.endAfterSilence()
   }
 
-  end(by: Closed['by'], reason: string): void {
+  end(by: Closed['by'], reason: string, isPortClosed = false): void {
     if (this.ended) return
     this.#gone()
-    this.handler?.closed({ by, reason })
+    this.handler?.closed({ by, reason, ...(isPortClosed && { isPortClosed }) })
   }
 
   #gone(): void {

@@ -95,6 +95,8 @@ export interface Closed {
    * then a whole sentence.
    */
   readonly fault?: 'speaks-tls' | 'speaks-plaintext' | 'refused' | 'full'
+  /** The machine has answered the dial, and no process listens at the port. */
+  readonly isPortClosed?: true
 }
 
 export interface Listener {

@@ -62,4 +62,15 @@ export interface TransportHandler {
 export type ChunkAnswer = (error: StrettoError | null, bytes: Uint8Array) => void
 
 /** What a peer reports about itself in the handshake. */
-export type PeerInfo = Pick<Hello, 'boot' | 'protocol' | 'machine' | 'priority' | 'committed' | 'zone' | 'isEphemeral'>
+export type PeerInfo = Pick<
+  Hello,
+  | 'boot'
+  | 'protocol'
+  | 'machine'
+  | 'priority'
+  | 'committed'
+  | 'zone'
+  | 'isEphemeral'
+  | 'reportsBackup'
+  | 'knowsBackupAccess'
+>

@@ -248,6 +248,7 @@ export class WsLink implements Link {
     const fault = this.#state === 'dialling' ? dialFault(error, this.#dialled) : null
     if (fault !== null) return this.#end({ by: 'them', reason: fault.text, fault: fault.kind })
     const reason = error.message || (error.code ?? 'failed')
+    if (error.code === 'ECONNREFUSED') return this.#end({ by: 'them', reason, isPortClosed: true })
     this.#end({ by: error.code?.startsWith('WS_ERR_') === true ? 'us' : 'them', reason })
   }
 

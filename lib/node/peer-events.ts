@@ -4,6 +4,7 @@ import type { Status } from '../raft/interface.ts'
 import { isOnlyVoter } from '../raft/membership.ts'
 import type { Envelope } from '../raft/message.ts'
 import type { StateHashExchange } from './apply/state-hash-exchange.ts'
+import type { BackupHealth } from './health/backup-health.ts'
 import type { DiskSpace } from './health/disk-space.ts'
 import type { LeadershipTransferPolicy } from './health/leadership-transfer.ts'
 import type { VersionUpgrade } from './health/version-upgrade.ts'
@@ -18,6 +19,7 @@ export interface PeerEventParts extends Pick<NodeContext, 'env' | 'raft' | 'step
     readonly stateSources: StateSources
     readonly stateHashExchange: StateHashExchange
     readonly voters: VoterPolicy
+    readonly backupHealth: BackupHealth
     readonly upgrade: VersionUpgrade
     readonly sweeper: Sweeper
   }
@@ -29,14 +31,15 @@ export interface PeerEventParts extends Pick<NodeContext, 'env' | 'raft' | 'step
 
 export function peerEventHandler(parts: PeerEventParts): TransportHandler {
   const { env, raft, step, diskSpace, transferPolicy, forwarded } = parts
-  const { stateSources, stateHashExchange, voters, upgrade, sweeper } = parts.node
+  const { stateSources, stateHashExchange, voters, backupHealth, upgrade, sweeper } = parts.node
   return {
     message: envelope => {
       if (!isOfFalseLeader(raft.status, envelope)) step({ kind: 'receive', envelope })
     },
     forwarded,
     asked: (from, { topic, bytes }, answer) => {
-      // This question is asked in an idle cluster too, and must not wake it.
+      // These questions are asked in an idle cluster too, and must not wake it.
+      if (topic === 'backup' && bytes.length > 0) return answer(backupHealth.onReport(from, bytes))
       if (topic === 'backup') return answer(parts.backup?.report() ?? new Uint8Array(0))
       sweeper.noteActivity()
       if (topic === 'repair') return stateSources.requests.onRequest(bytes, answer)
@@ -53,6 +56,7 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
     connected: (peer, info) => {
       const { boot, machine: versions, committed } = info
       voters.onPeerConnected(peer, info)
+      backupHealth.onPeerConnected(peer, info)
       upgrade.onPeerConnected(peer, versions)
       transferPolicy.onPeerConnected(peer, voters.profileOf(peer).priority)
       step({ kind: 'peer-connected', peer, boot, ...(committed && { committed }) })
@@ -60,6 +64,7 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
     disconnected: (peer, hint) => {
       upgrade.onPeerDisconnected(peer)
       voters.onPeerDisconnected(peer)
+      backupHealth.onPeerDisconnected(peer)
       step(hint ? { kind: 'link-closed', peer } : { kind: 'unreachable', peer })
     }
   }

@@ -132,6 +132,8 @@ export interface Hello {
   readonly address?: string
   /** The sender answers the question `backup`. */
   readonly reportsBackup?: true
+  /** The sender takes reports of members about their access to the backup, and sends its own if it has a backup. */
+  readonly knowsBackupAccess?: true
 }
 
 /** A call of `stretto init`, which the nodes pass on to each other. */
@@ -186,7 +188,8 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
     case 'hello': {
       const { protocol, clusterId, from, to, boot, machine, nonce, committed = logOrigin } = frame.hello
       const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false, address } = frame.hello
-      const optional = [takesRecentLog, address ?? false, frame.hello.reportsBackup ?? false]
+      const { reportsBackup = false, knowsBackupAccess = false } = frame.hello
+      const optional = [takesRecentLog, address ?? false, reportsBackup, knowsBackupAccess]
       const more = optional.slice(0, optional.findLastIndex(field => field !== false) + 1)
       const hasTraits = zone !== null || isEphemeral || staysLearner || more.length > 0
       const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...more] : []
@@ -324,7 +327,8 @@ function readHello(bytes: Uint8Array): Hello {
     ...(fields.boolean() && { staysLearner: true }),
     ...(fields.next() === true && { takesRecentLog: true }),
     ...addressIn(fields.next()),
-    ...(fields.next() === true && { reportsBackup: true })
+    ...(fields.next() === true && { reportsBackup: true }),
+    ...(fields.next() === true && { knowsBackupAccess: true })
   }
 }
 

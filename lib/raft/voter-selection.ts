@@ -1,6 +1,6 @@
 // Selects the voters of a cluster whose machines come and go. A leader gives votes to learners that have caught up, and
-// takes them from voters that are away or stopping. Among the members that can vote it prefers, in this order: an even
-// spread over the zones, a high priority, and those that vote already.
+// takes them from voters that are away or stopping. Among the members that can vote it prefers, in this order: those
+// that can use the continuous backup, an even spread over the zones, a high priority, and those that vote already.
 //
 // The number of voters falls below the wanted one only when an ephemeral voter stops, because that vote can never
 // return. So a wrong suspicion costs one change, and never a vote.
@@ -21,6 +21,8 @@ export interface VoterSelectionView {
   readonly leader: MemberKey
   readonly health: MemberHealth
   readonly profileOf: (key: MemberKey) => MemberProfile
+  /** The member cannot use the continuous backup, although others can. Absent: there is no such member. */
+  readonly lacksBackup?: (key: MemberKey) => boolean
   readonly limits: MembershipChangeLimits & {
     /** A voter that is silent for longer is away. */
     readonly awayMs: number
@@ -101,7 +103,7 @@ function candidatesOf(
   const replaces = (voters: readonly MemberKey[], key: MemberKey): boolean =>
     voters.some(voter => sharesIdOrAddress(current, key, voter))
   // Two voters cannot have one id or address.
-  const caughtUp = caughtUpLearners(current, view).filter(key => !replaces(present, key))
+  const caughtUp = caughtUpLearners(current, view).filter(key => !replaces(present, key) && !cannotKeepData(key, view))
   // In a deploy, the older learners are about to get the signal that the voters have got.
   if (current.voters.some(key => view.health.isStopping(key)))
     caughtUp.sort((a, b) => joinedAt(current, b) - joinedAt(current, a))
@@ -111,14 +113,16 @@ function candidatesOf(
 
 /**
  * Takes one member after the other: from a zone with the fewest votes so far, the first one with the highest priority.
+ * A member that lacks the backup is taken only when no other one is left.
  */
-function spreadOverZones(members: readonly MemberKey[], count: number, { profileOf }: VoterSelectionView): MemberKey[] {
+function spreadOverZones(members: readonly MemberKey[], count: number, view: VoterSelectionView): MemberKey[] {
+  const { profileOf, lacksBackup } = view
   const left = members.toSorted((a, b) => profileOf(b).priority - profileOf(a).priority)
   const chosen: MemberKey[] = []
   const votesBeside = (key: MemberKey): number =>
     chosen.filter(voter => profileOf(voter).zone === profileOf(key).zone).length
   while (chosen.length < count && left.length > 0) {
-    const votes = left.map(votesBeside)
+    const votes = left.map(key => votesBeside(key) + (lacksBackup?.(key) === true ? count : 0))
     chosen.push(...left.splice(votes.indexOf(Math.min(...votes)), 1))
   }
   return chosen
@@ -133,6 +137,11 @@ function absentVotersToKeep(absent: readonly MemberKey[], active: number, view: 
   // All voters stop. The votes go to those whose disks stay, or else to the leader, which has every write.
   const stopping = mayReturn.filter(key => view.health.isStopping(key))
   return stopping.length > 0 ? stopping : [view.leader]
+}
+
+/** The member has neither a lasting disk nor the backup, so a cluster that came to depend on it would be lost. */
+export function cannotKeepData(key: MemberKey, { profileOf, lacksBackup }: VoterSelectionView): boolean {
+  return profileOf(key).isEphemeral && lacksBackup?.(key) === true
 }
 
 /** The member is stopping, and its disk ends with its process. */

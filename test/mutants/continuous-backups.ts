@@ -90,7 +90,7 @@ export const continuousBackups: readonly Mutant[] = [
     replace: 'false'
   }),
   acrossClusters('does-not-continue-the-backup-after-a-recovery', {
-    file: claim,
+    file: 'lib/backup/lease/directory-marks.ts',
     find: 'if (!isSuccessor)',
     replace: 'if (true)'
   }),

@@ -38,8 +38,8 @@ export const diskSpace: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/health/leadership-transfer.ts',
-        find: 'if (this.#parts.diskSpace.isNearlyFull) this.#transferToAmpleSpace(now)',
-        replace: 'if (this.#parts.diskSpace.isNearlyFull) this.#preferred = null'
+        find: "this.#seekRelief(now, 'the disk is nearly full', hasAmpleSpace)",
+        replace: 'this.#preferred = null'
       }
     ],
     by: fullDisk
@@ -51,8 +51,8 @@ export const diskSpace: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/health/leadership-transfer.ts',
-        find: 'find(key => diskSpace.hasReportedAmpleSpace(key))',
-        replace: 'find(key => key !== raft.status.self)'
+        find: 'diskSpace.hasReportedAmpleSpace(key) &&',
+        replace: ''
       }
     ],
     by: fullDisk

@@ -175,7 +175,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'stops-between-two-runs-with-its-vote',
     invariant: 'IL1',
     also: [],
-    patches: [{ file: 'lib/cluster/life-cycle/phases.ts', find: '(opensRun || ', replace: '(' }],
+    patches: [{ file: 'lib/cluster/life-cycle/phases.ts', find: '= opensRun || ', replace: '= ' }],
     by: { scenario: 'stop-between-runs-passes-the-vote' }
   },
   {

@@ -250,6 +250,7 @@ t.test('a leader without space transfers leadership to a voter that has reported
     stallDetector: new StallDetector(quickLimits),
     stateCorruption: () => null,
     diskSpace,
+    backupHealth: { impairment: null, lacksBackup: () => false, stateOf: () => null },
     priority: 100,
     supportsVersion: () => true,
     step: input => transfers.push(input),

@@ -74,6 +74,7 @@ class Harness {
       stallDetector: fitness,
       priority,
       diskSpace: { isNearlyFull: false, hasSpace: () => true, hasReportedAmpleSpace: () => false },
+      backupHealth: { impairment: null, lacksBackup: () => false, stateOf: () => null },
       supportsVersion: (peer: MemberKey) => linked.has(peer),
       step: (input: Input) => void this.inputs.push(input),
       stateCorruption: () => null,

@@ -4,7 +4,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { type OwnerWatch, otherSecretReason } from './owner-watch.ts'
+import { type OwnerState, type OwnerWatch, otherSecretReason } from './owner-watch.ts'
 
 export type Vacancy =
   /** The last voter has uploaded everything and stopped, which proves that the cluster has ended. */
@@ -33,6 +33,8 @@ export class BackupVacancy {
   readonly #store: ObjectStore
   readonly #watch: OwnerWatch
   #owner: Generation | undefined
+  /** What the watch has last said of that owner. */
+  #state: OwnerState | null = null
 
   /** The claim uses the same `watch`, so that the owner's silence is waited for only once. */
   constructor(store: ObjectStore, watch: OwnerWatch) {
@@ -46,7 +48,7 @@ export class BackupVacancy {
     try {
       const owner = await this.#readOwner()
       if (owner === undefined) return { state: 'free' }
-      const state = await this.#watch.observe(owner)
+      const state = (this.#state = await this.#watch.observe(owner))
       if (state === 'stopped') return { state: this.#watch.isClosed ? 'closed' : 'free' }
       if (state === 'foreign') return { state: 'taken', reason: otherSecretReason(url, owner) }
       const reason =
@@ -76,8 +78,11 @@ export class BackupVacancy {
   async #readOwner(): Promise<Generation | undefined> {
     const known = this.#owner
     const isNewest = known?.record === 'complete' && !(await hasLaterRecord(this.#store, known))
-    // An operator may have emptied the location.
-    if (!isNewest || this.#watch.hasNoHead) this.#owner = (await readLineageEnd(this.#store)).at(-1)
+    if (isNewest && !this.#watch.hasNoHead) return known
+    const found = (await readLineageEnd(this.#store)).at(-1)
+    // An emptied location does not prove that its owner has stopped. One that runs writes its head again.
+    const mayRun = this.#state === 'running' || this.#state === 'unknown'
+    this.#owner = found ?? (mayRun ? known : undefined)
     return this.#owner
   }
 }

@@ -15,7 +15,7 @@ import type { ObjectStore } from '../stores/object-store.ts'
  * `running`: it has written since the watch began, and has not been silent for long. `foreign`: it has another peer
  * secret, so the observer never takes over.
  */
-type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
+export type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
 
 interface WatchTerms {
   /**

@@ -5,7 +5,7 @@
 // void generation is taken over like any other silent one, and its successor begins with all that the owner has
 // uploaded.
 import { revisionOffset } from '../../offline/adopt-state.ts'
-import { claimGeneration, type Generation, readLineageEnd, writeBackupHead } from '../objects/lineage.ts'
+import { claimGeneration, type Generation, type Head, readLineageEnd, writeBackupHead } from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planTakeover } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -50,11 +50,25 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   // The record may be that of an earlier attempt, which has arrived late.
   if (claimed.cluster !== cluster || claimed.time !== time) return null
   if (!(await isSilent()) || !confirm()) return null
-  const head = { isClosed: founders === '', revision, promised: 0, restorable: null, secrets }
+  await writeUnusedHead(store, claimed, secrets, founders === '')
+  return claimed
+}
+
+/** Closes a generation whose cluster has never run, so that the next instance need not wait for its silence. */
+export function closeUnused(store: ObjectStore, claimed: Generation, secrets: PeerSecrets): Promise<void> {
+  return writeUnusedHead(store, claimed, fingerprintsOf(secrets, claimed.cluster), true)
+}
+
+async function writeUnusedHead(
+  store: ObjectStore,
+  claimed: Generation,
+  secrets: Head['secrets'],
+  isClosed: boolean
+): Promise<void> {
+  const head = { isClosed, revision: claimed.revision, promised: 0, restorable: null, secrets }
   for (let nonce = 1; ; nonce++) {
     try {
-      await writeBackupHead(store, claimed, { nonce, ...head }, true)
-      return claimed
+      return await writeBackupHead(store, claimed, { nonce, ...head }, true)
     } catch (error) {
       if (nonce === headAttempts) throw error
     }

@@ -3,6 +3,8 @@
 //
 //    owner/GENERATION                                                   the record of lineage (`lineage.ts`)
 //    restoring                                                          which founder restores the newest cluster
+//    handover                                                           an instance with visitors asks for the backup
+//    probe-RANDOM                                                       a node tests its access, and removes it again
 //    CLUSTER/GENERATION/head                                            the owner's sign of life
 //    CLUSTER/GENERATION/state/INDEX-TIME-REVISION-CHAIN-BYTES-RANDOM/PART    a full backup; its last part has `-end`
 //    CLUSTER/GENERATION/HIGH/LOW/log/FIRST-LAST-TIME-SLACK-PREVIOUS-CHAIN-BYTES    committed blocks, as in the log
@@ -19,8 +21,9 @@ export const ownerDirectory = 'owner'
 /** The number of a recent generation, so that a listing of the records can begin there. No data depend on it. */
 export const newestName = 'newest'
 export const restoreMarkName = 'restoring'
+export const handoverName = 'handover'
 /** The objects on which no data depend. */
-export const hintNames: readonly string[] = [newestName, restoreMarkName]
+export const hintNames: readonly string[] = [newestName, restoreMarkName, handoverName]
 
 /** Where the objects of a generation are. */
 export interface GenerationId {
@@ -81,6 +84,11 @@ export function isClusterId(name: unknown): name is string {
 /** Whether the name is that of a record of lineage, or of an object of a generation in either layout. */
 export function isObjectName(name: string): boolean {
   return /^(?:owner\/\d{16}$|[0-9a-f]{32}\/(?:origin$|(?:state|log|\d{16})\/))/.test(name)
+}
+
+/** Each process has a name of its own, because some services accept only one write a second to an object. */
+export function probeName(random: number): string {
+  return `probe-${padded(random)}`
 }
 
 export function ownerName(number: number): string {

@@ -20,7 +20,7 @@ import type { ChainedLogId, NodeId, Term } from '../../raft/types.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
 import { BackupTakenError } from '../lease/backup-vacancy.ts'
 import { OwnerWatch, otherSecretReason } from '../lease/owner-watch.ts'
-import { revisionStep, takeBackup } from '../lease/take-backup.ts'
+import { closeUnused, revisionStep, takeBackup } from '../lease/take-backup.ts'
 import {
   claimGeneration,
   type Generation,
@@ -38,13 +38,21 @@ import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
 import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restore-turn.ts'
 
+/** What a node needs that creates its cluster alone. */
+interface LoneStart {
+  /** The watch by which its search has found the backup vacant, so that it does not wait here again. */
+  readonly watch: OwnerWatch
+  /** Its requests end only some time after `halt`, so that a node which stops can complete its claim and close it. */
+  readonly claimStore: ObjectStore
+}
+
 export interface ColdStartParts {
   readonly env: Env
   /** Its requests end when `halt` aborts. */
   readonly store: ObjectStore
   readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromCopy: boolean }
-  /** For a node that begins alone: the watch by which its search has found the backup vacant. It does not wait here. */
-  readonly searchWatch?: OwnerWatch | undefined
+  /** Absent unless the node begins alone. */
+  readonly alone?: LoneStart | undefined
   readonly pace: BackupPace
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
@@ -87,7 +95,7 @@ export class ColdStart {
     return {
       beginLog: (cluster, level) => this.#beginLog(cluster, disk, level),
       beginsAgain: this.#beginsAgain,
-      ...(parts.searchWatch !== undefined && !hasServed && { isObsolete })
+      ...(parts.alone !== undefined && !hasServed && { isObsolete })
     }
   }
 
@@ -100,10 +108,32 @@ export class ColdStart {
 
   async #beginLog(cluster: BootstrappedCluster, disk: StateDisk, level: Level): Promise<ChainedLogId | null> {
     const parts = this.#parts
-    const { store, env, pace, options, warn } = parts
-    const watch = parts.searchWatch ?? new OwnerWatch(store, env, pace, { secrets: options })
-    const claim = parts.searchWatch === undefined ? findOwnGeneration : claimAlone
-    const { parent, revision } = await retried(parts, () => claim(parts, watch, cluster))
+    const { store, env, pace, options, alone, halt, warn } = parts
+    if (alone === undefined) {
+      const watch = new OwnerWatch(store, env, pace, { secrets: options })
+      return this.#fill(await retried(parts, () => findOwnGeneration(parts, watch, cluster)), cluster, disk, level)
+    }
+    const claimed = await retried(parts, () => claimAlone(parts, alone, cluster))
+    try {
+      halt.throwIfAborted()
+      return await this.#fill(claimed, cluster, disk, level)
+    } catch (error) {
+      await closeUnused(alone.claimStore, claimed, options).catch((cause: unknown) =>
+        warn(`the backup was not closed, so the next instance waits for a takeover: ${errorText(cause)}`)
+      )
+      throw error
+    }
+  }
+
+  /** Gives the new member what its generation begins with. */
+  async #fill(
+    { parent, revision }: Generation,
+    cluster: BootstrappedCluster,
+    disk: StateDisk,
+    level: Level
+  ): Promise<ChainedLogId | null> {
+    const parts = this.#parts
+    const { store, options, warn } = parts
     if (parent === null) {
       if (options.restoreFromCopy) warn(`${store.url} has no backup, so the new cluster begins empty`)
       return null
@@ -128,9 +158,9 @@ export class ColdStart {
   }
 
   async #watchForLeader(): Promise<void> {
-    const { env, store, pace, halt, runtime, restart, searchWatch } = this.#parts
+    const { env, store, pace, halt, runtime, restart, alone } = this.#parts
     // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
-    const read = searchWatch === undefined ? readLineage : readLineageEnd
+    const read = alone === undefined ? readLineage : readLineageEnd
     for (let intervals = 0; ; ) {
       await sleep(env, pace.headMs, halt)
       const run = runtime()
@@ -185,8 +215,8 @@ function report({ warn, waits }: ColdStartParts, text: string): void {
 
 /** A claim that this node finds after an interruption may be void, so it is taken over like that of another node. */
 async function claimAlone(
-  { store, options, wallTime, warn }: ColdStartParts,
-  watch: OwnerWatch,
+  { options, wallTime, warn }: ColdStartParts,
+  { watch, claimStore: store }: LoneStart,
   { clusterId: cluster, membership }: BootstrappedCluster
 ): Promise<Generation> {
   if (!options.restoreFromCopy) {
@@ -280,7 +310,7 @@ async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMemb
     warn(line)
   }
   // The time at zero counts for an ephemeral cluster, which may sleep for most of the day.
-  const wallTime = parts.searchWatch && parts.wallTime
+  const wallTime = parts.alone && parts.wallTime
   const { tail, moment } = await restoreMember(withRetriedReads(parts), plan, { ...member, progress, wallTime })
   const revision = moment.revision === 0 ? '' : `, revision ${moment.revision}`
   warn(`restored the data of ${formatMoment(moment.time)}${revision}`)

@@ -1,5 +1,6 @@
 // Notices that a store has left a request without an answer. A silent store raises no error for up to a minute.
 import type { Env } from '../../base/env.ts'
+import { forwardingStore } from './forwarding-store.ts'
 import type { ObjectStore } from './object-store.ts'
 
 /** A request to a bucket is repeated after this time. */
@@ -24,19 +25,10 @@ export class OpenRequests {
 
   watch(store: ObjectStore): ObjectStore {
     const { url } = store
-    const watched = <T>(answer: Promise<T>): Promise<T> => {
-      const call = { url, since: this.#env.now() }
-      this.#calls.add(call)
-      return answer.finally(() => this.#calls.delete(call))
-    }
-    return {
-      url,
-      put: (name, bytes, isOnce) => watched(store.put(name, bytes, isOnce)),
-      create: (name, bytes) => watched(store.create(name, bytes)),
-      get: name => watched(store.get(name)),
-      list: (prefix, range) => watched(store.list(prefix, range)),
-      directories: prefix => watched(store.directories(prefix)),
-      remove: name => watched(store.remove(name))
-    }
+    return forwardingStore(url, call => {
+      const open = { url, since: this.#env.now() }
+      this.#calls.add(open)
+      return call(store).finally(() => this.#calls.delete(open))
+    })
   }
 }

@@ -7,7 +7,7 @@ import { StrettoError } from '../../base/errors.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { Index } from '../../raft/types.ts'
 import { type ClusterOrigin, readClusterOrigin } from '../../state/cluster-origin.ts'
-import { hasMark, locationMark } from '../lease/directory-marks.ts'
+import { moveAdvice, refusalOfLocation } from '../lease/directory-marks.ts'
 import type { OwnerWatch } from '../lease/owner-watch.ts'
 import {
   type Branch,
@@ -19,7 +19,6 @@ import {
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planNewest } from '../restore/restore-plan.ts'
-import type { ObjectStore } from '../stores/object-store.ts'
 import { contradicts, type GenerationWriterParts } from './generation-writer.ts'
 import { type Survey, type SurveyScope, surveyGeneration } from './survey.ts'
 
@@ -41,8 +40,6 @@ export type GenerationClaim =
   | { readonly kind: 'granted'; readonly generation: Generation; readonly survey: Survey }
   /** `waiting`: for the proof that the owner has stopped. `refused`: only the operator can change it. */
   | { readonly kind: 'waiting' | 'refused'; readonly reason: string }
-
-const moveAdvice = 'choose another location for this one'
 
 export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScope): Promise<GenerationClaim> {
   const { store, runtime } = parts
@@ -86,20 +83,6 @@ export async function surveyClaimed(parts: GenerationClaimParts, claimed: Genera
 async function readRelevantLineage({ store, runtime, options }: GenerationClaimParts): Promise<Lineage> {
   const end = options.ephemeral === true ? await readLineageEnd(store) : []
   return end.at(-1)?.cluster === runtime.metadataStore.metadata.clusterId ? end : readLineage(store)
-}
-
-/** Why a cluster must not begin its first generation after `owner`, or in an empty location; null if it may. */
-export async function refusalOfLocation(
-  { url }: ObjectStore,
-  { directory, metadataStore, replicatedMachine }: NodeRuntime,
-  owner: Generation | undefined
-): Promise<string | null> {
-  if (owner !== undefined) {
-    const isSuccessor = readClusterOrigin(replicatedMachine.settings)?.replaces.includes(owner.cluster) === true
-    if (!isSuccessor) return `${url} contains the backup of cluster ${owner.cluster}: ${moveAdvice}`
-  }
-  if (!(await hasMark(directory, locationMark(metadataStore.metadata.clusterId!, url)))) return null
-  return `${url} no longer has the backup of this cluster: mount its disk or check the endpoint, or ${moveAdvice}`
 }
 
 export async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {

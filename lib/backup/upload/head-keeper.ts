@@ -7,7 +7,7 @@ import type { Cancel } from '../../base/env.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
-import { isVoter } from '../../raft/membership.ts'
+import { isOnlyVoter, isVoter } from '../../raft/membership.ts'
 import {
   advanceLease,
   type BackupLease,
@@ -17,7 +17,7 @@ import {
   noLease,
   type Tenure
 } from '../lease/backup-lease.ts'
-import { locationMark, setMark } from '../lease/directory-marks.ts'
+import { locationMark, refusalOfLocation, setMark } from '../lease/directory-marks.ts'
 import {
   findGenerationOf,
   type Generation,
@@ -28,11 +28,11 @@ import {
   readGeneration,
   readLineage,
   readLineageEnd,
+  unlessCorrupt,
   writeBackupHead,
   writeNewest
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
-import { refusalOfLocation } from './generation-claim.ts'
 import { type GenerationWriter, type GenerationWriterParts, newNonce } from './generation-writer.ts'
 
 export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace' | 'wallTime'> {
@@ -43,8 +43,8 @@ export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'st
   readonly writer: () => GenerationWriter | null
   /** Called after each exchange, with null if it has succeeded. */
   readonly exchanged: (error: unknown) => void
-  /** The head was written into a generation that is no longer the newest one. */
-  readonly replaced: () => void
+  /** The head was written into a generation that is no longer the newest one, or that has lost its record. */
+  readonly doubted: () => void
 }
 
 /** What a leader tells the members that ask. */
@@ -167,14 +167,14 @@ export class HeadKeeper {
   }
 
   async #lead(runtime: NodeRuntime): Promise<void> {
-    const { store, writer: current, replaced } = this.#parts
+    const { store, writer: current, doubted } = this.#parts
     if (this.lease !== null) return this.#renew(runtime)
     const writer = current()
     if (writer === null) return
     const restorable = await writer.sendHead('open')
     // What is uploaded after another cluster has taken over is not part of the next restore.
     const isReplaced = (await readGeneration(store, writer.generation.number + 1)) !== null
-    if (isReplaced) replaced()
+    if (isReplaced) doubted()
     if (current() === writer) this.reported = isReplaced ? null : restorable
   }
 
@@ -209,7 +209,7 @@ export class HeadKeeper {
 
   /** Looks for a later generation. A leader writes a head first, which renews its lease. */
   async #renew(runtime: NodeRuntime): Promise<void> {
-    const { store, pace } = this.#parts
+    const { store } = this.#parts
     const tenure = await this.findTenure(runtime)
     if (tenure.name !== 'owner') return void (this.reported = null)
     const { generation } = tenure
@@ -223,14 +223,32 @@ export class HeadKeeper {
     const restorable = leads
       ? await (writer?.sendHead('renewal') ?? this.#repeatHead(generation, head))
       : head?.restorable
-    // During a long pause of this process, the next generation may have come and been removed again.
-    const isReplaced = isRecent(pace, this.lease!.lookedAt, at)
-      ? (await readGeneration(store, generation.number + 1)) !== null
-      : await hasLaterRecord(store, generation)
-    this.reported = isReplaced ? null : (restorable ?? null)
-    if (!isReplaced) return this.note({ kind: 'looked', at, hasRenewed: leads })
-    const successor = (await readGeneration(store, generation.number + 1))?.cluster ?? 'unknown'
+    const [later, usurper] = await Promise.all([
+      this.#findSuccessor(generation, at),
+      leads ? this.#findUsurper(generation) : null
+    ])
+    const successor = later ?? usurper
+    this.reported = successor === null ? (restorable ?? null) : null
+    if (successor === null) return this.note({ kind: 'looked', at, hasRenewed: leads })
     this.note({ kind: 'found', tenure: { name: 'replaced', generation, successor } })
+  }
+
+  /** The cluster that has claimed a later generation; null if none has. */
+  async #findSuccessor(generation: Generation, at: Instant): Promise<string | null> {
+    const { store, pace } = this.#parts
+    // During a long pause of this process, the next generation may have come and been removed again. And a location
+    // that was found empty may just have been emptied, in which case its owner soon writes its own record again.
+    const mayHaveBeenEmptied = generation.number === 1 && at.wall - generation.time < pace.checkMs
+    const lists = mayHaveBeenEmptied || !isRecent(pace, this.lease!.lookedAt, at)
+    if (lists && !(await hasLaterRecord(store, generation))) return null
+    return (await readGeneration(store, generation.number + 1))?.cluster ?? (lists ? 'unknown' : null)
+  }
+
+  /** The cluster that has claimed the same generation, after the location was emptied; null if none has. */
+  async #findUsurper({ number, cluster }: Generation): Promise<string | null> {
+    const record = await unlessCorrupt(readGeneration(this.#parts.store, number))
+    if (record === null) this.#parts.doubted()
+    return record == null || record.cluster === cluster ? null : record.cluster
   }
 
   async #repeatHead(generation: Generation, head: Head | null): Promise<Restorable | null> {
@@ -257,8 +275,9 @@ export class HeadKeeper {
     }
     if (newest !== undefined && newest.number > generation.number)
       return { name: 'replaced', generation, successor: newest.cluster }
-    // This also proves that the node may write, before it is ready and a platform stops the others.
-    await writeNewest(store, generation)
+    // Only one member writes the hint, because some services accept only one write a second to an object.
+    const { role, self, membership } = runtime.node.raft.status
+    if (role === 'leader' || isOnlyVoter(membership, self)) await writeNewest(store, generation)
     await this.sawBackup(runtime)
     return { name: 'owner', generation }
   }

@@ -7,12 +7,12 @@ import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { unknownAgeMs } from '../../node/health/leader-contact.ts'
-import type { BackupGate } from '../../node/node-parts.ts'
+import type { AccessReading, BackupGate } from '../../node/node-parts.ts'
 import { hasVote } from '../../node/run/departure.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { BackupStatus } from '../../node/status.ts'
-import { fewestVoters } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'
+import type { BackupAccess } from '../access/backup-access.ts'
 import { commitLimit, leaseReason, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
 import { OwnerWatch } from '../lease/owner-watch.ts'
 import { finalUploadMs } from '../pace.ts'
@@ -24,6 +24,7 @@ import { RecordTimes } from './record-times.ts'
 
 export interface BackupUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
   readonly options: HeadKeeperParts['options'] & { readonly keepMs: number; readonly waitForCopy?: boolean }
+  readonly access: Pick<BackupAccess, 'reading' | 'probe'>
   readonly warn: (line: string) => void
   /** Aborts the requests of `store`. The uploader does that when it has stopped. */
   readonly requests: AbortController
@@ -51,9 +52,10 @@ export class BackupUploader implements BackupGate {
       writer: () => this.#lastUpload?.writer ?? this.#leadership?.writer ?? null,
       exchanged: error => {
         if (error !== null) this.#leadership?.dispatch({ kind: 'head-failed' })
+        if (this.tenure?.name === 'barred') this.probeAccess()
         this.#report('head', error === null ? null : `the backup cannot be used: ${errorText(error)}`)
       },
-      replaced: () => this.#leadership?.dispatch({ kind: 'doubted' })
+      doubted: () => this.#leadership?.dispatch({ kind: 'doubted' })
     })
     this.#shared = {
       ...parts,
@@ -74,7 +76,7 @@ export class BackupUploader implements BackupGate {
     const { tenure } = this
     const barred = tenure?.name === 'barred' ? tenure.reason : null
     // A barred node commits nothing, so its other problems are only effects of that.
-    const [problem = null] = barred === null ? this.#problems.values() : [barred]
+    const [problem = this.access?.problem ?? null] = barred === null ? this.#problems.values() : [barred]
     return {
       restorableUpTo: time === 0 ? null : time,
       restorableIndex: index,
@@ -119,15 +121,28 @@ export class BackupUploader implements BackupGate {
     return this.#heads.report
   }
 
-  /** Why the backup keeps this node from being ready. */
-  reasonsOf({ node }: NodeRuntime): string[] {
+  get access(): AccessReading | null {
+    return this.#parts.access.reading
+  }
+
+  probeAccess(): void {
+    // Until the tenure is known, a probe could not tell whether an empty location is a fault.
+    if (this.tenure?.name !== 'unknown') void this.#parts.access.probe()
+  }
+
+  /** `voters`: those of a leader, else null. */
+  obstacle(voters: number | null): string | null {
     const { lease, instant } = this.#heads
-    const { role, membership } = node.raft.status
-    const reason =
-      lease && leaseReason(this.#shared.terms, lease, role === 'leader' ? fewestVoters(membership) : null, instant)
-    if (reason === null) return []
+    const reason = lease && leaseReason(this.#shared.terms, lease, voters, instant)
     const [problem] = this.#problems.values()
-    return [problem === undefined || problem === reason ? reason : `${reason} (${problem})`]
+    return reason === null || problem === undefined || problem === reason ? reason : `${reason} (${problem})`
+  }
+
+  /** Why the backup keeps this node from being ready. A follower cannot serve while its leader does not. */
+  reasonsOf({ node }: NodeRuntime): string[] {
+    const own = node.raft.status.role === 'leader' ? null : this.obstacle(null)
+    const reason = own ?? node.backupHealth.obstacle
+    return reason === null ? [] : [reason]
   }
 
   /** A later leader needs the log after this index to continue the backup; Infinity if there is nothing to continue. */

@@ -34,6 +34,12 @@ export class NamedAddresses {
     return answer
   }
 
+  /** Reads DNS, and resolves with `all`. While DNS does not answer, the last addresses are the best that is known. */
+  async refresh(): Promise<readonly string[]> {
+    await this.resolve().catch(() => {})
+    return this.all
+  }
+
   close(): void {
     this.#dns?.cancel()
   }

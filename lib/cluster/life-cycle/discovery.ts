@@ -3,7 +3,7 @@
 
 import type { Vacancy } from '../../backup/lease/backup-vacancy.ts'
 import { goneAfterMs } from '../../network/bootstrap-contacts.ts'
-import { type BootstrapPlan, type BootstrapSurvey } from '../../network/bootstrap-plan.ts'
+import { areDead, type BootstrapPlan, type BootstrapSurvey } from '../../network/bootstrap-plan.ts'
 import { formatAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { InitCall } from '../../protocol/peer.ts'
@@ -43,6 +43,8 @@ export interface Search {
   readonly survey: BootstrapSurvey | null
   /** Absent until the backup has been read, and for a node that does not begin alone. */
   readonly vacancy?: Vacancy
+  /** The addresses of the list that the node has given up; absent for none. */
+  readonly dead?: readonly string[]
 }
 
 /**
@@ -84,6 +86,13 @@ export function withSurvey(search: Search, survey: BootstrapSurvey): Search {
   return { ...search, survey, init, initNumber: heard?.number ?? search.initNumber }
 }
 
+/** The backup is read once a second, which is also when the node decides whether silent addresses are dead. */
+export function withVacancy({ dnsCluster }: DiscoveryOptions, search: Search, vacancy: Vacancy, now: number): Search {
+  const silent = search.survey?.silent ?? []
+  const givesUp = dnsCluster === null && vacancy.state === 'free' && areDead(silent, now)
+  return { ...search, vacancy, dead: givesUp ? silent.map(({ address }) => address) : [] }
+}
+
 /** Records a call of `stretto init` at this node. Records missing from DNS are overruled under the DNS name itself. */
 export function withInit(options: DiscoveryOptions, search: Search, now: number): Search {
   const { dnsCluster } = options
@@ -114,11 +123,11 @@ export function withLapsedInit(search: Search, number: number): Search {
  */
 export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan {
   const { id, advertise, dnsCluster, waitForInit } = options
-  const { currency, init, vacancy } = search
+  const { currency, init, vacancy, dead = [] } = search
   const named = possibleVoters(options, search)
   const wantedVoters = dnsCluster?.members ?? named.length
   const wanted = beginsAlone(options) ? 1 : wantedVoters
-  const isOverruled = (address: string): boolean => init?.overruled.includes(address) === true
+  const isOverruled = (address: string): boolean => init?.overruled.includes(address) === true || dead.includes(address)
   const answering = named.filter(({ address }) => !isOverruled(address))
   const hasMajority = 2 * answering.length > wanted
   const isComplete =
@@ -140,6 +149,7 @@ export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan
     init,
     ...(founders.length > 0 && founders.length < wantedVoters && { wantedVoters }),
     ...(needsNoConsent && { needsNoConsent }),
+    ...(dead.length > 0 && { dead }),
     ...(awaitsProbes(options) && { awaitsProbes: true }),
     ...(vacancy?.state === 'free' && { forgetsMembers: true })
   }

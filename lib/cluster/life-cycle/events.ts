@@ -61,7 +61,7 @@ export type LifeAction<Run> =
   /** The next opening of the data directory, which belongs to no cluster, uses this id. */
   | { readonly kind: 'rename'; readonly id: string }
   /** Ends the bootstrap, and logs why the node is no member. */
-  | { readonly kind: 'stand-by' }
+  | { readonly kind: 'stand-by'; readonly clusterId: string }
   /** Stores the cluster in the data directory and ends the search; the opening continues. */
   | { readonly kind: 'enter'; readonly cluster: BootstrappedCluster; readonly isNew: boolean }
   /** Starts the services that need a run: perhaps `expelled`. */

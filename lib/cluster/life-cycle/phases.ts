@@ -5,7 +5,8 @@
 // A node opens its data directory. If that belongs to no cluster, the node searches for one, and joins or creates
 // it. Then it serves. A run that ends is closed, and the next one opens the directory again. From any phase the
 // node can stop or end. A member that is asked to stop between two runs opens the next one first, because only a run
-// can hand over its vote.
+// can hand over its vote. A node that is creating a cluster alone lets that opening end first too: it may have claimed
+// the backup, and the next instance would wait for a whole takeover unless this one closes the backup again.
 //
 // Invariants:
 // - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
@@ -33,7 +34,8 @@ import {
   withAnswer,
   withInit,
   withLapsedInit,
-  withSurvey
+  withSurvey,
+  withVacancy
 } from './discovery.ts'
 import { type LifeAction, type LifeEvent, restartLines } from './events.ts'
 
@@ -78,6 +80,8 @@ export interface Life<Run> {
   readonly faultTimes: readonly number[]
   /** The phase to return to, if a standby has to open its directory again. */
   readonly standby?: Standby
+  /** The current opening creates a cluster alone, and claims the backup for it. */
+  readonly isClaiming?: boolean
   /** The node stops as soon as its next run is open, or cannot be opened. */
   readonly isStopDue?: true
 }
@@ -113,15 +117,16 @@ export function advanceLife<Run>(
   if (phase.name === 'stopping') return whileStopping<Run>(life, phase.run, event)
   if (event.kind === 'stop') {
     const opensRun = phase.name === 'opening' || (phase.name === 'restarting' && phase.next.kind === 'open')
-    if (life.hasCluster && (opensRun || (phase.name === 'serving' && event.isInstallingState === true)))
-      return [{ ...life, isStopDue: true }]
+    const isBetweenRuns = opensRun || (phase.name === 'serving' && event.isInstallingState === true)
+    if ((life.hasCluster && isBetweenRuns) || life.isClaiming === true) return [{ ...life, isStopDue: true }]
     return beginStop(life, phase.name === 'serving' ? phase.run : null)
   }
   if (life.isStopDue && phase.name === 'serving' && (event.kind === 'run-failed' || event.kind === 'expelled'))
     return beginStop(life, phase.run)
-  if (life.isStopDue && phase.name === 'opening') {
+  if (life.isStopDue && (phase.name === 'opening' || phase.name === 'restoring')) {
     if (event.kind === 'opened') return beginStop(life, event.run)
-    return ['open-failed', 'no-cluster', 'restoring'].includes(event.kind) ? beginStop(life, null) : [life]
+    const waits = event.kind === 'no-cluster' || (event.kind === 'restoring' && life.isClaiming !== true)
+    return waits || event.kind === 'open-failed' ? beginStop(life, null) : [life]
   }
   switch (phase.name) {
     case 'serving':
@@ -187,12 +192,12 @@ function whileOpening<Run>(options: LifeOptions, life: Life<Run>, event: LifeEve
   switch (event.kind) {
     case 'opened':
       return enter(
-        { ...life, hasCluster: true },
+        { ...life, hasCluster: true, isClaiming: false },
         { name: 'serving', run: event.run },
         { kind: 'serve', run: event.run }
       )
     case 'open-failed':
-      return afterFailedOpening(life, event.error, now)
+      return afterFailedOpening({ ...life, isClaiming: false }, event.error, now)
     case 'restoring':
       return enter(life, { name: 'restoring', reason: event.reason })
     case 'no-cluster': {
@@ -223,15 +228,16 @@ function whileSearching<Run>(
 ): Transition<Run> {
   if (event.kind === 'open-failed') return afterFailedOpening(life, event.error, now)
   if (event.kind === 'agreed' || event.kind === 'admitted') {
+    const isNew = event.kind === 'agreed'
     return enter(
-      life,
+      { ...life, isClaiming: isNew && beginsAlone(options) },
       { name: 'opening', isFirst: true },
-      { kind: 'enter', cluster: event.cluster, isNew: event.kind === 'agreed' }
+      { kind: 'enter', cluster: event.cluster, isNew }
     )
   }
   if (event.kind === 'deferred' && phase.name === 'joining') {
     const standby = { name: 'standby', at: phase.at, clusterId: event.clusterId, obstacle: null } as const
-    return enter<Run>(life, standby, { kind: 'stand-by' }, askAgain(standby))
+    return enter<Run>(life, standby, { kind: 'stand-by', clusterId: event.clusterId }, askAgain(standby))
   }
   if (event.kind === 'id-taken') return rename(options, life, event.suffix)
   if (phase.search === null) {
@@ -254,8 +260,8 @@ function whileSearching<Run>(
   return [...join(life, search, cluster.addresses, cluster.clusterId, obstacle), ...actions]
 }
 
-function changesPlan(before: Search, { named, namedSince, init, survey, vacancy }: Search): boolean {
-  if (named !== before.named || init !== before.init) return true
+function changesPlan(before: Search, { named, namedSince, init, survey, vacancy, dead = [] }: Search): boolean {
+  if (named !== before.named || init !== before.init || dead.join() !== (before.dead ?? []).join()) return true
   const hasOtherLearners = (survey?.learners ?? []).join() !== (before.survey?.learners ?? []).join()
   // There is no plan until DNS has answered.
   return namedSince !== null && (hasOtherLearners || vacancy?.state !== before.vacancy?.state)
@@ -265,7 +271,7 @@ function searchAfter(options: LifeOptions, search: Search, event: LifeEvent<unkn
   if (event.kind === 'resolved') return withAnswer(search, event.answer, now)
   if (event.kind === 'unresolved') return { ...search, dnsFault: event.fault }
   if (event.kind === 'surveyed') return withSurvey(search, event.survey)
-  if (event.kind === 'backup-read') return { ...search, vacancy: event.vacancy }
+  if (event.kind === 'backup-read') return withVacancy(options, search, event.vacancy, now)
   if (event.kind === 'init-lapsed') return withLapsedInit(search, event.number)
   return event.kind === 'init' ? withInit(options, search, now) : search
 }

@@ -81,6 +81,8 @@ interface SupervisorParts {
   readonly waitForSpace: () => Promise<void>
   /** The phase or its reasons have changed. The actions of the new phase follow. */
   readonly changed: (phase: Phase<NodeRuntime>) => void
+  /** The node is about to join this cluster, to create it, or to stand by for it. */
+  readonly entering?: (clusterId: string) => void
   /** The node has ended because of an error, after `start` has resolved. Its data directory is closed. */
   readonly ended: (error: Error) => void
 }
@@ -261,7 +263,7 @@ export class Supervisor {
   }
 
   #perform(action: LifeAction<NodeRuntime>): void {
-    const { env, log, warn, waitForSpace } = this.#parts
+    const { env, log, warn, waitForSpace, entering } = this.#parts
     const search = this.#attempt?.search
     switch (action.kind) {
       case 'open':
@@ -283,9 +285,11 @@ export class Supervisor {
         return this.#rename(action.id)
       case 'stand-by':
         log.info({ event: 'waiting', reasons: this.reasons }, this.reasons.join('; '))
-        return search?.endBootstrap()
+        search?.endBootstrap()
+        return entering?.(action.clusterId)
       case 'enter':
-        return search?.enter(action.cluster, action.isNew)
+        search?.enter(action.cluster, action.isNew)
+        return entering?.(action.cluster.clusterId)
       case 'serve':
         return this.#serve(action.run)
       case 'depart':

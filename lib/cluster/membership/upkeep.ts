@@ -11,7 +11,7 @@ import { optionError, optionNamed, optionText } from '../../base/option-text.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { MachineClient } from '../../client/machine-client.ts'
-import { probeEveryMs } from '../../network/bootstrap-plan.ts'
+import { areDead, probeEveryMs, type SilentAddress } from '../../network/bootstrap-plan.ts'
 import { haveAllMoved, memberAddresses } from '../../node/run/member-addresses.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { OtherCluster } from '../../node/status.ts'
@@ -41,7 +41,7 @@ export interface Standing {
 
 interface MembershipUpkeepParts {
   readonly env: Env
-  readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'join' | 'peerSecret' | 'tls'>
+  readonly options: Pick<ServerOptions, 'id' | 'advertise' | 'cluster' | 'dnsCluster' | 'join' | 'peerSecret' | 'tls'>
   readonly runtime: NodeRuntime
   readonly access: ClusterAccess
   readonly addresses: NamedAddresses
@@ -77,6 +77,8 @@ export class MembershipUpkeep {
   #probed: MemberKey | null = null
   /** Time of the last leader contact, or of the start. */
   #lastContactAt: number
+  /** The named addresses that have not answered when this node last looked for its majority. */
+  #silent: readonly SilentAddress[] = []
 
   constructor(parts: MembershipUpkeepParts) {
     this.#parts = parts
@@ -160,7 +162,7 @@ export class MembershipUpkeep {
       return new Promise(resolve => runtime.node.sweeper.whenActive(resolve))
     void runtime
       .probe(seeds[this.#probes++ % seeds.length]!)
-      .then(node => (this.#probed = node?.member ?? this.#probed))
+      .then(({ node }) => (this.#probed = node?.member ?? this.#probed))
   }
 
   async #checkSurvival(survival: SurvivalWatch): Promise<void> {
@@ -169,14 +171,20 @@ export class MembershipUpkeep {
   }
 
   /**
-   * The majority is gone, and not only cut off: a node answers at every named address, and the voters among them are
-   * too few. The member that knows the most decides, since the others may have an old configuration.
+   * The majority is gone, and not only cut off: a node answers at every named address that is not dead, and the voters
+   * among them are too few. The member that knows the most decides, since the others may have an old configuration.
    */
   async #isDeserted(): Promise<boolean> {
-    const { runtime, addresses, warn } = this.#parts
+    const { env, options, runtime, addresses, warn } = this.#parts
     await addresses.resolve()
     const named = addresses.all
-    const found = await Promise.all(named.map(address => runtime.probe(address)))
+    const results = await Promise.all(named.map(address => runtime.probe(address)))
+    const found = results.map(({ node }) => node)
+    this.#silent = results.flatMap(({ node, isPortClosed }, at) => {
+      const address = named[at]!
+      const known = this.#silent.find(each => each.address === address && each.since >= this.#lastContactAt)
+      return node === null ? [{ address, since: known?.since ?? env.now(), isPortClosed }] : []
+    })
     const { raft } = runtime.node
     const { self, leader, membership, commit } = raft.status
     if (leader !== null || found.some(node => node !== null && node.commit > commit)) return false
@@ -184,8 +192,9 @@ export class MembershipUpkeep {
     const isThere = (key: MemberKey): boolean =>
       key === self || found.some(node => node?.member === key) || runtime.linkState(key).isUp
     if (hasQuorum(membership, isThere)) return false
-    const silent = named.filter((_, at) => found[at] === null).join(', ')
+    const silent = this.#silent.map(({ address }) => address).join(', ')
     if (silent === '') return true
+    if (options.dnsCluster === null && areDead(this.#silent, env.now())) return true
     warn(`the majority may only be cut off, since ${silent} does not answer: start an instance there if it is gone`)
     return false
   }
@@ -201,7 +210,7 @@ export class MembershipUpkeep {
     const own = membership.members.find(member => member.key === self)
     const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
     // All members may have got other addresses, which only DNS has.
-    if (isSilent) runtime.dialAlso(await this.#resolve())
+    if (isSilent) runtime.dialAlso(await addresses.refresh().then(() => addresses.inDns))
     this.#halt.signal.throwIfAborted()
     if (own === undefined) {
       const isLast = raft.membershipAt(commit) === membership && membership.outgoing === null
@@ -284,7 +293,7 @@ export class MembershipUpkeep {
   async #findOtherClusters(): Promise<void> {
     const { runtime, addresses, access, standing, warn } = this.#parts
     const { signal } = this.#halt
-    await this.#resolve()
+    await addresses.refresh()
     const { members } = runtime.node.raft.status.membership
     const isKnown = (key: MemberKey): boolean => runtime.linkState(key).isUp || !runtime.node.links.includes(key)
     const known = members.filter(({ key }) => isKnown(key)).map(({ address }) => address)
@@ -312,13 +321,6 @@ export class MembershipUpkeep {
     const rest = addresses.filter(address => !isForeign(address))
     while (rest.length > askedAddressesMax) rest.splice(env.random(rest.length), 1)
     return addresses.filter(address => isForeign(address) || rest.includes(address))
-  }
-
-  /** The addresses in DNS. While it does not answer, the last ones are the best that is known. */
-  async #resolve(): Promise<readonly string[]> {
-    const { addresses } = this.#parts
-    await addresses.resolve().catch(() => {})
-    return addresses.inDns
   }
 
   /**

@@ -1,4 +1,5 @@
-// Decides when this leader transfers leadership: if it stalls, if its disk is nearly full, or to a preferred voter.
+// Decides when this leader transfers leadership: if it stalls, if it cannot use the backup, if its disk is nearly full,
+// or to a preferred voter.
 //
 // A transfer costs clients little, since the successor is caught up before it campaigns. A failed transfer is
 // expensive, since the leader accepts no proposals during the attempt. So successors are chosen carefully, each is
@@ -7,6 +8,7 @@
 import type { MemberKey } from '../../raft/types.ts'
 import type { NodeLimits } from '../limits.ts'
 import type { NodeContext } from '../node-run.ts'
+import type { BackupHealth } from './backup-health.ts'
 import type { DiskSpace } from './disk-space.ts'
 import type { NodeHealth, StallDetector } from './stall-detector.ts'
 
@@ -22,6 +24,7 @@ interface LeadershipTransferPolicyParts extends Pick<NodeContext, 'raft' | 'step
   /** Why this node should not lead with its state; null if the state is intact. */
   readonly stateCorruption: () => string | null
   readonly diskSpace: Pick<DiskSpace, 'isNearlyFull' | 'hasSpace' | 'hasReportedAmpleSpace'>
+  readonly backupHealth: Pick<BackupHealth, 'impairment' | 'lacksBackup' | 'stateOf'>
   readonly priority: number
   /** The peer is connected, and its program supports the active machine version. */
   readonly supportsVersion: (peer: MemberKey) => boolean
@@ -52,7 +55,7 @@ export class LeadershipTransferPolicy {
   #transferAttempt: TransferAttempt | null = null
   #preferred: { readonly key: MemberKey; readonly since: number } | null = null
   #lastPreferredTransferAt = Number.NEGATIVE_INFINITY
-  #lastSpaceTransferAt = Number.NEGATIVE_INFINITY
+  #lastReliefAt = Number.NEGATIVE_INFINITY
 
   constructor(parts: LeadershipTransferPolicyParts) {
     this.#parts = parts
@@ -67,12 +70,15 @@ export class LeadershipTransferPolicy {
   }
 
   health(now: number): NodeHealth {
-    return { diskStallMs: this.stallDetector.diskStallMs(now), unfit: this.#stallReason }
+    return {
+      diskStallMs: this.stallDetector.diskStallMs(now),
+      unfit: this.#stallReason ?? this.#parts.backupHealth.impairment
+    }
   }
 
   /** Called a few times a second. */
   transferIfDue(now: number): void {
-    const { raft, stallDetector, stateCorruption, step, warn } = this.#parts
+    const { raft, stallDetector, stateCorruption, backupHealth, diskSpace, step, warn } = this.#parts
     const reason = stallDetector.check(now) ?? stateCorruption()
     if (reason !== this.#stallReason) {
       if ((reason === null) !== (this.#stallReason === null)) step({ kind: 'health', healthy: reason === null })
@@ -84,7 +90,11 @@ export class LeadershipTransferPolicy {
       this.#preferred = null
     } else if (reason === null) {
       this.#transferAttempt = null
-      if (this.#parts.diskSpace.isNearlyFull) this.#transferToAmpleSpace(now)
+      const { impairment } = backupHealth
+      const hasAmpleSpace = (key: MemberKey): boolean =>
+        diskSpace.hasReportedAmpleSpace(key) && !backupHealth.lacksBackup(key)
+      if (impairment !== null) this.#seekRelief(now, impairment, key => backupHealth.stateOf(key) === 'able')
+      else if (diskSpace.isNearlyFull) this.#seekRelief(now, 'the disk is nearly full', hasAmpleSpace)
       else this.#transferToPreferred(now)
     } else this.#giveUpLeadership(now)
   }
@@ -116,22 +126,23 @@ export class LeadershipTransferPolicy {
     step({ kind: 'resign' })
   }
 
-  /** If all disks are nearly full, a transfer does not help; so only a voter that has reported ample space is asked. */
-  #transferToAmpleSpace(now: number): void {
-    const { raft, limits, diskSpace, step, warn } = this.#parts
+  /** A transfer does not help if all voters have the same trouble, so it goes only to one that is free of it. */
+  #seekRelief(now: number, trouble: string, isFree: (voter: MemberKey) => boolean): void {
+    const { raft, limits, step, warn } = this.#parts
     this.#preferred = null
-    if (!raft.status.acceptsProposals || now - this.#lastSpaceTransferAt < limits.transferRetryMs) return
-    const to = this.#candidates(now).find(key => diskSpace.hasReportedAmpleSpace(key))
+    if (!raft.status.acceptsProposals || now - this.#lastReliefAt < limits.transferRetryMs) return
+    const to = this.#candidates(now).find(isFree)
     if (to === undefined) return
-    this.#lastSpaceTransferAt = now
-    warn('the disk is nearly full: transferring leadership to another node')
+    this.#lastReliefAt = now
+    warn(`${trouble}: transferring leadership to another node`)
     step({ kind: 'transfer', to })
   }
 
   #transferToPreferred(now: number): void {
-    const { raft, limits, priority, diskSpace, step } = this.#parts
+    const { raft, limits, priority, diskSpace, backupHealth, step } = this.#parts
     const preferred = this.#candidates(now).find(candidate => this.#priorityOf(candidate) > priority) ?? null
-    const key = preferred !== null && diskSpace.hasSpace(preferred) ? preferred : null
+    const key =
+      preferred !== null && diskSpace.hasSpace(preferred) && !backupHealth.lacksBackup(preferred) ? preferred : null
     if (key === null || !raft.status.acceptsProposals) {
       this.#preferred = null
       return
@@ -147,11 +158,11 @@ export class LeadershipTransferPolicy {
   }
 
   /**
-   * Lists the voters that can take over immediately: those with free disk space first, then by priority and by log
-   * length. A voter whose disk stalls falls behind, and is not a candidate.
+   * Lists the voters that can take over immediately: those with free disk space first, then those that can use the
+   * backup, then by priority and by log length. A voter whose disk stalls falls behind, and is not a candidate.
    */
   #candidates(now: number): MemberKey[] {
-    const { raft, limits, stallDetector, supportsVersion, diskSpace } = this.#parts
+    const { raft, limits, stallDetector, supportsVersion, diskSpace, backupHealth } = this.#parts
     const { status } = raft
     // A voter that has stored the entries on which this disk hangs has a faster disk.
     const hangs = stallDetector.diskStallMs(now) > limits.diskStallMs
@@ -169,6 +180,7 @@ export class LeadershipTransferPolicy {
     )
     const better = (a: MemberKey, b: MemberKey): number =>
       Number(diskSpace.hasSpace(b)) - Number(diskSpace.hasSpace(a)) ||
+      Number(backupHealth.lacksBackup(a)) - Number(backupHealth.lacksBackup(b)) ||
       this.#priorityOf(b) - this.#priorityOf(a) ||
       status.match(b) - status.match(a)
     return able.toSorted(better)

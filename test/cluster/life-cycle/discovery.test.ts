@@ -67,7 +67,7 @@ t.test('only a founder waits for current answers of DNS', async t => {
 })
 
 t.test('init overrules an address from the moment at which it counts as gone', async t => {
-  const silent = [{ address: nodes[2]!.address, since: 1_000 }]
+  const silent = [{ address: nodes[2]!.address, since: 1_000, isPortClosed: false }]
   const search = withSurvey(beginSearch(listed, 0), { ...quiet, silent })
   t.strictSame(withInit(listed, search, 1_000 + goneAfterMs - 1).init, { number: 1, overruled: [] })
   t.strictSame(withInit(listed, search, 1_000 + goneAfterMs).init, { number: 1, overruled: [nodes[2]!.address] })

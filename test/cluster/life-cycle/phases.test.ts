@@ -45,7 +45,7 @@ function resolved(members: typeof nodes, ttlMs = 0): LifeEvent<number> {
 }
 
 function silence(...numbers: number[]): LifeEvent<number> {
-  const silent = numbers.map(number => ({ address: nodes[number - 1]!.address, since: 0 }))
+  const silent = numbers.map(number => ({ address: nodes[number - 1]!.address, since: 0, isPortClosed: false }))
   return surveyed({ silent, waiting: silent.map(({ address }) => ({ id: address, reason: 'no answer' })) })
 }
 

@@ -63,6 +63,7 @@ export class BackedUpSimCluster {
       env,
       store: this.store.connect(env, requests.signal),
       requests,
+      access: { reading: null, probe: () => Promise.resolve() },
       options: { keepMs: 3_600_000 },
       runtime: () => (node.processRun === processRun ? node.runtime : null),
       machine: () => node.machine,

@@ -93,6 +93,7 @@ export class BackedUpNode {
       env,
       store: withEncryption(bucket.connect(env, requests.signal), keys, fillRandom),
       requests,
+      access: { reading: null, probe: () => Promise.resolve() },
       pace,
       wallTime,
       options: { keepMs },

@@ -1,0 +1,91 @@
+// Puts together how a process reaches its continuous backup: directly, with probes of that access, and if it is
+// ephemeral also through other nodes.
+import type { Env } from '../../base/env.ts'
+import type { Net } from '../../network/net.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { NodeId } from '../../raft/types.ts'
+import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import { BackupAccess } from './backup-access.ts'
+import { introduceUntilAdmitted, Newcomers } from './newcomers.ts'
+import { RelayClient } from './relay-client.ts'
+import { relayIdentity } from './relay-messages.ts'
+import { serveRelay } from './relay-server.ts'
+
+/** How a node reaches the others for a relay. Only for nodes that prove a peer secret or a certificate. */
+export interface RelayNetwork {
+  /** The links between nodes. */
+  readonly net: () => Net
+  /** `host:port` of this node. */
+  readonly address: string
+  /** The nodes that this one asks for admission, if their options do not name it. */
+  readonly seeds: readonly string[]
+  /** Resolves with `host:port` of the nodes that the options or DNS name. */
+  readonly namedAddresses: () => Promise<readonly string[]>
+}
+
+interface AccessParts {
+  readonly env: Env
+  readonly options: PeerSecrets & { readonly id: NodeId; readonly ephemeral?: boolean }
+  /** Opens the store with the credentials and keys of this node. Its requests end when the signal aborts. */
+  readonly open: (signal: AbortSignal) => ObjectStore
+  readonly relay?: RelayNetwork | undefined
+  readonly runtime: () => NodeRuntime | null
+  readonly warn: (line: string) => void
+  /** Aborts when the process has made its last request. */
+  readonly signal: AbortSignal
+}
+
+interface AssembledAccess {
+  readonly access: BackupAccess
+  /** Opens the store as all other parts of the backup use it. */
+  readonly open: AccessParts['open']
+  /** Begins to accept the calls of other nodes. */
+  readonly serve: () => void
+}
+
+export function assembleAccess(parts: AccessParts): AssembledAccess {
+  const { env, options, relay, runtime, warn, signal } = parts
+  const store = parts.open(signal)
+  const access: BackupAccess = new BackupAccess({ ...parts, store, probed: () => client?.onProbe(access.outcome!) })
+  const openDirect = (until: AbortSignal): ObjectStore =>
+    access.watch(until === signal ? store : parts.open(until), until)
+  let client: RelayClient | null = null
+  if (relay === undefined || options.ephemeral !== true) return { access, open: openDirect, serve: () => {} }
+  const { net, address, seeds } = relay
+  const newcomers = new Newcomers(env)
+  const identity = relayIdentity(env, options)
+  const addresses = async (): Promise<string[]> => {
+    const members = runtime()?.node.raft.status.membership.members ?? []
+    const known = new Set([
+      ...(await relay.namedAddresses()),
+      ...newcomers.addresses,
+      ...members.map(member => member.address)
+    ])
+    return [...known].filter(each => each !== address)
+  }
+  client = new RelayClient({
+    net,
+    identity,
+    url: store.url,
+    addresses,
+    hasCluster: () => runtime() !== null,
+    warn,
+    signal
+  })
+  return {
+    access,
+    open: until => client.route(openDirect(until), until),
+    serve: () => {
+      serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, signal })
+      void introduceUntilAdmitted({
+        net: net(),
+        address,
+        identity,
+        seeds,
+        isAdmitted: () => runtime() !== null,
+        signal
+      })
+    }
+  }
+}

@@ -1,0 +1,138 @@
+// Finds out whether this node can use the continuous backup with its own credentials, key and location.
+//
+// A probe does what a leader needs: it lists the records of lineage, decrypts the head, and writes an object. A node
+// makes one when it has entered a cluster, when one of its requests fails or is late, when its leader asks for one, and
+// again and again while they fail. So a healthy cluster makes no further requests for them.
+import type { Env } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { AccessReading } from '../../node/node-parts.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { refusalOfLocation } from '../lease/directory-marks.ts'
+import { otherSecretReason } from '../lease/owner-watch.ts'
+import { findGenerationOf, readBackupHead, readLineageEnd, unlessCorrupt } from '../objects/lineage.ts'
+import { probeName } from '../objects/object-names.ts'
+import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
+import { forwardingStore } from '../stores/forwarding-store.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+
+interface BackupAccessParts {
+  readonly env: Env
+  /** Uses the credentials and keys of this node. */
+  readonly store: ObjectStore
+  readonly options: PeerSecrets
+  /** Null while the node restarts, and before it has a cluster. */
+  readonly runtime: () => NodeRuntime | null
+  /** Called after each probe. */
+  readonly probed: () => void
+  /** Ends the probes. */
+  readonly signal: AbortSignal
+}
+
+export type ProbeOutcome =
+  | { readonly kind: 'able'; readonly isEmpty: boolean }
+  /** `cut-off`: the store refuses this node, or does not answer it. `misplaced`: it is not the store of its cluster. */
+  | { readonly kind: 'cut-off' | 'misplaced'; readonly problem: string }
+
+/** A probe fails if one of its requests takes longer. A store that is so slow cannot keep a lease either. */
+const answerMsMax = 6_000
+/** A request that takes longer causes a probe. */
+const lateMs = 4_000
+/** The pause between two probes, which write the same object. */
+const pauseMs = 1_000
+/** A bucket charges for refused requests too, so the pause grows once the probes have failed for a minute. */
+const longFault = { afterMs: 60_000, pauseMs: 4_000 }
+/** Two probes that are further apart say nothing about the time between them. */
+const gapMsMax = 5_000
+
+/** Adds a probe to the earlier ones. It has begun at `begunAt`, and has ended `now`. */
+export function readingAfter(
+  earlier: (AccessReading & { readonly endedAt: number }) | null,
+  problem: string | null,
+  begunAt: number,
+  now: number
+): AccessReading & { readonly endedAt: number } {
+  const continues =
+    earlier !== null && (earlier.problem === null) === (problem === null) && begunAt - earlier.endedAt <= gapMsMax
+  return { problem, from: continues ? earlier.from : now, to: begunAt, endedAt: now }
+}
+
+/** The probes of one process. */
+export class BackupAccess {
+  /** Null before the first probe. */
+  reading: ReturnType<typeof readingAfter> | null = null
+  outcome: ProbeOutcome | null = null
+  readonly #parts: BackupAccessParts
+  readonly #store: ObjectStore
+  readonly #name: string
+  #probing: Promise<void> | null = null
+
+  constructor(parts: BackupAccessParts) {
+    const { env, store } = parts
+    this.#parts = parts
+    this.#name = probeName(env.random(0x1_0000_0000))
+    this.#store = forwardingStore(store.url, call => {
+      const answered = new AbortController()
+      const silence = sleep(env, answerMsMax, answered.signal).then(() =>
+        Promise.reject(new Error(`${store.url} has not answered within ${answerMsMax / 1_000} s`))
+      )
+      return Promise.race([call(store), silence]).finally(() => answered.abort())
+    })
+  }
+
+  /** Resolves when the probe that is due or in progress has ended, or else a new one. Never rejects. */
+  probe(): Promise<void> {
+    return (this.#probing ??= this.#probeAfterPause())
+  }
+
+  /** Returns the store with the same calls, of which each that fails or is late causes a probe. */
+  watch(store: ObjectStore, signal: AbortSignal): ObjectStore {
+    // A call that was aborted says nothing about the store.
+    const doubt = (): void => void (signal.aborted || this.probe())
+    return forwardingStore(store.url, call => {
+      const cancel = this.#parts.env.after(lateMs, doubt)
+      const answer = call(store).finally(cancel)
+      answer.catch(doubt)
+      return answer
+    })
+  }
+
+  async #probeAfterPause(): Promise<void> {
+    const { env, signal, probed } = this.#parts
+    const { problem = null, from = 0, endedAt = Number.NEGATIVE_INFINITY } = this.reading ?? {}
+    const dueAt = endedAt + (problem !== null && endedAt - from > longFault.afterMs ? longFault.pauseMs : pauseMs)
+    await sleep(env, Math.max(0, dueAt - env.now()), signal).catch(() => {})
+    if (signal.aborted) return
+    const begunAt = env.now()
+    const outcome = await this.#test().catch(
+      (error: unknown) => ({ kind: 'cut-off', problem: errorText(error) }) as const
+    )
+    if (signal.aborted) return
+    this.outcome = outcome
+    this.reading = readingAfter(this.reading, outcome.kind === 'able' ? null : outcome.problem, begunAt, env.now())
+    this.#probing = null
+    if (outcome.kind !== 'able') void this.probe()
+    probed()
+  }
+
+  async #test(): Promise<ProbeOutcome> {
+    const { options } = this.#parts
+    const store = this.#store
+    const end = await readLineageEnd(store)
+    const owner = end.at(-1)
+    // The leader writes a corrupt head again.
+    const head = owner && (await unlessCorrupt(readBackupHead(store, owner)))
+    const runtime = this.#parts.runtime()
+    if (runtime === null) {
+      if (owner !== undefined && hasOtherSecret(head ?? null, owner.cluster, options))
+        return { kind: 'misplaced', problem: otherSecretReason(store.url, owner) }
+    } else if ((await findGenerationOf(store, end, runtime.metadataStore.metadata.clusterId!)) === null) {
+      const problem = await refusalOfLocation(store, runtime, owner)
+      if (problem !== null) return { kind: 'misplaced', problem }
+    }
+    await store.put(this.#name, Uint8Array.of(0))
+    // A bucket may forbid removals, which only the retention needs.
+    await store.remove(this.#name).catch(() => {})
+    return { kind: 'able', isEmpty: owner === undefined }
+  }
+}

@@ -1,0 +1,79 @@
+// Makes a node known to those that it asks for admission, if neither their options nor DNS name it.
+//
+// It may be the only node that can use the backup. The others then cannot admit it until they use the backup through it
+// (`relay-client.ts`), and for that they need its address. It gives that in a handshake, which then ends.
+import type { Env } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { Dialler } from '../../network/dialler.ts'
+import type { Identity } from '../../network/handshake.ts'
+import type { Net } from '../../network/net.ts'
+import type { LinkRefusal } from '../../protocol/peer.ts'
+import { relayPath } from './relay-messages.ts'
+
+interface IntroductionParts {
+  readonly net: Net
+  readonly identity: Identity
+  /** `host:port` of this node, and of those that it asks. */
+  readonly address: string
+  readonly seeds: readonly string[]
+  readonly isAdmitted: () => boolean
+  readonly signal: AbortSignal
+}
+
+/** Most nodes have been admitted before their first introduction. */
+const introduceEveryMs = 3_000
+const rememberedMs = 4 * introduceEveryMs
+const handshakeOnly: LinkRefusal = { code: 'duplicate', text: 'only an introduction' }
+
+/** The nodes that have lately introduced themselves to this one. */
+export class Newcomers {
+  readonly #env: Pick<Env, 'now'>
+  readonly #heardAt = new Map<string, number>()
+
+  constructor(env: Pick<Env, 'now'>) {
+    this.#env = env
+  }
+
+  get addresses(): string[] {
+    this.#forgetOld()
+    return [...this.#heardAt.keys()]
+  }
+
+  /** Returns the refusal that ends the handshake. */
+  add(address: string): LinkRefusal {
+    this.#forgetOld()
+    this.#heardAt.set(address, this.#env.now())
+    return handshakeOnly
+  }
+
+  #forgetOld(): void {
+    for (const [address, at] of this.#heardAt) if (this.#env.now() - at > rememberedMs) this.#heardAt.delete(address)
+  }
+}
+
+/** Never rejects. */
+export async function introduceUntilAdmitted(parts: IntroductionParts): Promise<void> {
+  const { net, identity, address, seeds, isAdmitted, signal } = parts
+  let isDue = false
+  const diallers = seeds.map(
+    seed =>
+      new Dialler(net, { ...identity, traits: { address } }, null, [seed + relayPath], {
+        isWanted: () => isDue,
+        admit: () => null,
+        checkProven: () => handshakeOnly,
+        proven: () => {
+          throw new Error('an introduction refuses every link')
+        },
+        failed: () => {}
+      })
+  )
+  while (diallers.length > 0) {
+    await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
+    if (signal.aborted || isAdmitted()) break
+    // A dialler would otherwise try again as soon as it is refused.
+    isDue = true
+    for (const dialler of diallers) dialler.dial()
+    isDue = false
+  }
+  for (const dialler of diallers) dialler.stop()
+}

@@ -1,0 +1,221 @@
+// Lets an ephemeral node use the backup through another node, while the store refuses its own requests.
+//
+// A small cluster without its backup commits nothing, so it could not even admit the instance that brings working
+// credentials. And a node that cannot read the backup would never learn that its cluster has ended. With the relay,
+// such a node renews its lease and uploads its last writes as usual. Its probes keep failing, so it does not become
+// ready for a deploy, and the leader moves its vote to a member that needs no help (`node/health/backup-health.ts`).
+//
+// The other node sends each call to the store once, and answers when the store has. So the calls keep the promises of
+// an `ObjectStore`, on which the lease rests.
+import { StrettoError } from '../../base/errors.ts'
+import { Dialler } from '../../network/dialler.ts'
+import type { Identity } from '../../network/handshake.ts'
+import type { Link, LinkHandler, Net } from '../../network/net.ts'
+import { forwardingStore } from '../stores/forwarding-store.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import type { ProbeOutcome } from './backup-access.ts'
+import {
+  type RelayAnswer,
+  type RelayCall,
+  type RelayOffer,
+  readRelayMessage,
+  relayPath,
+  writeRelayMessage
+} from './relay-messages.ts'
+
+interface RelayClientParts {
+  readonly net: () => Net
+  readonly identity: Identity
+  readonly url: string
+  /** Resolves with `host:port` of all other nodes that this one knows of. Never rejects. */
+  readonly addresses: () => Promise<readonly string[]>
+  /** Whether this node belongs to a cluster, whose backup cannot be an empty location. */
+  readonly hasCluster: () => boolean
+  readonly warn: (line: string) => void
+  /** Ends all links. */
+  readonly signal: AbortSignal
+}
+
+type RelayResult = readonly [RelayAnswer['result'], Uint8Array]
+
+/** While the bucket is down for everyone, each node dials only so many others after each of its probes. */
+const dialsMax = 4
+
+/** Finds a node that can use the backup, and sends the calls of this process there. */
+export class RelayClient {
+  readonly #parts: RelayClientParts
+  /** The handshakes in progress, and the links that have passed theirs, by address. */
+  readonly #contacts = new Map<string, { close(): void }>()
+  /** Rejects each call that has gone to the store directly, and has no answer yet. */
+  readonly #directCalls = new Set<(error: Error) => void>()
+  #relay: RelayLink | null = null
+  /** Why the last probe has failed; null if it has not. */
+  #problem: string | null = null
+  #isWanted = false
+  /**
+   * A relay has been used since the last successful probe. The node may then have come far enough to write, and with a
+   * wrong key of its own it would store objects that nobody else can read.
+   */
+  #dependsOnRelay = false
+  #dials = 0
+
+  constructor(parts: RelayClientParts) {
+    this.#parts = parts
+    parts.signal.addEventListener('abort', () => this.#release())
+  }
+
+  /** Returns a store whose calls go through the relay while there is one, and otherwise to `direct`. */
+  route(direct: ObjectStore, signal: AbortSignal): ObjectStore {
+    return forwardingStore(direct.url, call => {
+      if (this.#relay !== null && !signal.aborted) return call(this.#relay.storeUntil(signal))
+      if (this.#dependsOnRelay) return Promise.reject(signal.aborted ? signal.reason : new Error(this.#problem!))
+      return new Promise((resolve, reject) => {
+        this.#directCalls.add(reject)
+        void call(direct)
+          .then(resolve, reject)
+          .finally(() => this.#directCalls.delete(reject))
+      })
+    })
+  }
+
+  /** Call it after each probe of this node's own access. */
+  onProbe(outcome: ProbeOutcome): void {
+    this.#problem = outcome.kind === 'able' ? null : outcome.problem
+    this.#dependsOnRelay &&= outcome.kind !== 'able'
+    this.#isWanted = outcome.kind === 'cut-off'
+    if (!this.#isWanted) this.#release()
+    else if (this.#relay === null) void this.#parts.addresses().then(addresses => this.#dialSome(addresses))
+  }
+
+  #release(): void {
+    this.#isWanted = false
+    this.#relay = null
+    for (const contact of this.#contacts.values()) contact.close()
+    this.#contacts.clear()
+  }
+
+  /** The addresses take turns. */
+  #dialSome(addresses: readonly string[]): void {
+    if (!this.#isWanted || this.#relay !== null) return
+    for (let left = Math.min(dialsMax, addresses.length); left > 0; left--) {
+      const address = addresses[this.#dials++ % addresses.length]!
+      if (!this.#contacts.has(address)) this.#dial(address)
+    }
+  }
+
+  #dial(address: string): void {
+    const { net, identity, url } = this.#parts
+    let link: Link | null = null
+    let refusals = 0
+    const contact = {
+      close: (): void => {
+        dialler.stop()
+        link?.close()
+        if (this.#contacts.get(address) === contact) this.#contacts.delete(address)
+      }
+    }
+    const dialler = new Dialler(net(), identity, null, [address + relayPath], {
+      isWanted: () => link === null,
+      admit: () => null,
+      checkProven: () => null,
+      proven: proven => {
+        link = proven
+        const relay: RelayLink = new RelayLink(url, address, proven, {
+          offered: offer => (this.#accepts(offer) ? this.#use(relay) : contact.close()),
+          closed: () => {
+            if (this.#relay === relay) this.#relay = null
+            contact.close()
+          }
+        })
+        return relay
+      },
+      // While the peer secret is changed, the second attempt uses the other one.
+      failed: (_, refusal) => (refusal === null || ++refusals === 2 ? contact.close() : undefined)
+    })
+    this.#contacts.set(address, contact)
+    dialler.dial()
+  }
+
+  #accepts({ url, isEmpty }: RelayOffer): boolean {
+    const isNeeded = this.#isWanted && this.#relay === null
+    return isNeeded && url === this.#parts.url && !(isEmpty && this.#parts.hasCluster())
+  }
+
+  #use(relay: RelayLink): void {
+    const { url, warn } = this.#parts
+    this.#relay = relay
+    this.#dependsOnRelay = true
+    warn(`this node uses ${url} through the node at ${relay.address}, because it cannot by itself: ${this.#problem}`)
+    // A store that does not answer would hold these calls for up to a minute. Their callers try again.
+    for (const reject of this.#directCalls) reject(new Error(this.#problem!))
+  }
+}
+
+interface RelayLinkOwner {
+  offered(offer: RelayOffer): void
+  closed(): void
+}
+
+/** The calls on the link to one other node. */
+class RelayLink implements LinkHandler {
+  readonly address: string
+  readonly #url: string
+  readonly #link: Link
+  readonly #owner: RelayLinkOwner
+  readonly #calls = new Map<number, (answer: RelayAnswer, body: Uint8Array) => void>()
+  #number = 0
+
+  constructor(url: string, address: string, link: Link, owner: RelayLinkOwner) {
+    this.#url = url
+    this.address = address
+    this.#link = link
+    this.#owner = owner
+  }
+
+  /** The calls of the store reject as soon as `signal` aborts. */
+  storeUntil(signal: AbortSignal): ObjectStore {
+    const send = (call: Omit<RelayCall, 'number'>, body?: Uint8Array) => this.#send(call, body, signal)
+    return {
+      url: this.#url,
+      put: async (name, bytes, isOnce) => void (await send({ method: 'put', name, isOnce }, bytes)),
+      create: async (name, bytes) => (await send({ method: 'create', name }, bytes))[0] === true,
+      get: name => send({ method: 'get', name }).then(([isFound, bytes]) => (isFound === true ? bytes : null)),
+      list: async (name, range) => (await send({ method: 'list', name, ...range }))[0] as string[],
+      directories: async name => (await send({ method: 'directories', name }))[0] as string[],
+      remove: () => Promise.reject(new Error(`only a node that can use ${this.#url} by itself removes objects there`))
+    }
+  }
+
+  open(): void {}
+
+  message(bytes: Uint8Array): void {
+    const message = readRelayMessage(bytes)
+    if (message === null) return this.#link.close()
+    if ('url' in message.header) return this.#owner.offered(message.header as RelayOffer)
+    const answer = message.header as RelayAnswer
+    this.#calls.get(answer.number)?.(answer, message.body)
+  }
+
+  closed(): void {
+    this.#owner.closed()
+    for (const [number, settle] of this.#calls) settle({ number, error: 'the link has ended' }, new Uint8Array(0))
+  }
+
+  #send(call: Omit<RelayCall, 'number'>, body: Uint8Array | undefined, signal: AbortSignal): Promise<RelayResult> {
+    const number = ++this.#number
+    let abort: () => void
+    return new Promise<RelayResult>((resolve, reject) => {
+      abort = () => reject(signal.reason)
+      signal.addEventListener('abort', abort)
+      this.#calls.set(number, ({ result, error, isCorrupt }, bytes) => {
+        if (result !== undefined) resolve([result, bytes])
+        else if (isCorrupt === true) reject(new StrettoError('CORRUPT', error!))
+        else reject(new Error(`the node at ${this.address} could not use ${this.#url} for this one: ${error}`))
+      })
+      this.#link.send(writeRelayMessage({ ...call, number }, body))
+    }).finally(() => {
+      this.#calls.delete(number)
+      signal.removeEventListener('abort', abort)
+    })
+  }
+}

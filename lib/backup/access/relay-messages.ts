@@ -1,0 +1,64 @@
+// The messages of a link on which one node uses the backup through another one (`relay-client.ts`, `relay-server.ts`).
+// They follow the handshake of nodes. Each is the length of a JSON header as four bytes, that header, and a body.
+import { concatBytes, readU32, writeU32 } from '../../base/bytes.ts'
+import type { Env } from '../../base/env.ts'
+import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
+import type { Identity } from '../../network/handshake.ts'
+import { noSecret } from '../../node/run/node-runtime-parts.ts'
+import { memberKey, type NodeId } from '../../raft/types.ts'
+import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
+import type { ListRange } from '../stores/object-store.ts'
+
+export const relayPath = '/peer/backup'
+
+/** The first message of the server, once it has made sure that it can use the backup. */
+export interface RelayOffer {
+  readonly url: string
+  readonly isEmpty: boolean
+}
+
+/** A call of an `ObjectStore`. The body has the bytes of the object. */
+export interface RelayCall extends ListRange {
+  readonly number: number
+  readonly method: 'put' | 'create' | 'get' | 'list' | 'directories'
+  /** The name of the object, or the prefix of the listing. */
+  readonly name: string
+  readonly isOnce?: boolean | undefined
+}
+
+/** The body has the bytes of an object that was found. */
+export interface RelayAnswer {
+  readonly number: number
+  /** The names of a listing; or whether the object was written, or found. */
+  readonly result?: boolean | string[]
+  readonly error?: string
+  readonly isCorrupt?: boolean
+}
+
+export function writeRelayMessage(header: RelayOffer | RelayCall | RelayAnswer, body?: Uint8Array): Uint8Array {
+  const text = jsonBytes(header)
+  const length = new Uint8Array(4)
+  writeU32(length, 0, text.length)
+  return concatBytes(body === undefined ? [length, text] : [length, text, body])
+}
+
+/** Null for bytes that are no such message. The fields of the header are not checked. */
+export function readRelayMessage(bytes: Uint8Array): { readonly header: object; readonly body: Uint8Array } | null {
+  const bodyAt = bytes.length < 4 ? Number.POSITIVE_INFINITY : 4 + readU32(bytes, 0)
+  if (bodyAt > bytes.length) return null
+  try {
+    const header = jsonValue(bytes.subarray(4, bodyAt))
+    return typeof header === 'object' && header !== null
+      ? { header, body: new Uint8Array(bytes.subarray(bodyAt)) }
+      : null
+  } catch {
+    return null
+  }
+}
+
+/** The link belongs to the process and not to a data directory, so the node has no cluster and no incarnation on it. */
+export function relayIdentity(env: Env, options: PeerSecrets & { readonly id: NodeId }): Identity {
+  const { id, peerSecret, oldPeerSecret: oldSecret = null } = options
+  const self = memberKey(id, '0'.repeat(16))
+  return { env, self, clusterId: '', boot: 1, machine: [1, 1], secret: peerSecret ?? noSecret, oldSecret }
+}

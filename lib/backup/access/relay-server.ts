@@ -1,0 +1,98 @@
+// Lets other nodes use the backup through this one (`relay-client.ts`).
+//
+// Only a node that has proved the peer secret or its certificate gets this far, and such a node could also join the
+// cluster and read all data. It still cannot remove an object, or name one outside of the backup.
+import { isBytes } from '../../base/bytes.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { errorText } from '../../base/usage-error.ts'
+import { Handshake, type Identity } from '../../network/handshake.ts'
+import type { Link, LinkHandler, Net } from '../../network/net.ts'
+import { hintNames, isObjectName } from '../objects/object-names.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import type { BackupAccess } from './backup-access.ts'
+import type { Newcomers } from './newcomers.ts'
+import { type RelayAnswer, type RelayCall, readRelayMessage, relayPath, writeRelayMessage } from './relay-messages.ts'
+
+interface RelayServerParts {
+  readonly net: Net
+  /** `host:port` of this node. */
+  readonly address: string
+  readonly identity: Identity
+  /** Uses the credentials and keys of this node. */
+  readonly store: ObjectStore
+  readonly access: Pick<BackupAccess, 'outcome' | 'probe'>
+  readonly newcomers: Pick<Newcomers, 'add'>
+  /** Ends the service. */
+  readonly signal: AbortSignal
+}
+
+export function serveRelay(parts: RelayServerParts): void {
+  const { net, address, identity, newcomers, signal } = parts
+  const accept = (link: Link): LinkHandler =>
+    Handshake.accept(identity, link, {
+      admit: () => null,
+      checkProven: hello => (hello.address === undefined ? null : newcomers.add(hello.address)),
+      proven: proven => serveLink(parts, proven),
+      failed: () => {}
+    })
+  // The port can only have been closed, because the node stops.
+  net.listen(address + relayPath, accept, (error, listener) => {
+    if (error !== null) return
+    const close = (): void => listener.close(() => {})
+    if (signal.aborted) close()
+    else signal.addEventListener('abort', close)
+  })
+}
+
+function serveLink({ store, access }: RelayServerParts, link: Link): LinkHandler {
+  const offer = async (): Promise<void> => {
+    // A node whose probes fail repeats them anyway.
+    if ((access.outcome?.kind ?? 'able') === 'able') await access.probe()
+    const { outcome } = access
+    if (outcome?.kind === 'able') link.send(writeRelayMessage({ url: store.url, isEmpty: outcome.isEmpty }))
+    else link.close()
+  }
+  void offer()
+  return {
+    open: () => {},
+    closed: () => {},
+    message: bytes => {
+      const message = readRelayMessage(bytes)
+      if (message === null || access.outcome?.kind !== 'able') return link.close()
+      const call = message.header as RelayCall
+      const answer = (fields: Omit<RelayAnswer, 'number'>, body?: Uint8Array): void =>
+        link.send(writeRelayMessage({ number: call.number, ...fields }, body))
+      perform(store, call, message.body).then(
+        result => (isBytes(result) ? answer({ result: true }, result) : answer({ result })),
+        (error: unknown) =>
+          answer({ error: errorText(error), isCorrupt: error instanceof StrettoError && error.code === 'CORRUPT' })
+      )
+    }
+  }
+}
+
+async function perform(
+  store: ObjectStore,
+  call: RelayCall,
+  body: Uint8Array
+): Promise<Uint8Array | boolean | string[]> {
+  const { method, name, after = '', limit } = call
+  const isListing = method === 'list' || method === 'directories'
+  const isPlain = [name, after].every(text => /^(?!\/)[a-z0-9/-]*$/.test(text))
+  if (!isPlain || !(isListing || isObjectName(name) || hintNames.includes(name)))
+    throw new Error('the name does not belong to a backup')
+  switch (method) {
+    case 'put':
+      return store.put(name, body, call.isOnce === true).then(() => true)
+    case 'create':
+      return store.create(name, body)
+    case 'get':
+      return (await store.get(name)) ?? false
+    case 'list':
+      return store.list(name, { after, ...(typeof limit === 'number' && { limit }) })
+    case 'directories':
+      return store.directories(name)
+    default:
+      throw new Error('this node does not know the call')
+  }
+}

@@ -1,0 +1,123 @@
+// A node uses the backup through another one: whom that one serves, what it does, and what it refuses.
+import { type Test, t } from 'tap'
+import type { ProbeOutcome } from '../../lib/backup/access/backup-access.ts'
+import { Newcomers } from '../../lib/backup/access/newcomers.ts'
+import { RelayClient } from '../../lib/backup/access/relay-client.ts'
+import { readRelayMessage, relayIdentity } from '../../lib/backup/access/relay-messages.ts'
+import { serveRelay } from '../../lib/backup/access/relay-server.ts'
+import { withEncryption } from '../../lib/backup/objects/encrypted-store.ts'
+import { ownerName } from '../../lib/backup/objects/object-names.ts'
+import { forwardingStore } from '../../lib/backup/stores/forwarding-store.ts'
+import { MemoryNet, MemoryNetwork } from '../../lib/network/memory-net.ts'
+import { ProcessRun, Scheduler } from '../../lib/sim/world/scheduler.ts'
+import { MemoryBucket } from '../helpers/sim/object-store.ts'
+
+const address = '10.0.0.1:7001'
+const cutOff = { kind: 'cut-off', problem: 'the credentials have expired' } as const
+const able = { kind: 'able', isEmpty: false } as const
+
+interface Terms {
+  readonly secret?: string
+  readonly url?: string
+  /** What the probes of the other node find. */
+  readonly outcome?: ProbeOutcome
+}
+
+/** Resolves when the node with expired credentials has had the time to find the other one. */
+async function relayed({ secret = 'the secret', url = 's3://simulated', outcome = able }: Terms = {}) {
+  const world = new Scheduler(1)
+  const env = world.env(new ProcessRun('both'), world.random('both'))
+  const network = new MemoryNetwork()
+  const bucket = new MemoryBucket()
+  const stop = new AbortController()
+  const identityOf = (id: string, text: string) => relayIdentity(env, { id, peerSecret: Buffer.from(text) })
+  serveRelay({
+    net: new MemoryNet(network, env, 'n1'),
+    address,
+    identity: identityOf('n1', 'the secret'),
+    store: withEncryption(bucket.reader(env), [new Uint8Array(32)], target => target.fill(1)),
+    access: { outcome, probe: () => Promise.resolve() },
+    newcomers: new Newcomers(env),
+    signal: stop.signal
+  })
+  const { signal } = new AbortController()
+  const client = new RelayClient({
+    net: () => new MemoryNet(network, env, 'n2'),
+    identity: identityOf('n2', secret),
+    url,
+    addresses: () => Promise.resolve([address]),
+    hasCluster: () => true,
+    warn: () => {},
+    signal
+  })
+  const store = client.route(
+    forwardingStore(url, () => Promise.reject(new Error('it goes to the bucket'))),
+    signal
+  )
+  const pass = (): Promise<void> => world.runAsync(world.now + 1_000, () => false)
+  const settled = async <T>(call: Promise<T>): Promise<T> => (await Promise.allSettled([call, pass()]), call)
+  await pass()
+  client.onProbe(cutOff)
+  await new Promise(resolve => setImmediate(resolve))
+  await pass()
+  return { client, store, bucket, settled, pass, stop }
+}
+
+void t.test('each call has the result that the store gives', async t => {
+  const { store, bucket, settled } = await relayed()
+  const [first, second] = [ownerName(1), ownerName(2)]
+  t.equal(await settled(store.get(first)), null)
+  await settled(store.put(first, new Uint8Array(0), true))
+  t.same(await settled(store.get(first)), new Uint8Array(0), 'an empty object is not a missing one')
+  t.equal(await settled(store.create(second, Uint8Array.of(7))), true)
+  t.equal(await settled(store.create(second, Uint8Array.of(8))), false)
+  t.same(await settled(store.get(second)), Uint8Array.of(7))
+  t.same(await settled(store.list('owner/', { after: first })), [second])
+  t.same(await settled(store.list('', { limit: 1 })), [first])
+  t.same(await settled(store.directories('')), ['owner'])
+  const altered = Uint8Array.from(bucket.objects.get(second)!)
+  altered[altered.length - 1]! ^= 1
+  bucket.objects.set(second, altered)
+  await t.rejects(settled(store.get(second)), { code: 'CORRUPT' })
+})
+
+void t.test('nothing is removed, and nothing outside of the backup is read or written', async t => {
+  const { store, bucket, settled } = await relayed()
+  await settled(store.put(ownerName(1), Uint8Array.of(1)))
+  await t.rejects(settled(store.remove(ownerName(1))), /only a node that can use/)
+  const refusal = /does not belong to a backup/
+  for (const name of ['other', `${'a'.repeat(32)}/log/../../../other`, `/${ownerName(1)}`]) {
+    await t.rejects(settled(store.put(name, Uint8Array.of(1))), refusal)
+    await t.rejects(settled(store.get(name)), refusal)
+  }
+  await t.rejects(settled(store.list('../')), refusal)
+  t.same([...bucket.objects.keys()], [ownerName(1)])
+})
+
+async function expectNoRelay(t: Test, terms: Terms, text: string): Promise<void> {
+  const { store, settled } = await relayed(terms)
+  await t.rejects(settled(store.get(ownerName(1))), /it goes to the bucket/, text)
+}
+
+void t.test('a node is used only if it has the same secret and the same backup, and can use that', async t => {
+  await expectNoRelay(t, { secret: 'another secret' }, 'another secret')
+  await expectNoRelay(t, { url: 's3://another' }, 'another location')
+  await expectNoRelay(t, { outcome: { kind: 'able', isEmpty: true } }, 'an empty location is not that of a cluster')
+  await expectNoRelay(t, { outcome: cutOff }, 'no access either')
+})
+
+void t.test('a node that loses its relay sends nothing itself until a probe has succeeded', async t => {
+  const { client, store, settled, pass, stop } = await relayed()
+  stop.abort()
+  await pass()
+  await t.rejects(settled(store.put(ownerName(1), Uint8Array.of(1))), /credentials have expired/)
+  client.onProbe(able)
+  await t.rejects(settled(store.put(ownerName(1), Uint8Array.of(1))), /it goes to the bucket/)
+})
+
+void t.test('bytes that are no message are recognized', async t => {
+  const framed = (text: string): Uint8Array => Uint8Array.of(0, 0, 0, text.length, ...Buffer.from(text))
+  for (const bytes of [new Uint8Array(0), Uint8Array.of(9, 0, 0, 0, 1), ...['', '{', 'null', '1'].map(framed)])
+    t.equal(readRelayMessage(bytes), null)
+  t.same(readRelayMessage(framed('{}')), { header: {}, body: new Uint8Array(0) })
+})
