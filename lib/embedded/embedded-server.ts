@@ -11,16 +11,17 @@ import { callGuarded, printFailureOf } from '../base/process/guard.ts'
 import { systemErrorCode, UsageError } from '../base/usage-error.ts'
 import { checkFunction, type Duration, knownOptions, parseMs, rejectUnknownOptions } from '../client/options.ts'
 import type { SessionClient } from '../client/session-client.ts'
-import type { NodeStatus, Readiness } from '../node/status.ts'
+import type { NodeStatus } from '../node/status.ts'
 import { formatAddress } from '../options/address.ts'
 import type { ServerOptions } from '../options/options.ts'
 import { startErrorOf } from '../options/start-error.ts'
 import { closeSoon } from '../server/clients/own-node-net.ts'
-import type { NodeServer } from '../server/server.ts'
 import type { ServerEvents } from '../server/server-events.ts'
 import { OpenError } from '../storage/log/errors.ts'
+import { type ControlledServer, readinessOf } from './controlled-server.ts'
+import { followOwnNode } from './follow-own-node.ts'
 import { asProperty } from './read-options.ts'
-import { explainReadiness, type WaitReport } from './wait-report.ts'
+import type { WaitReport } from './wait-report.ts'
 
 /** Clients with requests all the time leave by then: each answer says that it is the last one of its connection. */
 const noticeMs = 1_000
@@ -42,19 +43,6 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/**
- * A node in this thread or in another one.
- * @internal
- */
-export interface ControlledServer extends Pick<NodeServer, 'address' | 'status' | 'on' | 'start' | 'stop'> {
-  /** Only for a node in another thread, whose `status` blocks this one. */
-  askReadiness?(): Promise<Readiness>
-}
-
-function readinessOf(server: ControlledServer): Readiness | Promise<Readiness> {
-  return server.askReadiness?.() ?? explainReadiness(server.status())
-}
-
 /** `ready` asks the node at intervals that double up to this. */
 const readyPollMsMax = 100
 
@@ -73,21 +61,13 @@ export class EmbeddedServer implements AsyncDisposable {
     this.#server = server
     this.#client = client
     this.#wait = wait
-    server.on('leader', () => this.#checkOneCluster())
+    followOwnNode(server, client.context, error => this.#abandon(error))
     server.on('ended', error => this.#ends(respell(error, asProperty)))
   }
 
-  /**
-   * While the node waits, the client uses the other nodes, and stays with their cluster. If that ends and the node
-   * enters the next one, this instance would report ready while all its calls fail. The node's life cycle cannot decide
-   * this: it may run in another thread than the client.
-   */
-  #checkOneCluster(): void {
-    const used = this.#client.clusterId
-    const own = used === null ? '' : this.#server.status().clusterId
-    if (own === '' || own === used) return
-    const text = `the client has used cluster ${used}, and the node belongs to cluster ${own}: start this instance again`
-    const error = new StrettoError('STOPPED', text, { fate: 'not-applied' })
+  /** Stops the node for a reason that its life cycle cannot see, and then tells the application. */
+  #abandon(error: Error): void {
+    if (this.#end !== null) return
     this.#ends(error)
     const listeners = this.#endListeners.splice(0)
     const report = (): void => {

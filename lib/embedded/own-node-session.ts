@@ -25,6 +25,8 @@ const avoidedMs = 2_000
 
 /** A client session that prefers the node in its own process for reads. */
 export class OwnNodeSession extends KvSessionClient {
+  /** Called with each call of the application. */
+  onCall: (() => void) | null = null
   readonly #connection: OwnClientParts['ownConnection']
   readonly #hasLoginFile: boolean
   /** Reads for the next query. */
@@ -48,6 +50,17 @@ export class OwnNodeSession extends KvSessionClient {
     const { active } = connections
     const warm = active === null ? null : connections.alternativeTo(active, Number.POSITIVE_INFINITY)
     for (const connection of [warm, active]) connection?.close('the client has a new token')
+  }
+
+  /** Call it when the cluster has ended without a loss. The client may then follow its node into the next one. */
+  leaveCluster(): void {
+    this.context.seenIndex = 0
+    this.context.seenRevision = 0
+  }
+
+  override attempt<T>(call: () => Promise<T>): Promise<T> {
+    this.onCall?.()
+    return super.attempt(call)
   }
 
   override get isIdle(): boolean {

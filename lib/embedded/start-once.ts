@@ -6,9 +6,11 @@
 
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { formatDuration } from '../base/duration-text.ts'
+import type { Env } from '../base/env.ts'
+import { realEnv } from '../base/process/real-env.ts'
+import { sleep } from '../base/process/sleep.ts'
 import { errorText, UsageError } from '../base/usage-error.ts'
 import { parseMs } from '../client/options.ts'
 import { platformFinding } from '../storage/log/directory.ts'
@@ -71,7 +73,7 @@ export async function startOnce<Node extends EmbeddedServer>(
     })
   }
   wait.begin()
-  const node = openWhenFree(options, wait, open)
+  const node = openWhenFree(realEnv(), options, wait, open)
   const started = { path, terms, node }
   const forget = (): void => {
     wait.end()
@@ -109,15 +111,21 @@ function termsOf(kind: string, options: EmbeddedOptions): Readonly<Record<string
   return { ...(Object.fromEntries(terms) as Record<string, string>), [callTerm]: kind }
 }
 
-async function openWhenFree<Node>(options: EmbeddedOptions, wait: WaitReport, open: OpenNode<Node>): Promise<Node> {
+/** Repeats `open` while the address or the data directory is in use, for at most `startTimeout`. */
+export async function openWhenFree<Node>(
+  env: Env,
+  options: Pick<EmbeddedOptions, 'startTimeout'>,
+  wait: WaitReport,
+  open: OpenNode<Node>
+): Promise<Node> {
   const { startTimeout = startTimeoutDefault } = options
-  const begunAt = performance.now()
+  const begunAt = env.now()
   const waitMs = startTimeout === 0 ? 0 : parseMs(startTimeout, 'startTimeout')
-  for (; ; await sleep(retryMs)) {
+  for (; ; await sleep(env, retryMs)) {
     try {
       return await open(wait)
     } catch (error) {
-      if (!isInUse(error) || performance.now() - begunAt >= waitMs) throw error
+      if (!isInUse(error) || env.now() - begunAt >= waitMs) throw error
       wait.retries(`it retries for up to ${formatDuration(waitMs)}: ${errorText(error)}`)
     }
   }

@@ -1,20 +1,22 @@
 // Creates the node of `startStore`: in a worker thread where it should and can have one, or else in this thread.
 import { maySync, requireSync } from '../base/process/permissions.ts'
+import { realEnv } from '../base/process/real-env.ts'
 import { errorText, UsageError } from '../base/usage-error.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import type { ServerOptions } from '../options/options.ts'
-import { linksInMemory, type OwnLinks } from '../server/clients/own-node-net.ts'
-import type { ControlledServer } from './embedded-server.ts'
-import { nodeWorkerCode } from './thread/node-thread.ts'
+import { linksInMemory } from '../server/clients/own-node-net.ts'
+import type { LinkedServer } from './controlled-server.ts'
+import type { HandoverServer } from './handover/handover-server.ts'
+import { NodeThread, nodeWorkerCode } from './thread/node-thread.ts'
 import { ThreadedServer } from './thread/threaded-server.ts'
 
 /** A node without a thread takes up to 215 MiB of a container of 256 MiB, which leaves no room for a second heap. */
 const memoryLimitMin = 335_544_320
 
 /** A node that has not started yet. */
-interface StoreServer {
-  readonly server: ControlledServer
-  readonly links: OwnLinks
+interface StoreServer extends LinkedServer {
+  /** It is set to `server` if that takes turns with other instances through the bucket. */
+  readonly handover?: HandoverServer
   /** Why the node has no thread of its own; null if it has one, or should have none. */
   readonly mainThreadReason: string | null
 }
@@ -24,10 +26,26 @@ interface StoreServer {
  * @throws UsageError
  */
 export async function createStoreServer(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
+  const createServer = (): Promise<StoreServer> => createNode(thread, options, log)
+  const first = await createServer()
+  const { ephemeral, copyTo } = options
+  if (!ephemeral || copyTo === null || namesOthers(options)) return first
+  const { withHandover } = await import('./handover/with-handover.ts')
+  const handover = withHandover(first, createServer, { ...options, copyTo }, log)
+  return { ...first, server: handover, links: handover, handover }
+}
+
+async function createNode(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
   const choice = chooseThread(thread, options, { memoryLimit: process.constrainedMemory(), maySync: maySync() })
   if (!choice.isThread) return inThisThread(options, log, choice.reason)
   try {
-    const server = await ThreadedServer.load(nodeWorkerCode(), options, log)
+    const code = nodeWorkerCode()
+    const server = await ThreadedServer.load({
+      env: realEnv(),
+      options,
+      log,
+      createThread: parts => new NodeThread({ ...parts, code })
+    })
     return { server, links: server, mainThreadReason: null }
   } catch (error) {
     return inThisThread(options, log, errorText(error))
@@ -40,6 +58,12 @@ async function inThisThread(options: ServerOptions, log: NodeLog, reason: string
   const { createKvServer } = await import('./local-server.ts')
   const server = createKvServer(options, log)
   return { server, links: linksInMemory(server), mainThreadReason: reason }
+}
+
+type NamingOptions = Pick<ServerOptions, 'id' | 'cluster' | 'join' | 'dnsCluster'>
+
+function namesOthers({ id, cluster, join: joined, dnsCluster }: NamingOptions): boolean {
+  return dnsCluster !== null || joined.length > 0 || [...cluster.keys()].some(each => each !== id)
 }
 
 /** What the default depends on, besides the options. */
@@ -60,13 +84,12 @@ type ThreadChoice = { readonly isThread: true } | { readonly isThread: false; re
  */
 export function chooseThread(
   thread: unknown,
-  { id, cluster, join: joined, dnsCluster }: Pick<ServerOptions, 'id' | 'cluster' | 'join' | 'dnsCluster'>,
+  options: NamingOptions,
   { memoryLimit, maySync }: Surroundings
 ): ThreadChoice {
   if (thread !== undefined && typeof thread !== 'boolean') throw new UsageError('`thread` must be true or false')
   if (thread ?? !maySync) return { isThread: true }
-  const hasOthers = dnsCluster !== null || joined.length > 0 || [...cluster.keys()].some(each => each !== id)
-  if (thread === false || !hasOthers) return { isThread: false, reason: null }
+  if (thread === false || !namesOthers(options)) return { isThread: false, reason: null }
   if (memoryLimit > 0 && memoryLimit < memoryLimitMin)
     return { isThread: false, reason: 'the process is limited to less than 320 MiB of memory' }
   return { isThread: true }

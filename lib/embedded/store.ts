@@ -5,8 +5,9 @@ import { Client } from '../client/kv-client.ts'
 import { readLoginFiles } from '../client/node-login.ts'
 import type { ClientOptions } from '../client/options.ts'
 import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
+import type { ControlledServer } from './controlled-server.ts'
 import { logOrDefault } from './default-log.ts'
-import { type ControlledServer, EmbeddedServer, startEmbedded } from './embedded-server.ts'
+import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { OwnNodeSession } from './own-node-session.ts'
 import { readEmbeddedOptions } from './read-options.ts'
@@ -98,7 +99,7 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
   const [secret, renewing] = readLoginFiles(options, text => process.emitWarning(text))
   const log = logOrDefault('startStore', options.log)
   wait.waitsFor('loading its code')
-  const { server, links, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
+  const { server, links, handover, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
   // Before the start, which would be in vain with an invalid option.
   const [parts, own] = clientPartsOf(links, serverOptions)
   const endpoints = [...own, ...otherEndpoints(links, serverOptions)]
@@ -118,6 +119,7 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
     throw error
   }
   await startEmbedded(server, serverOptions, wait)
+  handover?.serve(db.session)
   if (mainThreadReason !== null) {
     const text = `the node runs in the thread of the application, which can hold up the cluster: ${mainThreadReason}`
     if (options.thread === true && options.log === undefined) reportOnStderr(`startStore: ${text}`)
@@ -126,7 +128,8 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
   return new EmbeddedStore(server, db, wait, codec)
 }
 
-class StoreClient<V> extends Client<V> {
+/** @internal */
+export class StoreClient<V> extends Client<V> {
   constructor(parts: OwnClientParts, endpoints: readonly string[], options: ClientOptions<V>) {
     super(parts, endpoints, options, new OwnNodeSession(parts, endpoints, options))
   }

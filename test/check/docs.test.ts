@@ -213,6 +213,7 @@ t.test('every log event is documented', async t => {
     'lib/server/health-log.ts',
     'lib/server/http/listen.ts',
     'lib/backup/full/last-backup.ts',
+    'lib/embedded/handover/handover-server.ts',
     'lib/server/kv-server-machine.ts',
     'lib/cluster/life-cycle/events.ts',
     'lib/cluster/life-cycle/supervisor.ts',

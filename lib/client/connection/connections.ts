@@ -9,7 +9,8 @@
 // the active node knows no leader for a while, it may be partitioned from the majority, so the client tries others.
 //
 // Invariant: the first welcome fixes the cluster id, and nodes of any other cluster are rejected. Sessions, revisions
-// and leases mean nothing in another cluster, even if it answers at the same address.
+// and leases mean nothing in another cluster, even if it answers at the same address. The only exception is the client
+// in the process of a node, as long as it has had no answer (`embedded/follow-own-node.ts`).
 import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { Connection, type ConnectionOwner, type ConnectionParts } from './connection.ts'
@@ -57,6 +58,8 @@ export interface ConnectionsOwner {
 
 /** The active and the warm connection of one client, and the dials that replace them. */
 export class Connections implements ConnectionOwner {
+  /** Decides whether the client leaves its cluster for the one that has welcomed this connection. */
+  declare movesTo?: (connection: Connection) => boolean
   readonly #parts: ConnectionParts
   readonly #endpoints: Endpoints
   readonly #owner: ConnectionsOwner
@@ -209,7 +212,7 @@ export class Connections implements ConnectionOwner {
       connection.close('the node has not joined a cluster yet')
       return
     }
-    this.#clusterId ??= welcome.clusterId
+    if (this.#clusterId === null || this.movesTo?.(connection)) this.#clusterId = welcome.clusterId
     if (welcome.clusterId !== this.#clusterId) {
       connection.isRefused = true
       connection.close(

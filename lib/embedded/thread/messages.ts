@@ -44,6 +44,7 @@ export type ToNode =
 export type NodeNotice =
   | { readonly kind: 'leader'; readonly id: NodeId | null }
   | { readonly kind: 'ended'; readonly error: SentError }
+  | { readonly kind: 'entering'; readonly clusterId: string }
   | { readonly kind: 'dial-facts'; readonly facts: DialFacts }
 
 export interface LogLine {

@@ -4,22 +4,26 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads'
+import type { Env } from '../../base/env.ts'
+import type { Guard } from '../../base/process/guard.ts'
 import { OwnThread } from '../../base/process/own-thread.ts'
+import type { ClientLink, ClientLinkHandler } from '../../network/net.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
+import type { OwnReads } from '../../server/clients/own-node-net.ts'
 import { haltAtExit } from './halt.ts'
 import {
   createSharedCounter,
   type NodeNotice,
   type NodeWorkerData,
-  type SharedCounter,
   type StepResult,
   type ToApplication,
   type ToNode
 } from './messages.ts'
 import { answerFetch, hasOwnDispatcher } from './port-fetch.ts'
+import { PortClientLink } from './port-link.ts'
 import { logLevelsOf, receiveLogLine } from './port-log.ts'
 import { proxyVariables, readProcessSettings } from './process-settings.ts'
 import { fromSentError } from './sent-error.ts'
@@ -42,7 +46,10 @@ function heapLimits(): ResourceLimits {
   return { maxYoungGenerationSizeMb: 12, maxOldGenerationSizeMb: Math.min(processLimitMiB, 2_000) }
 }
 
-interface NodeThreadParts {
+/** The application's end of a link to the node. */
+export type ThreadLink = ClientLink & OwnReads & Pick<PortClientLink, 'isClosed' | 'end'>
+
+export interface NodeThreadParts {
   /** Loads the built `node-worker.ts`. */
   readonly code: string
   readonly options: ServerOptions
@@ -113,9 +120,13 @@ export class NodeThread {
     return result
   }
 
-  /** Gives the node the other end of a link. */
-  connect(port: MessagePort, unreadBytes: SharedCounter): void {
+  /** Opens a link, and gives the node its other end. */
+  dial(env: Env, guard: Guard, handler: ClientLinkHandler): ThreadLink {
+    const { port1, port2: port } = new MessageChannel()
+    const unreadBytes = createSharedCounter()
+    const link = new PortClientLink(env, guard, port1, unreadBytes, handler)
     this.#thread.post({ kind: 'connect', port, unreadBytes }, [port])
+    return link
   }
 
   /**

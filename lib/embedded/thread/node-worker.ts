@@ -35,6 +35,7 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
 
   server.on('leader', id => post({ kind: 'leader', id }))
   server.on('ended', error => post({ kind: 'ended', error: toSent(error) }))
+  server.onEntering(clusterId => post({ kind: 'entering', clusterId }))
   server.onDialFacts(facts => post({ kind: 'dial-facts', facts }))
   port.on('message', (message: ToNode) => {
     const { kind } = message

@@ -4,10 +4,9 @@
 // crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile. The
 // node's life cycle cannot decide this restart, because it has died with the thread. Both use one limit of faults.
 import { EventEmitter } from 'node:events'
-import { MessageChannel } from 'node:worker_threads'
+import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { createGuard, type Guard } from '../../base/process/guard.ts'
-import { realEnv } from '../../base/process/real-env.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { countFault } from '../../cluster/life-cycle/phases.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
@@ -21,10 +20,20 @@ import { createDialNet, failedLink, type OwnLinks, type OwnReads } from '../../s
 import { createFaultLog } from '../../server/http/reply.ts'
 import { tlsDialling } from '../../server/node-tls.ts'
 import type { ServerEvents } from '../../server/server-events.ts'
-import { createSharedCounter, type NodeNotice, type StepResult } from './messages.ts'
-import { NodeThread } from './node-thread.ts'
-import { PortClientLink } from './port-link.ts'
+import type { NodeNotice, StepResult } from './messages.ts'
+import type { NodeThread, NodeThreadParts, ThreadLink } from './node-thread.ts'
 import { fromSentError } from './sent-error.ts'
+
+/** A thread as this module controls it. */
+export type ControlledThread = Pick<NodeThread, keyof NodeThread>
+
+interface ThreadedServerParts {
+  readonly env: Env
+  readonly options: ServerOptions
+  readonly log: NodeLog
+  /** @throws if no thread can start */
+  readonly createThread: (parts: Omit<NodeThreadParts, 'code'>) => ControlledThread
+}
 
 const restartReason = 'the thread of the node restarts'
 const silence: Readiness = { ready: false, reasons: ['the thread of the node does not answer'] }
@@ -36,17 +45,17 @@ export class ThreadedServer implements OwnLinks {
   address: string
   otherAddresses: readonly string[]
   endReason: string | null = null
-  readonly #code: string
+  readonly #createThread: ThreadedServerParts['createThread']
   readonly #log: NodeLog
-  readonly #env = realEnv()
+  readonly #env: Env
   readonly #guard: Guard
   readonly #events = new EventEmitter()
   /** With the certificates that are in use now. */
   #options: ServerOptions
   #dialOptions: ReturnType<typeof nodeDialOptions> | null = null
   /** Null while no thread has a node that has started. */
-  #thread: NodeThread | null
-  #links: PortClientLink[] = []
+  #thread: ControlledThread | null
+  #links: ThreadLink[] = []
   #lastStatus: NodeStatus
   #leader: NodeId | null = null
   #faultTimes: readonly number[] = []
@@ -54,14 +63,20 @@ export class ThreadedServer implements OwnLinks {
   #stopped: Promise<void> | null = null
 
   /** Resolves when a thread has loaded the node, which has not started yet. Rejects if no thread can. */
-  static async load(code: string, options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
-    const thread = new NodeThread({ code, options, log, notify: notice => server.#receive(notice) })
-    const server: ThreadedServer = new ThreadedServer(code, options, log, thread, await thread.loaded())
+  static async load(parts: ThreadedServerParts): Promise<ThreadedServer> {
+    const { options, log, createThread } = parts
+    const thread = createThread({ options, log, notify: notice => server.#receive(notice) })
+    const server: ThreadedServer = new ThreadedServer(parts, thread, await thread.loaded())
     return server
   }
 
-  private constructor(code: string, options: ServerOptions, log: NodeLog, thread: NodeThread, loaded: StepResult) {
-    this.#code = code
+  private constructor(
+    { env, options, log, createThread }: ThreadedServerParts,
+    thread: ControlledThread,
+    loaded: StepResult
+  ) {
+    this.#env = env
+    this.#createThread = createThread
     this.#options = options
     this.#log = log
     this.#guard = createGuard(createFaultLog(this.#env, log))
@@ -106,14 +121,15 @@ export class ThreadedServer implements OwnLinks {
     this.#events.on(event, listener)
   }
 
+  onEntering(listener: (clusterId: string) => void): void {
+    this.#events.on('entering', listener)
+  }
+
   dialOwn(handler: ClientLinkHandler): ClientLink {
     if (this.#thread === null)
       return failedLink(this.#env, handler, { by: 'them', reason: this.#lastStatus.reasons.join('; ') })
-    const { port1, port2 } = new MessageChannel()
-    const unreadBytes = createSharedCounter()
-    const link = new PortClientLink(this.#env, this.#guard, port1, unreadBytes, handler)
+    const link = this.#thread.dial(this.#env, this.#guard, handler)
     this.#links = [...this.#links.filter(({ isClosed }) => !isClosed), link]
-    this.#thread.connect(port2, unreadBytes)
     return link
   }
 
@@ -126,7 +142,7 @@ export class ThreadedServer implements OwnLinks {
     return createDialNet(this.#env, this.#guard, tlsDialling(this.#options, current), this.#options)
   }
 
-  async #startIn(thread: NodeThread): Promise<void> {
+  async #startIn(thread: ControlledThread): Promise<void> {
     const { address, status } = await thread.start()
     this.#thread = thread
     this.address = address
@@ -153,6 +169,8 @@ export class ThreadedServer implements OwnLinks {
         return this.#setLeader(notice.id)
       case 'ended':
         return this.#end(fromSentError(notice.error))
+      case 'entering':
+        return void this.#events.emit('entering', notice.clusterId)
       case 'dial-facts':
         this.otherAddresses = notice.facts.otherAddresses
         this.#options = { ...this.#options, tls: notice.facts.tls }
@@ -191,7 +209,7 @@ export class ThreadedServer implements OwnLinks {
     if (isTooMany) return this.#end(error)
     try {
       const notify = (notice: NodeNotice): void => this.#receive(notice)
-      const thread = new NodeThread({ code: this.#code, options: this.#options, log: this.#log, notify })
+      const thread = this.#createThread({ options: this.#options, log: this.#log, notify })
       await thread.loaded()
       await this.#startIn(thread)
     } catch (failure) {

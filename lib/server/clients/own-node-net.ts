@@ -50,10 +50,10 @@ export interface OwnClientParts extends ClientParts {
 }
 
 /** The links of a client in the thread of the node. `seenAs`: the address of the client as the node sees it. */
-export function linksInMemory(node: OwnNode, seenAs = 'own'): OwnLinks {
+export function linksInMemory(node: OwnNode, seenAs = 'own', env = realEnv()): OwnLinks {
   const network = new MemoryNetwork()
   network.guard = node.guard
-  const net = new MemoryNet(network, realEnv(), seenAs)
+  const net = new MemoryNet(network, env, seenAs)
   let connection: ClientConnection | null = null
   net.listen(
     memoryAddress,
@@ -76,9 +76,9 @@ export function linksInMemory(node: OwnNode, seenAs = 'own'): OwnLinks {
 /** What a client of the cluster to which this node belongs is made of, and its endpoints. */
 export function clientPartsOf(
   links: OwnLinks,
-  { advertise, dnsCluster }: Pick<ServerOptions, 'advertise' | 'dnsCluster'>
+  { advertise, dnsCluster }: Pick<ServerOptions, 'advertise' | 'dnsCluster'>,
+  env = realEnv()
 ): [OwnClientParts, readonly string[]] {
-  const env = realEnv()
   // An endpoint has a port, also where the operating system is yet to choose that of the node.
   const ownAddress = advertise.replace(/:0$/, ':1')
   const others = links.dialNet()

@@ -14,7 +14,8 @@ import { PortClientLink, PortNodeLink } from '../../../lib/embedded/thread/port-
 import { createPortLog, receiveLogLine, unreadLinesMax } from '../../../lib/embedded/thread/port-log.ts'
 import { fromSentError, toSentError } from '../../../lib/embedded/thread/sent-error.ts'
 import { ThreadedServer } from '../../../lib/embedded/thread/threaded-server.ts'
-import { silentLog } from '../../../lib/node/run/log.ts'
+import { type NodeLog, silentLog } from '../../../lib/node/run/log.ts'
+import type { ServerOptions } from '../../../lib/options/options.ts'
 import type { QueryReply } from '../../../lib/protocol/client.ts'
 import { clientServiceLimits } from '../../../lib/server/clients/client-service-parts.ts'
 import { OpenError } from '../../../lib/storage/log/errors.ts'
@@ -45,6 +46,11 @@ async function openLink(t: Test) {
   const ask = (): Promise<unknown> =>
     new Promise(resolve => client.answerOwn(new Uint8Array(1), (error, reply) => resolve(error?.message ?? reply)))
   return { client, node, atClient, atNode, queries, ask }
+}
+
+function loadServer(options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
+  const code = nodeWorkerCode()
+  return ThreadedServer.load({ env: realEnv, options, log, createThread: parts => new NodeThread({ ...parts, code }) })
 }
 
 t.test('the node sees what the application has not received, and its close comes last', async t => {
@@ -162,7 +168,7 @@ t.test('the client dials with the certificate that the node has taken over', asy
   const texts: string[] = []
   const keep = (_: object, text: string): void => void texts.push(text)
   const log = { info: keep, warn: keep, error: keep }
-  const server = await ThreadedServer.load(nodeWorkerCode(), await readEmbeddedOptions(given, []), log)
+  const server = await loadServer(await readEmbeddedOptions(given, []), log)
   const other = createServer({ ...(await authority.node('n2')), requestCert: true }).listen(0, '127.0.0.1')
   t.teardown(async () => {
     other.close()
@@ -207,7 +213,7 @@ t.test('a thread that has not answered for its status is not asked again', async
 
 t.test('the end of a thread closes each of its links with the reason, and the readiness follows it', async t => {
   const started = once(process, 'worker') as Promise<[Worker]>
-  const server = await ThreadedServer.load(nodeWorkerCode(), await singleNode(t), silentLog)
+  const server = await loadServer(await singleNode(t), silentLog)
   t.teardown(() => server.stop().catch(() => {}))
   await server.start()
   await until('the node to be ready', async () => (await server.askReadiness()).ready)

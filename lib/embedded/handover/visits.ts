@@ -1,0 +1,59 @@
+// Tells the calls that an application makes for its visitors from its background work.
+//
+// A call counts as a visit if an HTTP server of this process is answering a request at that moment. So a health check
+// that makes no call is no visit, and neither is a worker that polls a queue.
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Env } from '../../base/env.ts'
+import type { Usage } from './handover-policy.ts'
+
+/** A response that stays open for longer, such as a stream of events, would turn all background work into visits. */
+const requestMsMax = 5_000
+
+/** The recent use of a store by its application. */
+export class Visits implements Usage {
+  visitedAt: number | null = null
+  calledAt: number | null = null
+  readonly #env: Pick<Env, 'now'>
+  /** When each open request began, oldest first. */
+  readonly #requests = new Map<object, number>()
+
+  constructor(env: Pick<Env, 'now'>) {
+    this.#env = env
+  }
+
+  requestBegan(response: object): void {
+    const now = this.#env.now()
+    this.#forgetOldRequests(now)
+    this.#requests.set(response, now)
+  }
+
+  requestEnded(response: object): void {
+    this.#requests.delete(response)
+  }
+
+  /** Call it with each call of the application. */
+  noteCall(): void {
+    const now = (this.calledAt = this.#env.now())
+    this.#forgetOldRequests(now)
+    if (this.#requests.size > 0) this.visitedAt = now
+  }
+
+  /** Node reports no end for a request whose visitor has left. */
+  #forgetOldRequests(now: number): void {
+    for (const [response, begunAt] of this.#requests) {
+      if (now - begunAt < requestMsMax) return
+      this.#requests.delete(response)
+    }
+  }
+}
+
+/** Reports the requests of all HTTP servers in this thread, until `signal` aborts. */
+export function watchHttpServers(visits: Visits, signal: AbortSignal): void {
+  const listen = (channel: string, report: (response: object) => void): void => {
+    const listener = (message: unknown): void => report((message as { readonly response: object }).response)
+    subscribe(channel, listener)
+    signal.addEventListener('abort', () => unsubscribe(channel, listener))
+  }
+  listen('http.server.request.start', response => visits.requestBegan(response))
+  listen('http.server.response.finish', response => visits.requestEnded(response))
+}
