@@ -47,7 +47,11 @@ async function backedUp(count: number, ephemeral: boolean) {
       ephemeral: parts.ephemeral,
       runParts: (disk, hasServed) => parts.runParts(stateDiskOf(disk, env), hasServed),
       halt: () => {},
-      stop: () => uploader.stop().then(loss => void (loss === null || losses.push(loss)))
+      stop: async () => {
+        const loss = await uploader.stop()
+        if (loss !== null) losses.push(loss)
+        return loss
+      }
     }
   }
   const addresses = new Map(Array.from({ length: count }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]))

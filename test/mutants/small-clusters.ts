@@ -11,7 +11,7 @@ const uploader = 'lib/backup/upload/uploader.ts'
 const watch = 'lib/backup/lease/owner-watch.ts'
 
 /** Returns a function that describes a bug of one patch which this scenario finds. */
-function foundBy(scenario: string, invariant: string, ...also: readonly string[]) {
+export function foundBy(scenario: string, invariant: string, ...also: readonly string[]) {
   return (name: string, file: string, find: string, replace: string): Mutant => ({
     name,
     invariant,
@@ -110,15 +110,23 @@ export const smallClusters: readonly Mutant[] = [
     'state === undefined && generation.parent === null && (head?.promised ?? 0) === 0',
     'false'
   ),
-  unkeptWrite(
-    'is-ready-without-the-bucket',
-    lease,
-    "if (tenure.name === 'unknown') return `this node has not reached ${terms.url} yet`",
-    ''
-  ),
+  {
+    name: 'is-ready-without-the-bucket',
+    invariant: 'ID9',
+    also: [],
+    patches: [
+      {
+        file: lease,
+        find: "if (tenure.name === 'unknown') return `this node has not reached ${terms.url} yet`",
+        replace: ''
+      },
+      { file: 'lib/node/health/voter-policy.ts', find: 'if (placementReason !== null)', replace: 'if (false)' }
+    ],
+    by: { scenario: 'ready-node-can-keep-a-write' }
+  },
   unkeptWrite(
     'begins-anew-in-an-empty-location',
-    'lib/backup/upload/generation-claim.ts',
+    'lib/backup/lease/directory-marks.ts',
     '!(await hasMark(',
     '!(false && await hasMark('
   ),

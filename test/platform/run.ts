@@ -31,7 +31,8 @@ async function replay(platformCase: PlatformCase, linesMax: number): Promise<boo
 }
 
 async function runSeeds(first: number, count: number, steps: number): Promise<boolean> {
-  let writes = 0
+  const sums = { writes: 0, restores: 0, exits: 0 }
+  const waits: number[] = []
   const gaps: number[] = []
   for (let seed = first; seed < first + count; seed++) {
     const drawn = (values.storms ? drawStormCase : drawCase)(seed, steps)
@@ -46,14 +47,24 @@ async function runSeeds(first: number, count: number, steps: number): Promise<bo
       )
       return false
     }
-    writes += report.writes
+    for (const name of ['writes', 'restores', 'exits'] as const) sums[name] += report[name]
+    waits.push(...(report.switchWaitsMs ?? []))
     if (report.orderlyGapMs > 0) gaps.push(Math.round(report.orderlyGapMs))
     if ((seed - first + 1) % 100 === 0) console.log(`seeds ${first} to ${seed} have passed`)
   }
-  gaps.sort((a, b) => a - b)
-  const pauses = `the longest pause of orderly steps is ${gaps[gaps.length >> 1] ?? 0} ms in the median, at most ${gaps.at(-1) ?? 0} ms`
-  console.log(`${count} seeds, ${writes} acknowledged writes, no violation; ${pauses}`)
+  const { writes, restores, exits } = sums
+  console.log(
+    `${count} seeds, ${writes} acknowledged writes, no violation; the longest pause of orderly steps is ${summaryOf(gaps)}`
+  )
+  console.log(
+    `${restores} restores and ${exits} exits; the longest wait after a switch of traffic is ${summaryOf(waits)}`
+  )
   return true
+}
+
+function summaryOf(timesMs: readonly number[]): string {
+  const sorted = timesMs.map(Math.round).toSorted((a, b) => a - b)
+  return `${sorted[sorted.length >> 1] ?? 0} ms in the median, at most ${sorted.at(-1) ?? 0} ms`
 }
 
 const [first, count, steps] = [values.seed, values.seeds, values.steps].map(Number) as [number, number, number]

@@ -257,7 +257,7 @@ t.test('a failing case shrinks to the steps that it needs', async t => {
   const found = plainCase(1, [{ kind: 'lose-zone' }, { kind: 'scale', to: 5 }, { kind: 'change-secret' }])
   const run = async ({ steps }: PlatformCase) => {
     const violation = steps.some(({ kind }) => kind === 'scale') ? new Violation('IL1', 'no leader') : null
-    return { violation, lines: [], writes: 0, orderlyGapMs: 0 }
+    return { violation, lines: [], writes: 0, orderlyGapMs: 0, restores: 0, exits: 0 }
   }
   t.same((await shrinkPlatformCase(found, 'IL1', run)).steps, [{ kind: 'scale', to: 5 }])
 })

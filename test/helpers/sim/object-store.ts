@@ -99,6 +99,8 @@ export class SimBucket extends MemoryBucket {
   cutsListings = false
   /** The hosts whose requests all fail. */
   readonly cutHosts = new Set<string>()
+  /** The hosts whose credentials the bucket does not accept. */
+  readonly refusedHosts = new Set<string>()
   /** Share of the requests that get no answer. Half of them still take effect, up to `lateMs` later. */
   hangChance = 0
   lateMs = 30_000
@@ -133,10 +135,9 @@ export class SimBucket extends MemoryBucket {
         if (fault === 'slow') this.slowAt.push(this.#world.now)
         this.#world.after(delayMs + 1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
           const isCut = this.cutsListings && request.query !== undefined
-          const answer = this.#answerWith(
-            this.isAway || this.cutHosts.has(host) ? 'busy' : isCut ? 'lost answer' : fault,
-            request
-          )
+          const answer = this.refusedHosts.has(host)
+            ? s3Fault(403, 'InvalidAccessKeyId')
+            : this.#answerWith(this.isAway || this.cutHosts.has(host) ? 'busy' : isCut ? 'lost answer' : fault, request)
           const deliver = (leftMs: number): void => {
             if (answer === null) return reject(new Error('the connection was lost'))
             if (leftMs <= 0 || answer.status !== 200 || open.aborted) return resolve(answer)

@@ -6,10 +6,11 @@ import { isVoter } from '../../../../lib/raft/membership.ts'
 import { nodeIdOf } from '../../../../lib/raft/types.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs, zoneName, zones } from './fleet.ts'
-import { firstRelease, type Instance, type Release } from './instance.ts'
+import { type Defect, firstRelease, type Instance, type Release } from './instance.ts'
 import { Ledger } from './ledger.ts'
 import type { PlatformCase, Step } from './steps.ts'
 import { runStorm } from './storm.ts'
+import { runTraffic } from './traffic.ts'
 
 export interface PlatformReport {
   readonly violation: Violation | null
@@ -18,6 +19,11 @@ export interface PlatformReport {
   readonly writes: number
   /** The longest time without an acknowledged write in the steps whose stops were all orderly. */
   readonly orderlyGapMs: number
+  readonly restores: number
+  /** The processes that have exited by themselves. */
+  readonly exits: number
+  /** How long the visitors have waited after each switch of traffic. */
+  readonly switchWaitsMs?: readonly number[]
 }
 
 /** Instances are ready, and the votes are where they belong, within this time. */
@@ -41,9 +47,9 @@ const orderlySteps: readonly Step['kind'][] = ['rolling-update', 'blue-green', '
 
 /** Rejects only for errors that are no violation of an invariant. */
 export function runPlatform(platformCase: PlatformCase): Promise<PlatformReport> {
-  return platformCase.storm === undefined
-    ? new Platform(platformCase).run()
-    : runStorm(platformCase, platformCase.storm)
+  const { storm, traffic } = platformCase
+  if (traffic !== undefined) return runTraffic(platformCase, traffic)
+  return storm === undefined ? new Platform(platformCase).run() : runStorm(platformCase, storm)
 }
 
 /** Leaves out one step after the other, for as long as the case breaks the same invariant. */
@@ -109,7 +115,8 @@ class Platform {
       if (!(error instanceof Violation)) throw error
       violation = error
     }
-    return { violation, lines: fleet.lines, writes: ledger?.writes ?? 0, orderlyGapMs }
+    const { lines, restores, exits } = fleet
+    return { violation, lines, writes: ledger?.writes ?? 0, orderlyGapMs, restores, exits }
   }
 
   async #begin(): Promise<void> {
@@ -172,6 +179,10 @@ class Platform {
         await fleet.awaitTerminated()
         await fleet.pass(fleet.random.below(noticedMsMax))
         return this.#fill()
+      case 'expire-credentials':
+        return this.#expireCredentials(step, ledger)
+      case 'faulty-deploy':
+        return this.#case.isEphemeral ? this.#deployDefect(step, ledger) : this.#restartWithDefect(step.defect)
       case 'change-secret': {
         const { secret } = this.#release
         for (const oldSecret of [secret, null]) {
@@ -223,6 +234,65 @@ class Platform {
     fleet.terminate(fleet.instances.filter(each => blue.includes(each) === (rollbackAfterMs === null)))
   }
 
+  /** The service must return through the new instances alone, with every write that the old ones have acknowledged. */
+  async #expireCredentials(
+    { afterMs, waitsForReady }: Step & { kind: 'expire-credentials' },
+    ledger: Ledger
+  ): Promise<void> {
+    const fleet = this.#fleet
+    const { restores } = fleet
+    const old = [...fleet.instances]
+    for (const instance of old) instance.expireCredentials()
+    await fleet.pass(afterMs)
+    for (const _ of old) await fleet.create(this.#release)
+    const fresh = (): Instance[] => fleet.instances.filter(each => !old.includes(each))
+    if (waitsForReady) await this.#until('the new instances are ready', () => fresh().every(each => each.wasReady))
+    fleet.terminate(old)
+    await this.#settle()
+    ledger.reconnect()
+    const count = fleet.restores - restores
+    check(count <= (waitsForReady ? 0 : 1), 'IL13', () => `the deploy has taken ${count} restores`)
+  }
+
+  /** The new instances never become ready. The platform either gives up, or stops the old ones all the same. */
+  async #deployDefect({ defect, ms, stopsOld }: Step & { kind: 'faulty-deploy' }, ledger: Ledger): Promise<void> {
+    const fleet = this.#fleet
+    const { restores } = fleet
+    const old = [...fleet.instances]
+    for (const _ of old) await fleet.create({ ...this.#release, defect })
+    await fleet.pass(ms)
+    if (stopsOld) {
+      fleet.terminate(old)
+      await fleet.awaitTerminated()
+      for (const _ of old) await fleet.create(this.#release)
+      await this.#until('the good instances are ready', () =>
+        fleet.instances.every(each => !each.isSound || each.wasReady)
+      )
+    }
+    fleet.terminate(fleet.instances.filter(each => !each.isSound))
+    await this.#settle()
+    ledger.reconnect()
+    const count = fleet.restores - restores
+    check(count <= (stopsOld ? 1 : 0), 'IL13', () => `the deploy has taken ${count} restores`)
+  }
+
+  /** One machine restarts with the defect, must not pass the check of its deploy, and is set right again. */
+  async #restartWithDefect(defect: Defect): Promise<void> {
+    const fleet = this.#fleet
+    const instance = this.#some(1)[0]!
+    const { release } = instance
+    await fleet.stop([instance])
+    instance.change({ ...release, defect })
+    fleet.start(instance)
+    await fleet.pass(settleMsMax / 2)
+    const isReady = instance.wasReady && !instance.node.supervisor!.servesAsClient
+    check(!isReady, 'IV3', () => `${instance.node.id} is ready, although its ${defect} cannot work`)
+    check(fleet.cluster.leader !== instance.node, 'IV3', () => `${instance.node.id} leads without the backup`)
+    await fleet.stop([instance])
+    instance.change(release)
+    fleet.start(instance)
+  }
+
   /** SIGKILL loses what is not uploaded yet, so the writers pause before it. An orderly stop gets no such help. */
   async #scaleToZero(step: Step & { kind: 'scale-to-zero' }, ledger: Ledger): Promise<void> {
     const fleet = this.#fleet
@@ -245,13 +315,11 @@ class Platform {
     // A new instance that joins a cluster whose majority is then killed has to wait for an operator.
     if (step.killAfterMs !== undefined || step.first?.isKilled === true) await fleet.awaitTerminated()
     await fleet.pass(step.afterMs)
-    let isKilled = step.killAfterMs !== undefined || step.first?.isKilled === true
+    const isKilled = step.killAfterMs !== undefined || step.first?.isKilled === true
     if (step.first !== undefined && step.leavesReader !== true) {
       const first = await fleet.create(this.#release)
       if (step.first.isKilled) ledger.pause()
       await fleet.pass(step.first.ms)
-      // An instance that is stopped while it restores does not close the backup that it has claimed.
-      isKilled ||= !first.wasReady
       if (!step.first.isKilled) fleet.terminate(fleet.instances)
       else if (fleet.instances.includes(first)) fleet.vanish(first)
     }
@@ -286,7 +354,7 @@ class Platform {
     const fleet = this.#fleet
     for (let time = 0; time < times; time++) {
       fleet.log(`${instance.node.id} crashes`)
-      instance.node.crash('killed')
+      instance.kill()
       await fleet.pass(fleet.random.below(2_000))
       fleet.start(instance)
       await fleet.pass(fleet.random.below(1_000))

@@ -14,9 +14,16 @@ const quick = { isEphemeral: true, syncMsMax: 2, delayMsMax: 2 }
 /** Runs a storm with these events. @throws Violation */
 export function checkStorm(
   events: readonly StormEvent[],
-  { generations = 0, stateMs = 0, restoreMs = 0, limitsWrites = false, ...more }: Partial<PlatformCase & Storm> = {}
+  {
+    generations = 0,
+    stateMs = 0,
+    restoreMs = 0,
+    limitsWrites = false,
+    leavesAddressDead = false,
+    ...more
+  }: Partial<PlatformCase & Storm> = {}
 ): Promise<void> {
-  const storm = { generations, stateMs, restoreMs, limitsWrites, events }
+  const storm = { generations, stateMs, restoreMs, limitsWrites, leavesAddressDead, events }
   return checkPlatform([plainCase(1, [], { ...quick, instances: 1, ...more, storm })])
 }
 

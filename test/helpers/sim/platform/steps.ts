@@ -1,6 +1,8 @@
 // What a platform does in a run, as data: drawn from a seed, and shrunk by leaving steps out.
 import { Random } from '../../../../lib/base/random.ts'
+import type { Defect } from './instance.ts'
 import { drawStorm, type Storm } from './storm-events.ts'
+import { drawTraffic, type Traffic } from './traffic-switches.ts'
 
 export type Step =
   /** Kubernetes' rolling update. `surge` and `unavailable` are shares of the instances. */
@@ -42,6 +44,13 @@ export type Step =
   | { readonly kind: 'cut-zone'; readonly starts: number; readonly ms: number; readonly isEmpty: boolean }
   /** Two rolling updates, as the manual describes them. */
   | { readonly kind: 'change-secret' }
+  /**
+   * The credentials of all ephemeral instances expire, and a deploy brings good ones `afterMs` later. Unless it
+   * `waitsForReady`, it stops the old instances as soon as it has created the new ones.
+   */
+  | { readonly kind: 'expire-credentials'; readonly afterMs: number; readonly waitsForReady: boolean }
+  /** Instances with a defect run for `ms`. `stopsOld`: the platform then stops the good ones, and starts others. */
+  | { readonly kind: 'faulty-deploy'; readonly defect: Defect; readonly ms: number; readonly stopsOld: boolean }
   /** The listed instances stop while further ones run, and all return with empty disks. */
   | { readonly kind: 'replace-listed' }
 
@@ -72,6 +81,12 @@ export interface PlatformCase {
   readonly readers: number
   /** The instances have `--ephemeral` and a continuous backup. */
   readonly isEphemeral: boolean
+  /** The instances have a continuous backup although their disks stay. */
+  readonly hasBackup?: boolean
+  /** The backup has a key. */
+  readonly isEncrypted?: boolean
+  /** The instances run the program of the recipes, instead of only a node. */
+  readonly isEmbedded?: boolean
   /** The instances are those of `startStore`, and stand by beyond this many members. Absent: all of them join. */
   readonly membersMax?: number
   /** `--cluster` lists the first instances, and a new instance takes a listed address if one is free. */
@@ -83,27 +98,61 @@ export interface PlatformCase {
   readonly steps: readonly Step[]
   /** Takes the place of the steps. */
   readonly storm?: Storm
+  /** Takes the place of the steps. */
+  readonly traffic?: Traffic
 }
 
 const instancesMax = 9
 
-/** A fifth of the seeds are storms, and a few have a list of nodes. */
+/** A quarter of the seeds are storms, a tenth are deploys of one container, and a few have a list of nodes. */
 export function drawCase(seed: number, stepCount = 3): PlatformCase {
   const random = new Random(seed, 'kind of case')
-  if (random.chance(0.2)) return drawStormCase(seed, stepCount)
-  const drawn = drawCalmCase(seed, stepCount)
+  if (random.chance(0.25)) return drawStormCase(seed, stepCount)
+  if (random.chance(0.13)) return drawTrafficCase(seed, stepCount)
+  const drawn = withRecipe(drawCalmCase(seed, stepCount))
   if (!random.chance(0.04)) return drawn
   const { voters, syncMsMax, delayMsMax } = drawn
   const list = { voters, instances: voters + (voters + 1) / 2 + random.below(2), syncMsMax, delayMsMax, isListed: true }
   return plainCase(seed, [{ kind: 'replace-listed' }], list)
 }
 
+function drawTrafficCase(seed: number, stepCount: number): PlatformCase {
+  const random = new Random(seed, 'traffic case')
+  const recipe = { isEphemeral: true, isIsolated: true, isEmbedded: true, isEncrypted: true, instances: 1 }
+  return plainCase(seed, [], { ...recipe, waitsForCopy: random.chance(0.8), traffic: drawTraffic(random, stepCount) })
+}
+
+/** Most instances run the program of the recipes, with a backup whose key or credentials a deploy may get wrong. */
+function withRecipe(drawn: PlatformCase): PlatformCase {
+  const random = new Random(drawn.seed, 'recipe')
+  const { isEphemeral } = drawn
+  if (!random.chance(isEphemeral ? 0.8 : 0.3)) return drawn
+  // An old instance cannot reach a new one that DNS does not list yet.
+  const drawFault = (): Step =>
+    isEphemeral && random.chance(0.5)
+      ? {
+          kind: 'expire-credentials',
+          afterMs: random.below(40_000),
+          waitsForReady: random.chance(0.7) || drawn.listsOnlyHealthy
+        }
+      : {
+          kind: 'faulty-deploy',
+          defect: random.chance(0.5) ? 'key' : 'credentials',
+          ms: random.below(20_000),
+          stopsOld: random.chance(0.6)
+        }
+  const steps = drawn.steps.map(step => (random.chance(0.3) ? drawFault() : step))
+  return { ...drawn, isEmbedded: true, hasBackup: true, isEncrypted: true, steps }
+}
+
 export function drawStormCase(seed: number, stepCount = 3): PlatformCase {
   const random = new Random(seed, 'storm case')
   const isEphemeral = random.chance(0.75)
   const isListed = random.chance(isEphemeral ? 0.25 : 0.5)
+  const isEmbedded = random.chance(0.7)
   return plainCase(seed, [], {
     isEphemeral,
+    isEmbedded,
     voters: random.chance(0.1) ? 5 : 3,
     instances: 1 + random.below(3),
     syncMsMax: 1 + random.below(40),
@@ -112,8 +161,13 @@ export function drawStormCase(seed: number, stepCount = 3): PlatformCase {
     newSortFirst: random.chance(0.4),
     isListed,
     waitsForCopy: isEphemeral && random.chance(0.35),
-    storm: drawStorm(random, 4 * stepCount, isEphemeral)
+    ...withKey(drawStorm(random, 4 * stepCount, isEphemeral))
   })
+}
+
+/** The earlier generations of a storm are not encrypted. */
+function withKey(storm: Storm): Pick<PlatformCase, 'storm' | 'isEncrypted'> {
+  return { storm, isEncrypted: storm.generations === 0 }
 }
 
 function drawCalmCase(seed: number, stepCount: number): PlatformCase {

@@ -1,12 +1,14 @@
 // What happens to the instances in a storm, as data. Nothing waits for the cluster to settle, so faults overlap
 // with deploys and with each other.
 import type { Random } from '../../../../lib/base/random.ts'
+import type { Defect } from './instance.ts'
 
 /** `leader`: the instance that leads, or any if none does. `followers`: all others. */
 export type Victims = 'leader' | 'one' | 'oldest' | 'followers' | 'all'
 
 export type StormAction =
-  | { readonly kind: 'start'; readonly count: number }
+  /** `defect`: these instances can never use the bucket. */
+  | { readonly kind: 'start'; readonly count: number; readonly defect?: Defect }
   /** Waits until all instances are ready, for a test that needs a certain beginning. */
   | { readonly kind: 'settle' }
   /** SIGTERM, or the loss of the machine. Unless they are ephemeral, the instances lose one disk at a time. */
@@ -20,6 +22,10 @@ export type StormAction =
   | { readonly kind: 'cut-zone'; readonly ms: number }
   /** The bucket refuses the requests of some instances, or of all including later ones. */
   | { readonly kind: 'lose-bucket'; readonly who: Victims; readonly ms: number }
+  /** The bucket refuses the requests of these instances for good. */
+  | { readonly kind: 'expire-credentials'; readonly who: Victims }
+  /** The thread of an embedded node fails. Or its process gets SIGTERM, and the next one starts before it has ended. */
+  | { readonly kind: 'fail-thread' | 'overlap'; readonly who: Victims }
   /** This share of the requests gets no answer, and may land late. */
   | { readonly kind: 'hang-requests'; readonly share: number; readonly ms: number }
 
@@ -34,6 +40,8 @@ export interface Storm {
   readonly restoreMs?: number
   /** The bucket accepts one write a second to an object. */
   readonly limitsWrites?: boolean
+  /** After the storm, one of the listed addresses gets no new instance. */
+  readonly leavesAddressDead?: boolean
   readonly events: readonly StormEvent[]
 }
 
@@ -46,6 +54,7 @@ export function drawStorm(random: Random, eventCount: number, hasBucket: boolean
     stateMs: random.chance(0.2) ? random.below(random.chance(0.3) ? 50_000 : 15_000) : 0,
     restoreMs: random.chance(0.1) ? 60_000 + random.below(180_000) : 0,
     limitsWrites: random.chance(0.25),
+    leavesAddressDead: random.chance(0.5),
     events
   }
 }
@@ -65,12 +74,15 @@ function drawAction(random: Random, hasBucket: boolean): StormAction {
     { kind: 'crash', who, ms: Math.min(ms, 15_000) },
     { kind: 'restart', who, ms: Math.min(ms, 15_000) },
     { kind: 'suspend', who, ms, isUnlisted },
-    { kind: 'cut-zone', ms }
+    { kind: 'cut-zone', ms },
+    { kind: random.chance(0.5) ? 'fail-thread' : 'overlap', who }
   ]
   const withBucket: readonly StormAction[] = [
     ...actions,
     { kind: 'suspend-at-request', count: 1 + random.below(30), ms, isUnlisted },
     { kind: 'lose-bucket', who, ms },
+    { kind: 'expire-credentials', who },
+    { ...start, defect: random.chance(0.5) ? 'key' : 'credentials' },
     { kind: 'hang-requests', share: 0.05 + random.below(30) / 100, ms }
   ]
   const possible = hasBucket ? withBucket : actions

@@ -1,5 +1,6 @@
-// Runs a storm (`storm-events.ts`). Afterwards all faults end, and the service must return without a person, with every
-// write that the manual promises. Throughout, one cluster serves at a time, and no process reads many generations.
+// Runs a storm (`storm-events.ts`). Afterwards all faults end, except for wrong keys and credentials. If one instance
+// can use the bucket, the service must then return without a person, after at most one restore, and with every write
+// that the manual promises. Throughout, one cluster serves at a time, and no process reads many generations.
 
 import { headName, newestName, ownerDirectory, ownerName } from '../../../../lib/backup/objects/object-names.ts'
 import type { S3Request } from '../../../../lib/backup/stores/s3-store.ts'
@@ -7,7 +8,7 @@ import type { MemberKey } from '../../../../lib/raft/types.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import type { SimBucket } from '../object-store.ts'
 import { Fleet, probeMs, zones } from './fleet.ts'
-import { firstRelease, type Instance } from './instance.ts'
+import { type Defect, firstRelease, type Instance } from './instance.ts'
 import { epoch } from './instance-backup.ts'
 import type { PlatformReport } from './platform.ts'
 import type { PlatformCase } from './steps.ts'
@@ -62,6 +63,8 @@ class StormRun {
   /** When the last fault ends. */
   #calmAt = 0
   #cutUntil = 0
+  /** The most instances that could not use the bucket at one time. */
+  #unsoundMax = 0
   /** When the last disk was lost that was meant to last. */
   #lostAt = Number.NEGATIVE_INFINITY
   #trap: (StormAction & { kind: 'suspend-at-request'; left: number }) | null = null
@@ -89,7 +92,8 @@ class StormRun {
       if (!(error instanceof Violation)) throw error
       violation = error
     }
-    return { violation, lines: fleet.lines, writes: witnesses.writes, orderlyGapMs: 0 }
+    const { lines, restores, exits } = fleet
+    return { violation, lines, writes: witnesses.writes, orderlyGapMs: 0, restores, exits }
   }
 
   async #play(witnesses: Witnesses): Promise<void> {
@@ -105,27 +109,43 @@ class StormRun {
     await fleet.pass(Math.max(0, this.#calmAt - this.#now))
     await fleet.awaitTerminated()
     fleet.log('the storm is over')
+    const { restores } = fleet
     await this.#awaitService()
     const { writes } = witnesses
     await this.#until('clients can write', () => witnesses.writes > writes)
+    const applications = fleet.instances.flatMap(({ isSound, application }) => (isSound && application) || [])
+    const answers = applications.map(each => each.answers)
+    await this.#until('all applications get answers', () =>
+      applications.every((each, at) => each.answers > answers[at]! || !each.isRunning)
+    )
+    check(
+      fleet.restores <= restores + 1,
+      'IL13',
+      () => `the service has returned after ${fleet.restores - restores} restores`
+    )
     // What the last cluster has only on its disks must survive a night at zero too.
     if (isEphemeral) fleet.terminate(fleet.instances)
     else fleet.restart(fleet.instances, 0)
     await fleet.awaitTerminated()
     witnesses.end()
     await this.#awaitService()
-    await witnesses.checkWrites(fleet.instances[0]!)
+    await witnesses.checkWrites(fleet.instances.find(({ isSound }) => isSound)!)
   }
 
-  /** A listed address that stays silent looks like a partition, so the platform fills them all. */
+  /** Two listed addresses that stay silent look like a partition, so the platform leaves at most one of them empty. */
   async #awaitService(): Promise<void> {
     const fleet = this.#fleet
+    const { isListed = false, isEphemeral, voters } = this.#case
+    const wanted = isListed ? voters - Number(this.#storm.leavesAddressDead === true) : isEphemeral ? 1 : voters
     const isShort = (): boolean =>
-      this.#case.isListed === true
-        ? fleet.instances.filter(each => fleet.isListed(each)).length < this.#case.voters
-        : fleet.instances.length < (this.#case.isEphemeral ? 1 : this.#case.voters)
+      fleet.instances.filter(each => !isListed || fleet.isListed(each)).length < wanted ||
+      !fleet.instances.some(({ isSound }) => isSound)
     while (isShort()) await fleet.create(firstRelease)
-    await this.#until('all instances are ready', () => fleet.instances.every(({ readiness }) => readiness.ready))
+    const isServing = (): boolean => {
+      const sound = fleet.instances.filter(({ isSound }) => isSound)
+      return sound.length > 0 && sound.every(({ readiness }) => readiness.ready)
+    }
+    await this.#until('all instances that can use the bucket are ready', isServing)
   }
 
   async #take(action: StormAction): Promise<void> {
@@ -137,7 +157,7 @@ class StormRun {
       this.#calmAt = Math.max(this.#calmAt, this.#now + action.ms)
     switch (action.kind) {
       case 'start':
-        return this.#start(action.count)
+        return this.#start(action.count, action.defect)
       case 'settle':
         return this.#awaitService()
       case 'stop':
@@ -148,7 +168,7 @@ class StormRun {
       case 'restart':
         return fleet.restart(victims, action.ms)
       case 'crash':
-        for (const victim of victims) if (victim.node.processRun !== null) fleet.crash(victim, action.ms)
+        for (const victim of victims) if (victim.isRunning) fleet.crash(victim, action.ms)
         return
       case 'suspend':
         for (const victim of victims) await this.#suspend(victim, action.ms, action.isUnlisted)
@@ -166,6 +186,12 @@ class StormRun {
         return afterwards(action.ms, () => {
           for (const { node } of victims) bucket.cutHosts.delete(node.host)
         })
+      case 'expire-credentials':
+        return victims.forEach(victim => victim.expireCredentials())
+      case 'fail-thread':
+        return victims.forEach(victim => fleet.failThread(victim))
+      case 'overlap':
+        return victims.filter(({ application }) => application?.isRunning).forEach(victim => fleet.overlap(victim))
       case 'hang-requests':
         bucket.hangChance = action.share
         return afterwards(action.ms, () => (bucket.hangChance = 0))
@@ -173,10 +199,14 @@ class StormRun {
   }
 
   /** Further instances beside a list are kept few: like those that DNS omits, a majority of them could serve unseen. */
-  async #start(count: number): Promise<void> {
+  async #start(count: number, wanted?: Defect): Promise<void> {
     const fleet = this.#fleet
+    // The first instance decides which key is the right one.
+    const hasKey = this.#case.isEncrypted === true && fleet.bucket?.objects.has(ownerName(1)) === true
+    const defect = wanted === 'key' && !hasKey ? 'credentials' : wanted
+    const release = defect === undefined ? firstRelease : { ...firstRelease, defect }
     const limit = this.#case.voters + (this.#case.isListed === true ? 1 : spareInstancesMax)
-    for (let left = count; left > 0 && fleet.instances.length < limit; left--) await fleet.create(firstRelease)
+    for (let left = count; left > 0 && fleet.instances.length < limit; left--) await fleet.create(release)
   }
 
   /** The victims whose disks may be lost. If disks are meant to last, that is one, once the last one has no vote. */
@@ -224,7 +254,9 @@ class StormRun {
     const sent = (this.#sentAt.get(host) ?? []).filter(at => at > this.#now - burstMs)
     if (!key.includes('/log/')) sent.push(this.#now)
     this.#sentAt.set(host, sent)
-    if (sent.length > burstRequestsMax)
+    // An instance also sends the requests of those that use the bucket through it.
+    this.#unsoundMax = Math.max(this.#unsoundMax, fleet.instances.filter(({ isSound }) => !isSound).length)
+    if (sent.length > burstRequestsMax * (1 + this.#unsoundMax))
       fleet.cluster.fail(new Violation('IL11', `${host} sends ${sent.length} requests within ${burstMs} ms`))
     const trap = this.#trap
     if (trap !== null && --trap.left === 0) {

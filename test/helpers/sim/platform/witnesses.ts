@@ -42,6 +42,7 @@ export class Witnesses {
   constructor(fleet: Fleet, waitsForCopy: boolean) {
     this.#fleet = fleet
     this.#waitsForCopy = waitsForCopy
+    fleet.recordWrite = (db, key, write) => this.#record(db, key, write)
     for (const work of [this.#write, this.#write, this.#holdLock]) {
       const caller = new SimulatedCaller(fleet.cluster, ++this.#callers)
       this.#repeat(caller, work.bind(this)).catch((error: Error) => fleet.cluster.fail(error))
@@ -107,8 +108,12 @@ export class Witnesses {
 
   async #write(db: Client, { process }: SimulatedCaller): Promise<void> {
     const key = `write ${process} ${this.#fleet.cluster.world.now}`
-    const [, acknowledgement] = await this.#acknowledged(db, () => db.put(key, ''))
-    this.#writes.set(key, acknowledgement)
+    await this.#record(db, key, () => db.put(key, ''))
+  }
+
+  async #record(db: Client, key: string, write: () => Promise<unknown>): Promise<void> {
+    const [, acknowledgement] = await this.#acknowledged(db, write)
+    if (!this.#isOver) this.#writes.set(key, acknowledgement)
   }
 
   /** The holder does not wait for its release, so the next call competes with it, perhaps at another instance. */

@@ -1,0 +1,104 @@
+// Bugs by which the recipes of the manual need a person after all: in the embedded layer, with credentials and keys
+// that stay wrong, and when a platform moves the traffic long before it sends SIGTERM.
+import type { Mutant } from './mutant.ts'
+import { foundBy } from './small-clusters.ts'
+
+const follow = 'lib/embedded/follow-own-node.ts'
+const health = 'lib/node/health/backup-health.ts'
+const headKeeper = 'lib/backup/upload/head-keeper.ts'
+const plan = 'lib/network/bootstrap-plan.ts'
+const policy = 'lib/embedded/handover/handover-policy.ts'
+const relay = 'lib/backup/access/relay-client.ts'
+const selection = 'lib/raft/voter-selection.ts'
+
+const oneRestore = foundBy('one-restore-is-enough', 'IL13', 'IL1')
+const credentials = foundBy('new-credentials-end-an-outage', 'IL1')
+const wrongKey = foundBy('wrong-key-does-no-harm', 'IV3')
+const votes = foundBy('votes-follow-the-bucket', 'IV3')
+const visitors = foundBy('backup-follows-the-visitors', 'IL13')
+const emptied = foundBy('emptied-bucket-proves-nothing', 'IB3', 'IB1')
+const stop = foundBy('stop-during-a-restore-closes-it', 'IL1')
+const deadAddress = foundBy('dead-listed-address-is-given-up', 'IL1', 'IB1')
+
+export const recipes: readonly Mutant[] = [
+  oneRestore(
+    'exits-although-its-client-has-had-no-answer',
+    follow,
+    'client.seenIndex > 0 || client.seenRevision > 0',
+    'true'
+  ),
+  oneRestore('client-stays-with-an-ended-cluster', follow, 'hasHadAnswer() || (active', 'true || (active'),
+  oneRestore('restores-for-a-client-that-cannot-follow', follow, 'node.onEntering(check)', ''),
+  credentials('uses-no-other-node-for-the-bucket', relay, "outcome.kind === 'cut-off'", 'false'),
+  credentials(
+    'overlooks-an-unlisted-node-with-the-bucket',
+    'lib/backup/access/assemble-access.ts',
+    '...newcomers.addresses,',
+    ''
+  ),
+  foundBy('relayed-node-writes-nothing-itself', 'IL1')(
+    'writes-with-a-wrong-key',
+    relay,
+    'this.#dependsOnRelay = true',
+    ''
+  ),
+  wrongKey('gives-a-vote-to-a-wrong-key', selection, ' && !cannotKeepData(key, view)', ''),
+  wrongKey('passes-a-deploy-with-a-wrong-key', health, 'this.#verdict?.isOutage === true', 'true'),
+  votes(
+    'moves-a-vote-during-an-outage',
+    health,
+    "if (state !== 'failing') return state === 'impaired'",
+    "if (state !== 'untested') return state !== 'able'"
+  ),
+  votes('leaves-a-vote-without-the-bucket', selection, 'lacksBackup?.(key) === true ? count : 0', '0'),
+  votes('leads-without-the-bucket', 'lib/node/health/leadership-transfer.ts', 'if (impairment !== null)', 'if (false)'),
+  visitors(
+    'keeps-the-backup-until-sigterm',
+    policy,
+    'if (!hasVisitors && visitedAt !== null) return false',
+    'return false'
+  ),
+  visitors('keeps-the-backup-for-background-work', policy, 'hasVisitors ? visitedAt : calledAt', 'calledAt && now'),
+  visitors('takes-the-backup-back-without-end', policy, 'quietGrowth ** handovers', '1'),
+  visitors(
+    'hands-the-backup-to-another-secret',
+    'lib/backup/lease/handover-request.ts',
+    ' || hasOtherSecret(head, owner.cluster, secrets)',
+    ''
+  ),
+  visitors('exits-after-a-handover', 'lib/embedded/handover/handover-server.ts', 'client.leaveCluster()', ''),
+  emptied(
+    'takes-an-emptied-bucket-for-a-free-one',
+    'lib/backup/lease/backup-vacancy.ts',
+    'mayRun ? known : undefined',
+    'undefined'
+  ),
+  emptied('overlooks-a-claim-of-its-own-generation', headKeeper, 'later ?? usurper', 'later'),
+  emptied('overlooks-the-owner-of-an-emptied-bucket', headKeeper, 'mayHaveBeenEmptied || ', ''),
+  foundBy('joining-instances-share-no-object', 'IL11')(
+    'each-member-writes-the-hint',
+    headKeeper,
+    "role === 'leader' || isOnlyVoter(membership, self)",
+    'true'
+  ),
+  stop(
+    'leaves-its-claim-open-at-a-stop',
+    'lib/backup/lease/take-backup.ts',
+    'claimed.cluster), true)',
+    'claimed.cluster), false)'
+  ),
+  stop(
+    'stops-before-it-has-closed-its-claim',
+    'lib/cluster/life-cycle/phases.ts',
+    'isNew && beginsAlone(options)',
+    'false'
+  ),
+  deadAddress('waits-for-a-dead-listed-address', plan, 'mayRun.length < 2', 'mayRun.length < 1'),
+  deadAddress('gives-up-a-majority-that-is-cut-off', plan, 'mayRun.length < 2', 'true'),
+  foundBy('ephemeral-log-fits-a-container', 'IL13')(
+    'keeps-a-long-log-in-a-container',
+    'lib/options/options.ts',
+    "isOn('ephemeral', values) && !values.has('history')",
+    'false'
+  )
+]
