@@ -23,6 +23,8 @@ export interface EphemeralBackup {
   readonly survival: SurvivalWatch
   /** Why the backup keeps the node from being ready. */
   readonly reasonsOf: (runtime: NodeRuntime) => readonly string[]
+  /** Why this node cannot use the backup; null if it can. */
+  readonly problem: () => string | null
 }
 
 export interface ContinuousBackup {
@@ -94,7 +96,8 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
         : {
             vacancy: new BackupVacancy(common.store, searchWatch),
             survival: new SurvivalWatch({ ...common, uploader }),
-            reasonsOf: runtime => [...uploader.reasonsOf(runtime), ...overdueReasons()]
+            reasonsOf: runtime => [...uploader.reasonsOf(runtime), ...overdueReasons()],
+            problem: () => uploader.status.problem
           },
     uploader,
     runParts: (disk, hasServed) => ({

@@ -227,8 +227,8 @@ export const clients: readonly Mutant[] = [
       ),
       {
         file: 'lib/node/requests/reads.ts',
-        find: 'if (read.deadline > now) return true',
-        replace: 'if (now > 0) return true'
+        find: 'this.#takeUnconfirmed(read => read.deadline <= now)',
+        replace: 'this.#takeUnconfirmed(() => false)'
       }
     ],
     by: { scenario: 'deposed-leader-answers-clients' }

@@ -62,6 +62,8 @@ export interface LeaseTerms {
 }
 
 const votersWithoutLease = 3
+/** In intervals of the uploads. The usual 4 s are less than the default timeout of a write. */
+const uploadsUntilLate = 2
 
 export const noLease: BackupLease = {
   tenure: { name: 'unknown' },
@@ -137,6 +139,20 @@ export function writeRefusal(
   // A cluster that brings its data along may need a long time for its first full backup.
   const beganEmpty = 'generation' in tenure && tenure.generation.isEphemeral === true
   return beganEmpty || waitForCopy ? `the cluster accepts writes when its first full backup is in ${url}` : null
+}
+
+/**
+ * Why a leader of so many voters does not serve now; null if it does. Three voters serve with a tenure that keeps each
+ * of them from being ready.
+ */
+export function servingObstacle(terms: LeaseTerms, lease: BackupLease, voters: number, at: Instant): string | null {
+  if (commitLimit(terms, lease, voters, at) === null || writeRefusal(terms, lease, voters, at.now) !== null)
+    return leaseReason(terms, lease, voters, at)
+  // Writes stop as soon as the uploads do, which is long before the lease ends.
+  const isLate = lease.keptAt !== null && at.now - lease.keptAt > uploadsUntilLate * terms.pace.uploadMs
+  return isLate && waitsForUploads(terms, voters)
+    ? `with fewer than three voters, writes wait until they are uploaded to ${terms.url}`
+    : null
 }
 
 /** Why the backup keeps a node from being ready; null if it does not. `leads`: the voters of a leader, else null. */

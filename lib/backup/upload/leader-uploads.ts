@@ -1,6 +1,7 @@
 // The uploads of a leader in one term. It carries out the actions of `upload-schedule.ts`, and decides nothing about
 // their order.
 import type { Cancel } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -138,7 +139,9 @@ export class LeaderUploads {
 
   #step(work: Promise<UploadEvent>): void {
     const failed = (error: unknown): UploadEvent => {
-      if (this.isCurrent) this.#parts.report('log', `the backup is not up to date: ${errorText(error)}`)
+      // A leader without its lease cannot confirm a read. The cause is reported by the request that has failed.
+      const lacksLease = isTimeout(error) && this.runtime.node.commitLimit === null
+      if (this.isCurrent && !lacksLease) this.#parts.report('log', `the backup is not up to date: ${errorText(error)}`)
       return { kind: 'failed' }
     }
     void work.catch(failed).then(event => this.dispatch(event))
@@ -275,6 +278,10 @@ export function replicatedIndex({ node, log }: NodeRuntime): Index {
   if (status.role !== 'leader') return node.applied
   const index = quorumValue(status.membership, key => (key === status.self ? status.durable : status.match(key)))
   return index > node.applied && log.idAt(index)?.term === status.term ? index : node.applied
+}
+
+function isTimeout(error: unknown): boolean {
+  return error instanceof StrettoError && error.code === 'TIMED_OUT'
 }
 
 function pagesOf({ objects }: Survey): number {

@@ -13,7 +13,7 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { BackupStatus } from '../../node/status.ts'
 import type { Index } from '../../raft/types.ts'
 import type { BackupAccess } from '../access/backup-access.ts'
-import { commitLimit, leaseReason, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
+import { commitLimit, leaseReason, servingObstacle, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
 import { OwnerWatch } from '../lease/owner-watch.ts'
 import { finalUploadMs } from '../pace.ts'
 import type { GenerationWriterParts } from './generation-writer.ts'
@@ -130,19 +130,24 @@ export class BackupUploader implements BackupGate {
     if (this.tenure?.name !== 'unknown') void this.#parts.access.probe()
   }
 
-  /** `voters`: those of a leader, else null. */
-  obstacle(voters: number | null): string | null {
+  obstacle(voters: number): string | null {
     const { lease, instant } = this.#heads
-    const reason = lease && leaseReason(this.#shared.terms, lease, voters, instant)
-    const [problem] = this.#problems.values()
-    return reason === null || problem === undefined || problem === reason ? reason : `${reason} (${problem})`
+    return this.#withProblem(lease && servingObstacle(this.#shared.terms, lease, voters, instant))
   }
 
   /** Why the backup keeps this node from being ready. A follower cannot serve while its leader does not. */
   reasonsOf({ node }: NodeRuntime): string[] {
-    const own = node.raft.status.role === 'leader' ? null : this.obstacle(null)
+    const { lease, instant } = this.#heads
+    const own = this.#withProblem(lease && leaseReason(this.#shared.terms, lease, null, instant))
     const reason = own ?? node.backupHealth.obstacle
     return reason === null ? [] : [reason]
+  }
+
+  /** Adds what the store has answered. Of a silent store, only the probes know that early. */
+  #withProblem(reason: string | null): string | null {
+    if (reason === null) return null
+    const [problem = this.access?.problem ?? null] = this.#problems.values()
+    return problem === null || problem === reason ? reason : `${reason} (${problem})`
   }
 
   /** A later leader needs the log after this index to continue the backup; Infinity if there is nothing to continue. */

@@ -158,9 +158,11 @@ export class Supervisor {
   /** The reasons for clients. They omit those received from other nodes, because waiting nodes would repeat them. */
   get reasonsForClients(): readonly string[] {
     const { phase } = this
-    return phase.name === 'joining' || phase.name === 'standby'
-      ? phaseReasons(this.#options, { ...phase, obstacle: null })
-      : buildReadiness({ runtime: this.runtime, reasons: this.reasons, placementReason: this.placementReason }).reasons
+    if (phase.name !== 'joining' && phase.name !== 'standby')
+      return buildReadiness({ runtime: this.runtime, reasons: this.reasons, placementReason: this.placementReason })
+        .reasons
+    const problem = this.#parts.backup?.()?.problem() ?? null
+    return [...phaseReasons(this.#options, { ...phase, obstacle: null }), ...(problem === null ? [] : [problem])]
   }
 
   /**

@@ -112,7 +112,7 @@ export class MembershipService {
           fate: 'not-applied',
           retryAfterMs: 100
         })
-      if (node.raft.status.role !== 'leader') throw notLeader()
+      if (node.raft.status.role !== 'leader') throw notLeader(node.backupHealth.obstacle)
       if (this.#pending.length >= pendingRequestsMax)
         throw new StrettoError('OVERLOADED', 'too many membership requests are waiting')
       const begin = (): void => this.#begin(request, node, frame, answer, certifiedNode)
@@ -134,21 +134,24 @@ export class MembershipService {
   ): void {
     const timeout = timeoutMs === 0 ? timeoutMsDefault : Math.min(timeoutMs, timeoutMsMax)
     const deadline = this.#parts.env.now() + timeout - Math.min(replyMarginMsMax, timeout / 4)
-    node.read({ consistency: 'linearizable', leastIndex: 0, timeoutMs: timeout, until: null }, error => {
-      if (error !== null) return answer(toStrettoError(error), null)
-      if (node.raft.status.role !== 'leader') return answer(notLeader(), null)
-      if (request.op === 'members') return answer(null, this.#members(node))
-      if (request.op === 'plan') return this.#plan(request.change, node, answer)
-      if (request.op === 'upgrade') return this.#upgrade(request, node, deadline, answer)
-      const needsOperator =
-        (request.op === 'join' && !this.#isProven(request, node, certifiedNode)) ||
-        (request.op === 'move' && !this.#mayMove(request.id, node, certifiedNode))
-      if (request.op === 'join') this.#joinRequests.add(request)
-      const state = { underWay: false, waited: false, obstacle: null, notBefore: 0 }
-      const pending = { node, request, deadline, again: isRetry, answer, needsOperator, ...state }
-      this.#pending.push(pending)
-      this.#processPending()
-    })
+    node.read(
+      { consistency: 'linearizable', leastIndex: 0, timeoutMs: timeout, until: null, isRetried: true },
+      error => {
+        if (error !== null) return answer(toStrettoError(error), null)
+        if (node.raft.status.role !== 'leader') return answer(notLeader(), null)
+        if (request.op === 'members') return answer(null, this.#members(node))
+        if (request.op === 'plan') return this.#plan(request.change, node, answer)
+        if (request.op === 'upgrade') return this.#upgrade(request, node, deadline, answer)
+        const needsOperator =
+          (request.op === 'join' && !this.#isProven(request, node, certifiedNode)) ||
+          (request.op === 'move' && !this.#mayMove(request.id, node, certifiedNode))
+        if (request.op === 'join') this.#joinRequests.add(request)
+        const state = { underWay: false, waited: false, obstacle: null, notBefore: 0 }
+        const pending = { node, request, deadline, again: isRetry, answer, needsOperator, ...state }
+        this.#pending.push(pending)
+        this.#processPending()
+      }
+    )
   }
 
   #isProven(request: JoinRequest & { readonly proof?: JoinProof | null }, node: Node, certifiedNode: string | null) {
@@ -204,8 +207,10 @@ export class MembershipService {
 
   /** Attempts all pending requests, and repeats that after each turn of the node until none is left. */
   #processPending(): void {
-    for (const pending of this.#pending)
+    for (const pending of this.#pending) {
+      if (this.#pending.includes(pending)) this.#endIfObstructed(pending)
       if (!pending.underWay && this.#pending.includes(pending)) this.#attempt(pending)
+    }
     const [first] = this.#pending
     if (this.#isWaiting || first === undefined) return
     this.#isWaiting = true
@@ -213,6 +218,15 @@ export class MembershipService {
       this.#isWaiting = false
       this.#processPending()
     })
+  }
+
+  /** A change may wait for its upload, or for an earlier change that does. Its client is told so before it gives up. */
+  #endIfObstructed(pending: PendingRequest): void {
+    const { node, deadline, underWay, request } = pending
+    if (this.#parts.env.now() < deadline || request.op === 'transfer') return
+    const { obstacle } = node.backupHealth
+    if (obstacle !== null)
+      this.#end(pending, new StrettoError('TIMED_OUT', obstacle, { fate: underWay ? 'unknown' : 'not-applied' }))
   }
 
   #viewFor({ id }: { readonly id: string }, node: Node): MembershipRequestView {
@@ -347,6 +361,7 @@ export class MembershipService {
   }
 
   #end(pending: PendingRequest, error: StrettoError | null, result: MsgpackValue = null): void {
+    if (!this.#pending.includes(pending)) return
     this.#pending = this.#pending.filter(other => other !== pending)
     pending.answer(error, result)
   }
@@ -398,8 +413,9 @@ function conditionFailed(text: string, unknown = false): StrettoError {
   return new StrettoError('CONDITION_FAILED', text, { fate: unknown ? 'unknown' : 'not-applied' })
 }
 
-function notLeader(): StrettoError {
-  return new StrettoError('NOT_LEADER', 'this node is not the leader', { fate: 'not-applied' })
+/** `obstacle`: why the leader does not serve. A client that it has refused tries this node, and reports this answer. */
+function notLeader(obstacle: string | null = null): StrettoError {
+  return new StrettoError('NOT_LEADER', obstacle ?? 'this node is not the leader', { fate: 'not-applied' })
 }
 
 /** What a client learns of an error inside the node. */

@@ -32,6 +32,7 @@ import { advanceMsMax } from '../../state/cluster-time.ts'
 import { DiskSpace, isNearlyFull } from '../health/disk-space.ts'
 import type { NodeContext } from '../node-run.ts'
 import { type Refusal, refusal, type WriteDone } from '../write-result.ts'
+import { backupRetryMs } from './backup-refusals.ts'
 import {
   PendingProposals,
   type QueuedRequest,
@@ -230,6 +231,14 @@ export class Proposer {
     for (const request of forwarded) request.done(reason)
     this.#urgentQueue.refuseAll({ ...reason, fate: 'not-applied' })
     this.#queue.refuseAll({ ...reason, fate: 'not-applied' })
+  }
+
+  /** Refuses the requests of a leader that the backup keeps from committing. Those in its log may still commit. */
+  refuseObstructed(reason: string): void {
+    const refused = refusal('UNAVAILABLE', 'not-applied', reason, backupRetryMs)
+    this.#pendingProposals.refuseAll({ ...refused, fate: 'unknown' })
+    this.#urgentQueue.refuseAll(refused)
+    this.#queue.refuseAll(refused)
   }
 
   /** Refuses the pending proposals: it is not known whether they will be applied, or they are not applied here. */

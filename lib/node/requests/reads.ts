@@ -5,9 +5,12 @@ import type { Index } from '../../raft/types.ts'
 import type { Counters } from '../counters.ts'
 import { type NodeLimits, timeoutWithin } from '../limits.ts'
 import type { ReadConditions } from '../node-parts.ts'
+import { backupReadError } from './backup-refusals.ts'
 
 /** Approximate memory of a waiting read, in bytes. */
 const readCost = 512
+/** An obstacle may hold up only the writes. A read that has waited for less may still be confirmed. */
+const refusableAfterMs = 250
 
 /** When the ticket of a read was requested and granted: milliseconds of the node's clock. */
 export interface ReadTimeline {
@@ -32,6 +35,8 @@ interface IndexedRead {
 export interface WaitingRead {
   /** In milliseconds of the node's clock. */
   readonly deadline: number
+  /** From then on, an obstacle ends the wait for a read index. Absent: only the deadline does. */
+  readonly refusableAt?: number | undefined
   /** The state must have applied this index, whatever the read index is. */
   readonly leastIndex: Index
   /** A further condition on the state, checked again after each apply; null for none. */
@@ -74,7 +79,8 @@ export class PendingReads {
       return false
     }
     counters.reads++
-    const read = { deadline: now + timeoutWithin(limits, terms.timeoutMs), leastIndex, until, bytes, done }
+    const refusableAt = terms.isRetried === true ? now + refusableAfterMs : undefined
+    const read = { deadline: now + timeoutWithin(limits, terms.timeoutMs), refusableAt, leastIndex, until, bytes, done }
     if (consistency === 'local') this.awaitApplied(read)
     else this.awaitReadIndex(read)
     return true
@@ -131,29 +137,45 @@ export class PendingReads {
     for (const { read, stamps } of served) read.done(null, stamps)
   }
 
-  /** Fails the reads that have timed out. Returns how many. */
-  expire(now: number): number {
-    const late: WaitingRead[] = []
+  /**
+   * Fails the reads that have timed out, and returns how many.
+   * @param obstacle - Why no leader can confirm them, if that is known.
+   */
+  expire(now: number, obstacle: string | null = null): number {
+    const late = this.#takeUnconfirmed(read => read.deadline <= now)
+    this.#awaitingApply = this.#awaitingApply.filter(({ read }) => {
+      if (read.deadline <= now) late.push(read)
+      return read.deadline > now
+    })
+    // Creating an error is expensive, and this runs several times a second.
+    if (late.length > 0) {
+      const text = obstacle ?? 'no leader confirmed the read before it timed out'
+      this.#fail(late, new StrettoError('TIMED_OUT', text, { fate: 'not-applied' }))
+    }
+    return late.length
+  }
+
+  /** Refuses the reads that the backup keeps from being confirmed, if their callers will repeat them. */
+  refuseObstructed(reason: string, now: number): void {
+    const refused = this.#takeUnconfirmed(({ refusableAt }) => refusableAt !== undefined && refusableAt <= now)
+    if (refused.length > 0) this.#fail(refused, backupReadError(reason))
+  }
+
+  /** Removes and returns the chosen ones of the reads that wait for a read index. */
+  #takeUnconfirmed(isChosen: (read: WaitingRead) => boolean): WaitingRead[] {
+    const taken: WaitingRead[] = []
     const keep = (read: WaitingRead): boolean => {
-      if (read.deadline > now) return true
-      late.push(read)
+      if (!isChosen(read)) return true
+      taken.push(read)
       return false
     }
     this.#fresh = this.#fresh.filter(keep)
-    this.#awaitingApply = this.#awaitingApply.filter(({ read }) => keep(read))
     for (const [ticket, { reads, askedAt }] of this.#awaitingReadIndex) {
       const kept = reads.filter(keep)
       if (kept.length === 0) this.#awaitingReadIndex.delete(ticket)
       else if (kept.length < reads.length) this.#awaitingReadIndex.set(ticket, { reads: kept, askedAt })
     }
-    // Creating an error is expensive, and this runs several times a second.
-    if (late.length > 0) {
-      this.#fail(
-        late,
-        new StrettoError('TIMED_OUT', 'no leader confirmed the read before it timed out', { fate: 'not-applied' })
-      )
-    }
-    return late.length
+    return taken
   }
 
   refuseAll(error: StrettoError): void {

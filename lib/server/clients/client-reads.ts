@@ -57,7 +57,8 @@ export class ClientReads {
       leastIndex: query.leastIndex,
       timeoutMs: query.timeoutMs,
       until: least === 0 ? null : () => revision() >= least,
-      bytes: query.body.length
+      bytes: query.body.length,
+      isRetried: true
     }
     const granted = (error: Error | null, stamps: ReadTimeline | null): void => {
       if (isClosed()) return

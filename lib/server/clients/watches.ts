@@ -90,7 +90,8 @@ export class ClientConnectionWatches {
       leastIndex: 0,
       timeoutMs: 0,
       until: null,
-      bytes: frame.length
+      bytes: frame.length,
+      isRetried: true
     } as const
     const granted = (error: Error | null): void => {
       if (this.#closed || this.#active.get(number) !== begun) return
