@@ -39,7 +39,7 @@ async function runWaitReady(options: WaitReadyOptions): Promise<void> {
   const http = new NodeHttp(options, await readLogin(options))
   const deadline = performance.now() + parseDuration(options.timeout)
   const named = options.endpoints !== undefined
-  for (;;) {
+  for (let reported: string | null = null; ; ) {
     const answerMs = Math.max(1, Math.min(answerMsMax, deadline - performance.now()))
     const reports = await gatherReports(http, answerMs, named)
     if (http.refusal !== null) throw http.refusal
@@ -50,8 +50,11 @@ async function runWaitReady(options: WaitReadyOptions): Promise<void> {
       else printLine(`ready: the next node can be restarted, ${voters.length} voters serve`)
       return
     }
+    // A node that has had only the rest of the timeout to answer is not silent, so its earlier reason counts.
+    const wasCutShort = answerMs < answerMsMax && performance.now() + pollMs >= deadline
+    if (reported === null || !wasCutShort || reports.every(({ status }) => status !== null)) reported = obstacle
     if (performance.now() + pollMs >= deadline) {
-      const text = `do not restart another node yet: after ${formatDuration(parseDuration(options.timeout))}, ${obstacle}`
+      const text = `do not restart another node yet: after ${formatDuration(parseDuration(options.timeout))}, ${reported}`
       throw new CommandError(exitCode.unavailable, text)
     }
     await sleep(pollMs)

@@ -1,8 +1,12 @@
 // When `stretto wait-ready` lets the next node be restarted.
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { t } from 'tap'
 import type { NodeStatusReport } from '../../bin/support/node-reports.ts'
 import { obstacleIn } from '../../bin/wait-ready.ts'
 import type { NodeStatus } from '../../lib/node/status.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
 
 /** A letter for each voter n1, n2, ...: `r` is ready, `s` starts, and `d` is down. */
 function reportsOf(states: string): NodeStatusReport[] {
@@ -40,4 +44,17 @@ t.test('no state may differ, and an upgraded node waits for one comparison', asy
   t.equal(obstacle({ comparisonPending: true }, true), pending)
   t.equal(obstacle({ comparisonPending: true, machineVersionMax: 2 }), pending)
   t.equal(obstacle({ comparisonPending: false, machineVersionMax: 2 }, true), null)
+})
+
+t.test('a question that the timeout cuts short does not replace the reason of the node', async t => {
+  const status = { id: 'n1', clusterId: 'c', members: [], ready: false, reasons: ['the bucket refuses'] }
+  let questions = 0
+  const server = createServer((_, response) => {
+    if (++questions === 1) response.end(JSON.stringify(status))
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  t.teardown(() => server.close().closeAllConnections())
+  const endpoint = `ws://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const said = await runCommand(['wait-ready', '--endpoints', endpoint, '--timeout', '2s'])
+  t.match(said, { code: 5, err: /is not ready: the bucket refuses/ })
 })
