@@ -74,7 +74,7 @@ for (const [name, { begin, reason }] of Object.entries<Fault>(faults)) {
         ({ node }) => new Promise((_, reject) => node.node!.read(terms, error => reject(error)))
       )
       t.same(unexplained(await errorsOf(ownReads), reason), [], 'also a read that the node makes itself')
-      t.notMatch(fleet.lines.join('\n'), /no leader confirmed|is not up to date: .*timed out/)
+      t.notMatch(fleet.lines.join('\n'), /no leader confirmed|is not up to date: with fewer than three voters/)
 
       bucket.refusedHosts.clear()
       bucket.hangChance = 0
@@ -141,9 +141,10 @@ t.test('three voters refuse nothing while the bucket is away', async t => {
   await fleet.cluster.runAsync(90_000, () => fleet.cluster.leader?.node?.raft.status.membership.voters.length === 3)
   await fleet.cluster.runAsync(5_000)
   fleet.suspendBucket(60_000)
-  await fleet.cluster.runAsync(20_000)
   const db = new Client(new SimulatedCaller(fleet.cluster, 1).parts, [`ws://${instances[0]!.address}`], {})
-  t.equal((await fleet.complete(db.increment('count'), 10_000)).value, 1)
+  await fleet.complete(db.increment('count'), 10_000)
+  await fleet.cluster.runAsync(20_000)
+  t.equal((await fleet.complete(db.increment('count'), 10_000)).value, 2)
   t.same(
     instances.map(({ readiness }) => readiness.ready),
     [true, true, true]
