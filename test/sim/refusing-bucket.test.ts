@@ -86,7 +86,9 @@ for (const [name, { begin, reason }] of Object.entries<Fault>(faults)) {
   t.test(`a write that waits for its upload names the ${name}, and may still be applied`, async t => {
     const { fleet, bucket, instances, clients, errorsOf } = await smallCluster(true)
     begin(bucket, instances)
-    const errors = await errorsOf(clients.map(db => db.increment('count')))
+    // Until the lease ends, silence cannot be told from a slow upload, which must not be given up.
+    const timeout = name === 'silence' ? 15_000 : 5_000
+    const errors = await errorsOf(clients.map(db => db.increment('count', 1, { timeout })))
     t.match(errors, [{ fate: 'unknown' }, { fate: 'unknown' }])
     t.same(unexplained(errors, /s3:\/\/simulated/), [])
 
@@ -131,7 +133,7 @@ t.test('a node that asks for admission says why the cluster cannot admit it', as
 t.test('a change of members that waits for its upload names the bucket', async t => {
   const { bucket, instances, clients, errorsOf } = await smallCluster(true)
   bucket.onRequest = ({ method, key }) => (method === 'PUT' && key.includes('/log/') ? 600_000 : 0)
-  const errors = await errorsOf([clients[0]!.cluster.removeMember(instances[1]!.node.id, { timeout: 8_000 })])
+  const errors = await errorsOf([clients[0]!.cluster.removeMember(instances[1]!.node.id, { timeout: 15_000 })])
   t.match(errors, [{ fate: 'unknown', message: /s3:\/\/simulated/ }])
 })
 
@@ -149,4 +151,10 @@ t.test('three voters refuse nothing while the bucket is away', async t => {
     instances.map(({ readiness }) => readiness.ready),
     [true, true, true]
   )
+})
+
+t.test('a write whose upload is merely slow is answered', async t => {
+  const { fleet, bucket, clients } = await smallCluster(true)
+  bucket.onRequest = ({ method, key }) => (method === 'PUT' && key.includes('/log/') ? 6_000 : 0)
+  t.match(await fleet.complete(clients[0]!.increment('count', 1, { timeout: 30_000 }), 60_000), { value: 1 })
 })

@@ -144,13 +144,20 @@ export function writeRefusal(
 /**
  * Why a leader of so many voters does not serve now; null if it does. Three voters serve with a tenure that keeps each
  * of them from being ready.
+ * @param isFailing - A request to the store has failed. Uploads that are merely slow are no obstacle.
  */
-export function servingObstacle(terms: LeaseTerms, lease: BackupLease, voters: number, at: Instant): string | null {
+export function servingObstacle(
+  terms: LeaseTerms,
+  lease: BackupLease,
+  voters: number,
+  at: Instant,
+  isFailing: boolean
+): string | null {
   if (commitLimit(terms, lease, voters, at) === null || writeRefusal(terms, lease, voters, at.now) !== null)
     return leaseReason(terms, lease, voters, at)
   // Writes stop as soon as the uploads do, which is long before the lease ends.
   const isLate = lease.keptAt !== null && at.now - lease.keptAt > uploadsUntilLate * terms.pace.uploadMs
-  return isLate && waitsForUploads(terms, voters)
+  return isLate && isFailing && waitsForUploads(terms, voters)
     ? `with fewer than three voters, writes wait until they are uploaded to ${terms.url}`
     : null
 }
