@@ -57,10 +57,10 @@ async function silentOwner(isEphemeral = true) {
 }
 
 t.test('the generation after a silent owner is claimed, and closed at once if nobody will use it', async t => {
-  for (const founders of ['n1', '']) {
+  for (const isEnd of [false, true]) {
     const { take, plain } = await silentOwner()
-    t.match(await take({ founders }), { ...next, parent: null, revision: 0, isEphemeral: true })
-    t.match(await readBackupHead(plain, next), { nonce: 1, isClosed: founders === '' })
+    t.match(await take(isEnd ? { isEnd } : {}), { ...next, parent: null, revision: 0, isEphemeral: true })
+    t.match(await readBackupHead(plain, next), { nonce: 1, isClosed: isEnd })
   }
 })
 

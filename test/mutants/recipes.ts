@@ -6,6 +6,7 @@ import { foundBy } from './small-clusters.ts'
 const follow = 'lib/embedded/follow-own-node.ts'
 const health = 'lib/node/health/backup-health.ts'
 const headKeeper = 'lib/backup/upload/head-keeper.ts'
+const lastUpload = 'lib/backup/upload/last-upload.ts'
 const plan = 'lib/network/bootstrap-plan.ts'
 const policy = 'lib/embedded/handover/handover-policy.ts'
 const relay = 'lib/backup/access/relay-client.ts'
@@ -17,6 +18,7 @@ const wrongKey = foundBy('wrong-key-does-no-harm', 'IV3')
 const votes = foundBy('votes-follow-the-bucket', 'IV3')
 const visitors = foundBy('backup-follows-the-visitors', 'IL13')
 const emptied = foundBy('emptied-bucket-proves-nothing', 'IB3', 'IB1')
+const lastRecords = foundBy('survivor-keeps-the-end-of-its-log', 'ID9', 'IL1')
 const stop = foundBy('stop-during-a-restore-closes-it', 'IL1')
 const deadAddress = foundBy('dead-listed-address-is-given-up', 'IL1', 'IB1')
 
@@ -100,5 +102,12 @@ export const recipes: readonly Mutant[] = [
     'lib/options/options.ts',
     "isOn('ephemeral', values) && !values.has('history')",
     'false'
+  ),
+  lastRecords('loses-a-write-that-a-survivor-has', lastUpload, 'last <= parent.index) return', 'true) return'),
+  lastRecords(
+    'uploads-records-that-were-replaced',
+    lastUpload,
+    ' || end.chain !== (await chainAt(runtime, end.index))',
+    ''
   )
 ]

@@ -48,8 +48,8 @@ export const smallClusters: readonly Mutant[] = [
   foundBy('overtaken-claim-is-void', 'IB1', 'IB3')(
     'does-not-read-the-head-after-its-claim',
     'lib/backup/lease/take-backup.ts',
-    '!(await isSilent()) || !confirm()',
-    '!confirm()'
+    '!(await isSilent()) || !(await confirm',
+    '!(await confirm'
   ),
   foundBy('overtaken-claim-is-void', 'ID9')(
     'restores-what-a-void-claim-began-with',

@@ -17,12 +17,14 @@ export interface Takeover {
   readonly watch: OwnerWatch
   readonly secrets: PeerSecrets
   readonly cluster: string
-  /** The first membership, in base64. Empty if nobody will use the generation, which is then closed at once. */
+  /** The first membership, in base64. */
   readonly founders: string
+  /** The generation only ends its parent, and is closed at once. */
+  readonly isEnd?: true
   /** Milliseconds since 1970. */
   readonly time: number
   /** Called just before the claim becomes valid. It stays void if this returns false. */
-  readonly confirm?: () => boolean
+  readonly confirm?: (claimed: Generation) => boolean | Promise<boolean>
 }
 
 /**
@@ -34,7 +36,7 @@ const headAttempts = 6
 
 /** Null if the owner runs, if another node was first, or if the claim is void. */
 export async function takeBackup(takeover: Takeover): Promise<Generation | null> {
-  const { store, watch, cluster, founders, time, confirm = () => true } = takeover
+  const { store, watch, cluster, founders, isEnd, time, confirm = () => true } = takeover
   const lineage = await readLineageEnd(store)
   const owner = lineage.at(-1)
   const sign = owner === undefined ? '' : watch.lastSignOf(owner)
@@ -45,12 +47,12 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const revision = parent === null ? 0 : (await highestRevision(store, lineage)) + revisionStep
   if (!(await isSilent())) return null
   const secrets = fingerprintsOf(takeover.secrets, cluster)
-  const record = { cluster, parent, revision, time, founders, isEphemeral: true } as const
+  const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd } as const
   const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, record, secrets)
   // The record may be that of an earlier attempt, which has arrived late.
   if (claimed.cluster !== cluster || claimed.time !== time) return null
-  if (!(await isSilent()) || !confirm()) return null
-  await writeUnusedHead(store, claimed, secrets, founders === '')
+  if (!(await isSilent()) || !(await confirm(claimed))) return null
+  await writeUnusedHead(store, claimed, secrets, isEnd === true)
   return claimed
 }
 

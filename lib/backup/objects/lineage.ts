@@ -50,6 +50,11 @@ export interface GenerationRecord {
    * Its log continues `parent`, so it can be restored before it has a full backup.
    */
   readonly isEphemeral?: true | undefined
+  /**
+   * A survivor has claimed the generation only to end the cluster of `parent`. Its log is the rest of that cluster's
+   * log, and is executed without the changes with which a new cluster begins.
+   */
+  readonly isEnd?: true | undefined
 }
 
 export interface Generation extends GenerationId, GenerationRecord {
@@ -245,9 +250,10 @@ export async function readGeneration(store: ObjectStore, number: number): Promis
     return { number, cluster, parent, revision: 0, time: 0, record: 'first-layout', hasFirstLayout: true }
   }
   const record = decode(store, name, bytes, isRecord)
-  const { parent, revision, time, founders, isEphemeral } = record
+  const { parent, revision, time, founders, isEphemeral, isEnd } = record
   const terms = { cluster: record.cluster, parent, revision, time, ...(founders !== undefined && { founders }) }
-  return { number, ...terms, ...(isEphemeral === true && { isEphemeral }), record: 'complete', hasFirstLayout: false }
+  const flags = { ...(isEphemeral === true && { isEphemeral }), ...(isEnd === true && { isEnd }) }
+  return { number, ...terms, ...flags, record: 'complete', hasFirstLayout: false }
 }
 
 /**
@@ -280,8 +286,8 @@ export async function claimGeneration(
     const effect = 'so it cannot keep two clusters from overwriting each other: use another service'
     throw new UsageError(`${store.url} ignores If-None-Match, ${effect}`)
   }
-  const { cluster, parent, revision, time, founders, isEphemeral } = record
-  await store.create(ownerName(number), encode({ cluster, parent, revision, time, founders, isEphemeral }))
+  const { cluster, parent, revision, time, founders, isEphemeral, isEnd } = record
+  await store.create(ownerName(number), encode({ cluster, parent, revision, time, founders, isEphemeral, isEnd }))
   const stored = await readGeneration(store, number)
   if (stored === null) throw new Error(`${ownerName(number)} in ${store.url} was written, but cannot be read`)
   return stored

@@ -127,13 +127,14 @@ export async function replayPlan(
 async function replayBeginning(
   store: ObjectStore,
   earlier: RestorePlan,
-  { founders = '', revision }: Generation,
+  { founders = '', revision, isEnd }: Generation,
   location: StateLocation,
   objectRead: ObjectRead
 ): Promise<void> {
   const { machine, moment } = await replayPlan(store, earlier, location, objectRead)
   const last = machine.applied
   await toPromise(done => machine.close(done))
+  if (isEnd === true) return
   const membership = readMembership(Buffer.from(founders, 'base64'))
   await adoptState(location, { kind: 'key-value', last, membership, users: 'kept', origin: originAt(moment), revision })
 }

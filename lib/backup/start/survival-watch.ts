@@ -3,10 +3,12 @@
 //
 // A cluster is over when its backup is closed or taken over, or when its majority is gone. In the last case a survivor
 // claims a generation that nobody will use, and closes it. That ends all other survivors, and the next instance
-// restores the backup without a wait. Each member uploads what it has applied first.
+// restores the backup without a wait. Each member uploads what it has applied first, and that survivor also the rest
+// of its log.
 import type { Env } from '../../base/env.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { writeMembership } from '../../protocol/membership.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'
 import { clusterEndedError, clusterReplacedError } from '../lease/backup-vacancy.ts'
@@ -24,7 +26,7 @@ interface SurvivalWatchParts {
   readonly store: ObjectStore
   readonly pace: BackupPace
   readonly options: PeerSecrets
-  readonly uploader: Pick<BackupUploader, 'tenure' | 'save'>
+  readonly uploader: Pick<BackupUploader, 'tenure' | 'save' | 'saveRest'>
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
   readonly warn: (line: string) => void
@@ -65,7 +67,9 @@ export class SurvivalWatch {
 
   async #giveWay(runtime: NodeRuntime, own: Generation, successor: string): Promise<Error | null> {
     const { store } = this.#parts
-    const isGivenUp = (await readGeneration(store, own.number + 1))?.founders === ''
+    const next = await readGeneration(store, own.number + 1)
+    // Version 0.3.0 ends a cluster with a generation that has no founders.
+    const isGivenUp = next?.isEnd === true || next?.founders === ''
     const isClosed = isGivenUp || (await isGenerationClosed(store, own, await readBackupHead(store, own)))
     await this.#save(runtime)
     if (!this.#stopIfSaved(runtime)) return null
@@ -73,7 +77,7 @@ export class SurvivalWatch {
   }
 
   async #watchHead(runtime: NodeRuntime, own: Generation, isDeserted: () => Promise<boolean>): Promise<Error | null> {
-    const { store, env, pace, options, wallTime, warn } = this.#parts
+    const { store, env, pace, options, uploader, wallTime, warn } = this.#parts
     // An election is over before the second call.
     if (this.#watch === null) {
       this.#watch = new OwnerWatch(store, env, pace, { isEphemeral: true })
@@ -86,11 +90,27 @@ export class SurvivalWatch {
     if (state !== 'stopped' || !(await isDeserted())) return null
     let hasStopped = false
     const cluster = runtime.metadataStore.metadata.incarnation.repeat(2)
-    // A voter that returns at this moment must not find a majority with this node.
-    const confirm = (): boolean => (hasStopped = runtime.node.raft.status.leader === null && this.#stopIfSaved(runtime))
-    await takeBackup({ store, watch, secrets: options, cluster, founders: '', time: wallTime(), confirm }).catch(
-      (error: unknown) => (hasStopped ? null : Promise.reject(error))
-    )
+    // Version 0.3.0 needs founders to restore the log of a generation.
+    const founders = Buffer.from(writeMembership(runtime.node.raft.status.membership)).toString('base64')
+    const confirm = async (claimed: Generation): Promise<boolean> => {
+      // A voter that returns at this moment must not find a majority with this node.
+      hasStopped = runtime.node.raft.status.leader === null && this.#stopIfSaved(runtime)
+      if (!hasStopped) return false
+      await uploader.saveRest(runtime, own, claimed).catch((error: unknown) => {
+        warn(`the backup may be missing the last writes of this node: ${errorText(error)}`)
+      })
+      return true
+    }
+    await takeBackup({
+      store,
+      watch,
+      secrets: options,
+      cluster,
+      founders,
+      isEnd: true,
+      time: wallTime(),
+      confirm
+    }).catch((error: unknown) => (hasStopped ? null : Promise.reject(error)))
     if (!hasStopped) return null
     warn(`the majority of cluster ${own.cluster} is gone, so the next instance restores the backup`)
     return end(runtime, clusterEndedError(own.cluster))

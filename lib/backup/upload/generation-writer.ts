@@ -67,7 +67,7 @@ export async function contradicts(runtime: NodeRuntime, { positions }: Survey): 
 }
 
 /** Null unless a block of the log ends at `index`. */
-async function chainAt({ log }: NodeRuntime, index: Index): Promise<number | null> {
+export async function chainAt({ log }: NodeRuntime, index: Index): Promise<number | null> {
   return (await toPromise<ChainedLogId | null>(done => readLogId(log, index, done)))?.chain ?? null
 }
 

@@ -9,7 +9,7 @@ import { endMark, setMark } from '../lease/directory-marks.ts'
 import { followLog, listLogs } from '../objects/catalog.ts'
 import { type Generation, readGeneration, unlessCorrupt } from '../objects/lineage.ts'
 import { claimBackup, type GenerationClaim, isOtherHistory } from './generation-claim.ts'
-import { GenerationWriter } from './generation-writer.ts'
+import { chainAt, GenerationWriter } from './generation-writer.ts'
 import { type LeaderUploads, replicatedIndex, type UploadParts } from './leader-uploads.ts'
 import { type KnownEnd, type SurveyScope, surveyGeneration } from './survey.ts'
 
@@ -61,6 +61,26 @@ export class LastUpload {
     await writer.sendLog(end, times, this.#isWholeCluster(end) ? wallTime() : 0)
     if ((writer.restorable?.index ?? 0) < end) throw new Error('the log no longer continues the backup')
     return writer
+  }
+
+  /**
+   * Uploads the end of the log that this node does not know to be committed, because its leader may have acknowledged
+   * those writes just before it was lost. A majority could still replace them in the cluster's own generation. So they
+   * go into the `successor` with which this node ends its cluster, and count only if that claim becomes valid.
+   */
+  async sendRest(own: Generation, successor: Generation): Promise<void> {
+    const { store, times, sampleClock } = this.#parts
+    const runtime = this.#runtime
+    const { parent } = successor
+    const last = runtime.log.tail.index
+    if (parent?.generation !== own.number || last <= parent.index) return
+    const { end } = await surveyGeneration(store, own, { kind: 'quick', known: null })
+    // A later leader may have replaced this part of the log, and have uploaded its own records instead.
+    if (end?.index !== parent.index || end.chain === null || end.chain !== (await chainAt(runtime, end.index))) return
+    const writer = new GenerationWriter(this.#parts, runtime, successor)
+    writer.adopt(await surveyGeneration(store, successor, { kind: 'complete' }))
+    sampleClock(runtime, last)
+    await writer.sendLog(last, times, 0)
   }
 
   /** One attempt of a node whose writes have another replica, on its own disk or on that of a voter. */

@@ -15,6 +15,7 @@ import type { Index } from '../../raft/types.ts'
 import type { BackupAccess } from '../access/backup-access.ts'
 import { commitLimit, leaseReason, servingObstacle, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
 import { OwnerWatch } from '../lease/owner-watch.ts'
+import type { Generation } from '../objects/lineage.ts'
 import { finalUploadMs } from '../pace.ts'
 import type { GenerationWriterParts } from './generation-writer.ts'
 import { HeadKeeper, type HeadKeeperParts } from './head-keeper.ts'
@@ -75,13 +76,12 @@ export class BackupUploader implements BackupGate {
     const { time = 0, index = 0 } = this.#heads.reported ?? {}
     const { tenure } = this
     const barred = tenure?.name === 'barred' ? tenure.reason : null
-    // A barred node commits nothing, so its other problems are only effects of that.
-    const [problem = this.access?.problem ?? null] = barred === null ? this.#problems.values() : [barred]
     return {
       restorableUpTo: time === 0 ? null : time,
       restorableIndex: index,
       refused: this.#leadership?.isRefused === true || barred !== null,
-      problem
+      // A barred node commits nothing, so its other problems are only effects of that.
+      problem: barred ?? this.#problem
     }
   }
 
@@ -132,7 +132,9 @@ export class BackupUploader implements BackupGate {
 
   obstacle(voters: number): string | null {
     const { lease, instant } = this.#heads
-    return this.#withProblem(lease && servingObstacle(this.#shared.terms, lease, voters, instant))
+    return this.#withProblem(
+      lease && servingObstacle(this.#shared.terms, lease, voters, instant, this.#problem !== null)
+    )
   }
 
   /** Why the backup keeps this node from being ready. A follower cannot serve while its leader does not. */
@@ -143,11 +145,15 @@ export class BackupUploader implements BackupGate {
     return reason === null ? [] : [reason]
   }
 
-  /** Adds what the store has answered. Of a silent store, only the probes know that early. */
-  #withProblem(reason: string | null): string | null {
-    if (reason === null) return null
+  /** What the store has answered. Of a silent store, only the probes know that early. */
+  get #problem(): string | null {
     const [problem = this.access?.problem ?? null] = this.#problems.values()
-    return problem === null || problem === reason ? reason : `${reason} (${problem})`
+    return problem
+  }
+
+  #withProblem(reason: string | null): string | null {
+    const problem = this.#problem
+    return reason === null || problem === null || problem === reason ? reason : `${reason} (${problem})`
   }
 
   /** A later leader needs the log after this index to continue the backup; Infinity if there is nothing to continue. */
@@ -165,6 +171,11 @@ export class BackupUploader implements BackupGate {
   /** Uploads the applied records that are not in the backup yet, while the node keeps running. */
   async save(runtime: NodeRuntime): Promise<void> {
     await new LastUpload(this.#shared, runtime).send()
+  }
+
+  /** See `LastUpload.sendRest`. */
+  saveRest(runtime: NodeRuntime, own: Generation, successor: Generation): Promise<void> {
+    return new LastUpload(this.#shared, runtime).sendRest(own, successor)
   }
 
   /**

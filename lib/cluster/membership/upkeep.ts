@@ -18,7 +18,7 @@ import type { OtherCluster } from '../../node/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { MemberStatus } from '../../protocol/admin.ts'
 import { hasQuorum, isVoter } from '../../raft/membership.ts'
-import type { Member, MemberKey, Membership } from '../../raft/types.ts'
+import type { Index, Member, MemberKey, Membership } from '../../raft/types.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 import type { NamedAddresses } from '../dns/named-addresses.ts'
 import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
@@ -187,7 +187,11 @@ export class MembershipUpkeep {
     })
     const { raft } = runtime.node
     const { self, leader, membership, commit } = raft.status
-    if (leader !== null || found.some(node => node !== null && node.commit > commit)) return false
+    // Of two members that know the same, a voter may have more writes in the rest of its log than a learner.
+    const rankOf = (member: MemberKey | null, index: Index): number =>
+      index + (isVoter(membership, member ?? '') ? 0.5 : 0)
+    if (leader !== null || found.some(node => node !== null && rankOf(node.member, node.commit) > rankOf(self, commit)))
+      return false
     // Right after a partition, voters answer although their links are not up yet.
     const isThere = (key: MemberKey): boolean =>
       key === self || found.some(node => node?.member === key) || runtime.linkState(key).isUp
