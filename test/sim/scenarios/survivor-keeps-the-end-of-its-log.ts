@@ -33,9 +33,9 @@ export async function scenario(): Promise<void> {
       void stale.close()
     }
     await fleet.pass(3_000)
-    await site.call(others[0]!, db => db.put('acknowledged', ''))
+    await site.call(others[0], db => db.put('acknowledged', ''))
     await fleet.pass(5_000)
-    const isLonger = survivor.node.log!.tail.index > others[0]!.node.log!.tail.index
+    const isLonger = survivor.node.log!.tail.index > others[0].node.log!.tail.index
     check(isLonger, 'IL5', () => 'the survivor has the shorter log, so this scenario tests nothing')
     for (const each of others) fleet.vanish(each)
     const next = await awaitRestore(site)
