@@ -95,7 +95,8 @@ export async function findOwnRecord(
         const ids = answer.members.map(({ id }) => id).join(', ') || 'none'
         if (isLate)
           throw usageError`none of the members in DNS for ${host} (${ids}) runs on this machine: add --advertise and --id`
-        await waits(`waiting for DNS to list this node under ${host}, which has ${ids}`)
+        const addresses = answer.members.map(({ address }) => address).join(', ') || 'none'
+        await waits(`waiting for DNS to list this node under ${host}, which has ${addresses}`)
       }
       await sleep(env, pollMs, signal)
     }
@@ -147,8 +148,8 @@ function isNamedByAddress({ id, address }: FoundMember): boolean {
 
 /**
  * Among addresses, a later record will call this node the same. An SRV record may not, so it gets its time to appear.
- * While DNS lists too few members, they may all be starting, and that time is longer. It must still end, because a
- * DNS that lists only healthy instances is also short after the loss of one.
+ * While DNS lists too few members by their host names, they may all be starting, and that time is longer. It must still
+ * end, because a DNS that lists only healthy instances is also short after the loss of one.
  */
 function mayJoinUnlisted(
   cluster: DnsCluster,
@@ -159,7 +160,8 @@ function mayJoinUnlisted(
 ): boolean {
   if (cluster.hasGivenId && !hints.isHeld) return false
   if (!answer.hasServices || answer.members.length === 0) return answer.members.length > 0
-  return isCurrent && (answer.members.length >= cluster.members || now - since >= shortListMs)
+  const mayGetName = answer.members.length < cluster.members && !answer.members.every(isNamedByAddress)
+  return isCurrent && (!mayGetName || now - since >= shortListMs)
 }
 
 /** Null if there is no route to the members, or if they may be no nodes at all. */

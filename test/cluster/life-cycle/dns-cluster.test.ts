@@ -358,8 +358,9 @@ t.test('a node that DNS does not list takes the address by which it reaches the 
   })
 })
 
-t.test('a node that SRV records do not list joins too few members as well, but only after half a minute', async t => {
-  const resolver = await resolverOf(t, { srv: [['n1.db.example', 7001]] })
+/** Returns how long a node at 10.0.0.9 waits, if the only SRV record names another host. */
+async function waitBeside(t, host) {
+  const resolver = await resolverOf(t, { srv: [[host, 7001]] })
   let now = 0
   const clock = { now: () => now, after: realEnv.after }
   const machine = {
@@ -373,10 +374,18 @@ t.test('a node that SRV records do not list joins too few members as well, but o
     example,
     hints,
     { resolver, clock, machine, pollMs: 1 },
-    async () => void (now += 10_000)
+    async () => void (now += 2_000)
   )
   t.equal(own.id, '10-0-0-9')
-  t.ok(now >= 30_000)
+  return now
+}
+
+t.test('a node that SRV records do not list joins too few members as well, but only after half a minute', async t => {
+  t.ok((await waitBeside(t, 'n1.db.example')) >= 30_000)
+})
+
+t.test('it does not wait so long for a record that would only repeat its address', async t => {
+  t.ok((await waitBeside(t, '10-0-0-1.db.example')) <= 15_000)
 })
 
 t.test('a node with data takes its present address, also if its former one is still in DNS', async t => {
