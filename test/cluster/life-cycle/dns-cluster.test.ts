@@ -359,7 +359,7 @@ t.test('a node that DNS does not list takes the address by which it reaches the 
 })
 
 /** Returns how long a node at 10.0.0.9 waits, if the only SRV record names another host. */
-async function waitBeside(t, host) {
+async function waitBeside(t: Test, host: string): Promise<number> {
   const resolver = await resolverOf(t, { srv: [[host, 7001]] })
   let now = 0
   const clock = { now: () => now, after: realEnv.after }
