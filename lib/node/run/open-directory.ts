@@ -68,11 +68,16 @@ export async function openDirectory(parts: NodeRuntimeParts): Promise<OpenedDire
       openMetadata(dataDirectory.metadataSlots(), env, identity, done)
     )
     metadata = metadataStore
-    const join = (cluster: BootstrappedCluster): Promise<void> =>
+    const beginEmpty = (cluster: BootstrappedCluster): Promise<void> =>
       toPromise(done => createLog({ level: () => level, metadata: metadataStore, directory }, cluster, done))
+    const join = async (cluster: BootstrappedCluster): Promise<void> => {
+      // The last process may have died in a restore, and another instance has begun the cluster instead.
+      if (options.ephemeral === true && parts.beginLog !== undefined) await eraseLog(directory, level)
+      await beginEmpty(cluster)
+    }
     const create = async (cluster: BootstrappedCluster): Promise<void> => {
       const tail = (await parts.beginLog?.(cluster, level)) ?? null
-      if (tail === null) return join(cluster)
+      if (tail === null) return beginEmpty(cluster)
       await level.close()
       const { clusterId } = cluster
       // A node that begins again may have voted.
@@ -244,6 +249,18 @@ async function eraseMember(
   metadata: MetadataStore,
   incarnation: string
 ): Promise<void> {
+  await eraseLog(directory, level)
+  const hardState = { term: 0, vote: null }
+  await toPromise(done =>
+    metadata.save(
+      { incarnation, clusterId: null, hardState, acknowledged: { ...logOrigin, chain: 0 }, peerStarts: [] },
+      done
+    )
+  )
+}
+
+/** Removes the log and the states. */
+async function eraseLog(directory: Directory, level: Level): Promise<void> {
   // The base record goes first, so that nobody takes a partly erased log for a whole one.
   let keys = [baseKey(), summaryKey()]
   for (let gte = blockBound(0); keys.length > 0; gte = keys.at(-1) ?? gte) {
@@ -255,11 +272,4 @@ async function eraseMember(
   }
   const names = await toPromise<readonly string[]>(done => directory.list(done))
   for (const name of names.filter(isStateDirectoryName)) await toPromise(done => directory.remove(name, done))
-  const hardState = { term: 0, vote: null }
-  await toPromise(done =>
-    metadata.save(
-      { incarnation, clusterId: null, hardState, acknowledged: { ...logOrigin, chain: 0 }, peerStarts: [] },
-      done
-    )
-  )
 }
