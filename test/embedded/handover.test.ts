@@ -1,6 +1,7 @@
 // Two stores that meet only in their backup, with real HTTP servers, and the rule by which the backup follows visitors.
 import { once } from 'node:events'
 import { createServer } from 'node:http'
+import * as http2 from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -8,7 +9,7 @@ import fc from 'fast-check'
 import { type Test, t } from 'tap'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { demandOf, handsOver } from '../../lib/embedded/handover/handover-policy.ts'
-import { Visits } from '../../lib/embedded/handover/visits.ts'
+import { Visits, watchHttpServers } from '../../lib/embedded/handover/visits.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -65,6 +66,25 @@ void t.test('a call is a visit only while a recent request is open', async t => 
   t.equal(visits.calledAt, 5_003)
 })
 
+const skip = process.versions.node.startsWith('20.') && 'Node 20 does not report the requests of HTTP/2'
+
+void t.test('a call is a visit while a request of HTTP/2 is open', { skip }, async t => {
+  const clock = { at: 1, now: () => clock.at }
+  const visits = new Visits(clock)
+  const watching = new AbortController()
+  watchHttpServers(visits, watching.signal)
+  const server = http2.createServer((_, response) => (visits.noteCall(), response.end()))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const session = http2.connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  await once(session.request().resume(), 'close')
+  session.close()
+  await once(server.close(), 'close')
+  clock.at = 2
+  visits.noteCall()
+  watching.abort()
+  t.equal(visits.visitedAt, 1)
+})
+
 void t.test('an instance asks only for recent calls, and not for background work once it has had visitors', async t => {
   t.equal(demandOf({ visitedAt: null, calledAt: null }, 0, 1), null)
   t.equal(demandOf({ visitedAt: null, calledAt: 1 }, 0, 2), 'calls')
@@ -78,7 +98,9 @@ void t.test('an owner keeps the backup from background work, and while it has vi
   const property = fc.property(time, time, fc.nat(8), (visitedAt, quietMs, handovers) => {
     const [usage, now] = [{ visitedAt, calledAt: visitedAt + quietMs }, visitedAt + quietMs]
     if (handsOver(usage, { hasVisitors: false }, handovers, 0, now)) return false
-    return handsOver(usage, { hasVisitors: true }, handovers, 0, now) === quietMs >= 2_000 * 4 ** handovers
+    return (
+      handsOver(usage, { hasVisitors: true }, handovers, 0, now) === quietMs >= 2_000 * 4 ** Math.max(0, handovers - 2)
+    )
   })
   t.doesNotThrow(() => fc.assert(property))
   const withoutHttp = { visitedAt: null, calledAt: 1_000 }

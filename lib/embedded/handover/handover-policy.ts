@@ -5,8 +5,9 @@
 //
 // - An instance that waits for the backup asks for it while it has visitors.
 // - The owner hands it over when it has had no visitor for 2 seconds. Its background work does not keep it.
-// - Each further handover to the same instance needs four times as long without a visitor. So two instances that both
-//   have visitors soon stop taking the backup from each other.
+// - After three handovers to the same instance, each further one needs four times as long without a visitor. So two
+//   instances that both have visitors soon stop taking the backup from each other, while a smoke test before the
+//   switch of traffic does not delay that switch.
 //
 // In an application that serves no HTTP, every call counts as a visit. Such an instance does not get the backup from
 // one that has had real visitors, because the calls of its start would take it away too early.
@@ -23,6 +24,7 @@ export interface Usage {
 const demandMs = 30_000
 const quietMsMin = 2_000
 const quietGrowth = 4
+const promptHandovers = 3
 
 /** Why an instance that has been waiting `since` then asks for the backup; null if it does not ask. */
 export function demandOf({ visitedAt, calledAt }: Usage, since: number, now: number): 'visitors' | 'calls' | null {
@@ -33,7 +35,7 @@ export function demandOf({ visitedAt, calledAt }: Usage, since: number, now: num
 
 /**
  * Whether an owner that has served `since` then hands the backup over now.
- * @param handovers - How often it has done so for the same instance.
+ * @param handovers - How often it has done so for the same instance and the same kind of demand.
  */
 export function handsOver(
   { visitedAt, calledAt }: Usage,
@@ -44,5 +46,5 @@ export function handsOver(
 ): boolean {
   if (!hasVisitors && visitedAt !== null) return false
   const usedAt = (hasVisitors ? visitedAt : calledAt) ?? since
-  return now - Math.max(usedAt, since) >= quietMsMin * quietGrowth ** handovers
+  return now - Math.max(usedAt, since) >= quietMsMin * quietGrowth ** Math.max(0, handovers + 1 - promptHandovers)
 }

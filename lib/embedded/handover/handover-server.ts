@@ -61,8 +61,8 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   readonly #visits: Visits
   readonly #store: ObjectStore
   readonly #instance: number
-  /** How often the backup was handed over to each instance. */
-  readonly #handovers = new Map<number, number>()
+  /** How often the backup was handed over, by `askerOf`. */
+  readonly #handovers = new Map<string, number>()
   #node: LinkedServer
   /** From the beginning of a handover until the next node exists. */
   #standsAside = false
@@ -167,11 +167,11 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   async #run(client: HandoverClient): Promise<never> {
     for (;;) {
       await this.#askUntilServing()
-      const { instance } = await this.#awaitRequest()
-      const earlier = this.#handovers.get(instance) ?? 0
+      const asker = askerOf(await this.#awaitRequest())
+      const earlier = this.#handovers.get(asker) ?? 0
       if (earlier === 0 && this.#handovers.size === instancesMax)
         this.#handovers.delete(this.#handovers.keys().next().value!)
-      this.#handovers.set(instance, earlier + 1)
+      this.#handovers.set(asker, earlier + 1)
       await this.#handOver(client)
     }
   }
@@ -206,7 +206,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
       // An instance repeats its request for as long as it means it.
       if (request === null || request.nonce === lastNonce || request.instance === this.#instance) continue
       lastNonce = request.nonce
-      const handovers = this.#handovers.get(request.instance) ?? 0
+      const handovers = this.#handovers.get(askerOf(request)) ?? 0
       if (!handsOver(this.#visits, request, handovers, this.#since, env.now())) continue
       // Nodes that have joined this one would keep the cluster running, and the backup with it.
       const { ready, members } = server.status()
@@ -235,4 +235,9 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     this.#standsAside = false
     await next.server.start()
   }
+}
+
+/** The turns that background work has taken must not delay the first visitors of an instance. */
+function askerOf({ instance, hasVisitors }: HandoverRequest): string {
+  return `${instance} ${hasVisitors}`
 }

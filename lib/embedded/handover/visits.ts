@@ -49,11 +49,14 @@ export class Visits implements Usage {
 
 /** Reports the requests of all HTTP servers in this thread, until `signal` aborts. */
 export function watchHttpServers(visits: Visits, signal: AbortSignal): void {
-  const listen = (channel: string, report: (response: object) => void): void => {
-    const listener = (message: unknown): void => report((message as { readonly response: object }).response)
+  const listen = (channel: string, field: string, report: (response: object) => void): void => {
+    const listener = (message: unknown): void => report((message as Record<string, object>)[field]!)
     subscribe(channel, listener)
     signal.addEventListener('abort', () => unsubscribe(channel, listener))
   }
-  listen('http.server.request.start', response => visits.requestBegan(response))
-  listen('http.server.response.finish', response => visits.requestEnded(response))
+  listen('http.server.request.start', 'response', response => visits.requestBegan(response))
+  listen('http.server.response.finish', 'response', response => visits.requestEnded(response))
+  // Node 20 reports nothing on these channels.
+  listen('http2.server.stream.start', 'stream', stream => visits.requestBegan(stream))
+  listen('http2.server.stream.close', 'stream', stream => visits.requestEnded(stream))
 }
