@@ -61,7 +61,15 @@ export const recipes: readonly Mutant[] = [
     'return false'
   ),
   visitors('keeps-the-backup-for-background-work', policy, 'hasVisitors ? visitedAt : calledAt', 'calledAt && now'),
-  visitors('takes-the-backup-back-without-end', policy, 'quietGrowth ** handovers', '1'),
+  visitors('takes-the-backup-back-without-end', policy, 'const quietGrowth = 4', 'const quietGrowth = 1'),
+  visitors('delays-a-deploy-after-a-smoke-test', policy, 'const promptHandovers = 3', 'const promptHandovers = 1'),
+  visitors('claims-to-live-although-it-cannot-read', headKeeper, 'this.#hasLookFailed && ', 'false && '),
+  foundBy('backup-follows-the-visitors', 'IL1')(
+    'never-stops-without-a-listing',
+    lastUpload,
+    '++failures < attemptsWithListing',
+    'true'
+  ),
   visitors(
     'hands-the-backup-to-another-secret',
     'lib/backup/lease/handover-request.ts',
@@ -69,6 +77,12 @@ export const recipes: readonly Mutant[] = [
     ''
   ),
   visitors('exits-after-a-handover', 'lib/embedded/handover/handover-server.ts', 'client.leaveCluster()', ''),
+  foundBy('killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
+    'keeps-the-log-of-an-unfinished-restore',
+    'lib/node/run/open-directory.ts',
+    'parts.beginLog !== undefined',
+    'false'
+  ),
   emptied(
     'takes-an-emptied-bucket-for-a-free-one',
     'lib/backup/lease/backup-vacancy.ts',

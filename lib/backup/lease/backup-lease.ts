@@ -105,16 +105,21 @@ export function isRecent({ headMs }: BackupPace, since: Instant | null, at: Inst
   return since !== null && Math.max(at.now - since.now, at.wall - since.wall) < intervals.lease * headMs
 }
 
+/** Whether a leader of so many voters serves only while it has the lease. */
+export function needsLease(voters: number): boolean {
+  return voters < votersWithoutLease
+}
+
 /** Whether the backup stands in for the missing majority of a leader of so many voters. */
 export function waitsForUploads({ waitForCopy }: LeaseTerms, voters: number): boolean {
-  return waitForCopy && voters < votersWithoutLease
+  return waitForCopy && needsLease(voters)
 }
 
 /** How far a leader of so many voters may commit; null if it may not confirm reads either. */
 export function commitLimit(terms: LeaseTerms, lease: BackupLease, voters: number, at: Instant): Index | null {
   const { tenure, keptIndex } = lease
   if (tenure.name === 'replaced' || lease.isReleased) return null
-  if (voters >= votersWithoutLease || tenure.name === 'unclaimed') return Number.POSITIVE_INFINITY
+  if (!needsLease(voters) || tenure.name === 'unclaimed') return Number.POSITIVE_INFINITY
   if (!isRecent(terms.pace, lease.renewedAt, at)) return null
   // The first full backup needs a committed record. Writes are refused until it is complete.
   return terms.waitForCopy && keptIndex !== null ? keptIndex : Number.POSITIVE_INFINITY
@@ -128,7 +133,7 @@ export function writeRefusal(
   now: number
 ): string | null {
   const { tenure, keptIndex, keptAt } = lease
-  if (voters >= votersWithoutLease) return null
+  if (!needsLease(voters)) return null
   if (keptIndex !== null) {
     const isBehind = keptAt !== null && now - keptAt > intervals.lease * pace.headMs
     return isBehind

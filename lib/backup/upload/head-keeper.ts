@@ -7,13 +7,14 @@ import type { Cancel } from '../../base/env.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
-import { isOnlyVoter, isVoter } from '../../raft/membership.ts'
+import { fewestVoters, isOnlyVoter, isVoter } from '../../raft/membership.ts'
 import {
   advanceLease,
   type BackupLease,
   type Instant,
   isRecent,
   type LeaseEvent,
+  needsLease,
   noLease,
   type Tenure
 } from '../lease/backup-lease.ts'
@@ -37,6 +38,7 @@ import { type GenerationWriter, type GenerationWriterParts, newNonce } from './g
 
 export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace' | 'wallTime'> {
   readonly options: GenerationWriterParts['options'] & { readonly ephemeral?: boolean }
+  readonly warn: (line: string) => void
   /** Null while the node restarts, and before the cluster is created. */
   readonly runtime: () => NodeRuntime | null
   /** What this node uploads with; null if it does not. */
@@ -70,6 +72,9 @@ export class HeadKeeper {
   #cancel: Cancel | null = null
   #exchange: Promise<void> = Promise.resolve()
   #hasEnded = false
+  /** The store has not answered the last look for a later generation. */
+  #hasLookFailed = false
+  #hasWarnedOfMove = false
 
   constructor(parts: HeadKeeperParts) {
     this.#parts = parts
@@ -185,7 +190,7 @@ export class HeadKeeper {
     if (report?.location === this.#markOf(runtime)) {
       await this.#markLocation(runtime)
       if (hasReached) return void (this.reported = report.restorable)
-    }
+    } else if (report?.location != null) this.#warnOfMove()
     if (this.lease === null) return this.#readHead(runtime)
     // Only the leader can tell a node that has just joined whether an empty location is a fault.
     if (leader === null && this.lease.tenure.name === 'unknown' && this.#location === null) {
@@ -194,6 +199,14 @@ export class HeadKeeper {
       this.note({ kind: 'found', tenure })
     }
     return this.#renew(runtime)
+  }
+
+  /** A deploy may move the backup, but a mistyped location looks the same. */
+  #warnOfMove(): void {
+    const { store, warn } = this.#parts
+    if (this.#hasWarnedOfMove) return
+    this.#hasWarnedOfMove = true
+    warn(`the leader has another --copy-to than ${store.url}: the backup moves here when this node leads`)
   }
 
   async #readHead(runtime: NodeRuntime): Promise<void> {
@@ -218,19 +231,35 @@ export class HeadKeeper {
     // A new leader has no writer before its first commit, for which it may need the lease.
     const head = writer === null ? await readBackupHead(store, generation) : null
     if (head?.restorable != null) this.note({ kind: 'kept', index: head.restorable.index })
+    // Each head makes other instances wait. A leader that cannot look gets no lease by it, so it must fall silent.
+    if (leads && this.#hasLookFailed && this.#lacksLease(runtime)) await this.#look(generation, this.instant, leads)
     if (this.#hasEnded && leads) throw new Error('the node has stopped')
     const at = this.instant
     const restorable = leads
       ? await (writer?.sendHead('renewal') ?? this.#repeatHead(generation, head))
       : head?.restorable
-    const [later, usurper] = await Promise.all([
-      this.#findSuccessor(generation, at),
-      leads ? this.#findUsurper(generation) : null
-    ])
-    const successor = later ?? usurper
+    const successor = await this.#look(generation, at, leads)
     this.reported = successor === null ? (restorable ?? null) : null
     if (successor === null) return this.note({ kind: 'looked', at, hasRenewed: leads })
     this.note({ kind: 'found', tenure: { name: 'replaced', generation, successor } })
+  }
+
+  #lacksLease({ node }: NodeRuntime): boolean {
+    const hasLease = isRecent(this.#parts.pace, this.lease!.renewedAt, this.instant)
+    return !hasLease && needsLease(fewestVoters(node.raft.status.membership))
+  }
+
+  /** The cluster that has taken the place of this one; null if none has. */
+  async #look(generation: Generation, at: Instant, leads: boolean): Promise<string | null> {
+    const [later, usurper] = await Promise.all([
+      this.#findSuccessor(generation, at),
+      leads ? this.#findUsurper(generation) : null
+    ]).catch((error: unknown) => {
+      this.#hasLookFailed = true
+      throw error
+    })
+    this.#hasLookFailed = false
+    return later ?? usurper
   }
 
   /** The cluster that has claimed a later generation; null if none has. */

@@ -20,6 +20,8 @@ export interface LastUploadParts extends UploadParts {
   readonly signal: AbortSignal
 }
 
+const attemptsWithListing = 3
+
 /** One node's last upload, which can be repeated. */
 export class LastUpload {
   /** The latest writer. */
@@ -96,8 +98,11 @@ export class LastUpload {
     const { heads } = this.#parts
     const runtime = this.#runtime
     heads.note({ kind: 'released' })
+    let failures = 0
     const { writer, tenure } = await this.#persist(async () => {
-      const writer = await this.send()
+      const writer = await this.send().catch((error: unknown) =>
+        ++failures < attemptsWithListing ? Promise.reject(error) : this.#sendUnlisted(error)
+      )
       if (writer === null) return { writer, tenure: heads.lease!.tenure }
       const { index } = writer.restorable!
       if (index < (isSoleVoter(runtime) ? runtime.log.tail.index : this.#end)) return null
@@ -108,7 +113,9 @@ export class LastUpload {
     if (writer === null || !isSoleVoter(runtime)) return
     // Objects may have been removed since the leader's last inventory, and nobody can replace them after this node.
     let checked = writer
-    if (this.#parts.leadership()?.isDamaged === true || (await this.#persist(() => this.#seesDamage(writer)))) {
+    const leadership = this.#parts.leadership()
+    const canList = writer !== leadership?.writer
+    if (leadership?.isDamaged === true || (canList && (await this.#persist(() => this.#seesDamage(writer))))) {
       this.isKept = false
       checked = await this.#persist(() => this.send(true))
       this.isKept = true
@@ -117,6 +124,23 @@ export class LastUpload {
     await setMark(runtime.directory, endMark(writer.generation.cluster))
     await heads.end()
     await this.#persist(() => checked.sendHead('closed').then(() => true))
+  }
+
+  /**
+   * A store may refuse only listings. A sole voter then continues its own uploads, as it has done while it served.
+   * Rejects with `error` if they cannot be continued.
+   */
+  async #sendUnlisted(error: unknown): Promise<GenerationWriter> {
+    const { times, wallTime, sampleClock, leadership } = this.#parts
+    const runtime = this.#runtime
+    const writer = leadership()?.writer
+    if (writer?.restorable == null || writer.needsState || !isSoleVoter(runtime)) throw error
+    if (!(await this.#hasRecord(writer.generation))) throw error
+    this.writer = writer
+    const end = this.#end
+    sampleClock(runtime, end)
+    await writer.sendLog(end, times, this.#isWholeCluster(end) ? wallTime() : 0)
+    return writer
   }
 
   /**

@@ -101,6 +101,8 @@ export class SimBucket extends MemoryBucket {
   readonly cutHosts = new Set<string>()
   /** The hosts whose credentials the bucket does not accept. */
   readonly refusedHosts = new Set<string>()
+  /** The hosts that have lost only a part of their permissions. Reads include listings. */
+  readonly refusedParts = new Map<string, 'listings' | 'reads'>()
   /** Share of the requests that get no answer. Half of them still take effect, up to `lateMs` later. */
   hangChance = 0
   lateMs = 30_000
@@ -135,7 +137,7 @@ export class SimBucket extends MemoryBucket {
         if (fault === 'slow') this.slowAt.push(this.#world.now)
         this.#world.after(delayMs + 1 + this.#random.below(fault === 'slow' ? this.slowMs : 20), null, () => {
           const isCut = this.cutsListings && request.query !== undefined
-          const answer = this.refusedHosts.has(host)
+          const answer = this.#refuses(host, request)
             ? s3Fault(403, 'InvalidAccessKeyId')
             : this.#answerWith(this.isAway || this.cutHosts.has(host) ? 'busy' : isCut ? 'lost answer' : fault, request)
           const deliver = (leftMs: number): void => {
@@ -159,6 +161,13 @@ export class SimBucket extends MemoryBucket {
       this.#writableAt.set(key, now + this.writeIntervalMs)
     }
     return super.answer(request)
+  }
+
+  #refuses(host: string, { method, query }: S3Request): boolean {
+    const part = this.refusedParts.get(host)
+    return (
+      this.refusedHosts.has(host) || (part === 'reads' ? method === 'GET' : part === 'listings' && query !== undefined)
+    )
   }
 
   /** Null if no answer arrives. */

@@ -9,6 +9,9 @@ export function scenario(): Promise<void> {
     { kind: 'deploy', idleMs: 0, sigtermAfterMs: -1_000 },
     { kind: 'rollback', ms: 15_000 },
     { kind: 'faulty-deploy', defect: 'secret' },
+    { kind: 'smoke-tests', count: 2 },
+    { kind: 'lost-permission', part: 'listings', ms: 5_000 },
+    { kind: 'lost-permission', part: 'reads', ms: 5_000 },
     { kind: 'split', ms: 200_000, everyMs: 5_000 }
   ]
   const recipe = { isEphemeral: true, isIsolated: true, isEmbedded: true, waitsForCopy: true, syncMsMax: 2 }

@@ -13,6 +13,8 @@ import type { Traffic, TrafficSwitch } from './traffic-switches.ts'
 const waitMsMax = 10_000
 /** Long enough for any visitor to be answered, or to give up. */
 const settleMs = 31_000
+/** An owner that has fallen silent is replaced within this time. */
+const takeoverMs = 45_000
 const runMsMax = 86_400_000
 
 /** Rejects only for errors that are no violation of an invariant. */
@@ -102,10 +104,32 @@ class TrafficRun {
       fleet.terminate([next])
       return old
     }
+    if (step.kind === 'smoke-tests') {
+      for (let left = step.count; left > 0; left--)
+        for (const each of [next, old]) await Promise.all([this.#send(each, 1), fleet.pass(waitMsMax)])
+      await this.#send(next, settleMs)
+      expectServed(2 * step.count + 1, waitMsMax)
+      fleet.terminate([old])
+      return next
+    }
+    if (step.kind === 'lost-permission') {
+      fleet.isCalm = false
+      fleet.bucket!.refusedParts.set(old.node.host, step.part)
+      await fleet.pass(step.ms)
+      await this.#send(next, takeoverMs)
+      await fleet.pass(settleMs)
+      const lost = this.#failed
+      await this.#send(next, settleMs)
+      await fleet.pass(settleMs)
+      expect(this.#failed === lost, `an owner whose ${step.part} are refused keeps the backup`)
+      fleet.vanish(old)
+      fleet.isCalm = true
+      return next
+    }
     if (step.kind === 'split') {
       await Promise.all([old, next].map(each => this.#send(each, step.ms, 2 * step.everyMs)))
-      // Each instance waits four times as long after each of its handovers, and at first for 2 s.
-      const handoversMax = 2 * Math.ceil(Math.log(step.ms / 2_000) / Math.log(4))
+      // Each instance waits for 2 s before its first three handovers, and then four times as long each time.
+      const handoversMax = 2 * (2 + Math.ceil(Math.log(step.ms / 2_000) / Math.log(4)))
       expect(
         fleet.restores - restores <= handoversMax,
         `the instances have taken the backup ${fleet.restores - restores} times`
