@@ -111,6 +111,27 @@ export class SessionStore extends SessionStoreBase {
     }, callback)
   }
 
+  /**
+   * Called by @fastify/session instead of `set` for a session that exists. It fails with the code `ENOENT` if the
+   * session is gone, or if another request has regenerated it.
+   */
+  compareAndSet(id: string, expectedGeneration: string, session: SessionData, callback?: Callback): void {
+    answer(async () => {
+      const cookie = this.#toStoredCookie(session)
+      const change = this.#isEndedBy(cookie, this.#stored.get(session.cookie))
+        ? op.delete(id)
+        : op.put(id, jsonTextOf({ ...session, cookie }), { ttl: leaseTtl(this.#timeLeft(cookie)) })
+      // Another request may have written in between without a new generation, which is no conflict.
+      for (;;) {
+        const entry = await this.#sessions.get(id)
+        if (entry === null || generationOf(id, entry.value) !== expectedGeneration)
+          throw Object.assign(new Error('the session has been destroyed or regenerated'), { code: 'ENOENT' })
+        const unchanged = cmp(id).modRevision.eq(entry.modRevision)
+        if ((await this.#sessions.txn().if(unchanged).then(change).commit()).succeeded) return
+      }
+    }, callback)
+  }
+
   /** Deletes a session. */
   override destroy(id: string, callback?: Callback): void {
     answer(async () => void (await this.#sessions.delete(id)), callback)
@@ -225,6 +246,12 @@ export class SessionStore extends SessionStoreBase {
     const lifetimeMs = browserExpiresOf(cookie) ? Number(cookie.originalMaxAge ?? 0) : this.#ttl
     return Math.ceil(Math.max(lifetimeMs, 0) * graceShare)
   }
+}
+
+/** Fastify keeps the key of a session when it regenerates it, and tells the versions apart by this field. */
+function generationOf(id: string, text: string): string {
+  const stored = JSON.parse(text) as { readonly __fastifySessionMetadata?: { readonly generation?: string } }
+  return stored.__fastifySessionMetadata?.generation ?? id
 }
 
 /** When the browser drops the cookie; null or false if it does so when it is closed. */

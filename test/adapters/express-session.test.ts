@@ -203,3 +203,21 @@ t.test('a failure that no callback receives becomes a warning', async t => {
   new SessionStore(db!).destroy('a')
   t.match(await warned, /^the session store has failed: /)
 })
+
+t.test('compareAndSet replaces only the generation that a request of Fastify has read', async t => {
+  const [db] = await startClients(t, 1)
+  const store = new SessionStore(db!)
+  const [replace, get] = [promisify(store.compareAndSet.bind(store)), promisify(store.get.bind(store))]
+  const inGeneration = (generation: string, visits: number) => ({
+    ...dataOf(600_000, visits),
+    __fastifySessionMetadata: { generation }
+  })
+  await t.rejects(replace('a', 'a', inGeneration('a', 1)), { code: 'ENOENT' })
+  t.equal(await get('a'), null, 'a session that is gone does not return')
+  await promisify(store.set.bind(store))('a', dataOf(600_000))
+  await Promise.all([2, 3].map(visits => replace('a', 'a', inGeneration('a', visits))))
+  const logins = await Promise.allSettled(['b', 'c'].map(next => replace('a', 'a', inGeneration(next, 4))))
+  t.same(logins.map(({ status }) => status).toSorted(), ['fulfilled', 'rejected'])
+  await t.rejects(replace('a', 'a', inGeneration('a', 5)), { code: 'ENOENT' })
+  t.equal((await get('a'))!.visits, 4)
+})
