@@ -47,6 +47,7 @@ interface StoredSession {
   readonly cookie: StoredCookie
 }
 
+const fastifyMetadata = '__fastifySessionMetadata'
 const ttlDefault = 86_400_000
 /** A session outlives its stored end by this share of its lifetime, so that not every request needs a write. */
 const graceShare = 0.1
@@ -250,8 +251,8 @@ export class SessionStore extends SessionStoreBase {
 
 /** Fastify keeps the key of a session when it regenerates it, and tells the versions apart by this field. */
 function generationOf(id: string, text: string): string {
-  const stored = JSON.parse(text) as { readonly __fastifySessionMetadata?: { readonly generation?: string } }
-  return stored.__fastifySessionMetadata?.generation ?? id
+  const stored = JSON.parse(text) as { readonly [fastifyMetadata]?: { readonly generation?: string } }
+  return stored[fastifyMetadata]?.generation ?? id
 }
 
 /** When the browser drops the cookie; null or false if it does so when it is closed. */
