@@ -63,7 +63,8 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   {
     name: 'log-max',
     placeholder: 'SIZE',
-    summary: 'log size that starts compaction (default: 1GiB, or 8 to 64MiB with --ephemeral and no --history)'
+    summary:
+      'log size that starts compaction; a node with --ephemeral and no --history chooses 8 to 64MiB (default: 1GiB)'
   },
   {
     name: 'copy-to',
