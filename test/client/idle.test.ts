@@ -46,7 +46,8 @@ t.test('an idle client sends a ping at most once a second, and its WebSocket non
   t.teardown(() => void hook.disable())
   const db = connect([`127.0.0.1:${(server.address() as AddressInfo).port}`])
   await db.ready()
-  // By then the WebSocket has looked for silence, which it does every 2.5 s.
+  // The WebSocket looks for silence every 2.5 s, so it has done that by the third ping. The test polls for the pings
+  // because they are the only thing that an idle client does.
   while (pings.length < 3) await sleep(5)
   const pauseMs = (pings[2]! - pings[0]!) / 2
   t.ok(pauseMs >= 1_000, `${pauseMs} ms between two pings`)

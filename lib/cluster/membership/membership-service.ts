@@ -220,7 +220,10 @@ export class MembershipService {
     })
   }
 
-  /** A change may wait for its upload, or for an earlier change that does. Its client is told so before it gives up. */
+  /**
+   * A small cluster commits a change of members only after it has uploaded it, so a bucket that refuses holds the
+   * change up. At the deadline, the client gets the bucket's error instead of a timeout that names no cause.
+   */
   #endIfObstructed(pending: PendingRequest): void {
     const { node, deadline, underWay, request } = pending
     if (this.#parts.env.now() < deadline || request.op === 'transfer') return

@@ -60,6 +60,7 @@ void t.test('a job that crashes its process dies at the second crash, and its ne
     const start = (): unknown =>
       q.work(
         async ({ data }, { sleep, crash }) => {
+          // This is simulated time. Job 3 crashes the process while its neighbours are still running.
           await sleep(data === 3 ? 100 : 300)
           if (data !== 3) return done.add(data)
           crashes++
