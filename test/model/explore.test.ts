@@ -2,7 +2,9 @@
 import { t } from 'tap'
 import { explore } from './explore.ts'
 import { type PlantedError, plantedErrors } from './planted.ts'
+import { type Step, take } from './rules.ts'
 import type { BrokenRule } from './safety.ts'
+import { nobody, startState } from './state.ts'
 
 /** A seed that comes to the error soon, and the rule that it breaks. */
 const findings: Readonly<Record<PlantedError, readonly [seed: number, rule: BrokenRule]>> = {
@@ -26,6 +28,20 @@ for (const [name, text] of Object.entries(plantedErrors)) {
     t.ok(found!.steps.length < 40, 'only the steps that the error needs are left')
   })
 }
+
+t.test('a vote that a restart has lost does not return with the next restart', async t => {
+  const disk = { end: { term: 0, index: 0 }, commit: 0, isCorrupt: false }
+  const steps: readonly Step[] = [
+    ['campaign', 'a.1'],
+    ['requestVotes', 'a.1'],
+    ['grantVote', 'b.1', 1, 'a.1']
+  ]
+  const voted = steps.reduce((state, step) => take(state, step)!, startState(null, ['a.1', 'b.1', 'c.1']))
+  const withVote: Step = ['restart', 'b.1', { ...disk, term: 1, vote: 'a.1' }]
+  t.ok(take(take(voted, withVote)!, withVote), 'a vote that has reached the disk stays')
+  const forgot = take(voted, ['restart', 'b.1', { ...disk, term: 1, vote: nobody }])!
+  t.equal(take(forgot, withVote), undefined)
+})
 
 t.test('without a planted error, no rule is broken', async t => {
   const { steps, found } = explore({ seed: 1, behavioursMax: 2_000 })

@@ -34,7 +34,7 @@ export function restart(state: State, name: string, disk: Disk): Next {
   if (!disk.isCorrupt && !log.beginsWith(node.promised.log)) return undefined
   const { term, vote, commit } = disk
   const corruption = disk.isCorrupt ? corruptionOf(node) : null
-  return changeNode(state, name, {
+  return changeNode(withoutLostVotes(state, name, disk), name, {
     term,
     vote,
     role: 'follower',
@@ -43,6 +43,12 @@ export function restart(state: State, name: string, disk: Disk): Next {
     corruption,
     promised: { term, vote, log }
   })
+}
+
+/** A vote that has not reached the disk is gone, so no later restart can find it there. */
+function withoutLostVotes(state: State, name: string, { term, vote }: Disk): State {
+  const isKept = (given: string): boolean => given.split(' ')[1] !== name || given === ballot(term, name, vote)
+  return { ...state, votesGiven: new Set([...state.votesGiven].filter(isKept)) }
 }
 
 /** Each log is a part of the log of some leader. */

@@ -66,7 +66,7 @@ export interface State {
   readonly nodes: Readonly<Record<string, Node>>
   /** By `ballot`. */
   readonly candidates: ReadonlyMap<string, Candidacy>
-  /** As `ballot`: the votes that nodes have had in memory. */
+  /** As `ballot`: the votes that nodes have had in memory since their last start. */
   readonly votesGiven: ReadonlySet<string>
   /** As `ballot`: the votes that nodes have sent. */
   readonly votesSent: ReadonlySet<string>
