@@ -32,12 +32,16 @@ const rewritten = Array.from({ length: count / step }, (_, at) => keyOf(at * ste
 const home = mkdtempSync(join(tmpdir(), 'stretto-salvage-'))
 t.teardown(() => rmSync(home, { recursive: true, force: true }))
 
-/** Flips a bit of the key in the newest table that has it. */
+/**
+ * Flips a bit of the key in the newest table that has its entry. The key also occurs in rows of the history and in
+ * indexes, and the timing of the flushes decides whether those are in a newer table.
+ */
 function corruption(directory: string, key: string): void {
   const stateDirectory = join(directory, 'state-1')
   for (const name of readdirSync(stateDirectory).toSorted().toReversed()) {
     const bytes = readFileSync(join(stateDirectory, name))
-    const at = name.endsWith('.table') ? bytes.indexOf(key) : -1
+    const row = new RegExp(`(?<=${String.fromCharCode(rowKind.entry)})${key}.{0,64}x{100}`, 's')
+    const at = name.endsWith('.table') ? bytes.toString('latin1').search(row) : -1
     if (at < 0) continue
     bytes[at]! ^= 1
     return writeFileSync(join(stateDirectory, name), bytes)
