@@ -33,7 +33,7 @@ export class Witnesses {
   readonly #fleet: Fleet
   readonly #waitsForCopy: boolean
   readonly #writes = new Map<string, Acknowledgement>()
-  /** The first and the last call that each cluster has acknowledged, in the order of the first ones. */
+  /** For each cluster, its first acknowledged call, and its last one as a small cluster. In the order of the first. */
   readonly #clusters = new Map<string, { readonly firstAt: number; lastSentAt: number }>()
   #holding: Holding | null = null
   #callers = 0
@@ -153,10 +153,12 @@ export class Witnesses {
     const [sentAt, wasSmall] = [world.now, this.#isSmall]
     const result = await call()
     const cluster = db.clusterId!
-    const known = this.#clusters.get(cluster) ?? { firstAt: world.now, lastSentAt: sentAt }
-    known.lastSentAt = Math.max(known.lastSentAt, sentAt)
+    const known = this.#clusters.get(cluster) ?? { firstAt: world.now, lastSentAt: 0 }
+    const isSmall = wasSmall && this.#isSmall
+    // A cluster that has grown to three voters serves without the bucket, whatever it has not uploaded before.
+    if (isSmall) known.lastSentAt = Math.max(known.lastSentAt, sentAt)
     this.#clusters.set(cluster, known)
-    const acknowledgement = { cluster, sentAt, at: world.now, isSmall: wasSmall && this.#isSmall }
+    const acknowledgement = { cluster, sentAt, at: world.now, isSmall }
     for (const [later, { firstAt }] of this.#mayOverlap(acknowledgement) ? [] : this.#clusters) {
       const text = (): string =>
         `${cluster} has acknowledged a call of ${Math.round(sentAt)}, after ${later} had served`
