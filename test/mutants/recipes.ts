@@ -91,6 +91,7 @@ export const recipes: readonly Mutant[] = [
   ),
   emptied('overlooks-a-claim-of-its-own-generation', headKeeper, 'later ?? usurper', 'later'),
   emptied('overlooks-the-owner-of-an-emptied-bucket', headKeeper, 'mayHaveBeenEmptied || ', ''),
+  emptied('overlooks-that-owner-without-listings', headKeeper, 'newest > generation.number || ', ''),
   foundBy('joining-instances-share-no-object', 'IL11')(
     'each-member-writes-the-hint',
     headKeeper,

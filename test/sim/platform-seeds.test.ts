@@ -76,3 +76,39 @@ t.test('a node that has just restored the backup ignores a listed node of the en
   t.equal(violation?.message, undefined)
   t.match(lines.join('\n'), /restored the data of[^]*n60003 has ended/, 'the case still provokes that')
 })
+
+t.test('the first owner of a bucket keeps its lease and hands over, although its listings are refused', async t => {
+  const { violation, lines } = await runPlatform({
+    seed: 41555,
+    voters: 3,
+    instances: 1,
+    syncMsMax: 40,
+    delayMsMax: 10,
+    listsOnlyHealthy: false,
+    reuseChance: 0,
+    newSortFirst: false,
+    waitForInit: false,
+    losesFounder: false,
+    namesZones: false,
+    readers: 0,
+    isEphemeral: true,
+    steps: [],
+    isIsolated: true,
+    isEmbedded: true,
+    isEncrypted: true,
+    waitsForCopy: true,
+    traffic: {
+      pauseMsMax: 1446,
+      hasBackgroundWork: false,
+      switches: [
+        {
+          kind: 'lost-permission',
+          part: 'listings',
+          ms: 6803
+        }
+      ]
+    }
+  })
+  t.equal(violation?.message, undefined)
+  t.match(lines.join('\n'), /hands the backup over/, 'the case still provokes that')
+})

@@ -124,8 +124,8 @@ export async function readLineage(store: ObjectStore): Promise<Lineage> {
  * complete, this is the whole lineage.
  */
 export async function readLineageEnd(store: ObjectStore): Promise<Lineage> {
-  const hint = Number(Buffer.from((await store.get(newestName)) ?? []).toString())
-  const names = await store.list(`${ownerDirectory}/`, isCount(hint) && hint > 0 ? { after: ownerName(hint - 1) } : {})
+  const hint = await readNewest(store)
+  const names = await store.list(`${ownerDirectory}/`, hint > 0 ? { after: ownerName(hint - 1) } : {})
   const number = names.map(numberOfRecord).findLast(each => each !== null)
   const newest = number === undefined ? null : await readCompleteGeneration(store, number)
   return newest === null ? readLineage(store) : [newest]
@@ -142,6 +142,12 @@ export async function readLineageStart(store: ObjectStore, time: number, limit: 
     generations.push(generation)
   }
   return generations
+}
+
+/** The number that `writeNewest` has stored last; 0 if there is none. */
+export async function readNewest(store: ObjectStore): Promise<number> {
+  const number = Number(Buffer.from((await store.get(newestName)) ?? []).toString())
+  return isCount(number) ? number : 0
 }
 
 /** Lets the next listing of the records begin with this generation. */

@@ -15,7 +15,8 @@ import {
   type Generation,
   type Lineage,
   readLineage,
-  readLineageEnd
+  readLineageEnd,
+  writeNewest
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planNewest } from '../restore/restore-plan.ts'
@@ -160,8 +161,11 @@ async function repairRecord(parts: GenerationClaimParts, lineage: Lineage, surve
     `${store.url} has lost the record of generation ${number}, which is written again: no rule of the bucket may remove objects`
   )
   const generation = await claim(parts, lineage, number, { parent: null, time: 0 })
-  if (generation.cluster === cluster) return { kind: 'granted', generation: { ...generation, hasFirstLayout }, survey }
-  return { kind: 'waiting', reason: `another cluster has claimed ${store.url} at the same time` }
+  if (generation.cluster !== cluster)
+    return { kind: 'waiting', reason: `another cluster has claimed ${store.url} at the same time` }
+  // An instance that has begun empty meanwhile finds this record by the hint, if it may not list.
+  if (parts.options.ephemeral === true) await writeNewest(store, generation)
+  return { kind: 'granted', generation: { ...generation, hasFirstLayout }, survey }
 }
 
 async function claim(

@@ -29,6 +29,7 @@ import {
   readGeneration,
   readLineage,
   readLineageEnd,
+  readNewest,
   unlessCorrupt,
   writeBackupHead,
   writeNewest
@@ -265,11 +266,18 @@ export class HeadKeeper {
   /** The cluster that has claimed a later generation; null if none has. */
   async #findSuccessor(generation: Generation, at: Instant): Promise<string | null> {
     const { store, pace } = this.#parts
-    // During a long pause of this process, the next generation may have come and been removed again. And a location
-    // that was found empty may just have been emptied, in which case its owner soon writes its own record again.
+    // During a long pause of this process, the next generation may have come and been removed again.
+    const wasPaused = !isRecent(pace, this.lease!.lookedAt, at)
+    // A location that was found empty may just have been emptied. Its owner then soon writes its own record again, and
+    // also `newest`, which shows that record to a node whose listings are refused.
     const mayHaveBeenEmptied = generation.number === 1 && at.wall - generation.time < pace.checkMs
-    const lists = mayHaveBeenEmptied || !isRecent(pace, this.lease!.lookedAt, at)
-    if (lists && !(await hasLaterRecord(store, generation))) return null
+    const lists = mayHaveBeenEmptied || wasPaused
+    const readHint = async (error: unknown): Promise<boolean> => {
+      if (wasPaused) throw error
+      const [newest, next] = await Promise.all([readNewest(store), readGeneration(store, generation.number + 1)])
+      return newest > generation.number || next !== null
+    }
+    if (lists && !(await hasLaterRecord(store, generation).catch(readHint))) return null
     return (await readGeneration(store, generation.number + 1))?.cluster ?? (lists ? 'unknown' : null)
   }
 

@@ -23,9 +23,10 @@ export async function scenario(): Promise<void> {
   )
   for (const earlierStarts of [0, 2])
     await checkSite(site => startInEmptiedBucket(site, earlierStarts), { isIsolated: true })
+  await checkSite(site => startInEmptiedBucket(site, 2, true), { isIsolated: true })
 }
 
-async function startInEmptiedBucket(site: Site, earlierStarts: number): Promise<void> {
+async function startInEmptiedBucket(site: Site, earlierStarts: number, losesListings = false): Promise<void> {
   const { fleet } = site
   for (let count = 0; count < earlierStarts; count++) await site.stop(await site.start())
   const old = await site.start()
@@ -33,7 +34,8 @@ async function startInEmptiedBucket(site: Site, earlierStarts: number): Promise<
   await emptyAfterHead(site)
   // No node can prevent this overlap, so it is not checked here.
   fleet.unseenClusters.add(old.node.runtime!.metadataStore.metadata.clusterId!)
-  await site.start()
+  const next = await site.start()
+  if (losesListings) site.bucket.refusedParts.set(next.node.host, 'listings')
   await fleet.pass(20_000)
   const commits = ({ node }: Instance): boolean => node.node !== null && node.node.commitLimit !== null
   check(fleet.instances.filter(commits).length < 2, 'IB3', () => 'two instances keep serving in one location')
