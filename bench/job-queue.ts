@@ -9,7 +9,7 @@
 import { parseArgs } from 'node:util'
 import { Queue, Worker } from 'bullmq'
 import { connect } from '../lib/client/client.ts'
-import { createQueue } from '../lib/client/queue.ts'
+import { createQueue } from '../lib/queue/queue.ts'
 import { TestCluster } from './test-cluster.ts'
 
 /** One queue of one system. */

@@ -85,7 +85,7 @@ writeBundledPackages([page.metafile, library], 'dist/BUNDLED.md')
 
 // It has no code of other packages.
 await build({
-  entryPoints: { stretto: 'lib/client/browser.ts', queue: 'lib/client/queue.ts' },
+  entryPoints: { stretto: 'lib/client/browser.ts', queue: 'lib/queue/queue.ts' },
   outdir: 'dist/browser',
   bundle: true,
   platform: 'browser',

@@ -6,15 +6,15 @@ import type { EarlierEntry, ReadEarlierEntries } from '../../lib/backup/restore/
 import { StrettoError } from '../../lib/base/errors.ts'
 import type { Client, Entry } from '../../lib/client/client.ts'
 import { endOfPrefix } from '../../lib/client/encoding.ts'
-import { claimPrefixes } from '../../lib/client/queue/queue-keys.ts'
-import { registrationsPrefix } from '../../lib/client/queue/registration.ts'
-import { reservedRangeOf, splitQueueKey } from '../../lib/client/reserved-keys.ts'
+import { reservedRangeOf } from '../../lib/client/reserved-keys.ts'
+import { type ReplayedChange, replayChanges } from '../../lib/client/watch/key-changes.ts'
 import { putValue } from '../../lib/etcd/import/put-value.ts'
 import type { KeyRange, LeaseId } from '../../lib/protocol/kv/fields.ts'
+import { JobHistory } from '../../lib/queue/bulk/job-history.ts'
+import { GroupedJobs, putJob, roleOf } from '../../lib/queue/bulk/put-job.ts'
+import { claimPrefixes, splitQueueKey } from '../../lib/queue/format/queue-keys.ts'
+import { registrationsPrefix } from '../../lib/queue/worker/registration.ts'
 import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
-import { JobHistory } from './job-history.ts'
-import { type KeyChange, readChanges } from './key-changes.ts'
-import { GroupedJobs, putJob, roleOf } from './put-job.ts'
 
 /**
  * What becomes of an entry or a job. It is `kept` if its key exists, `deletedLater` if a change after the named one has
@@ -88,11 +88,11 @@ export class PutBack {
       const rest = splitQueueKey(key)?.rest ?? ''
       if (workerKeys.some(prefix => rest.startsWith(prefix))) this.#jobs.beginWith(key)
     }
-    this.knowsAllChanges = await readChanges(this.#db, range, revision, (at, changes) => this.#take(at, changes))
+    this.knowsAllChanges = await replayChanges(this.#db, range, revision, (at, changes) => this.#take(at, changes))
     if (!this.knowsAllChanges && deletion !== null) this.#survivors = await readSurvivors()
   }
 
-  #take(revision: number, changes: readonly KeyChange[]): void {
+  #take(revision: number, changes: readonly ReplayedChange[]): void {
     this.#jobs.take(revision, changes)
     for (const { key, value, isCreated } of changes) {
       if (isCreated) this.#created.add(key)

@@ -33,26 +33,6 @@ export function reservedRangeOf(key: string | Uint8Array): ReservedRange | null 
   return found === null ? null : rangeOfPrefix(bytesOf(found.input.slice(0, found.index + found[0].length)))
 }
 
-/** The parts of a key of a job queue, with one character for each byte. */
-export interface JobQueueKey {
-  readonly namespace: string
-  readonly name: string
-  /** That of all keys of the queue. */
-  readonly prefix: string
-  /** What follows the prefix. */
-  readonly rest: string
-}
-
-/** Null if the key belongs to no queue. `key`: one character for each byte. */
-export function splitQueueKey(key: string): JobQueueKey | null {
-  const mark = '\0jobqueue\0'
-  const at = key.indexOf(mark)
-  const end = at < 0 ? -1 : key.indexOf('\0', at + mark.length)
-  if (end <= at + mark.length) return null
-  const [prefix, rest] = [key.slice(0, end + 1), key.slice(end + 1)]
-  return { namespace: key.slice(0, at), name: key.slice(at + mark.length, end), prefix, rest }
-}
-
 /** Whether a range lies within one lock, semaphore, election or queue. A caller that names such a range means it. */
 export function isReservedRange({ from, to }: KeyRange): boolean {
   const reserved = reservedRangeOf(from)

@@ -1,7 +1,7 @@
 // `stretto queue`, and the metrics of queues.
 import { t } from 'tap'
-import { createQueue } from '../../lib/client/queue.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 

@@ -1,8 +1,8 @@
 // `stretto undo --from` with jobs, without the history, and with users.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { createQueue } from '../../lib/client/queue.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { drain } from '../helpers/client/drain-queue.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'

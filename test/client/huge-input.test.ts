@@ -8,7 +8,7 @@ import { shortenQuotations } from '../../lib/base/message-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { cmp, connect, connectMachine, jsonClient, type Op, op, tupleKey } from '../../lib/client/client.ts'
 import { checkJsonSize } from '../../lib/client/json-size.ts'
-import { createQueue } from '../../lib/client/queue.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { startClients } from '../helpers/client/single-node-store.ts'
 
 const db = (await startClients(t, 1))[0]!

@@ -1,6 +1,6 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
 import { t } from 'tap'
-import { createQueue } from '../../lib/client/queue.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 

@@ -1,7 +1,7 @@
 // Job queues with real processes: workers that are killed and paused, and the command line.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { t } from 'tap'
-import { createQueue } from '../../lib/client/queue.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { until } from '../helpers/time/awaited.ts'
 import { root } from '../runner/compile.ts'

@@ -8,7 +8,7 @@ export const queues: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/client/queue/job-table.ts',
+        file: 'lib/queue/store/job-table.ts',
         find: '.commit({ fencing: registration.fencing })',
         replace: '.commit()'
       }

@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs'
 /**
  * What `npm test` runs: each guarantee and interface with real processes, and the tests of all parts below the store.
  */
-const quick = 'guarantees adapters base client raft protocol network storage state node script'.split(' ')
+const quick = 'guarantees adapters base client queue raft protocol network storage state node script'.split(' ')
 /** Their directories that `npm test` leaves out. */
 const slow = ['test/state/kv/', 'test/state/application/', 'test/node/run/']
 

@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import { Peers } from '../../lib/adapters/socket.io/peers.ts'
 import { Client } from '../../lib/client/kv-client.ts'
-import { createQueue } from '../../lib/client/queue.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { keyValueMachines } from '../../lib/sim/node/machines.ts'
 import { SimulatedCaller } from '../../lib/sim/workload/workload.ts'
 import { Scenario } from '../helpers/sim/scenario.ts'

@@ -9,7 +9,7 @@
 import type { Env } from '../../base/env.ts'
 import { inTurns } from '../../base/in-turns.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
-import type { QueueStats } from '../../client/queue/job-listing.ts'
+import type { QueueStats } from '../../queue/store/job-listing.ts'
 import { maySeeUsage } from '../../state/kv/auth/refusals.ts'
 import type { Rights } from '../../state/kv/auth/rights.ts'
 import type { QueueSummary } from './queue-census.ts'

@@ -10,13 +10,13 @@
 // Memory and time grow with the number of queues that exist, so a request visits them in short turns.
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { toPromise } from '../../base/process/to-promise.ts'
-import type { QueueStats } from '../../client/queue/job-listing.ts'
-import { dueTimeOf, isClaimKey, isDue, laneOf, lanes, parseWaiting, pausedKey } from '../../client/queue/queue-keys.ts'
-import { splitQueueKey } from '../../client/reserved-keys.ts'
 import type { ObservableKeys } from '../../node/server-machine.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { nodeCaller } from '../../protocol/record.ts'
+import { dueTimeOf, lanes, splitQueueKey } from '../../queue/format/queue-keys.ts'
+import type { QueueStats } from '../../queue/store/job-listing.ts'
+import { QueueTally } from '../../queue/store/queue-tally.ts'
 import type { ScanPage } from '../../state/state-machine.ts'
 import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 
@@ -141,93 +141,4 @@ export class QueueCensus {
       source.close()
     }
   }
-}
-
-/** The counts of one queue. Its methods take keys without the prefix of the queue. */
-class QueueTally {
-  keys = 0
-  /** Jobs that are due up to this time count as waiting, in Unix milliseconds. */
-  horizon: number
-  #active = 0
-  #dead = 0
-  #paused = 0
-  readonly #waiting = new TimeHistogram()
-  readonly #delayed = new TimeHistogram()
-
-  constructor(horizon: number) {
-    this.horizon = horizon
-  }
-
-  /** No delayed job is due before this time; Infinity if there is none. */
-  get nextDue(): number {
-    return this.#delayed.earliest
-  }
-
-  count(key: string, change: 1 | -1): void {
-    this.keys += change
-    const lane = key.startsWith('due') ? laneOf(key) : undefined
-    if (lane === 'scheduled' || lane === 'ready' || lane === 'timed' || key.startsWith('line/')) {
-      const job = parseWaiting(key)
-      if (isDue(job, this.horizon)) this.#waiting.add(job.time, change)
-      else this.#delayed.add(job.time, change)
-    } else if (isClaimKey(key)) this.#active += change
-    else if (key.startsWith('dead/')) this.#dead += change
-    else if (key === pausedKey) this.#paused += change
-  }
-
-  becameDue(key: string): void {
-    const { time, isImmediate } = parseWaiting(key)
-    if (isImmediate) return
-    this.#delayed.add(time, -1)
-    this.#waiting.add(time, 1)
-  }
-
-  stats(now: number): QueueStats {
-    const { total: waiting, earliest } = this.#waiting
-    const oldestWaitingMs = Math.max(0, now - earliest)
-    return {
-      waiting,
-      delayed: this.#delayed.total,
-      active: this.#active,
-      dead: this.#dead,
-      oldestWaitingMs,
-      paused: this.#paused > 0
-    }
-  }
-}
-
-const bucketMsMin = 100
-const bucketsMax = 1_024
-
-/** Counts times in a bounded number of buckets, which become wider when there are too many, until it is empty again. */
-class TimeHistogram {
-  total = 0
-  #bucketMs = bucketMsMin
-  /** Null while it is empty, because an empty map would take more memory than the rest of a tally. */
-  #buckets: Map<number, number> | null = null
-
-  /** Too early by less than the width of a bucket; Infinity if it is empty. */
-  get earliest(): number {
-    return Math.min(...(this.#buckets?.keys() ?? [])) * this.#bucketMs
-  }
-
-  add(time: number, change: number): void {
-    this.total += change
-    let buckets = this.#buckets ?? new Map<number, number>()
-    addTo(buckets, Math.floor(time / this.#bucketMs), change)
-    if (buckets.size === 0) this.#bucketMs = bucketMsMin
-    while (buckets.size > bucketsMax) {
-      const narrow = buckets
-      buckets = new Map()
-      this.#bucketMs *= 2
-      for (const [bucket, count] of narrow) addTo(buckets, Math.floor(bucket / 2), count)
-    }
-    this.#buckets = buckets.size === 0 ? null : buckets
-  }
-}
-
-function addTo(buckets: Map<number, number>, bucket: number, change: number): void {
-  const count = (buckets.get(bucket) ?? 0) + change
-  if (count === 0) buckets.delete(bucket)
-  else buckets.set(bucket, count)
 }

@@ -1,5 +1,5 @@
 // The answer of `/queues`, which the console reads too.
-import type { QueueStats } from '../../client/queue/job-listing.ts'
+import type { QueueStats } from '../../queue/store/job-listing.ts'
 
 /** One queue in the answer. */
 export interface QueueRow extends QueueStats {

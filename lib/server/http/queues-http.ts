@@ -1,7 +1,7 @@
 // `/queues`: the job queues of all namespaces with their counts, for the command line and the console.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { splitQueueKey } from '../../client/reserved-keys.ts'
 import { jsonOfBytes } from '../../node/json-entry.ts'
+import { splitQueueKey } from '../../queue/format/queue-keys.ts'
 import { keyBytes } from '../../storage/rows/row-format.ts'
 import type { QueueSummary } from './queue-census.ts'
 import type { QueueRow } from './queue-row.ts'

@@ -1,5 +1,5 @@
 // Runs the jobs of a queue until none is due.
-import type { JobQueue } from '../../../lib/client/queue.ts'
+import type { JobQueue } from '../../../lib/queue/queue.ts'
 import { until } from '../time/awaited.ts'
 
 /** Runs all due jobs, and returns their data. */

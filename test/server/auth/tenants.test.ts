@@ -1,7 +1,7 @@
 // What a node tells one tenant, or a caller without a login, about the other tenants.
 import { type Test, t } from 'tap'
 import type { Client } from '../../../lib/client/client.ts'
-import { createQueue } from '../../../lib/client/queue.ts'
+import { createQueue } from '../../../lib/queue/queue.ts'
 import { httpPaths } from '../../../lib/server/http/http-access.ts'
 import { corruptRow, entryKey } from '../../../lib/storage/rows/row-format.ts'
 import { NodeWithUsers } from '../../helpers/cluster/node-with-users.ts'

@@ -1,9 +1,9 @@
 // Replays the history of a store on the model: each revision must be a step that the model allows, with its result.
 import { decodeText } from '../../../lib/client/encoding.ts'
-import { decodeJob, type JobRecord } from '../../../lib/client/queue/job-record.ts'
-import { idOfPosition, isClaimKey, parseClaimKey, pausedKey } from '../../../lib/client/queue/queue-keys.ts'
-import { registrationsPrefix } from '../../../lib/client/queue/registration.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
+import { decodeJob, type JobRecord } from '../../../lib/queue/format/job-record.ts'
+import { idOfPosition, isClaimKey, parseClaimKey, pausedKey } from '../../../lib/queue/format/queue-keys.ts'
+import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
 import { type JobSpec, type ModelJob, QueueModel } from './model.ts'
 
 export const queuePrefix = '\0jobqueue\0work\0'

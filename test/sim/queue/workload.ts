@@ -3,6 +3,7 @@
 import * as v from 'valibot'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
+import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import {
   type ActiveJob,
   type AddOptions,
@@ -11,8 +12,7 @@ import {
   type JobGroup,
   type JobQueue,
   type WorkerOptions
-} from '../../../lib/client/queue.ts'
-import type { Batch } from '../../../lib/client/watch/watch-options.ts'
+} from '../../../lib/queue/queue.ts'
 import type { SimCluster } from '../../../lib/sim/cluster.ts'
 import { faultNames } from '../../../lib/sim/faults/schedule.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'

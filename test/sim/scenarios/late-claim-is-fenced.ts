@@ -1,9 +1,9 @@
 // The other workers look for the claims of a worker once, when its registration ends. So a later claim must be refused.
 import { StrettoError } from '../../../lib/base/errors.ts'
-import { JobTable } from '../../../lib/client/queue/job-table.ts'
-import { readQueueHead } from '../../../lib/client/queue/queue-head.ts'
-import { register } from '../../../lib/client/queue/registration.ts'
-import { createQueue } from '../../../lib/client/queue.ts'
+import { createQueue } from '../../../lib/queue/queue.ts'
+import { JobTable } from '../../../lib/queue/store/job-table.ts'
+import { readQueueHead } from '../../../lib/queue/worker/queue-head.ts'
+import { register } from '../../../lib/queue/worker/registration.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'
 

@@ -2,8 +2,8 @@
 // outside of that range, tell it from a deletion by mistake.
 import { PutBack } from '../../../bin/support/put-back.ts'
 import { Client } from '../../../lib/client/kv-client.ts'
-import { createQueue } from '../../../lib/client/queue.ts'
 import type { KeyRange } from '../../../lib/protocol/kv/fields.ts'
+import { createQueue } from '../../../lib/queue/queue.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'

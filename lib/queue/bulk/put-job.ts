@@ -1,0 +1,94 @@
+// Writes a job from its record alone, in one transaction, so that a worker sees all of it or nothing.
+//
+// The other keys of a queue are derived from its records or belong to its workers. Tools never copy them.
+
+import type { Client } from '../../client/client.ts'
+import { decodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
+import { cmp } from '../../client/txn/comparisons.ts'
+import { type Move, operationsOf, waitingMove, when, withWrites } from '../format/job-moves.ts'
+import { decodeJob, emptyValue, isMalformed } from '../format/job-record.ts'
+import {
+  deadKey,
+  type JobQueueKey,
+  jobKey,
+  parseWaiting,
+  pausedKey,
+  resultKey,
+  sortOffsetOf,
+  splitQueueKey
+} from '../format/queue-keys.ts'
+import { keepReserve } from '../format/reserve.ts'
+import { isRecordKey } from './job-history.ts'
+
+interface StoredEntry {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+/** `job`: a record. `plain`: a key that stands alone, also a result. `derived`: the other keys of a queue. */
+export function roleOf({ key, value }: StoredEntry): 'job' | 'plain' | 'derived' {
+  const rest = splitQueueKey(toBinaryString(key))?.rest
+  if (rest === undefined) return 'plain'
+  if (isRecordKey(rest)) return value.length === 0 ? 'plain' : 'job'
+  return rest === pausedKey || rest.startsWith(resultKey('')) ? 'plain' : 'derived'
+}
+
+/**
+ * A job that was active waits again. Returns false if its record is not at `ifRevision`, where 0 means absent.
+ * @param key - That of the record.
+ */
+export async function putJob(
+  db: Client<Uint8Array>,
+  key: JobQueueKey,
+  record: Uint8Array,
+  ifRevision = 0
+): Promise<boolean> {
+  const id = decodeText(fromBinaryString(key.rest.slice(jobKey('').length)))
+  const operations = operationsOf(moveOf(id, record), { time: Date.now(), order: 0 })
+  if (decodeJob(record)!.group !== undefined) operations.push(keepReserve())
+  const step = when([cmp(jobKey(id)).modRevision.eq(ifRevision)], operations)
+  const { responses } = await db.namespace(fromBinaryString(key.prefix)).txn().then(step).commit()
+  return responses[0]!.succeeded
+}
+
+/**
+ * The jobs of groups, which are held back until all records are read. Records come in the order of their ids, but a
+ * group runs its jobs in the order in which they are written.
+ */
+export class GroupedJobs<Entry extends StoredEntry> {
+  readonly #held: { readonly position: string; readonly entry: Entry }[] = []
+
+  /** Keeps the entry and returns true if it is the record of a job in the line of a group. */
+  holds(entry: Entry): boolean {
+    const position = roleOf(entry) === 'job' ? decodeJob(entry.value)!.position : ''
+    if (!position.startsWith('line/')) return false
+    // The bytes may be views into a whole page.
+    this.#held.push({
+      position,
+      entry: { ...entry, key: new Uint8Array(entry.key), value: new Uint8Array(entry.value) }
+    })
+    return true
+  }
+
+  inOrder(): Entry[] {
+    return this.#held.toSorted((a, b) => (a.position < b.position ? -1 : 1)).map(({ entry }) => entry)
+  }
+}
+
+function moveOf(id: string, bytes: Uint8Array): Move {
+  const job = decodeJob(bytes)!
+  const { position, time, failures } = job
+  if (isMalformed(job) || position === deadKey(id)) {
+    const writes = [
+      { key: deadKey(id), value: emptyValue },
+      { key: jobKey(id), value: bytes }
+    ]
+    return { writes }
+  }
+  // The last three digits of a rank or a time order the jobs of one millisecond.
+  const at = sortOffsetOf(position)
+  const stamp = { time, order: Number.parseInt(position.slice(at + 14, at + 17), 16) || 0 }
+  const move = waitingMove(id, job, stamp, parseWaiting(position).isImmediate ? null : time, failures > 0)
+  // The old position may have outlived the record.
+  return move.writes.some(({ key }) => key === position) ? move : withWrites(move, [{ key: position, value: null }])
+}

@@ -1,0 +1,160 @@
+// The values in which a queue stores its jobs. `queue-keys.ts` has the keys.
+//
+// A record is a header in JSON, a line feed, and the encoded data. The value of a position is empty, or its `Terms` in
+// JSON. Optional fields are absent unless a job uses their feature, and workers of 0.2.1 drop them from a record.
+import { concatBytes } from '../../base/bytes.ts'
+import { decodeText, encodeText } from '../../client/encoding.ts'
+import type { Entry } from '../../client/results.ts'
+import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
+
+/**
+ * `waiting` for a free worker, `delayed` until a later time, `active` in a worker, or `dead` after its last attempt.
+ */
+export type JobState = 'waiting' | 'delayed' | 'active' | 'dead'
+
+/** The number of jobs in each state. */
+export type JobCounts = Readonly<Record<JobState, number>>
+
+/** A job that is not completed, as `get` and `list` return it. */
+export interface JobInfo<V> {
+  /** The `id` given to `add`, or one that the queue has generated. */
+  readonly id: string
+  /** Undefined if the schema or encoding of the queue no longer accepts the stored data. */
+  readonly data: V | undefined
+  /** `waiting`, `delayed`, `active` or `dead`. */
+  readonly state: JobState
+  /** The number of attempts that have failed. */
+  readonly failures: number
+  /** Why the last attempt failed, with the causes of the error; null if none has. */
+  readonly error: string | null
+  /** The stack of that error, if it had one. */
+  readonly stack?: string
+  /** When the job is or was due, or when it became dead, in Unix milliseconds. */
+  readonly time: number
+  /** Its `priority`, if that is above 0. */
+  readonly priority?: number
+  /** The name of its `group`, if it has one. */
+  readonly group?: string
+  /** The interval of a repeating job, in milliseconds. */
+  readonly every?: number
+}
+
+/** When a job of a group may start. */
+export interface GroupLimits {
+  readonly concurrency?: number | undefined
+  readonly rateMax?: number | undefined
+  readonly ratePerMs?: number | undefined
+}
+
+export interface JobHeader extends GroupLimits {
+  /** The position that the job has, or had before a worker claimed it. Empty in a malformed record. */
+  readonly position: string
+  readonly time: number
+  readonly failures: number
+  readonly error: string | null
+  /** How long the id stays taken after completion; 0 for not at all. */
+  readonly rememberMs: number
+  readonly stack?: string | undefined
+  /** How many of the last attempts in a row have ended with the loss of their worker. */
+  readonly losses?: number | undefined
+  /** The workers that could not decode the data since the last attempt, separated by spaces. */
+  readonly refusedBy?: string | undefined
+  readonly priority?: number | undefined
+  /** Repeating jobs without a group share the one with the empty name, where workers of 0.2.1 cannot end them. */
+  readonly group?: string | undefined
+  /** How long the result is kept. */
+  readonly resultMs?: number | undefined
+  readonly everyMs?: number | undefined
+  /** The time for which the current run of a repeating job was planned. */
+  readonly plannedAt?: number | undefined
+}
+
+export interface JobRecord extends JobHeader {
+  readonly data: Uint8Array
+}
+
+/** What a worker must know of a job or ticket before it claims or promotes it. */
+export interface Terms extends GroupLimits {
+  /** Above 0, the job must run alone. */
+  readonly losses?: number | undefined
+  /** The ordered group that waits for this scheduled job. */
+  readonly holds?: string | undefined
+  /** The priority of a timed ticket. */
+  readonly priority?: number | undefined
+}
+
+export const idLengthMax = 256
+export const errorLengthMax = 1000
+/** Leaves room for the longest header without an error, in which JSON may need six bytes for a character. */
+export const dataBytesMax = valueBytesMax - 8192
+export const emptyValue = new Uint8Array(0)
+const lineFeed = 0x0a
+const textFields = new Set(['position', 'error', 'stack', 'refusedBy', 'group', 'holds'])
+const numberFields = new Set(
+  'time failures rememberMs losses priority resultMs everyMs plannedAt concurrency rateMax ratePerMs'.split(' ')
+)
+
+/** @throws StrettoError TOO_LARGE */
+export function encodeJob(record: JobRecord): Uint8Array {
+  const { data, ...header } = record
+  checkSize('data of the job', data.length, dataBytesMax)
+  const text = encodeText(`${JSON.stringify(header)}\n`)
+  const mustShrink = text.length + data.length > valueBytesMax && Boolean(header.error)
+  return mustShrink ? encodeJob({ ...record, error: '', stack: undefined }) : concatBytes([text, data])
+}
+
+/** Null for a completed job. Bytes that are no record become the data of a malformed one. */
+export function decodeJob(bytes: Uint8Array): JobRecord | null {
+  if (bytes.length === 0) return null
+  const end = bytes.indexOf(lineFeed)
+  const header: Partial<JobHeader> = parseFields(bytes.subarray(0, Math.max(0, end)))
+  const data = bytes.subarray(end + 1)
+  const isWhole = [header.time, header.failures, header.error, header.rememberMs].every(field => field !== undefined)
+  if (isWhole && header.position && data.length <= dataBytesMax) return { ...(header as JobHeader), data }
+  const error = 'the record of the job is malformed: something other than a queue has written it'
+  return { position: '', time: 0, failures: 0, error, rememberMs: 0, data: bytes.subarray(0, dataBytesMax) }
+}
+
+export function isMalformed({ position }: JobRecord): boolean {
+  return position === ''
+}
+
+export function recordOf(entry: Entry<Uint8Array> | null): JobRecord | null {
+  return entry === null ? null : decodeJob(entry.value)
+}
+
+export function infoOf<V>(id: string, record: JobRecord, state: JobState, decode: (data: Uint8Array) => V): JobInfo<V> {
+  const { failures, error, time, stack, priority, group, everyMs } = record
+  const used = Object.entries({ stack, priority, group, every: everyMs }).filter(([, value]) => Boolean(value))
+  const info = { id, state, failures, error, time, ...Object.fromEntries(used) }
+  try {
+    return { ...info, data: decode(record.data) }
+  } catch {
+    // Such data are a common reason for a dead job, so they must not hide the list.
+    return { ...info, data: undefined }
+  }
+}
+
+export function encodeTerms(terms: Terms): Uint8Array {
+  const text = JSON.stringify(terms)
+  return text === '{}' ? emptyValue : encodeText(text)
+}
+
+export function decodeTerms(bytes: Uint8Array): Terms {
+  return bytes.length === 0 ? {} : parseFields(bytes)
+}
+
+/** The fields of an object in JSON, also those of later releases. None if a known one has the wrong type. */
+function parseFields(bytes: Uint8Array): object {
+  try {
+    const fields = JSON.parse(decodeText(bytes)) as object
+    return Object.entries(fields).every(([name, value]) => isValidField(name, value)) ? fields : {}
+  } catch {
+    return {}
+  }
+}
+
+function isValidField(name: string, value: unknown): boolean {
+  if (numberFields.has(name)) return Number.isSafeInteger(value) && (value as number) >= 0
+  return !textFields.has(name) || typeof value === 'string' || (name === 'error' && value === null)
+}

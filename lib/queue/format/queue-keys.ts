@@ -1,0 +1,184 @@
+// The keys of a queue. Workers of different releases share them. `job-record.ts` has their values.
+//
+// Below `<namespace>\0jobqueue\0<name>\0`, a job has a record and exactly one other key, its position:
+//
+//   job/<id>                         the record. Empty, with a ttl, while the id of a completed job is remembered
+//
+//   due/<rank><id>                   ready: every worker may claim the job
+//   due/<time><id>                   timed: every worker may claim it from that time on
+//   due+<time><id>                   scheduled: at that time a worker promotes it to ready, or to the line of its group
+//   line/<group>\0<rank><id>         it waits for a turn of its group
+//   active/<worker>/<id>             a worker has claimed it
+//   running/<group>\0<worker>/<id>   the same for a job of a group
+//   dead/<id>                        it has used up its attempts
+//
+// A group has keys only while jobs are in its line (`group-turn.ts`):
+//
+//   due.<rank><group>                a ticket: a worker should give the group a turn
+//   due,<time><group>                a ticket that a worker promotes at that time, when the rate limit allows a job
+//   turn/<group>                     the key of its valid ticket, or `~` if it rests until one of its jobs ends
+//   rest/<group>                     keeps the room of the ticket within a quota while the group rests
+//   held/<group>                     the position of a delayed retry for which an ordered group waits
+//   rate/<group>                     its recent starts, with a ttl
+//
+// The rest:
+//
+//   due!paused                       no worker may claim a job
+//   reserve/<number>                 keeps room for groups within a quota (`reserve.ts`)
+//   result/<id>                      what the handler has returned, with a ttl
+//   cancel/<worker>/<token>/<id>     tells a worker that one of its claims is gone, with a ttl
+//
+// A rank is `#`, 255 minus the priority, the Unix milliseconds, an order within them, and `!`. A time is the Unix
+// milliseconds, an order, and `@`. All numbers are hexadecimal, and both have 18 characters. So ready jobs never stand
+// behind delayed ones, whatever the clock of their producer says. The rank of a ticket has a revision in place of the
+// milliseconds, because it stands for the jobs of all producers.
+//
+// All that a worker may act on begins with `due`, so one read and one watch cover it. Workers of 0.2.1 know only
+// `due/`, `active/` and `dead/`: they run ready and timed jobs in the right order, and never touch a group. Producers
+// of 0.2.1 write a time that ends with `!` for a job that is due immediately.
+
+/** The parts of the index of due work, in the order of their keys. Each is sorted by urgency. */
+export const lanes = {
+  scheduled: { from: 'due+', to: 'due,' },
+  timedTicket: { from: 'due,', to: 'due-' },
+  ticket: { from: 'due.', to: 'due/' },
+  ready: { from: 'due/', to: 'due/0' },
+  timed: { from: 'due/0', to: 'due0' }
+} as const
+
+export type QueueLane = keyof typeof lanes
+
+export const lines = { from: 'line/', to: 'line0' }
+export const reservePrefix = 'reserve/'
+export const duePrefix = 'due'
+export const pausedKey = 'due!paused'
+export const claimPrefixes = ['active/', 'running/']
+
+/** The last millisecond that a time can hold, in the year 10889. */
+export const timeMax = 16 ** 12 - 1
+/** Ranks a job before all others of its line. */
+export const frontPriority = 255
+const sortLength = 18
+
+/** A moment, and the number of positions that a process has made in the same millisecond before. */
+export interface Stamp {
+  readonly time: number
+  readonly order: number
+  /** The latest revision that the process has seen. Unlike a clock, it is never ahead. */
+  readonly revision?: number
+}
+
+/** What a key with a rank or a time says. */
+export interface Waiting {
+  /** The id of the job, or the group of a ticket. */
+  readonly id: string
+  readonly time: number
+  readonly priority: number
+  /** It is due even for a worker whose clock is behind that of its producer. */
+  readonly isImmediate: boolean
+}
+
+export const jobKey = (id: string): string => `job/${id}`
+export const deadKey = (id: string): string => `dead/${id}`
+export const resultKey = (id: string): string => `result/${id}`
+export const turnKey = (group: string): string => `turn/${group}`
+export const restKey = (group: string): string => `rest/${group}`
+export const heldKey = (group: string): string => `held/${group}`
+export const rateKey = (group: string): string => `rate/${group}`
+export const linePrefix = (group: string): string => `line/${group}\0`
+export const runningPrefix = (group: string): string => `running/${group}\0`
+export const cancelPrefix = (worker: string): string => `cancel/${worker}/`
+export const cancelKey = (worker: string, id: string, token: number): string => `${cancelPrefix(worker)}${token}/${id}`
+
+/** The parts of a key of a job queue, with one character for each byte. */
+export interface JobQueueKey {
+  readonly namespace: string
+  readonly name: string
+  /** That of all keys of the queue. */
+  readonly prefix: string
+  /** What follows the prefix. */
+  readonly rest: string
+}
+
+/** Null if the key belongs to no queue. `key`: one character for each byte. */
+export function splitQueueKey(key: string): JobQueueKey | null {
+  const mark = '\0jobqueue\0'
+  const at = key.indexOf(mark)
+  const end = at < 0 ? -1 : key.indexOf('\0', at + mark.length)
+  if (end <= at + mark.length) return null
+  const [prefix, rest] = [key.slice(0, end + 1), key.slice(end + 1)]
+  return { namespace: key.slice(0, at), name: key.slice(at + mark.length, end), prefix, rest }
+}
+
+export function claimKey(worker: string, id: string, group: string | undefined): string {
+  return `${group === undefined ? 'active/' : runningPrefix(group)}${worker}/${id}`
+}
+
+export function parseClaimKey(key: string): { worker: string; id: string; group: string | undefined } {
+  const group = key.startsWith('running/') ? key.slice('running/'.length, key.indexOf('\0')) : undefined
+  const rest = key.slice(group === undefined ? 'active/'.length : runningPrefix(group).length)
+  const worker = rest.split('/', 1)[0]!
+  return { worker, id: rest.slice(worker.length + 1), group }
+}
+
+/** Undefined unless the key is in a line. */
+export function groupOfLine(key: string): string | undefined {
+  return key.startsWith(lines.from) ? key.slice(lines.from.length, key.indexOf('\0')) : undefined
+}
+
+/** All ranks of this priority begin with it. */
+export function rankPrefix(priority: number): string {
+  return `#${hex(frontPriority - priority, 2)}`
+}
+
+export function rankOf(priority: number, { time, order }: Stamp): string {
+  return `${rankPrefix(priority)}${hex(time, 11)}${hex(order, 3)}!`
+}
+
+export function dueTimeOf({ time, order }: Stamp): string {
+  return `${hex(time, 12)}${hex(order, 5)}@`
+}
+
+export function laneOf(key: string): QueueLane | undefined {
+  return (Object.keys(lanes) as QueueLane[]).find(lane => key >= lanes[lane].from && key < lanes[lane].to)
+}
+
+/** Where the rank or time begins in a key of a lane or a line. */
+export function sortOffsetOf(key: string): number {
+  return key.startsWith('line/') ? key.indexOf('\0') + 1 : 'due/'.length
+}
+
+/** Parses a key of a lane or a line. A malformed one is due, so that a worker removes it. */
+export function parseWaiting(key: string): Waiting {
+  const at = sortOffsetOf(key)
+  const numberAt = (from: number, to: number): number => Number.parseInt(key.slice(at + from, at + to), 16) || 0
+  const id = key.slice(at + sortLength)
+  if (key[at] === '#') return { id, time: numberAt(3, 14), priority: frontPriority - numberAt(1, 3), isImmediate: true }
+  return { id, time: numberAt(0, 12), priority: 0, isImmediate: key[at + sortLength - 1] === '!' }
+}
+
+/** The id of the job that has this position. */
+export function idOfPosition(key: string): string {
+  if (key.startsWith('dead/')) return key.slice('dead/'.length)
+  return isClaimKey(key) ? parseClaimKey(key).id : parseWaiting(key).id
+}
+
+export function isClaimKey(key: string): boolean {
+  return claimPrefixes.some(prefix => key.startsWith(prefix))
+}
+
+/** @param now - Unix milliseconds. */
+export function isDue({ time, isImmediate }: Waiting, now: number): boolean {
+  return isImmediate || time <= now
+}
+
+/** Stays the same while a job is promoted or handed back, and changes with each retry. */
+export function attemptName({ time, id }: Waiting): string {
+  return `${time} ${id}`
+}
+
+function hex(number: number, digits: number): string {
+  return Math.min(number, 16 ** digits - 1)
+    .toString(16)
+    .padStart(digits, '0')
+}

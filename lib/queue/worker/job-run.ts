@@ -1,0 +1,216 @@
+// One attempt at a job: calls the handler, and then completes or releases the claim.
+import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { textOfThrown } from '../../base/message-text.ts'
+import { LazySignal } from '../../client/lock/lazy-signal.ts'
+import {
+  type CallOptions,
+  checkFunction,
+  type Duration,
+  knownOptions,
+  rejectUnknownOptions
+} from '../../client/options.ts'
+import { hasCode } from '../format/error-text.ts'
+import { completingMove, type KeyWrite } from '../format/job-moves.ts'
+import { isMalformed } from '../format/job-record.ts'
+import { type JobTransaction, parseDelay } from '../queue-options.ts'
+import { resultWrites } from '../store/job-result.ts'
+import type { JobClaim, Registration } from '../store/job-table.ts'
+import { StagedJobs } from '../store/staged-jobs.ts'
+import { type AttemptOutcome, decideRelease, type Release, storeRelease } from './release.ts'
+import { claimLostError, type WorkerContext } from './worker-context.ts'
+
+/** A job, as its handler gets it. */
+export interface ActiveJob<V> {
+  /** The id, which is the same in all attempts. Pass it to other systems as an idempotency key. */
+  readonly id: string
+  /** What was passed to `add`, after the schema of the queue. */
+  readonly data: V
+  /** 1 for the first attempt. */
+  readonly attempt: number
+  /**
+   * Aborts when the attempt should end: the worker may have lost the job, `timeout` has passed, `stop` gives up, or the
+   * job is removed.
+   */
+  readonly signal: AbortSignal
+  /**
+   * Completes the job and commits the writes of `body` in one transaction, exactly once over all attempts. `body` may
+   * run several times, as in `transact`. Rejects with FENCED if the job has returned to the queue. If it rejects, the
+   * attempt fails even if the handler catches the error. With `keepResult`, the result is what `body` returns.
+   *
+   * @example
+   * await job.complete(tx => tx.in(sent).put(job.id, true))
+   */
+  complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options?: CallOptions): Promise<T>
+  /**
+   * When the handler returns, the job is not completed but due again after `delay`, and no attempt is used up. Throws a
+   * StrettoError BAD_REQUEST for an invalid delay, or after `complete`.
+   *
+   * @example
+   * job.postpone('1m')
+   */
+  postpone(delay: Duration): void
+}
+
+/** Runs a job. The job is completed when the handler returns, and the attempt fails if it throws. */
+export type JobHandler<V> = (job: ActiveJob<V>) => unknown
+
+/** The handler has returned. */
+interface Success {
+  readonly kind: 'completed'
+  readonly result: readonly KeyWrite[]
+}
+
+/** One claimed job, from the call of its handler to its outcome in the store. */
+export class JobRun {
+  readonly registration: Registration
+  readonly claim: JobClaim
+  readonly #context: WorkerContext
+  readonly #signal = new LazySignal()
+  /** The last call of `job.complete`. */
+  #completion: Promise<unknown> | null = null
+  /** The claim is known to have ended. */
+  #isSettled = false
+  /** The time that `job.postpone` has asked for. */
+  #postponedTo: number | null = null
+  /** Ends the wait for the handler; null after that wait. */
+  #decide: ((outcome: AttemptOutcome | Success) => void) | null = null
+
+  constructor(context: WorkerContext, registration: Registration, claim: JobClaim) {
+    this.#context = context
+    this.registration = registration
+    this.claim = claim
+  }
+
+  /** Never rejects. `handled` is called when the outcome is known, before it is stored. */
+  async run(handler: JobHandler<unknown>, handled: () => void): Promise<void> {
+    const { timeoutMs } = this.#context.settings
+    const decided = new Promise<AttemptOutcome | Success>(resolve => {
+      this.#decide = resolve
+    })
+    const cancel = timeoutMs === null ? null : this.#context.jobs.env.after(timeoutMs, () => this.#timeOut(timeoutMs))
+    this.#handle(handler).then(
+      outcome => this.#end(outcome),
+      (error: unknown) => this.#fail(error)
+    )
+    const outcome = await decided
+    cancel?.()
+    if (outcome.kind === 'completed') this.#context.left.succeeded()
+    handled()
+    if (!this.#isSettled) await this.#settle(outcome)
+  }
+
+  /** The registration may have expired. The handler can still complete the job until another worker releases it. */
+  warn(): void {
+    this.#signal.abort(() =>
+      claimLostError(`the registration of its worker has ended (${textOfThrown(this.registration.signal.reason)})`)
+    )
+  }
+
+  /** Stops waiting for the handler, and returns the job to the queue without counting a failure. */
+  handBack(): void {
+    this.#end({ kind: 'handed back' })
+    this.#signal.abort(() => new StrettoError('STOPPED', 'the worker has stopped', { fate: 'unknown' }))
+  }
+
+  /** Stops waiting for the handler of a job that was removed. */
+  cancel(): void {
+    this.#end({ kind: 'handed back' })
+    this.#signal.abort(() => claimLostError('the job was removed'))
+  }
+
+  #timeOut(ms: number): void {
+    const error = new StrettoError('TIMED_OUT', `the attempt took longer than ${ms} ms`, { fate: 'unknown' })
+    this.#fail(error)
+    this.#signal.abort(() => error)
+  }
+
+  #fail(error: unknown): void {
+    if (this.#end({ kind: 'failed', error })) this.#context.reportAttempt(this.claim, error)
+  }
+
+  /** Only the first outcome counts. */
+  #end(outcome: AttemptOutcome | Success): boolean {
+    const decide = this.#decide
+    this.#decide = null
+    decide?.(outcome)
+    return decide !== null
+  }
+
+  async #handle(handler: JobHandler<unknown>): Promise<AttemptOutcome | Success> {
+    const { id, record } = this.claim
+    if (isMalformed(record)) throw new StrettoError('BAD_REQUEST', record.error!)
+    let data: unknown
+    try {
+      data = this.#context.decode(record.data)
+    } catch (error) {
+      return { kind: 'undecodable', error }
+    }
+    const signal = this.#signal
+    const result = await handler({
+      id,
+      data,
+      attempt: record.failures + 1,
+      get signal() {
+        return signal.signal
+      },
+      complete: (body, options = {}) => {
+        const completion = this.#complete(body, options)
+        // The worker awaits it, so a handler that does not causes no unhandled rejection.
+        completion.catch(() => {})
+        this.#completion = completion
+        return completion
+      },
+      postpone: delay => {
+        if (this.#completion !== null) refuseInput('a job cannot be postponed after `complete`')
+        this.#postponedTo = this.#context.jobs.now() + parseDelay(delay, 'delay')
+      }
+    })
+    // Completing the job after this has failed would lose the writes of the handler.
+    await this.#completion
+    if (this.#postponedTo !== null) return { kind: 'postponed', time: this.#postponedTo }
+    return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result) }
+  }
+
+  async #complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options: CallOptions): Promise<T> {
+    checkFunction(body, 'body')
+    rejectUnknownOptions(options, knownOptions.call)
+    if (this.#postponedTo !== null) refuseInput('a job cannot be completed after `postpone`')
+    const { jobs } = this.#context
+    const { claim } = this
+    // `body` may be fenced out of a lock of its own, which says nothing about the job.
+    let hasReturned = false
+    const run = async (staged: StagedJobs): Promise<T> => {
+      hasReturned = false
+      const result = await body(staged.forHandler)
+      hasReturned = true
+      staged.apply({ writes: resultWrites(claim, result) })
+      return result
+    }
+    try {
+      const move = completingMove(claim.id, claim.record, jobs.stamp())
+      const result = await StagedJobs.endClaim(jobs, claim, move, run, options)
+      this.#isSettled = true
+      return result
+    } catch (error) {
+      if (!(hasReturned && hasCode(error, 'FENCED'))) throw error
+      throw new StrettoError('FENCED', 'not applied: the job is completed, or has returned to the queue', {
+        cause: error
+      })
+    }
+  }
+
+  /** If this fails until the registration ends, another worker releases the claim. */
+  async #settle(outcome: AttemptOutcome | Success): Promise<void> {
+    const context = this.#context
+    const { claim, registration } = this
+    let release: Release | undefined
+    await context.persist(async isRetry => {
+      if (outcome.kind !== 'completed') {
+        release ??= await decideRelease(context, claim, outcome, registration.name)
+        await storeRelease(context, claim, release)
+      } else if (!(await context.jobs.complete(claim, outcome.result)) && !isRetry) {
+        context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
+      }
+    }, registration.signal)
+  }
+}

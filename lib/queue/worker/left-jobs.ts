@@ -1,0 +1,72 @@
+// The jobs that a worker leaves to other workers for a while, because it has failed at them or cannot decode them.
+//
+// The time is limited, since the others may be busy for long. It grows with the failures of the worker in a row, so a
+// healthy worker soon retries its own job, and a broken one leaves the retries to the others for minutes. A success
+// shows that the worker has recovered, and ends the longer waits.
+import { attemptName, type Waiting } from '../format/queue-keys.ts'
+
+const patienceMsMin = 2000
+const patienceMsMax = 300_000
+/** Beyond this, the oldest entry is forgotten. */
+const entriesMax = 10_000
+
+interface Left {
+  /** Unix milliseconds. */
+  readonly until: number
+  /** Replaces `until` for as long as the worker has no more `successes` than at the failure. */
+  readonly whileFailing?: { readonly until: number; readonly successes: number } | undefined
+  isAnnounced: boolean
+}
+
+/** What one worker does not claim yet. It is only advice: without it, jobs would run earlier and nothing else. */
+export class LeftJobs {
+  /** Called when the next idle worker should look at the queue instead of this one. */
+  onLeave: () => void = () => {}
+  readonly #left = new Map<string, Left>()
+  #failuresInRow = 0
+  #successes = 0
+
+  succeeded(): void {
+    this.#successes++
+    this.#failuresInRow = 0
+  }
+
+  /**
+   * Leaves the next attempt at a job to others.
+   *
+   * @param now - Unix milliseconds.
+   * @param mayRecover - False if the worker cannot decode the job, which no success with another one changes.
+   */
+  leaveAfterFailure(job: Waiting, now: number, mayRecover: boolean): void {
+    const patienceMs = Math.min(patienceMsMin * 2 ** this.#failuresInRow++, patienceMsMax)
+    const from = Math.max(job.time, now)
+    if (!mayRecover) this.leave(job, from + patienceMs)
+    else this.leave(job, from + patienceMsMin, { until: from + patienceMs, successes: this.#successes })
+    this.onLeave()
+  }
+
+  leave(job: Waiting, until: number, whileFailing?: Left['whileFailing']): void {
+    if (this.#left.size === entriesMax) this.#left.delete(this.#left.keys().next().value!)
+    const isAnnounced = this.#left.get(attemptName(job))?.isAnnounced ?? false
+    this.#left.set(attemptName(job), { until, whileFailing, isAnnounced })
+  }
+
+  /** @param now - Unix milliseconds. */
+  has(job: Waiting, now: number): boolean {
+    const left = this.#left.size === 0 ? undefined : this.#left.get(attemptName(job))
+    if (left === undefined) return false
+    return (left.whileFailing?.successes === this.#successes ? left.whileFailing : left).until > now
+  }
+
+  /** True the first time for each job, so that workers which all leave it do not wake each other forever. */
+  announce(job: Waiting): boolean {
+    const left = this.#left.get(attemptName(job))
+    if (left === undefined || left.isAnnounced) return false
+    left.isAnnounced = true
+    return true
+  }
+
+  clear(): void {
+    this.#left.clear()
+  }
+}

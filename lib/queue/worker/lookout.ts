@@ -1,0 +1,174 @@
+// Tells an idle worker when to read the head of its queue, without polling and without waking all workers for one job.
+//
+// Idle workers line up for the lock `lookout`. Its holder watches for new jobs and takes them. When it has no slot for
+// one, it leaves the line, which wakes the next worker.
+//
+// The lock has the ttl of the registration, so one log entry renews both, and an idle worker writes nothing else. A
+// dead or paused holder therefore keeps the lock for a long time. The others do not wait for that: a second or two
+// after a job has become due, they look whether it is still there. If it is, they take it and remove the holder.
+//
+// The lock only saves work. Two holders, or none, cause a collision or a delay, but cannot lose or repeat a job. So
+// workers of 0.2.1, which line up for the lock `idle` with a short ttl, can serve the same queue, and a worker watches
+// without the lock if a quota has no room for it.
+import { letExpire } from '../../client/lock/lease.ts'
+import type { Lock } from '../../client/lock/lock.ts'
+import { hasCode } from '../format/error-text.ts'
+import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from '../format/queue-keys.ts'
+import { type QueueHead, readQueueHead } from './queue-head.ts'
+import { Wakeup } from './wakeup.ts'
+import type { WorkerContext } from './worker-context.ts'
+
+/** The part of the dispatcher that the lookout informs. */
+export interface HeadReader {
+  /** The last read of the head that found no due job. */
+  readonly idleHead: QueueHead
+  /** When the first job is due; Infinity if there is none, or while the head is being read. */
+  readonly nextAt: number
+  /** The head may have changed since it was read. */
+  headChanged(): void
+}
+
+const lockName = 'lookout'
+/** The holder has between one and two times this long to take a job. The random part spreads the other workers. */
+const patienceMs = 1000
+/** Immediate jobs of 0.2.1 can stand behind delayed ones, if the clock of their producer is ahead. */
+const checkedJobs = 8
+/** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
+export const clockCheckMs = 10_000
+
+/** The place of one worker in the line of idle workers. */
+export class Lookout {
+  /** The worker holds the lock, and hears of every new job. */
+  isWatching = false
+  /** Resolves when the lock is neither held nor awaited. */
+  ended: Promise<unknown> = Promise.resolve()
+  readonly #context: WorkerContext
+  readonly #reader: HeadReader
+  /** Ends the wait for the lock, or releases it; null unless the worker is in the line. */
+  #inLine: AbortController | null = null
+
+  constructor(context: WorkerContext, reader: HeadReader) {
+    this.#context = context
+    this.#reader = reader
+  }
+
+  enter(): void {
+    if (this.#inLine !== null) return
+    this.#inLine = new AbortController()
+    const { signal } = this.#inLine
+    this.ended = this.ended.then(() => this.#repeat(() => this.#watch(signal), signal))
+  }
+
+  leave(): void {
+    this.#inLine?.abort()
+    this.#inLine = null
+  }
+
+  /** Lets the next idle worker watch, and lines up behind the others. */
+  stepBack(): void {
+    if (!this.isWatching || this.#inLine === null) return
+    this.leave()
+    this.enter()
+  }
+
+  async #repeat(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.#context.jobs.session.isClosing) await this.#context.persist(step, signal)
+  }
+
+  /** Waits for the lock, and reports each new job that is due before the known first one. */
+  async #watch(inLine: AbortSignal): Promise<void> {
+    const lock = await this.#awaitLock(inLine)
+    if (lock === null) return
+    const release = (): void => void letExpire(lock.release())
+    inLine.addEventListener('abort', release)
+    try {
+      if (inLine.aborted) return
+      for await (const keys of this.#context.jobs.changes(duePrefix, 'put', lock.signal)) {
+        this.isWatching = true
+        const isEarlier = keys.map(parseWaiting).some(job => isDue(job, this.#reader.nextAt - 1))
+        if (keys.length === 0 || isEarlier) this.#reader.headChanged()
+      }
+    } catch (error) {
+      if (!lock.signal.aborted) throw error
+    } finally {
+      this.isWatching = false
+      this.#reader.headChanged()
+      inLine.removeEventListener('abort', release)
+      if (!lock.signal.aborted) release()
+    }
+  }
+
+  /** Null if the worker has lost its place in the line. */
+  async #awaitLock(inLine: AbortSignal): Promise<Pick<Lock, 'signal' | 'release'> | null> {
+    const { jobs, settings } = this.#context
+    const waiting = new AbortController()
+    let head = this.#reader.idleHead
+    const supervise = async (): Promise<void> => {
+      head = await this.#checkHolder(head, waiting.signal)
+    }
+    void this.#repeat(supervise, waiting.signal)
+    try {
+      return await jobs.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
+    } catch (error) {
+      if (hasCode(error, 'LOCK_LOST')) return null
+      if (hasCode(error, 'QUOTA_EXCEEDED')) return { signal: inLine, release: () => Promise.resolve() }
+      throw error
+    } finally {
+      waiting.abort()
+    }
+  }
+
+  /**
+   * Waits until a job is due, gives the holder time to take it, and returns the head after that. The watch is closed
+   * meanwhile, so a waiting worker costs at most one watch and one read a second, however many jobs there are.
+   */
+  async #checkHolder(head: QueueHead, signal: AbortSignal): Promise<QueueHead> {
+    const { jobs } = this.#context
+    const known = await this.#awaitJobs(head, signal)
+    const expected = new Set(known.filter(job => isDue(job, jobs.now())).map(attemptName))
+    await new Wakeup(jobs.env).wait(signal, patienceMs + jobs.env.random(patienceMs))
+    const next = await readQueueHead(jobs, checkedJobs, { signal })
+    if (next.entries.some(job => expected.has(attemptName(job)))) {
+      this.#reader.headChanged()
+      await this.#removeHolder(signal)
+    }
+    return next
+  }
+
+  /** Returns the jobs of `head` when one of them is due, or else the first jobs that are added after it. */
+  async #awaitJobs(head: QueueHead, signal: AbortSignal): Promise<readonly Waiting[]> {
+    const { jobs } = this.#context
+    const waitMs = (): number => Math.min(...head.entries.map(job => (job.isImmediate ? 0 : job.time - jobs.now())))
+    if (waitMs() <= 0) return head.entries
+    const changed = new Wakeup(jobs.env)
+    const watching = new AbortController()
+    const added = this.#firstAdded(head.revision, watching.signal).finally(changed.set)
+    // The error of the watch matters only if the watch is what ends the wait.
+    added.catch(() => {})
+    try {
+      while (waitMs() > 0) {
+        if (!(await changed.wait(signal, Math.min(waitMs(), clockCheckMs)))) continue
+        signal.throwIfAborted()
+        return await added
+      }
+      return head.entries
+    } finally {
+      watching.abort()
+    }
+  }
+
+  /** Waits for the first keys that enter the lanes after a revision. None if the history no longer has them. */
+  async #firstAdded(revision: number, signal: AbortSignal): Promise<Waiting[]> {
+    for await (const keys of this.#context.jobs.changesAfter(revision, duePrefix, 'put', signal))
+      return keys.map(parseWaiting)
+    return []
+  }
+
+  /** A holder that is alive notices at its next renewal, and lines up again. */
+  async #removeHolder(signal: AbortSignal): Promise<void> {
+    const { store } = this.#context.jobs
+    const [holder] = await store.holders('lock', lockName, { signal })
+    if (holder === undefined || store.leases.isKept(holder.leaseId)) return
+    await letExpire(store.leases.revoke(holder.leaseId, { signal }).then(() => {}))
+  }
+}

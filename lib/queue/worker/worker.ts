@@ -1,0 +1,234 @@
+// A worker: registers with its queue, runs the jobs that its dispatcher claims, and releases those of dead workers.
+//
+// One lease, that of the registration, keeps all claims of the worker alive, however long its jobs take. A worker that
+// loses it registers again under a new name.
+import { letExpireSoon } from '../../client/lock/lease.ts'
+import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
+import { hasCode } from '../format/error-text.ts'
+import { cancelKey, cancelPrefix } from '../format/queue-keys.ts'
+import { reviewReserve } from '../format/reserve.ts'
+import { parseDelay, type WorkerStopOptions } from '../queue-options.ts'
+import { type Claim, hasJob, type Registration } from '../store/job-table.ts'
+import { Dispatcher, type Slots } from './dispatcher.ts'
+import { type JobHandler, JobRun } from './job-run.ts'
+import {
+  claimKeys,
+  findAbandoned,
+  register,
+  registeredWorkers,
+  registerProvisionally,
+  registrationsPrefix
+} from './registration.ts'
+import { decideRelease, storeRelease } from './release.ts'
+import { Wakeup } from './wakeup.ts'
+import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
+
+/** Runs the jobs of a queue until it is stopped or its client is closed. Create it with `queue.work(handler)`. */
+export interface QueueWorker extends AsyncDisposable {
+  /**
+   * Takes no more jobs, and resolves when the running ones have ended. Call it before you close the client.
+   *
+   * @example
+   * await worker.stop({ timeout: '10s' })
+   */
+  stop(options?: WorkerStopOptions): Promise<void>
+}
+
+const stopMsDefault = 30_000
+/** How often `awaitOthers` looks at the claims of the other workers. */
+const othersPollMs = 100
+
+/** The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs. */
+export class RunningWorker implements QueueWorker, Slots {
+  readonly #context: WorkerContext
+  readonly #handler: JobHandler<unknown>
+  readonly #dispatcher: Dispatcher
+  /** The running jobs, each with its end. */
+  readonly #runs = new Map<JobRun, Promise<void>>()
+  readonly #stopping = new AbortController()
+  readonly #ended: Promise<void>
+  #registration: Registration | null = null
+  /** Stands in while a quota has no room for a registration. */
+  #provisional: Registration | null = null
+  /** The runs whose handler has not ended. */
+  #handling = 0
+  #hasGivenUp = false
+
+  /** @throws StrettoError BAD_REQUEST */
+  constructor(context: WorkerContext, handler: JobHandler<unknown>) {
+    checkFunction(handler, 'handler')
+    this.#context = context
+    this.#handler = handler
+    this.#dispatcher = new Dispatcher(context, this)
+    this.#ended = this.#work()
+  }
+
+  /**
+   * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. Only
+   * one outcome for each slot may be pending.
+   */
+  get free(): number {
+    const { concurrency } = this.#context.settings
+    return Math.min(concurrency - this.#handling, 2 * concurrency - this.#runs.size)
+  }
+
+  get isEmpty(): boolean {
+    return this.#runs.size === 0
+  }
+
+  async fill(claim: Claim, registration: Registration): Promise<void> {
+    const context = this.#context
+    if (!hasJob(claim))
+      return void (await context.persist(() => context.jobs.endClaim(claim, { writes: [] }), registration.signal))
+    const run = new JobRun(context, registration, claim)
+    const handled = (): void => {
+      this.#handling--
+      this.#dispatcher.slotFreed()
+    }
+    this.#handling++
+    const ended = run.run(this.#handler, handled).then(() => {
+      this.#runs.delete(run)
+      this.#dispatcher.slotFreed()
+    })
+    this.#runs.set(run, ended)
+    if (this.#hasGivenUp) run.handBack()
+    else if (registration.signal.aborted) run.warn()
+    await ended
+  }
+
+  async stop(options: WorkerStopOptions = {}): Promise<void> {
+    rejectUnknownOptions(options, ['timeout', 'awaitOthers'])
+    const { env, session } = this.#context.jobs
+    const ms = parseDelay(options.timeout ?? stopMsDefault, 'timeout')
+    const deadline = env.now() + ms
+    this.#stopping.abort()
+    if (await this.#endsWithin(ms)) return options.awaitOthers === true ? await this.#awaitOthers(deadline) : undefined
+    this.#hasGivenUp = true
+    for (const run of this.#runs.keys()) run.handBack()
+    // If the cluster does not answer, the end of the registration stops all retries, and other
+    // workers release the jobs.
+    if (!(await this.#endsWithin(session.timeoutMs))) await this.#unregister()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  #endsWithin(ms: number): Promise<boolean> {
+    const ended = new Wakeup(this.#context.jobs.env)
+    void this.#ended.then(ended.set)
+    return ended.wait(new AbortController().signal, ms)
+  }
+
+  /** Waits only for the claims that exist now: in a rolling deploy, the other workers go on. */
+  async #awaitOthers(deadline: number): Promise<void> {
+    const { jobs } = this.#context
+    const read = (): Promise<string[]> =>
+      claimKeys(jobs, { timeout: Math.max(1, Math.min(deadline - jobs.env.now(), jobs.session.timeoutMs)) })
+    try {
+      for (let left = await read(); left.length > 0 && jobs.env.now() + othersPollMs < deadline; ) {
+        await new Promise<void>(resolve => void jobs.env.after(othersPollMs, resolve))
+        const current = new Set(await read())
+        left = left.filter(key => current.has(key))
+      }
+    } catch {
+      // The other instances have seen the end first and have stopped, or the cluster cannot complete a job anyway.
+    }
+  }
+
+  async #work(): Promise<void> {
+    const { signal } = this.#stopping
+    while (!signal.aborted && !this.#context.jobs.session.isClosing) {
+      const registration = await this.#context.persist(() => this.#register(signal), signal)
+      if (registration === undefined) break
+      await this.#serve(registration)
+    }
+    await Promise.all(this.#runs.values())
+    await this.#unregister()
+  }
+
+  async #register(signal: AbortSignal): Promise<Registration> {
+    const { jobs, settings } = this.#context
+    const adopt = (registration: Registration): Registration => {
+      void this.#followRemovals(registration)
+      registration.signal.addEventListener('abort', () => {
+        for (const run of this.#runs.keys()) if (run.registration === registration) run.warn()
+      })
+      return registration
+    }
+    try {
+      this.#registration = adopt(await register(jobs, settings.ttlMs, signal))
+      return this.#registration
+    } catch (error) {
+      if (!hasCode(error, 'QUOTA_EXCEEDED') || (await registeredWorkers(jobs, { signal })).length > 0) throw error
+      if (this.#provisional?.signal.aborted !== false)
+        this.#provisional = adopt(await registerProvisionally(jobs, settings.ttlMs, signal))
+      return this.#provisional
+    }
+  }
+
+  /**
+   * Returns when the registration is lost or the worker stops, and for a provisional one when it is time to try for a
+   * real one. Its jobs may still be running.
+   */
+  async #serve(registration: Registration): Promise<void> {
+    const causes = [registration.signal, this.#stopping.signal]
+    const ended = new AbortController()
+    const end = (): void => ended.abort()
+    for (const cause of causes) cause.addEventListener('abort', end)
+    if (causes.some(({ aborted }) => aborted)) end()
+    const cancel = registration === this.#provisional ? this.#context.jobs.env.after(pauseMs, end) : null
+    await Promise.all([this.#dispatcher.run(registration, ended.signal), this.#recover(registration, ended.signal)])
+    cancel?.()
+    for (const cause of causes) cause.removeEventListener('abort', end)
+  }
+
+  /** Releases abandoned claims at the start, and whenever a registration ends. */
+  async #recover({ name }: Registration, signal: AbortSignal): Promise<void> {
+    const { jobs, left } = this.#context
+    const follow = async (): Promise<void> => {
+      for await (const _ of jobs.changes(registrationsPrefix, 'delete', signal)) {
+        // The worker to which this one has left jobs may be gone.
+        left.clear()
+        for (let isSettled = false; !isSettled; ) {
+          const { claims, mustLookAgain } = await findAbandoned(jobs, { signal })
+          await Promise.all(claims.map(claim => this.#releaseAbandoned(claim, name)))
+          isSettled = !mustLookAgain || (await new Wakeup(jobs.env).wait(signal, pauseMs))
+        }
+      }
+    }
+    while (!signal.aborted) await this.#context.persist(follow, signal)
+  }
+
+  async #releaseAbandoned(claim: Claim, worker: string): Promise<void> {
+    const context = this.#context
+    if (!hasJob(claim)) return void (await context.jobs.endClaim(claim, { writes: [] }))
+    const error = claimLostError('its worker died, was closed, or was paused or cut off for longer than its ttl')
+    const release = await decideRelease(context, claim, { kind: 'lost', error }, worker)
+    // All workers try this, and only the one that succeeds reports it.
+    if (await storeRelease(context, claim, release)) context.reportAttempt(claim, error)
+  }
+
+  /** Ends the runs whose jobs are removed with `force`, until the registration ends. */
+  async #followRemovals({ name, signal }: Registration): Promise<void> {
+    const { jobs } = this.#context
+    const prefix = cancelPrefix(name)
+    const follow = async (): Promise<void> => {
+      for await (const keys of jobs.changes(prefix, 'put', signal)) {
+        const notices = new Set(keys)
+        for (const run of this.#runs.keys())
+          if (notices.has(cancelKey(name, run.claim.id, run.claim.token))) run.cancel()
+      }
+    }
+    while (!signal.aborted && !jobs.session.isClosing) await this.#context.persist(follow, signal)
+  }
+
+  async #unregister(): Promise<void> {
+    const registrations = [this.#registration, this.#provisional].filter(each => each !== null)
+    this.#registration = null
+    this.#provisional = null
+    const { jobs } = this.#context
+    const ends = [...registrations.map(each => each.release()), jobs.commit([reviewReserve()]).then(() => {})]
+    await Promise.all(ends.map(end => letExpireSoon(end, jobs.env)))
+  }
+}

@@ -1,0 +1,49 @@
+// A worker stops at any moment, also while the cluster does not answer. In virtual time.
+import t from 'tap'
+import type { SimClient } from '../helpers/sim/sim-clients.ts'
+import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
+
+/** They cover the start of a worker and its first claim, with about one for each message. */
+const momentsMs = Array.from({ length: 25 }, (_, at) => at)
+
+function cutOff({ sim: { cluster } }: SimQueue, { name }: SimClient): void {
+  cluster.links.cut(
+    [name],
+    cluster.nodes.map(({ id }) => id)
+  )
+}
+
+void t.test('a job whose claim arrives after the timeout of stop is handed back too', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('x'))
+  for (const ms of momentsMs) {
+    const { worker } = q.work(() => never)
+    await q.sim.rest(ms)
+    await q.sim.end(worker.stop({ timeout: 0 }), 1000)
+    t.same(await q.sim.end(q.queue.counts()), { ...noJobs, waiting: 1 })
+  }
+  t.ok(q.runs.length > 0 && q.runs.every(({ job }) => job.attempt === 1))
+})
+
+void t.test('an idle worker that is cut off stops without waiting for its reads to time out', async t => {
+  const q = await SimQueue.start(t)
+  for (const ms of momentsMs) {
+    const { worker, client } = q.work()
+    await q.sim.rest(ms)
+    cutOff(q, client)
+    await t.resolves(q.sim.end(worker.stop(), 5000))
+    q.sim.die(client)
+  }
+})
+
+void t.test('a worker that cannot hand its job back gives up its registration, and with it all retries', async t => {
+  const q = await SimQueue.start(t)
+  await q.sim.end(q.queue.add('x'))
+  const { worker, client } = q.work(() => never, { ttl: '1h' })
+  await q.untilStarted(1)
+  cutOff(q, client)
+  await q.sim.end(worker.stop({ timeout: 0 }))
+  const reported = q.errors.length
+  await q.sim.rest(30_000)
+  t.equal(q.errors.length, reported)
+})
