@@ -80,7 +80,7 @@ export const mayRepeat = 2
 export const rangeFlag = { reverse: 1, keysOnly: 2, countOnly: 4 } as const
 
 /** The machine version that supports all commands above. */
-export const kvVersionMax = 3
+export const kvVersionMax = 4
 
 /** The largest value of a put in a transaction, from version 3 on. All other values are limited by `valueBytesMax`. */
 export const largeValueBytesMax = 1_572_864

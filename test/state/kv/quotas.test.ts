@@ -205,3 +205,36 @@ async function copyOf(harness: Harness): Promise<Harness> {
   await promised(done => sink.end(done))
   return copy.open()
 }
+
+t.test('keys that only move jobs may overdraw a quota up to a bound, from machine version 4 on', async t => {
+  const key = (rest: string): string => `a/\0jobqueue\0q\0${rest}`
+  const tickets = (from: number, length: number): Command[] =>
+    Array.from({ length }, (_, at) => put(key(`due.${from + at}`), ''))
+  const harness = await QuotaHarness.create()
+  await harness.run(...Array.from({ length: 10 }, (_, at) => put(key(`job/${at}`), 'x'.repeat(100))))
+  harness.machine.version(3)
+  t.same(await harness.run(quota('a/', null, 10), ...tickets(0, 1)), [0, exceeded])
+  harness.machine.version(4)
+  t.same(await harness.run(quota('a/', null, 2)), [0], 'a quota far below its use')
+  const additions = [
+    put(key('job/new'), ''),
+    put(key('result/0'), ''),
+    put('a/own', ''),
+    txn(...tickets(0, 1), put('a/own', ''))
+  ]
+  t.same(await harness.run(...additions), [exceeded, exceeded, exceeded, exceeded])
+  t.same(await harness.run(txn(remove(key('job/9')), put('a/own', ''), ...tickets(0, 1))), [0], 'a completion')
+  await harness.flush(harness.records.last)
+  const copy = await copyOf(harness)
+  const rest = harness.records.commands([txn(...tickets(1, 119)), ...tickets(200, 1)])
+  for (const each of [harness, copy])
+    t.same(statusesOf((await each.apply(rest))[0]!, 2), [0, exceeded], '3 * 10 + 100 keys')
+  await copy.close()
+  await harness.run(quota('a/', 100, null))
+  t.same(
+    await harness.run(put(key('job/0'), 'x'.repeat(200)), put(key('job/1'), 'x'.repeat(201))),
+    [0, exceeded],
+    'a long error'
+  )
+  await harness.close()
+})

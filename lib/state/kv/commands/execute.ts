@@ -13,7 +13,7 @@ import { mixHash } from '../../state-hash.ts'
 import type { CommandBatch, Outcomes } from '../../state-machine.ts'
 import type { Rights } from '../auth/rights.ts'
 import { freeLeaseId } from '../leases/staged-leases.ts'
-import type { SizeChange } from '../quotas/quota-table.ts'
+import type { SizeChange } from '../quotas/overdraft.ts'
 import type { CommandEffect, RecordEffects } from '../table/memtable.ts'
 import type { StateTable } from '../table/state-table.ts'
 import { packVersion, unlessDeleted, type Version } from '../table/version.ts'
@@ -276,7 +276,7 @@ export class Execution {
   }
 
   #fitsQuotas(number: number, changes: readonly SizeChange[]): boolean {
-    const excess = this.#table.quotas.excessOf(changes)
+    const excess = this.#table.quotas.excessOf(changes, this.#version)
     if (excess !== null) this.#refuse(number, quotaExceeded, excess)
     return excess === null
   }

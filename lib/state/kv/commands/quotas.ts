@@ -27,8 +27,8 @@ export function setQuota({ prefix, bytesMax, keysMax }: QuotaCommand, staging: S
   }
   const uncounted = quotas.uncounted ?? (quotas.has(text) ? null : { prefix: text, uncountedFrom: '' })
   const counted = uncounted === null ? null : countKeys(uncounted, staging)
-  quotas.set(text, bytesMax, keysMax)
-  if (counted !== null) quotas.addCounted(counted)
+  quotas.set(text, bytesMax, keysMax, staging.version)
+  if (counted !== null) quotas.addCounted(counted, staging.version)
   return []
 }
 
@@ -40,11 +40,11 @@ export function countForQuota(staging: Staging): void {
   const { quotas } = staging
   if (quotas.uncounted === null) return
   try {
-    quotas.addCounted(countKeys(quotas.uncounted, staging))
+    quotas.addCounted(countKeys(quotas.uncounted, staging), staging.version)
   } catch (error) {
     if (!staging.deletesLostRows) throw error
     // The only copy is corrupt: the quota counts what can be read, up to here.
-    quotas.addCounted({ bytes: 0, keys: 0, next: null })
+    quotas.addCounted({ bytes: 0, keys: 0, next: null }, staging.version)
   }
 }
 

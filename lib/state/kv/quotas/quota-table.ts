@@ -15,6 +15,7 @@ import {
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { queueOf } from '../auth/key-ranges.ts'
+import { movesJobs, overdraftLimit, overdraftVersion, type SizeChange } from './overdraft.ts'
 
 export interface Quota {
   readonly prefix: string
@@ -24,7 +25,11 @@ export interface Quota {
   keys: number
   /** Keys from this one on are not counted yet; null if all are. */
   uncountedFrom: string | null
+  /** The use when the limits were set, on which the overdraft depends. Absent if that was before machine version 4. */
+  useWhenSet?: Use
 }
+
+type Use = Record<QuotaUnit, number>
 
 /** The use by some keys of a quota. */
 export interface KeyCount {
@@ -32,13 +37,6 @@ export interface KeyCount {
   readonly keys: number
   /** The first key behind them; null if the quota has no more. */
   readonly next: string | null
-}
-
-/** Lengths of the value of a key before and after a change; null where the key does not exist. */
-export interface SizeChange {
-  readonly key: string
-  readonly before: number | null
-  readonly after: number | null
 }
 
 /** What a write would exceed: the answer to its client. */
@@ -61,15 +59,15 @@ export class QuotaTable {
 
   /** In the order in which they were first set. */
   get states(): readonly QuotaState[] {
-    return [...this.#quotas.values()].map(({ prefix, uncountedFrom, ...rest }) => {
-      return { ...rest, prefix: keyBytes(prefix), isCounting: uncountedFrom !== null }
-    })
+    return [...this.#quotas.values()].map(stateOf)
   }
 
   /** Keeps the use of a quota that exists. */
-  set(prefix: string, bytesMax: number | null, keysMax: number | null): void {
-    const quota = this.#quotas.get(prefix) ?? { prefix, bytes: 0, keys: 0, uncountedFrom: '' }
-    this.#quotas.set(prefix, Object.assign(quota, { bytesMax, keysMax }))
+  set(prefix: string, bytesMax: number | null, keysMax: number | null, version: number): void {
+    const known = this.#quotas.get(prefix) ?? { prefix, bytes: 0, keys: 0, uncountedFrom: '' }
+    const quota = Object.assign(known, { bytesMax, keysMax })
+    this.#quotas.set(prefix, quota)
+    noteUse(quota, version)
     this.#changed()
   }
 
@@ -85,11 +83,12 @@ export class QuotaTable {
   }
 
   /** Adds the next keys of the quota `uncounted`. */
-  addCounted({ bytes, keys, next }: KeyCount): void {
+  addCounted({ bytes, keys, next }: KeyCount, version: number): void {
     const quota = this.uncounted!
     quota.bytes += bytes
     quota.keys += keys
     quota.uncountedFrom = next
+    noteUse(quota, version)
     this.#changed()
   }
 
@@ -99,23 +98,31 @@ export class QuotaTable {
     this.#changed()
   }
 
-  /** What the changes of one command would exceed; null if they fit. What does not grow always fits. */
-  excessOf(changes: readonly SizeChange[]): Excess | null {
-    const growth = new Map<Quota, Record<QuotaUnit, number>>()
+  /**
+   * What the changes of one command would exceed; null if they fit. What does not grow always fits, and a command that
+   * grows only by moving jobs may use the overdraft.
+   */
+  excessOf(changes: readonly SizeChange[], version: number): Excess | null {
+    const growth = new Map<Quota, { readonly added: Use; readonly byMoves: Use }>()
     for (const change of changes) {
       this.#visit(change.key, quota => {
-        const sum = growth.get(quota) ?? { bytes: 0, keys: 0 }
-        growth.set(quota, sum)
-        sum.bytes += bytesOf(change)
-        sum.keys += keysOf(change)
+        const sums = growth.get(quota) ?? { added: { bytes: 0, keys: 0 }, byMoves: { bytes: 0, keys: 0 } }
+        growth.set(quota, sums)
+        sums.added.bytes += bytesOf(change)
+        sums.added.keys += keysOf(change)
+        if (version < overdraftVersion || !movesJobs(change)) return
+        sums.byMoves.bytes += Math.max(0, bytesOf(change))
+        sums.byMoves.keys += Math.max(0, keysOf(change))
       })
     }
-    for (const [quota, added] of growth) {
+    for (const [quota, { added, byMoves }] of growth) {
       if (quota.uncountedFrom !== null) continue
       for (const [at, unit] of quotaUnits.entries()) {
         const limit = unit === 'bytes' ? quota.bytesMax : quota.keysMax
         const use = quota[unit] + added[unit]
-        if (limit !== null && added[unit] > 0 && use > limit) return [[keyBytes(quota.prefix), at + 1, use, limit]]
+        if (limit === null || added[unit] <= 0 || use <= limit) continue
+        if (added[unit] <= byMoves[unit] && use <= overdraftLimit(unit, limit, quota.useWhenSet?.[unit] ?? 0)) continue
+        return [[keyBytes(quota.prefix), at + 1, use, limit]]
       }
     }
     return null
@@ -134,20 +141,22 @@ export class QuotaTable {
   /** For the row on disk; null if there has never been a quota. */
   pack(): MsgpackValue {
     if (!this.#wasUsed) return null
-    const quotas = [...this.#quotas.values()].map(({ uncountedFrom, prefix, ...rest }) => {
-      const state = packQuotaState({ ...rest, prefix: keyBytes(prefix), isCounting: uncountedFrom !== null })
-      return [state, uncountedFrom === null ? null : keyBytes(uncountedFrom)]
+    const quotas = [...this.#quotas.values()].map(quota => {
+      const { uncountedFrom, useWhenSet } = quota
+      const fields = [packQuotaState(stateOf(quota)), uncountedFrom === null ? null : keyBytes(uncountedFrom)]
+      return useWhenSet === undefined ? fields : [...fields, useWhenSet.bytes, useWhenSet.keys]
     })
     return [quotas]
   }
 
   /** Fills an empty table. @throws StrettoError BAD_REQUEST if the value was not written by `pack` */
   load(value: MsgpackValue): void {
-    const [quotas] = value as readonly [readonly (readonly [MsgpackValue, Uint8Array | null])[]]
-    for (const [state, uncountedFrom] of quotas) {
+    const [quotas] = value as readonly [readonly (readonly [MsgpackValue, Uint8Array | null, number?, number?])[]]
+    for (const [state, uncountedFrom, bytes, keys = 0] of quotas) {
       const { prefix, isCounting, ...rest } = readQuotaState(state)
       const text = keyText(prefix)
-      this.#quotas.set(text, { ...rest, prefix: text, uncountedFrom: isCounting ? keyText(uncountedFrom!) : null })
+      const quota = { ...rest, prefix: text, uncountedFrom: isCounting ? keyText(uncountedFrom!) : null }
+      this.#quotas.set(text, bytes === undefined ? quota : { ...quota, useWhenSet: { bytes, keys } })
     }
     this.#changed()
   }
@@ -180,6 +189,15 @@ export class QuotaTable {
 /** True if the key counts for the quota of this prefix. */
 export function isWithinQuota(key: string, prefix: string): boolean {
   return key.startsWith(prefix) || queueOf(key)?.name.startsWith(prefix) === true
+}
+
+function stateOf({ prefix, bytesMax, keysMax, bytes, keys, uncountedFrom }: Quota): QuotaState {
+  return { prefix: keyBytes(prefix), bytesMax, keysMax, bytes, keys, isCounting: uncountedFrom !== null }
+}
+
+/** Earlier releases do not note it, so all replicas begin to do so at the same record. */
+function noteUse(quota: Quota, version: number): void {
+  if (version >= overdraftVersion) quota.useWhenSet = { bytes: quota.bytes, keys: quota.keys }
 }
 
 function bytesOf({ key, before, after }: SizeChange): number {
