@@ -44,7 +44,14 @@ export interface Identity {
   readonly priority?: number
   readonly traits?: Pick<
     Hello,
-    'zone' | 'isEphemeral' | 'staysLearner' | 'takesRecentLog' | 'address' | 'reportsBackup' | 'knowsBackupAccess'
+    | 'zone'
+    | 'isEphemeral'
+    | 'staysLearner'
+    | 'takesRecentLog'
+    | 'address'
+    | 'reportsBackup'
+    | 'knowsBackupAccess'
+    | 'tellsTime'
   >
   /** The id of the current start, followed by those of earlier starts. */
   readonly startIds?: readonly number[]

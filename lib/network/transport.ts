@@ -73,4 +73,5 @@ export type PeerInfo = Pick<
   | 'isEphemeral'
   | 'reportsBackup'
   | 'knowsBackupAccess'
+  | 'tellsTime'
 >

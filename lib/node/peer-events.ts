@@ -4,6 +4,7 @@ import type { Status } from '../raft/interface.ts'
 import { isOnlyVoter } from '../raft/membership.ts'
 import type { Envelope } from '../raft/message.ts'
 import type { StateHashExchange } from './apply/state-hash-exchange.ts'
+import type { AgreedClock } from './health/agreed-clock.ts'
 import type { BackupHealth } from './health/backup-health.ts'
 import type { DiskSpace } from './health/disk-space.ts'
 import type { LeadershipTransferPolicy } from './health/leadership-transfer.ts'
@@ -20,6 +21,7 @@ export interface PeerEventParts extends Pick<NodeContext, 'env' | 'raft' | 'step
     readonly stateHashExchange: StateHashExchange
     readonly voters: VoterPolicy
     readonly backupHealth: BackupHealth
+    readonly agreedClock: AgreedClock
     readonly upgrade: VersionUpgrade
     readonly sweeper: Sweeper
   }
@@ -31,7 +33,7 @@ export interface PeerEventParts extends Pick<NodeContext, 'env' | 'raft' | 'step
 
 export function peerEventHandler(parts: PeerEventParts): TransportHandler {
   const { env, raft, step, diskSpace, transferPolicy, forwarded } = parts
-  const { stateSources, stateHashExchange, voters, backupHealth, upgrade, sweeper } = parts.node
+  const { stateSources, stateHashExchange, voters, backupHealth, agreedClock, upgrade, sweeper } = parts.node
   return {
     message: envelope => {
       if (!isOfFalseLeader(raft.status, envelope)) step({ kind: 'receive', envelope })
@@ -41,6 +43,7 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
       // These questions are asked in an idle cluster too, and must not wake it.
       if (topic === 'backup' && bytes.length > 0) return answer(backupHealth.onReport(from, bytes))
       if (topic === 'backup') return answer(parts.backup?.report() ?? new Uint8Array(0))
+      if (topic === 'clock') return answer(agreedClock.onQuestion(bytes))
       sweeper.noteActivity()
       if (topic === 'repair') return stateSources.requests.onRequest(bytes, answer)
       if (topic === 'hash') stateHashExchange.onPeerReport(from, bytes)
@@ -57,6 +60,7 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
       const { boot, machine: versions, committed } = info
       voters.onPeerConnected(peer, info)
       backupHealth.onPeerConnected(peer, info)
+      agreedClock.onPeerConnected(peer, info)
       upgrade.onPeerConnected(peer, versions)
       transferPolicy.onPeerConnected(peer, voters.profileOf(peer).priority)
       step({ kind: 'peer-connected', peer, boot, ...(committed && { committed }) })
@@ -65,6 +69,7 @@ export function peerEventHandler(parts: PeerEventParts): TransportHandler {
       upgrade.onPeerDisconnected(peer)
       voters.onPeerDisconnected(peer)
       backupHealth.onPeerDisconnected(peer)
+      agreedClock.onPeerDisconnected(peer)
       step(hint ? { kind: 'link-closed', peer } : { kind: 'unreachable', peer })
     }
   }

@@ -34,7 +34,7 @@
 //   83    answered   flags: consistency served · 8 u32 number · 12 u32 term · 16 u64 index it was served at
 //                    24 u64 age in ms · 32: the answer, encoded by the state machine
 //   84    page       flags: 1 = last · 8 u32 number of the scan · 12: the page, encoded by the state machine
-//   85    pong       8 u32 number
+//   85    pong       8 u32 number, 16 u64 wall time (since 0.4)
 //   86    settled    in `protocol/admin.ts`
 //   87    events, 88 entries, 89 progress: in `protocol/watch.ts`
 //   90    explained  in `protocol/timings.ts`, as is the request for it, at 6
@@ -196,6 +196,26 @@ export function readControlFrame(frame: Uint8Array): { readonly number: number; 
   return { number: readU32(frame, 8), amount: readU32(frame, 12) }
 }
 
+/** @param wallTime - As in a welcome. Clients before 0.4 do not look into a pong, so they accept the longer frame. */
+export function writePong(number: number, wallTime: number | undefined): Uint8Array {
+  if (wallTime === undefined) return writeControlFrame(clientFrameKind.pong, number)
+  const frame = startFrame(clientFrameKind.pong, 24)
+  writeU32(frame, 8, number)
+  writeU64(frame, 16, wallTime)
+  return frame
+}
+
+/** The wall time in a welcome or a pong, and the number of the ping that it answers; null for a welcome. */
+export function readWallTime(frame: Uint8Array): {
+  readonly wallTime: number | undefined
+  readonly ping: number | null
+} {
+  if (frame[4] === clientFrameKind.pong)
+    return { wallTime: frame.length < 24 ? undefined : readU64(frame, 16), ping: readU32(frame, 8) }
+  const wallTime = unpackedFrame(frame)[7]
+  return { wallTime: isCount(wallTime) ? wallTime : undefined, ping: null }
+}
+
 export interface Welcome {
   readonly protocol: number
   readonly clusterId: string
@@ -204,6 +224,10 @@ export interface Welcome {
   readonly leader: string | null
   readonly members: readonly { readonly id: string; readonly address: string }[]
   readonly requestBytesMax: number
+  /**
+   * The time on which the voters agree, in Unix milliseconds; 0 while the node does not know it. See `readWallTime`.
+   */
+  readonly wallTime?: number | undefined
 }
 
 /** Flag of a welcome: the client has sent a login, and the cluster has no users. */
@@ -211,7 +235,7 @@ export const ignoredLoginFlag = 1
 
 export function writeWelcome(welcome: Welcome): Uint8Array {
   const members = welcome.members.map(member => [member.id, member.address])
-  const { protocol, clusterId, nodeId, clusterTime, leader, requestBytesMax } = welcome
+  const { protocol, clusterId, nodeId, clusterTime, leader, requestBytesMax, wallTime } = welcome
   return packedFrame(clientFrameKind.welcome, [
     protocol,
     clusterId,
@@ -219,7 +243,8 @@ export function writeWelcome(welcome: Welcome): Uint8Array {
     clusterTime,
     leader,
     members,
-    requestBytesMax
+    requestBytesMax,
+    ...(wallTime === undefined ? [] : [wallTime])
   ])
 }
 

@@ -134,6 +134,8 @@ export interface Hello {
   readonly reportsBackup?: true
   /** The sender takes reports of members about their access to the backup, and sends its own if it has a backup. */
   readonly knowsBackupAccess?: true
+  /** The sender answers the question `clock`. */
+  readonly tellsTime?: true
 }
 
 /** A call of `stretto init`, which the nodes pass on to each other. */
@@ -188,8 +190,8 @@ export function writePeerFrame(frame: PeerFrame): Uint8Array {
     case 'hello': {
       const { protocol, clusterId, from, to, boot, machine, nonce, committed = logOrigin } = frame.hello
       const { zone = null, isEphemeral = false, staysLearner = false, takesRecentLog = false, address } = frame.hello
-      const { reportsBackup = false, knowsBackupAccess = false } = frame.hello
-      const optional = [takesRecentLog, address ?? false, reportsBackup, knowsBackupAccess]
+      const { reportsBackup = false, knowsBackupAccess = false, tellsTime = false } = frame.hello
+      const optional = [takesRecentLog, address ?? false, reportsBackup, knowsBackupAccess, tellsTime]
       const more = optional.slice(0, optional.findLastIndex(field => field !== false) + 1)
       const hasTraits = zone !== null || isEphemeral || staysLearner || more.length > 0
       const traits = hasTraits ? [zone, isEphemeral, staysLearner, ...more] : []
@@ -328,7 +330,8 @@ function readHello(bytes: Uint8Array): Hello {
     ...(fields.next() === true && { takesRecentLog: true }),
     ...addressIn(fields.next()),
     ...(fields.next() === true && { reportsBackup: true }),
-    ...(fields.next() === true && { knowsBackupAccess: true })
+    ...(fields.next() === true && { knowsBackupAccess: true }),
+    ...(fields.next() === true && { tellsTime: true })
   }
 }
 

@@ -1,4 +1,5 @@
 // A connection to one node: handshake, batched frames, dispatch of responses, and detection of a silent peer.
+
 import { alignedDelay } from '../../base/aligned-delay.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
@@ -61,6 +62,8 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
   /** When the last welcome arrived, in milliseconds of the Env's clock. */
   welcomeAt = 0
   readyAt = 0
+  /** Once it is ready: the last pong or else the welcome, and both clocks at its arrival. Job queues read it. */
+  declare lastTime?: readonly [frame: Uint8Array, now: number, wall: number | undefined]
   /** The node refuses this client, or the client the node, until a configuration changes. */
   isRefused = false
   /** The node serves only clients that authenticate, and this one has not. */
@@ -184,19 +187,21 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
       this.close('no data received for too long')
       return
     }
-    if (this.#silentChecks > 0 && this.#silentChecks % checksBeforePing === 0) {
-      this.#link.send(writeControlFrame(clientFrameKind.ping, this.#silentChecks))
-    }
+    if (this.#silentChecks > 0 && this.#silentChecks % checksBeforePing === 0) this.ping()
     this.#scheduleSilenceCheck()
+  }
+
+  /** Asks the node for a sign of life, and for the time. The number of a ping is the time of its sending. */
+  ping(): void {
+    this.#link.send(writeControlFrame(clientFrameKind.ping, this.#parts.env.now()))
   }
 
   #take(frame: Uint8Array): void {
     const kind = frame[4]!
-    if (kind === clientFrameKind.welcome) {
-      this.#handleWelcome(readWelcome(frame))
-      return
-    }
-    if (kind !== clientFrameKind.pong) this.#parts.requests.receive(frame, this)
+    const { env } = this.#parts
+    if (kind === clientFrameKind.pong || this.welcome === null) this.lastTime = [frame, env.now(), env.wallClock?.()]
+    if (kind === clientFrameKind.welcome) this.#handleWelcome(readWelcome(frame))
+    else if (kind !== clientFrameKind.pong) this.#parts.requests.receive(frame, this)
   }
 
   #handleWelcome(welcome: Welcome): void {

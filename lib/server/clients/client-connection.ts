@@ -1,9 +1,11 @@
 // Serves one client connection: handles its frames, and batches the replies of a turn into one message.
+
 import { concatBytes, readU32, readU64 } from '../../base/bytes.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import type { Cancel, Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { unguarded } from '../../base/process/guard.ts'
+import { unknownTime } from '../../base/remote-clock.ts'
 import { MembershipService, toStrettoError } from '../../cluster/membership/membership-service.ts'
 import type { Closed, Link, LinkHandler } from '../../network/net.ts'
 import { encodeWriteResult } from '../../node/run/write-outcome.ts'
@@ -19,8 +21,8 @@ import {
   readControlFrame,
   readHello,
   readQueryFrame,
-  writeControlFrame,
   writeErrorReply,
+  writePong,
   writeWelcome,
   writeWindowHint
 } from '../../protocol/client.ts'
@@ -36,6 +38,7 @@ import { Outbox } from './outbox.ts'
 import { ConnectionObserver } from './request-observers.ts'
 import { Scans } from './scans.ts'
 import { ClientConnectionWatches, type WatchConnection } from './watches.ts'
+import { wallTimeOf } from './welcome.ts'
 
 const ignoredLoginText =
   'a client logs in, but the cluster has no users and checks no logins: if it had some, they were lost with its data'
@@ -128,7 +131,7 @@ export class ClientConnection implements LinkHandler {
   open(): void {}
 
   large(bytes: number): void {
-    this.#load.awaitMemory(bytes, () => this.#outbox.add(writeControlFrame(clientFrameKind.pong, 0)))
+    this.#load.awaitMemory(bytes, () => this.#outbox.add(writePong(0, unknownTime)))
   }
 
   message(bytes: Uint8Array): void {
@@ -205,7 +208,7 @@ export class ClientConnection implements LinkHandler {
         break
       }
       case clientFrameKind.ping:
-        this.#outbox.add(writeControlFrame(clientFrameKind.pong, readControlFrame(frame).number))
+        this.#outbox.add(writePong(readControlFrame(frame).number, wallTimeOf(this.#parts.runtime())))
         break
       case clientFrameKind.admin:
         this.#handleAdmin(readAdminFrame(frame))

@@ -1,5 +1,6 @@
 // The greeting of a node for its clients: who leads, and where the members are.
 
+import { unknownTime } from '../../base/remote-clock.ts'
 import { leaderId } from '../../cluster/build-status.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { clientProtocol, type Welcome } from '../../protocol/client.ts'
@@ -17,8 +18,14 @@ export function welcomeOf(nodeId: NodeId, runtime: NodeRuntime | null): Welcome 
     leader: runtime === null ? null : leaderId(runtime),
     members: members.map(({ id, address }) => ({ id, address })),
     // The node adds the caller to the record of a client with a login.
-    requestBytesMax: recordBytesMax - callerBytes
+    requestBytesMax: recordBytesMax - callerBytes,
+    wallTime: wallTimeOf(runtime)
   }
+}
+
+/** The time that the node reports in welcomes and pongs. */
+export function wallTimeOf(runtime: Pick<NodeRuntime, 'node'> | null): number | undefined {
+  return runtime === null ? unknownTime : runtime.node.agreedClock.time()
 }
 
 /** Machines that are gone stay learners for a while. Clients would dial them in vain. */

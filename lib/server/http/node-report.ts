@@ -15,6 +15,7 @@ import type { NodeStatus, Readiness } from '../../node/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
+import { wallTimeOf } from '../clients/welcome.ts'
 import type { DiskMonitor } from '../maintenance/disk-monitor.ts'
 import type { StateMaintenance } from '../maintenance/state-maintenance.ts'
 import type { NodeTls } from '../node-tls.ts'
@@ -77,7 +78,9 @@ export class NodeReport {
       const { keys } = machine
       if (keys === undefined) return []
       while (machine.revision() < minRevision) await sleep(revisionPollMs, undefined, { signal: waited.signal })
-      const census = this.#censuses.get(keys) ?? new QueueCensus(keys, () => Date.now())
+      const census =
+        this.#censuses.get(keys) ??
+        new QueueCensus(keys, () => wallTimeOf(this.#parts.supervisor.runtime) || Date.now())
       this.#censuses.set(keys, census)
       return await census.read()
     }
