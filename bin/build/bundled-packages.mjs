@@ -15,9 +15,30 @@ export function writeBundledPackages(metafiles, file) {
     '| Package | Version | Licence |',
     '|---|---|---|',
     ...packages.map(({ name, version, license }) => `| ${name} | ${version} | ${license} |`),
-    ...packages.flatMap(({ name, version, text }) => ['', `## ${name} ${version}`, '', '```text', text, '```'])
+    ...byTerms(packages).flatMap(({ terms, sharers }) => [
+      '',
+      `## ${sharers.map(({ name, version }) => `${name} ${version}`).join(', ')}`,
+      '',
+      '```text',
+      ...sharers.flatMap(({ name, notice }) => (notice === '' ? [] : [`${name}:`, notice, ''])),
+      terms,
+      '```'
+    ])
   ]
   writeFileSync(file, `${lines.join('\n')}\n`)
+}
+
+/** Most licences differ only in the copyright notice before their terms, so equal terms are printed once. */
+function byTerms(packages) {
+  const groups = new Map()
+  for (const { text, ...named } of packages) {
+    const at = Math.max(0, text.search(/Permission is hereby granted|Permission to use/))
+    const terms = text.slice(at)
+    const words = terms.replace(/\W+/g, ' ')
+    if (!groups.has(words)) groups.set(words, { terms, sharers: [] })
+    groups.get(words).sharers.push({ ...named, notice: text.slice(0, at).trim() })
+  }
+  return [...groups.values()]
 }
 
 function describe(path) {
