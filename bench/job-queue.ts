@@ -5,7 +5,10 @@
 // For a fair comparison, start Redis with `--appendonly yes --appendfsync always`. Each load runs on an empty queue,
 // and on one in which `--delayed` jobs wait for tomorrow. Prints one JSON line for each load: jobs per second, as the
 // median and range of all turns. `--grouped` compares a queue with that many waiting jobs in 10,000 groups with one
-// that has only the jobs of a turn, in 100 groups.
+// that has only the jobs of a turn, in 100 groups. `--against DIR` compares this client with that of another built
+// checkout on the same nodes, with plain jobs and with 100 groups.
+import { createRequire } from 'node:module'
+import { resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Queue, Worker } from 'bullmq'
 import { connect } from '../lib/client/client.ts'
@@ -24,6 +27,7 @@ const { values: options } = parseArgs({
     redis: { type: 'string' },
     turns: { type: 'string', default: '3' },
     delayed: { type: 'string', default: '1000000' },
+    against: { type: 'string' },
     grouped: { type: 'string', default: '0' }
   }
 })
@@ -38,8 +42,10 @@ const data = { text: 'x'.repeat(100) }
 const cluster = await TestCluster.begin()
 const db = connect([...cluster.nodes.values()], { timeout: '60s' })
 
-function strettoQueue(name: string, groups = 0): MeasuredQueue {
-  const queue = createQueue(db, name)
+let builtQueues = 0
+
+function strettoQueue(name: string, groups = 0, open = () => createQueue(db, name)): MeasuredQueue {
+  const queue = open()
   let added = 0
   const nextGroup = () => (groups === 0 ? undefined : { name: String(added++ % groups), concurrency: 4 })
   return {
@@ -51,6 +57,19 @@ function strettoQueue(name: string, groups = 0): MeasuredQueue {
         const worker = queue.work(() => --count === 0 && resolve(worker.stop()), { concurrency })
       })
   }
+}
+
+/** A queue with the client of a built checkout. */
+function builtQueue(directory: string, groups: number): MeasuredQueue {
+  const require = createRequire(resolvePath(directory, 'package.json'))
+  const { exports } = require('./package.json') as { exports: Record<string, { default: string }> }
+  // tsx would resolve the name of the package to the sources of this checkout.
+  const load = (entry: string): unknown => require(exports[entry]!.default)
+  const client = (load('./client') as { connect: typeof connect }).connect([...cluster.nodes.values()], {
+    timeout: '60s'
+  })
+  const { createQueue: create } = load('./queue') as { createQueue: typeof createQueue }
+  return strettoQueue('', groups, () => create(client, `built-${builtQueues++}`))
 }
 
 function redisQueue(name: string): MeasuredQueue {
@@ -99,7 +118,7 @@ async function compare(queues: Readonly<Record<string, MeasuredQueue>>, labels: 
   }
 }
 
-for (const delayed of new Set([0, Number(options.delayed)])) {
+for (const delayed of new Set(options.against === undefined ? [0, Number(options.delayed)] : [])) {
   const name = `delayed-${delayed}`
   const queues = { stretto: strettoQueue(name), ...(options.redis !== undefined && { bullmq: redisQueue(name) }) }
   for (const queue of Object.values(queues)) await addAll(queue, delayed, dayMs)
@@ -110,6 +129,10 @@ if (grouped > 0) {
   const large = strettoQueue('large', 10_000)
   await addAll(large, grouped, 0)
   await compare({ large, small: strettoQueue('small', 100) }, { grouped })
+}
+if (options.against !== undefined) {
+  for (const groups of [0, 100])
+    await compare({ current: builtQueue('.', groups), other: builtQueue(options.against, groups) }, { groups })
 }
 await db.close()
 await cluster.stop()

@@ -5,9 +5,19 @@ import { StrettoError } from '../lib/base/errors.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
 import { reservedPrefix } from '../lib/client/reserved-keys.ts'
+import type { Store } from '../lib/client/store.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { closestName } from '../lib/options/closest-name.ts'
-import { createQueue, type JobInfo, type JobPage, type JobQueue, type JobState } from '../lib/queue/queue.ts'
+import { jobKey } from '../lib/queue/format/queue-keys.ts'
+import {
+  createQueue,
+  type GroupStats,
+  type JobGroupLimits,
+  type JobInfo,
+  type JobPage,
+  type JobQueue,
+  type JobState
+} from '../lib/queue/queue.ts'
 import { jobStates } from '../lib/queue/store/job-listing.ts'
 import { listQueues } from '../lib/queue/store/queue-names.ts'
 import type { QueueRow, QueuesAnswer } from '../lib/server/http/queue-row.ts'
@@ -30,66 +40,157 @@ import {
 
 interface QueueOptions extends ClientOptions {
   readonly namespace?: string
+  readonly group?: string
+  readonly concurrency?: string
+  readonly rate?: string
 }
 
 type Queue = JobQueue<Uint8Array>
+/** A whole queue, or the group that `--group` names. */
+type Jobs = Pick<Queue, 'list' | 'retryAll' | 'empty' | 'pause' | 'resume'>
+
+/** The actions that take `--group`. */
+const groupActions = ['list', 'jobs', 'dead', 'retry-all', 'empty', 'pause', 'resume', 'limit']
 
 const actions: Actions<QueueOptions> = {
   list: {
     takes: '[NAME]',
     summary: 'count the waiting, delayed, active and dead jobs of all queues, or of one',
-    prepare:
-      ([name], options) =>
-      async (db, login) =>
-        printQueues(await readQueues(db, login, name, options), options)
+    prepare: ([name], options) => {
+      const { group } = options
+      if (group === undefined)
+        return async (db, login) => printQueues(await readQueues(db, login, name, options), options)
+      if (name === undefined)
+        throw new UsageError("--group needs a queue: write 'stretto queue list NAME --group GROUP'")
+      return async (db, login) =>
+        printGroups([await (await existingQueue(db, login, name, options)).group(group).stats()], options)
+    }
   },
+  groups: onQueue('NAME', 'count the jobs of each group, beginning with the longest backlog', (_, options) => {
+    return async jobs => printGroups(await jobs.groups(), options)
+  }),
+  schedules: onQueue('NAME', 'list the schedules, with the time of their next run', (_, options) => {
+    return async jobs => printSchedules(await jobs.schedules(), options)
+  }),
+  unschedule: onJob('remove a schedule; an active run may finish', 'is no longer scheduled', 'schedule', (jobs, id) =>
+    jobs.unschedule(id)
+  ),
   jobs: onQueue(
     'NAME [STATE]',
     'list the waiting, delayed, active or dead jobs, or all of them',
     ([state], options) => {
       const states = state === undefined ? jobStates : [stateOf(state, jobStates)]
-      return jobs => printJobs(jobs, states, options)
+      return async jobs => printJobs(await chosenJobs(jobs, options), states, options)
     }
   ),
   dead: onQueue('NAME', 'list the jobs that have used up their attempts, with their last error', (_, options) => {
-    return jobs => printJobs(jobs, ['dead'], options)
+    return async jobs => printJobs(await chosenJobs(jobs, options), ['dead'], options)
   }),
   retry: onJob('make a dead job due again', 'retried', 'dead job', (jobs, id) => jobs.retry(id)),
   'retry-all': onQueue('NAME', 'make all dead jobs due again', (_, options) => {
-    return async jobs => printCount(jobs, await jobs.retryAll(), 'retried', options)
+    return async jobs => printCount(jobs, await (await chosenJobs(jobs, options)).retryAll(), 'retried', options)
   }),
   'run-now': onJob('make a delayed job due now', 'is due now', 'delayed job', (jobs, id) => jobs.runNow(id)),
-  remove: onJob('delete a waiting, delayed or dead job', 'removed', 'waiting, delayed or dead job', (jobs, id) =>
-    jobs.remove(id)
+  remove: onJob(
+    'delete a waiting, delayed or dead job, or free the id of a completed one',
+    'removed',
+    'waiting, delayed or dead job',
+    (jobs, id, keys) => removeJob(jobs, id, keys, false)
   ),
-  cancel: onJob('delete a job even if it is active, and abort its signal', 'cancelled', 'job', (jobs, id) =>
-    jobs.remove(id, { force: true })
+  cancel: onJob('delete a job even if it is active, and abort its signal', 'cancelled', 'job', (jobs, id, keys) =>
+    removeJob(jobs, id, keys, true)
   ),
-  empty: onQueue('NAME [STATE]', 'delete the waiting and delayed jobs, or those of one state', ([state], options) => {
-    const states = state === undefined ? undefined : [stateOf(state, ['waiting', 'delayed', 'dead'] as const)]
-    return async jobs => printCount(jobs, await jobs.empty(states), 'removed', options)
-  }),
+  empty: onQueue(
+    'NAME [STATE]',
+    'delete the waiting and delayed jobs, or those of one state; schedules stay',
+    ([state], options) => {
+      const states = state === undefined ? undefined : [stateOf(state, ['waiting', 'delayed', 'dead'] as const)]
+      return async jobs => printCount(jobs, await (await chosenJobs(jobs, options)).empty(states), 'removed', options)
+    }
+  ),
   pause: onPause('pause', 'let no worker start a job', 'paused'),
-  resume: onPause('resume', 'end a pause', 'resumed')
+  resume: onPause('resume', 'end a pause', 'resumed'),
+  limit: onQueue(
+    'NAME',
+    'replace the limits of the jobs of --group; without a limit, let them use their own',
+    (_, options) => {
+      const { group } = options
+      if (group === undefined)
+        throw new UsageError("limits belong to a group: write 'stretto queue limit NAME --group GROUP'")
+      const limits = limitsOf(options)
+      return async jobs => {
+        await jobs.group(group).setLimits(limits)
+        await printGroups([await jobs.group(group).stats()], options)
+      }
+    }
+  )
 }
 
 export function queue(command: Command): void {
   command.option('--namespace <prefix>', 'the prefix of the namespace that contains the queue')
-  addActions(command, actions, 'list')
+  command.option('--group <name>', `only this group, with ${groupActions.join(', ')}`)
+  command.option('--concurrency <number>', 'with limit: how many jobs of the group may be active')
+  command.option('--rate <starts/duration>', 'with limit: how many jobs of the group may start, such as 50/1s')
+  const checked = Object.entries(actions).map(([verb, action]): [string, Action<QueueOptions>] => [
+    verb,
+    { ...action, prepare: (names, options) => action.prepare(names, checkOptions(verb, options)) }
+  ])
+  addActions(command, Object.fromEntries(checked), 'list')
+}
+
+/** An option that is ignored could make a command change more jobs than its user has meant. */
+function checkOptions(verb: string, options: QueueOptions): QueueOptions {
+  if (options.group !== undefined && !groupActions.includes(verb))
+    throw new UsageError(`'stretto queue ${verb}' takes no --group`)
+  if (verb !== 'limit' && (options.concurrency ?? options.rate) !== undefined)
+    throw new UsageError("--concurrency and --rate belong to 'stretto queue limit'")
+  return options
+}
+
+function limitsOf({ concurrency, rate }: QueueOptions): JobGroupLimits {
+  if (concurrency !== undefined && !/^\d+$/.test(concurrency))
+    throw new UsageError(`invalid --concurrency '${formatText(concurrency)}': use a whole number`)
+  const [, max, per] = /^(\d+)\/(.+)$/.exec(rate ?? '') ?? []
+  if (rate !== undefined && per === undefined)
+    throw new UsageError(`invalid --rate '${formatText(rate)}': write the starts and a duration, such as 50/1s`)
+  return {
+    concurrency: concurrency === undefined ? undefined : Number(concurrency),
+    rate: per === undefined ? undefined : { max: Number(max), per: parseDuration(per) }
+  }
+}
+
+/** A group exists only through its jobs and settings, so an empty one cannot be told from a misspelt one. */
+async function chosenJobs(jobs: Queue, { group }: QueueOptions): Promise<Jobs> {
+  if (group === undefined) return jobs
+  const chosen = jobs.group(group)
+  for (const state of jobStates) if ((await chosen.list(state, { limit: 1 })).jobs.length > 0) return chosen
+  const { paused, limits } = await chosen.stats()
+  if (paused || Object.keys(limits).length > 0) return chosen
+  const hint = `'stretto queue groups ${quotedForShell(jobs.name)}' lists all groups`
+  throw new CommandError(exitCode.notFound, `the group '${formatText(group)}' has no jobs: ${hint}`)
+}
+
+/** `remove` gives false for a completed job although it frees its id, which is what the user has asked for. */
+async function removeJob(jobs: Queue, id: string, keys: Store<Uint8Array>, force: boolean): Promise<boolean> {
+  const isRemembered = (await keys.get(jobKey(id)))?.value.length === 0
+  return (await jobs.remove(id, { force })) || isRemembered
 }
 
 /** @param prepare - Gets the arguments that follow the name of the queue. */
 function onQueue(
   takes: string,
   summary: string,
-  prepare: (names: readonly string[], options: QueueOptions) => (jobs: Queue) => Promise<void>
+  prepare: (names: readonly string[], options: QueueOptions) => (jobs: Queue, keys: Store<Uint8Array>) => Promise<void>
 ): Action<QueueOptions> {
   return {
     takes,
     summary,
     prepare: ([name = '', ...others], options) => {
       const work = prepare(others, options)
-      return async (db, login) => work(await existingQueue(db, login, name, options))
+      return async (db, login) => {
+        const jobs = await existingQueue(db, login, name, options)
+        await work(jobs, db.namespace((options.namespace ?? '') + reservedPrefix('jobqueue', name)))
+      }
     }
   }
 }
@@ -98,10 +199,11 @@ function onJob(
   summary: string,
   done: string,
   wanted: string,
-  change: (jobs: Queue, id: string) => Promise<boolean>
+  change: (jobs: Queue, id: string, keys: Store<Uint8Array>) => Promise<boolean>
 ): Action<QueueOptions> {
-  return onQueue('NAME ID', summary, ([id = ''], options) => async jobs => {
-    if (await change(jobs, id)) return printDone(options, { queue: jobs.name, id }, `job '${formatText(id)}' ${done}`)
+  return onQueue('NAME ID', summary, ([id = ''], options) => async (jobs, keys) => {
+    if (await change(jobs, id, keys))
+      return printDone(options, { queue: jobs.name, id }, `job '${formatText(id)}' ${done}`)
     const line = `the queue '${formatText(jobs.name)}' has no ${wanted} '${formatText(id)}'`
     throw new CommandError(exitCode.notFound, line)
   })
@@ -109,8 +211,10 @@ function onJob(
 
 function onPause(method: 'pause' | 'resume', summary: string, done: string): Action<QueueOptions> {
   return onQueue('NAME', summary, (_, options) => async jobs => {
-    await jobs[method]()
-    printDone(options, { queue: jobs.name }, `queue '${formatText(jobs.name)}' ${done}`)
+    const { group } = options
+    await (await chosenJobs(jobs, options))[method]()
+    const subject = group === undefined ? `queue '${formatText(jobs.name)}'` : `group '${formatText(group)}'`
+    printDone(options, { queue: jobs.name, ...(group !== undefined && { group }) }, `${subject} ${done}`)
   })
 }
 
@@ -228,7 +332,41 @@ async function printQueues(rows: readonly QueueRow[], options: QueueOptions): Pr
   }
 }
 
-async function printJobs(jobs: Queue, states: readonly JobState[], options: QueueOptions): Promise<void> {
+async function printGroups(groups: readonly GroupStats[], options: QueueOptions): Promise<void> {
+  const output = outputOf(options)
+  if (groups.length === 0) process.stderr.write('no group of this queue has jobs, a pause or limits\n')
+  if (output === 'json') for (const group of groups) printJson(group)
+  else if (output === 'value') for (const { name } of groups) printValue(name)
+  else {
+    const cellsOf = ({ name, paused, limits: { concurrency, rate }, ...counts }: GroupStats): string[] => [
+      formatText(name),
+      ...jobStates.map(state => String(counts[state])),
+      paused ? 'yes' : '',
+      String(concurrency ?? ''),
+      rate === undefined ? '' : `${rate.max}/${formatDuration(rate.per)}`
+    ]
+    await printTable(['group', ...jobStates, 'paused', 'concurrency', 'rate'], groups.map(cellsOf))
+  }
+}
+
+async function printSchedules(schedules: readonly JobInfo<Uint8Array>[], options: QueueOptions): Promise<void> {
+  const output = outputOf(options)
+  if (schedules.length === 0) process.stderr.write('this queue has no schedule\n')
+  if (output === 'json') for (const { data, ...job } of schedules) printJson({ ...job, ...jsonOfBytes('data', data!) })
+  else if (output === 'value') for (const { id } of schedules) printValue(id)
+  else {
+    const cellsOf = ({ id, every, cron, timeZone, state, time, data }: JobInfo<Uint8Array>): string[] => [
+      formatText(id),
+      every === undefined ? formatText(`${cron} (${timeZone})`) : `every ${formatDuration(every)}`,
+      state,
+      new Date(time).toJSON() ?? '',
+      formatBytes(data!)
+    ]
+    await printTable(['id', 'schedule', 'state', 'time', 'data'], schedules.map(cellsOf))
+  }
+}
+
+async function printJobs(jobs: Jobs, states: readonly JobState[], options: QueueOptions): Promise<void> {
   const output = outputOf(options)
   if (output === 'table') {
     const head = ['id', 'state', states.join() === 'dead' ? 'since' : 'time', 'failures', 'error', 'data']
@@ -240,14 +378,14 @@ async function printJobs(jobs: Queue, states: readonly JobState[], options: Queu
   }
 }
 
-async function* jobRows(jobs: Queue, states: readonly JobState[]): AsyncGenerator<string[]> {
+async function* jobRows(jobs: Jobs, states: readonly JobState[]): AsyncGenerator<string[]> {
   for await (const { id, state, time, failures, error, data } of jobsIn(jobs, states)) {
     const when = new Date(time).toJSON() ?? ''
     yield [formatText(id), state, when, String(failures), formatText(error ?? ''), formatBytes(data!)]
   }
 }
 
-async function* jobsIn(jobs: Queue, states: readonly JobState[]): AsyncGenerator<JobInfo<Uint8Array>> {
+async function* jobsIn(jobs: Jobs, states: readonly JobState[]): AsyncGenerator<JobInfo<Uint8Array>> {
   for (const state of states) {
     let cursor: string | null = null
     do {

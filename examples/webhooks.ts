@@ -179,7 +179,7 @@ await report('eve')
 // Each instance can add this job at its start. A real service would keep its events for some days.
 await using deletions = events.watch()
 await deletions.ready()
-await cleanUps.add({ keepMs: 0 }, { id: 'hourly', every: '1h' })
+await cleanUps.schedule('hourly', { keepMs: 0 }, { every: '1h' })
 while ((await events.count()) > 0) await deletions.next()
 await stopWorkers()
 console.log('after the clean-up:', await events.count(), 'events,', await deliveries.counts())

@@ -8,6 +8,14 @@ import { buildLibrary } from './library.mjs'
 
 pruneDeclarations('dist/lib')
 
+/** The console shows schedules, but never computes their times. */
+const withoutCron = {
+  name: 'without cron',
+  setup({ onLoad }) {
+    onLoad({ filter: /node_modules[\\/]croner[\\/]/ }, () => ({ contents: 'export const Cron = null' }))
+  }
+}
+
 // The console: a page that the nodes serve.
 const page = await build({
   entryPoints: { console: 'lib/console/main.tsx', style: 'lib/console/console.css' },
@@ -20,6 +28,7 @@ const page = await build({
   jsxImportSource: 'preact',
   // The check of a backup is that of the program.
   alias: { 'node:zlib': './lib/base/crc32.ts' },
+  plugins: [withoutCron],
   minify: true,
   metafile: true,
   logLevel: 'warning'
@@ -83,7 +92,7 @@ const inserted = {
 const library = await buildLibrary([inserted])
 writeBundledPackages([page.metafile, library], 'dist/BUNDLED.md')
 
-// It has no code of other packages.
+// Only the queue has code of another package, croner, which the library has too.
 await build({
   entryPoints: { stretto: 'lib/client/browser.ts', queue: 'lib/queue/queue.ts' },
   outdir: 'dist/browser',

@@ -10,6 +10,7 @@ import { Fault, NamespaceInput, Table } from './elements/components.tsx'
 import { countText, formatNumber, previewOf } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, type StoredKey, toPath } from './keys/key-path.ts'
+import { type Act, Button, QueueGroups, QueueSchedules } from './queue-parts.tsx'
 import type { ConsoleSession, ViewProps } from './session/session.ts'
 
 const jobsPerPage = 20
@@ -105,21 +106,33 @@ function QueueJobs({ session, row, changed }: QueueJobsProps) {
   const [{ state, cursor }, show] = useState<{ readonly state: JobState; readonly cursor?: string | null }>({
     state: row.dead > 0 ? 'dead' : 'waiting'
   })
+  const [group, setGroup] = useState<string | null>(null)
+  const [list, setList] = useState<'jobs' | 'groups' | 'schedules'>('jobs')
+  const [changes, setChanges] = useState(0)
+  const jobs = group === null ? queue : queue.group(group)
   const [fault, setFault] = useState<string | null>(null)
-  const load = async () => ({ state, ...(await queue.list(state, { limit: jobsPerPage, cursor })) })
+  const load = async () => ({ state, ...(await jobs.list(state, { limit: jobsPerPage, cursor })) })
   // `row` is a new object after each refresh of the table, and after each change.
-  const { data, error } = usePolling(load, 2 * refreshMs, [row, state, cursor])
+  const { data, error } = usePolling(load, 2 * refreshMs, [row, state, cursor, group])
   const page = data?.state === state ? data : null
-  const act = (work: () => Promise<unknown>, question?: string): void => {
+  const act: Act = (work, question) => {
     if (question !== undefined && !confirm(question)) return
     work()
       .then(
-        result => setFault(result === false ? `The job is no longer ${state}.` : null),
+        result => setFault(result === false ? 'The job has changed meanwhile.' : null),
         (reason: unknown) => setFault(errorText(reason))
       )
-      .finally(changed)
+      .finally(() => {
+        setChanges(count => count + 1)
+        changed()
+      })
   }
-  const all = countText(row[state], `${state} job`)
+  const all = group === null ? countText(row[state], `${state} job`) : `all ${state} jobs of the group ${group}`
+  const showJobs = (ofGroup: string | null, inState: JobState): void => {
+    setList('jobs')
+    setGroup(ofGroup)
+    show({ state: inState })
+  }
   return (
     <section class="card">
       <h2>
@@ -131,27 +144,35 @@ function QueueJobs({ session, row, changed }: QueueJobsProps) {
             key={each}
             type="button"
             class="plain"
-            aria-pressed={each === state}
-            onClick={() => show({ state: each })}
+            aria-pressed={list === 'jobs' && group === null && each === state}
+            onClick={() => showJobs(null, each)}
           >
             {`${formatNumber(row[each])} ${each}`}
           </button>
         ))}
+        {(['groups', 'schedules'] as const).map(each => (
+          <button key={each} type="button" class="plain" aria-pressed={each === list} onClick={() => setList(each)}>
+            {each}
+          </button>
+        ))}
       </div>
       <Fault text={fault ?? error} variant="card" />
+      {list === 'groups' && <QueueGroups queue={queue} changes={changes} act={act} showJobs={showJobs} />}
+      {list === 'schedules' && <QueueSchedules queue={queue} changes={changes} act={act} />}
+      {list === 'jobs' && group !== null && <p class="quiet">{`The ${state} jobs of the group ${group}`}</p>}
       <ul class="changes">
-        {page?.jobs.map(job => (
-          <JobItem key={job.id} queue={queue} job={job} act={act} />
-        ))}
+        {list === 'jobs' && page?.jobs.map(job => <JobItem key={job.id} queue={queue} job={job} act={act} />)}
       </ul>
       <div class="actions">
-        {cursor && <Button text="First page" click={() => show({ state })} />}
-        {page?.cursor && <Button text="Next page" click={() => show({ state, cursor: page.cursor })} />}
-        {state === 'dead' && row.dead > 0 && (
-          <Button text="Retry all" click={() => act(() => queue.retryAll(), `Retry ${all}?`)} />
+        {list === 'jobs' && cursor && <Button text="First page" click={() => show({ state })} />}
+        {list === 'jobs' && page?.cursor && (
+          <Button text="Next page" click={() => show({ state, cursor: page.cursor })} />
         )}
-        {state !== 'active' && row[state] > 0 && (
-          <Button text="Delete all" click={() => act(() => queue.empty([state]), `Delete ${all}?`)} />
+        {list === 'jobs' && state === 'dead' && row.dead > 0 && (
+          <Button text="Retry all" click={() => act(() => jobs.retryAll(), `Retry ${all}?`)} />
+        )}
+        {list === 'jobs' && state !== 'active' && row[state] > 0 && (
+          <Button text="Delete all" click={() => act(() => jobs.empty([state]), `Delete ${all}? Schedules stay.`)} />
         )}
         <Button
           text={row.paused ? 'Resume' : 'Pause'}
@@ -165,7 +186,7 @@ function QueueJobs({ session, row, changed }: QueueJobsProps) {
 interface JobItemProps {
   readonly queue: JobQueue<Uint8Array>
   readonly job: JobInfo<Uint8Array>
-  readonly act: (work: () => Promise<boolean>, question?: string) => void
+  readonly act: Act
 }
 
 function JobItem({ queue, job: { id, state, data, failures, error, stack, time, group }, act }: JobItemProps) {
@@ -189,13 +210,5 @@ function JobItem({ queue, job: { id, state, data, failures, error, stack, time, 
       )}
       <span class="line">{previewOf(data!)}</span>
     </li>
-  )
-}
-
-function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
-  return (
-    <button type="button" class="plain" onClick={click}>
-      {text}
-    </button>
   )
 }

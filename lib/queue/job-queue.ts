@@ -1,63 +1,66 @@
 // The public interface of a job queue.
 //
-// A queue consists of ordinary keys, transactions, locks and watches; nodes know nothing about it. `queue-keys.ts` has
-// its format, `job-table.ts` its atomic steps, and `worker.ts` and `dispatcher.ts` run the jobs.
+// A queue consists of ordinary keys, transactions, locks and watches, and its clients take all decisions.
+// docs/internals/queue.md explains the design, and lists the files in reading order.
 import { refuseInput } from '../base/errors.ts'
-import { type Codec, encodeText, type Namespace, shownKey } from '../client/encoding.ts'
-import {
-  type CallOptions,
-  checkList,
-  knownOptions,
-  parseCount,
-  parseMs,
-  rejectUnknownOptions,
-  type WriteOptions
-} from '../client/options.ts'
-import { keyOfPageCursor } from '../client/read/page.ts'
+import { quote } from '../base/message-text.ts'
+import type { Codec, Namespace } from '../client/encoding.ts'
+import { type CallOptions, knownOptions, parseMs, rejectUnknownOptions, type WriteOptions } from '../client/options.ts'
 import { reservedPrefix } from '../client/reserved-keys.ts'
-import type { Entry } from '../client/results.ts'
 import type { StandardSchema } from '../client/schema.ts'
 import type { Store } from '../client/store.ts'
 import { cmp } from '../client/txn/comparisons.ts'
 import { op } from '../client/txn/operations.ts'
 import type { TransactionAttempt } from '../client/txn/transaction-attempt.ts'
-import { addingMove, leaving, operationsOf, when, withWrites } from './format/job-moves.ts'
+import { checkSize } from '../protocol/kv/fields.ts'
+import { ticketKey } from './format/group-tickets.ts'
+import { addingMove, operationsOf } from './format/job-moves.ts'
 import {
-  decodeTerms,
+  dataBytesMax,
   emptyValue,
   infoOf,
   isMalformed,
   type JobCounts,
+  type JobHeader,
   type JobInfo,
+  type JobRecord,
   type JobState,
   recordOf
 } from './format/job-record.ts'
-import { deadKey, idOfPosition, jobKey, lanes, pausedKey, rankOf, reservePrefix } from './format/queue-keys.ts'
-import { keepReserve, reviewReserve } from './format/reserve.ts'
+import { jobKey, pausedKey } from './format/queue-keys.ts'
+import { when } from './format/steps.ts'
+import { QueueGroup } from './queue-group.ts'
 import {
   type AddOptions,
   addOptionNames,
+  checkGroupName,
   checkJobId,
   type JobPageOptions,
+  type JobScheduleOptions,
   parseAddOptions,
+  parseScheduleOptions,
   parseWorkerOptions,
   type RemoveOptions,
   type ResultOptions,
+  scheduleOptionNames,
   type WorkerOptions
 } from './queue-options.ts'
+import { removeJobs, retryDeadJobs } from './store/backlog-changes.ts'
+import { countGroups, type GroupStats } from './store/group-counts.ts'
 import {
   countJobs,
   findPosition,
-  jobStates,
+  type JobPage,
+  listJobs,
+  listSchedules,
   oldestWaitingMs,
   type QueueStats,
   readPauseState,
-  readPositions,
   stateAt
 } from './store/job-listing.ts'
 import { awaitResult, type JobEnd } from './store/job-result.ts'
 import { JobTable } from './store/job-table.ts'
-import { StagedJobs } from './store/staged-jobs.ts'
+import { type Declaration, StagedJobs } from './store/staged-jobs.ts'
 import type { JobHandler } from './worker/job-run.ts'
 import { type QueueWorker, RunningWorker } from './worker/worker.ts'
 import { WorkerContext } from './worker/worker-context.ts'
@@ -102,6 +105,13 @@ export interface QueueTransaction<In> {
    */
   add(data: In, options?: AddOptions): string
   /**
+   * Declares a schedule when the transaction commits, as `queue.schedule` does.
+   *
+   * @example
+   * tx.in(mails).schedule('digest/42', mail, { cron: '0 8 * * MON' })
+   */
+  schedule(id: string, data: In, options: JobScheduleOptions): void
+  /**
    * Removes a job when the transaction commits, as `queue.remove` does. A later `add` may use its id. It does not see
    * the jobs that this transaction adds.
    *
@@ -111,17 +121,13 @@ export interface QueueTransaction<In> {
   remove(id: string, options?: RemoveOptions): Promise<boolean>
 }
 
-/** The result of `list` and `dead`. */
-export interface JobPage<V> {
-  readonly jobs: JobInfo<V>[]
-  /** Pass it to the same call for the next jobs; null if there are no more. */
-  readonly cursor: string | null
-}
+/** What `schedule` has done. */
+export type ScheduleOutcome = 'added' | 'updated' | 'unchanged'
 
-/** `retryAll` and `empty` change this many jobs at a time. */
-const batchSize = 200
-/** Workers watch only for new keys. This ticket is valid for no group, so the first one that sees it deletes it. */
-const resumeNotice = lanes.ticket.from + rankOf(0, { time: 0, order: 0 })
+/**
+ * Workers watch only for new keys. No group can have the name in this ticket, so the first one that sees it deletes it.
+ */
+const resumeNotice = ticketKey('\0', 0, { time: 0, order: 0 })
 
 /**
  * A job queue. Create it with `createQueue`. `V` is the type of the data that handlers get, `In` the
@@ -158,12 +164,85 @@ export class JobQueue<V = unknown, In = V> {
   ): Promise<{ readonly id: string; readonly added: boolean }> {
     rejectUnknownOptions(options, [...addOptionNames, ...knownOptions.write])
     const { timeout, signal, notAfter } = options
-    const { id, move, group } = this.#addition(data, options)
-    const operations = operationsOf(move, this.#jobs.stamp())
-    if (group !== undefined) operations.push(keepReserve())
-    const addition = when([cmp(jobKey(id)).absent()], operations)
-    const { responses } = await this.#jobs.store.txn().then(addition).commit({ timeout, signal, notAfter })
+    const jobs = this.#jobs
+    // Invalid options are refused at once, even if no node answers.
+    let addition = this.#addition(data, options)
+    if (dependsOnClock(options) && !jobs.clock.isKnown) {
+      await jobs.awaitClock(options)
+      addition = this.#addition(data, options)
+    }
+    const { id, job, time, stamp } = addition
+    // A transaction with reads cannot have `notAfter`, so such a call only adds a schedule, and never updates it.
+    if (job.everyMs && notAfter === undefined) {
+      const declare = (staged: StagedJobs): Promise<Declaration> => staged.declare(id, job, time, stamp)
+      return { id, added: (await StagedJobs.transact(jobs, declare, { timeout, signal })) === 'added' }
+    }
+    const operations = operationsOf(addingMove(id, job, stamp, time, options.id === undefined), stamp)
+    const step = when([cmp(jobKey(id)).absent()], operations)
+    const { responses } = await jobs.store.txn().then(step).commit({ timeout, signal, notAfter })
     return { id, added: responses[0]!.succeeded }
+  }
+
+  /**
+   * Declares a schedule: a job that runs again and again until `unschedule`. If the schedule exists, it gets these data
+   * and options, so each instance can make the call at its start. Rejects with BAD_REQUEST if a job has this id.
+   *
+   * @param data - What the handler receives as `job.data` in each run.
+   * @example
+   * await mails.schedule('digest', mail, { cron: '0 8 * * *', timeZone: 'Europe/Berlin' })
+   */
+  async schedule(id: string, data: In, options: JobScheduleOptions & CallOptions): Promise<ScheduleOutcome> {
+    rejectUnknownOptions(options ?? {}, [...scheduleOptionNames, ...knownOptions.call])
+    const { timeout, signal, ...timing } = options ?? {}
+    const declare = (staged: StagedJobs): Promise<ScheduleOutcome> => this.#declaration(staged, id, data, timing)()
+    return await StagedJobs.transact(this.#jobs, declare, { timeout, signal })
+  }
+
+  /**
+   * Removes a schedule. A run that is active may finish. False if no schedule has this id.
+   *
+   * @example
+   * await mails.unschedule('digest')
+   */
+  async unschedule(id: string, options: CallOptions = {}): Promise<boolean> {
+    checkJobId(id)
+    rejectUnknownOptions(options, knownOptions.call)
+    return await StagedJobs.transact(this.#jobs, staged => staged.unschedule(id), options)
+  }
+
+  /**
+   * Reads all schedules, in the order of their ids. The `time` of a delayed one is that of its next run. The call takes
+   * time in proportion to the number of jobs in groups.
+   *
+   * @example
+   * for (const { id, cron, time } of await mails.schedules()) console.log(id, cron, new Date(time))
+   */
+  async schedules(options: CallOptions = {}): Promise<JobInfo<V>[]> {
+    rejectUnknownOptions(options, knownOptions.call)
+    return await listSchedules(this.#jobs, options, this.#decode)
+  }
+
+  /**
+   * Returns the group with this name, without sending a request. Throws a StrettoError BAD_REQUEST for an invalid name.
+   *
+   * @example
+   * await mails.group('acme').pause()
+   */
+  group(name: string): QueueGroup<V> {
+    checkGroupName(name)
+    return new QueueGroup(name, this.#jobs, this.#decode)
+  }
+
+  /**
+   * Counts the jobs of each group that has jobs, a pause or limits. The longest backlog comes first. The call takes
+   * time in proportion to the number of jobs in groups.
+   *
+   * @example
+   * const [busiest] = await mails.groups()
+   */
+  async groups(options: CallOptions = {}): Promise<GroupStats[]> {
+    rejectUnknownOptions(options, knownOptions.call)
+    return await countGroups({ jobs: this.#jobs }, options)
   }
 
   /** Called by `tx.in`. */
@@ -172,10 +251,15 @@ export class JobQueue<V = unknown, In = V> {
     return {
       add: (data, options = {}) => {
         rejectUnknownOptions(options, addOptionNames)
-        const { id, move, group } = this.#addition(data, options)
-        staged.add(id, move)
-        if (group !== undefined) attempt.include(this.#jobs.namespace, reservePrefix, keepReserve())
+        const { id, job, time, stamp } = this.#addition(data, options)
+        if (dependsOnClock(options)) staged.requireClock()
+        if (job.everyMs) staged.later(() => staged.declare(id, job, time, stamp))
+        else staged.add(id, addingMove(id, job, stamp, time, options.id === undefined))
         return id
+      },
+      schedule: (id, data, options) => {
+        rejectUnknownOptions(options ?? {}, scheduleOptionNames)
+        staged.later(this.#declaration(staged, id, data, options ?? {}))
       },
       remove: async (id, options = {}) => {
         checkJobId(id)
@@ -261,25 +345,8 @@ export class JobQueue<V = unknown, In = V> {
    * @example
    * const { jobs, cursor } = await mails.list('delayed', { limit: 20 })
    */
-  async list(state: JobState, options: JobPageOptions = {}): Promise<JobPage<V>> {
-    checkState(state, jobStates)
-    rejectUnknownOptions(options, [...knownOptions.call, 'limit', 'cursor'])
-    const { limit = 100, cursor, ...terms } = options
-    parseCount(limit, 'limit', 1)
-    const after = keyOfCursor(cursor ?? '', state)
-    const { snapshot } = await readPauseState(this.#jobs, terms)
-    // One more position shows whether another page follows.
-    const positions = await readPositions(this.#jobs, state, after, limit + 1, snapshot)
-    const hasMore = positions.splice(limit).length > 0
-    const jobs = positions.map(async ({ key }) => {
-      const id = idOfPosition(key)
-      const record = recordOf(await this.#jobs.store.get(jobKey(id), snapshot))
-      return record === null ? [] : infoOf(id, record, state, this.#decode)
-    })
-    return {
-      jobs: (await Promise.all(jobs)).flat(),
-      cursor: hasMore ? encodeURIComponent(positions.at(-1)!.key) : null
-    }
+  list(state: JobState, options: JobPageOptions = {}): Promise<JobPage<V>> {
+    return listJobs({ jobs: this.#jobs }, state, options, this.#decode)
   }
 
   /**
@@ -311,19 +378,8 @@ export class JobQueue<V = unknown, In = V> {
    * @example
    * const retried = await mails.retryAll()
    */
-  async retryAll(options: CallOptions = {}): Promise<number> {
-    rejectUnknownOptions(options, knownOptions.call)
-    const dead: { readonly id: string; readonly modRevision: number }[] = []
-    for await (const positions of this.#presentPositions(['dead'], options))
-      dead.push(...positions.map(({ key, modRevision }) => ({ id: idOfPosition(key), modRevision })))
-    dead.sort((a, b) => a.modRevision - b.modRevision)
-    let count = 0
-    for (let at = 0; at < dead.length; at += batchSize) {
-      const batch = dead.slice(at, at + batchSize)
-      const retries = batch.map(({ id }) => StagedJobs.transact(this.#jobs, staged => staged.retry(id), options))
-      count += (await Promise.all(retries)).filter(Boolean).length
-    }
-    return count
+  retryAll(options: CallOptions = {}): Promise<number> {
+    return retryDeadJobs({ jobs: this.#jobs }, options)
   }
 
   /**
@@ -339,7 +395,8 @@ export class JobQueue<V = unknown, In = V> {
   }
 
   /**
-   * Deletes a job and frees its id. False if the job is completed or unknown, or active without `force`.
+   * Deletes a job and frees its id. False if the job is unknown, active without `force`, or completed. The remembered
+   * id of a completed job is freed all the same, and its result is deleted.
    *
    * @example
    * await mails.remove(jobId)
@@ -353,33 +410,17 @@ export class JobQueue<V = unknown, In = V> {
 
   /**
    * Removes the jobs that are in these states at the time of the call and have not moved since, and returns their
-   * number. It takes several transactions, to each of which `timeout` applies.
+   * number. Schedules stay. It takes several transactions, to each of which `timeout` applies.
    *
    * @param states - By default `waiting` and `delayed`.
    * @example
    * const removed = await mails.empty(['dead'])
    */
-  async empty(
+  empty(
     states: readonly Exclude<JobState, 'active'>[] = ['waiting', 'delayed'],
     options: CallOptions = {}
   ): Promise<number> {
-    checkList(states, 'states')
-    for (const state of states) checkState(state, ['waiting', 'delayed', 'dead'])
-    rejectUnknownOptions(options, knownOptions.call)
-    // Delayed jobs become waiting ones as time passes, so they go first.
-    const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
-    let count = 0
-    for await (const positions of this.#presentPositions(ordered, options)) {
-      const steps = positions.map(({ key, value, modRevision }) => {
-        const move = withWrites(leaving(key, decodeTerms(value)), [{ key: jobKey(idOfPosition(key)), value: null }])
-        return when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, this.#jobs.stamp()))
-      })
-      // A transaction may delete only a few large records, and commits of one tick share a log entry anyway.
-      const answers = await Promise.all(steps.map(step => this.#jobs.commit([step], options)))
-      count += answers.filter(([answer]) => answer!.succeeded).length
-    }
-    await this.#jobs.commit([reviewReserve()], options)
-    return count
+    return removeJobs({ jobs: this.#jobs }, states, options)
   }
 
   /**
@@ -390,8 +431,7 @@ export class JobQueue<V = unknown, In = V> {
    */
   async pause(options: CallOptions = {}): Promise<void> {
     rejectUnknownOptions(options, knownOptions.call)
-    // The value keeps the room that `resume` needs within a quota.
-    await this.#jobs.store.put(pausedKey, encodeText(resumeNotice), options)
+    await this.#jobs.store.put(pausedKey, emptyValue, options)
   }
 
   /**
@@ -409,40 +449,32 @@ export class JobQueue<V = unknown, In = V> {
   #addition(data: In, options: AddOptions) {
     const stamp = this.#jobs.stamp()
     const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
-    const move = addingMove(id, { ...header, data: this.#values.value(data) }, stamp, time, options.id === undefined)
-    return { id, move, group: header.group }
+    return { id, time, stamp, job: this.#recordOf(header, data) }
   }
 
-  /** Yields the positions that are older than the call, in batches. */
-  async *#presentPositions(states: readonly JobState[], options: CallOptions): AsyncGenerator<Entry<Uint8Array>[]> {
-    const { revision } = await readPauseState(this.#jobs, options)
-    for (const state of states) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
-        const positions: Entry<Uint8Array>[] = await readPositions(this.#jobs, state, after, batchSize, options)
-        yield positions.filter(({ modRevision }) => modRevision <= revision)
-        after = positions[batchSize - 1]?.key
-      }
+  /** Checks a schedule, and returns the function that declares it. */
+  #declaration(staged: StagedJobs, id: string, data: In, options: JobScheduleOptions): () => Promise<ScheduleOutcome> {
+    const stamp = this.#jobs.stamp()
+    const { time, header } = parseScheduleOptions(id, options, stamp.time)
+    const job = this.#recordOf(header, data)
+    staged.requireClock()
+    return async () => {
+      const outcome = await staged.declare(id, job, time, stamp)
+      if (outcome !== 'taken') return outcome
+      refuseInput(`the id ${quote(id)} belongs to a job that is no schedule; remove that job, or choose another id`)
     }
+  }
+
+  #recordOf(header: JobHeader, data: In): JobRecord {
+    const record = { ...header, data: this.#values.value(data) }
+    checkSize('data of the job', record.data.length, dataBytesMax)
+    return record
   }
 
   readonly #decode = (data: Uint8Array): V => this.#values.codec.decode(data) as V
 }
 
-function checkState(state: JobState, allowed: readonly JobState[]): void {
-  if (!allowed.includes(state)) refuseInput(`the state must be one of ${allowed.join(', ')}`)
-}
-
-/**
- * A cursor is the key of the last position of a page, encoded for a URL. For dead jobs, 0.2.1 returned the id in
- * base64url instead. The two forms cannot be confused, because only the first one contains a percent sign.
- */
-function keyOfCursor(cursor: string, state: JobState): string {
-  try {
-    const key = decodeURIComponent(cursor)
-    if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key)) return key
-  } catch {}
-  const bytes = state === 'dead' ? keyOfPageCursor(cursor) : null
-  const id = bytes === null ? null : shownKey(bytes)
-  if (typeof id === 'string') return deadKey(id)
-  refuseInput('cursor must be that of a page of jobs')
+/** The clock decides only the place of any other job in a backlog, which is not worth a wait. */
+function dependsOnClock({ delay, at, every }: AddOptions): boolean {
+  return Boolean(delay) || at !== undefined || every !== undefined
 }

@@ -1,7 +1,7 @@
 // The options of queues and workers, and their validation.
 import { millisecondsOf } from '../base/duration.ts'
 import { refuseInput } from '../base/errors.ts'
-import { quote } from '../base/message-text.ts'
+import { quote, textOfThrown } from '../base/message-text.ts'
 import { callGuarded, catchRejection, printFailureOf } from '../base/process/guard.ts'
 import {
   type CallOptions,
@@ -14,16 +14,21 @@ import {
 import { ttlOf } from '../client/request-options.ts'
 import type { Transaction } from '../client/txn/optimistic-txn.ts'
 import { ttlMsMin } from '../protocol/kv/commands.ts'
-import { idLengthMax, type JobHeader, type JobInfo } from './format/job-record.ts'
-import { timeMax } from './format/queue-keys.ts'
+import { type GroupLimits, idLengthMax, type JobHeader, type JobInfo } from './format/job-record.ts'
+import { schedulesGroup, timeMax } from './format/queue-keys.ts'
+import { nextCronTime } from './format/schedule-times.ts'
 
 /** The transaction in which a job is completed or dies. `tx.in` gives it a namespace or a queue. */
 export type JobTransaction = Pick<Transaction<never>, 'in'>
 
 /** The group of a job, and the limits under which the job starts. They hold across all workers. */
-export interface JobGroup {
+export interface JobGroup extends JobGroupLimits {
   /** Identifies the group within its queue, for example a customer. */
   readonly name: string
+}
+
+/** The limits under which a job of a group starts. */
+export interface JobGroupLimits {
   /**
    * The job starts only while fewer jobs of the group are active; at most 1,000. With 1 the group is ordered: it also
    * waits for the retries of a job.
@@ -47,7 +52,7 @@ export interface AddOptions {
   readonly at?: { getTime(): number } | number | undefined
   /**
    * How long `id` stays taken after the job is completed; 0 frees it immediately.
-   * @defaultValue a day
+   * @defaultValue a day, or `keepResult` if that is shorter
    */
   readonly remember?: Duration | undefined
   /**
@@ -59,8 +64,25 @@ export interface AddOptions {
   readonly group?: string | JobGroup | undefined
   /** Stores what the handler returns as JSON for this long, so that `result` can return it. */
   readonly keepResult?: Duration | undefined
-  /** Repeats the job at this interval from its first due time, until it is removed. It requires `id`. */
+  /** Makes the call a `schedule` with this interval. It requires `id`. */
   readonly every?: Duration | undefined
+}
+
+/** Options of `schedule`. It needs either `every` or `cron`. */
+export interface JobScheduleOptions extends Pick<AddOptions, 'priority' | 'group'> {
+  /** The interval between two runs. The first one is due immediately, unless `delay` or `at` says otherwise. */
+  readonly every?: Duration | undefined
+  /** A cron expression such as `0 8 * * MON-FRI`: minute, hour, day, month and weekday. Seconds may come first. */
+  readonly cron?: string | undefined
+  /**
+   * The time zone of `cron`, such as `Europe/Berlin`.
+   * @defaultValue UTC
+   */
+  readonly timeZone?: string | undefined
+  /** No run of a new schedule is due before this time has passed. It does not move a schedule that exists. */
+  readonly delay?: AddOptions['delay']
+  /** No run of a new schedule is due before this date. It does not move a schedule that exists. */
+  readonly at?: AddOptions['at']
 }
 
 /** Options of `remove`. */
@@ -105,7 +127,8 @@ export interface WorkerOptions<V = unknown> {
   readonly attempts?: number | undefined
   /**
    * A job is dead when this many of its attempts in a row have lost their worker. After the first loss it runs alone.
-   * @defaultValue 2
+   * A worker that was only paused or cut off, and has come back, does not count.
+   * @defaultValue 3
    */
   readonly losses?: number | undefined
   /**
@@ -133,7 +156,7 @@ export interface WorkerOptions<V = unknown> {
     | undefined
   /**
    * Runs in the transaction in which a job dies, for whatever reason, so its writes are applied exactly once. It may
-   * run several times, as in `transact`. If it fails, the job dies without its writes.
+   * run several times, as in `transact`. If it throws, the job dies without its writes.
    */
   readonly onDead?: ((tx: JobTransaction, job: JobInfo<V>) => unknown) | undefined
 }
@@ -152,6 +175,7 @@ export interface WorkerStopOptions {
   readonly awaitOthers?: boolean | undefined
 }
 
+/** @internal */
 export interface AddSettings {
   readonly id: string | undefined
   /** Unix milliseconds; null for immediately. */
@@ -159,6 +183,7 @@ export interface AddSettings {
   readonly header: JobHeader
 }
 
+/** @internal */
 export interface WorkerSettings {
   readonly concurrency: number
   readonly ttlMs: number
@@ -174,6 +199,7 @@ export interface WorkerSettings {
 }
 
 export const addOptionNames = ['id', 'delay', 'at', 'remember', 'priority', 'group', 'keepResult', 'every']
+export const scheduleOptionNames = ['every', 'cron', 'timeZone', 'delay', 'at', 'priority', 'group']
 export const concurrencyMax = 1000
 const priorityMax = 100
 const groupLengthMax = 128
@@ -181,6 +207,8 @@ const groupLengthMax = 128
 const repeatingIdLengthMax = idLengthMax - 17
 /** As seconds since 1970, these numbers are the years 2001 to 5138. As milliseconds they end in 1973. */
 const secondsRange = { from: 1e9, to: 1e11 }
+const cronLengthMax = 200
+const rememberMsDefault = 86_400_000
 const backoffMsMax = 3_600_000
 
 /** @throws StrettoError BAD_REQUEST */
@@ -199,6 +227,7 @@ export function parseDelay(delay: Duration, name: string): number {
 /**
  * @param now - Unix milliseconds.
  * @throws StrettoError BAD_REQUEST
+ * @internal
  */
 export function parseAddOptions(options: AddOptions, now: number): AddSettings {
   const { id, delay, at, remember, priority = 0, group, keepResult, every } = options
@@ -209,18 +238,56 @@ export function parseAddOptions(options: AddOptions, now: number): AddSettings {
   const time = Math.ceil(at === undefined ? now + parseDelay(delay ?? 0, 'delay') : parseTime(at, now))
   if (!(time >= 0 && time <= timeMax)) refuseInput('a job must be due at a valid time between the years 1970 and 10000')
   const isForgotten = id === undefined || parseDelay(remember ?? 1, 'remember') === 0
+  const resultMs = keepResult === undefined ? undefined : parseRetention(keepResult, 'keepResult')
+  // An id that outlived its result would let a caller neither add the job again nor get the result.
+  const rememberFor = remember ?? Math.min(rememberMsDefault, resultMs ?? Infinity)
   const header = {
     position: '',
     time,
     failures: 0,
     error: null,
-    rememberMs: isForgotten ? 0 : parseRetention(remember ?? '1d', 'remember'),
+    rememberMs: isForgotten ? 0 : parseRetention(rememberFor, 'remember'),
     priority: priority === 0 ? undefined : priority,
-    resultMs: keepResult === undefined ? undefined : parseRetention(keepResult, 'keepResult'),
-    ...(every !== undefined && { everyMs: parseEvery(every, options), plannedAt: time, group: '' }),
+    resultMs,
+    ...(every !== undefined && {
+      everyMs: parseEvery(every, options),
+      rememberMs: 0,
+      plannedAt: time,
+      group: schedulesGroup
+    }),
     ...(group !== undefined && parseGroup(typeof group === 'object' && group !== null ? group : { name: group }))
   }
   return { id, time: time > now ? time : null, header }
+}
+
+/**
+ * @param now - Unix milliseconds.
+ * @throws StrettoError BAD_REQUEST
+ * @internal
+ */
+export function parseScheduleOptions(id: string, options: JobScheduleOptions, now: number): AddSettings {
+  checkJobId(id)
+  const { cron, timeZone, ...others } = options
+  if ((cron === undefined) === (others.every === undefined)) refuseInput('a schedule needs either `every` or `cron`')
+  if (cron === undefined && timeZone !== undefined) refuseInput('`timeZone` requires `cron`')
+  const settings = parseAddOptions({ ...others, id, every: others.every ?? timeMax }, now)
+  if (cron === undefined) return settings
+  const zone = parseTimeZone(timeZone ?? 'UTC')
+  if (typeof cron !== 'string' || cron.length > cronLengthMax)
+    refuseInput(`\`cron\` must be a string such as '0 8 * * *', of at most ${cronLengthMax} characters`)
+  try {
+    const time = nextCronTime(cron, zone, settings.time === null ? now : settings.time - 1)
+    return { id, time, header: { ...settings.header, cron, timeZone: zone, time, plannedAt: time } }
+  } catch (error) {
+    refuseInput(`the cron expression ${quote(cron)} is invalid: ${textOfThrown(error).replace(/^.*Cron\w*: /, '')}`)
+  }
+}
+
+function parseTimeZone(timeZone: string): string {
+  try {
+    if (typeof timeZone === 'string' && new Intl.DateTimeFormat('en', { timeZone }).format(0) !== '') return timeZone
+  } catch {}
+  refuseInput("`timeZone` must be the name of a time zone, such as 'Europe/Berlin'")
 }
 
 function parseTime(at: NonNullable<AddOptions['at']>, now: number): number {
@@ -240,30 +307,45 @@ function parseRetention(duration: Duration, name: string): number {
 
 function parseEvery(every: Duration, { id, keepResult, remember }: AddOptions): number {
   if (id === undefined || id.length > repeatingIdLengthMax)
-    refuseInput(`\`every\` requires an \`id\` of at most ${repeatingIdLengthMax} characters`)
+    refuseInput(`a schedule requires an \`id\` of at most ${repeatingIdLengthMax} characters`)
   if (keepResult !== undefined || remember !== undefined)
     refuseInput('a job with `every` does not end, so it takes neither `keepResult` nor `remember`')
   return Math.ceil(parseMs(every, 'every', timeMax))
 }
 
 function parseGroup(group: JobGroup): Partial<JobHeader> {
-  const { name, concurrency, rate } = group
+  checkGroupName(group.name)
+  rejectUnknownOptions(group, ['name', 'concurrency', 'rate'])
+  return { group: group.name, ...parseGroupLimits(group) }
+}
+
+/** @throws StrettoError BAD_REQUEST */
+export function checkGroupName(name: string): void {
   if (typeof name !== 'string' || name === '' || name.length > groupLengthMax || name.includes('\0'))
     refuseInput(`the name of a group must be a string of 1 to ${groupLengthMax} characters, without the character 0`)
-  rejectUnknownOptions(group, ['name', 'concurrency', 'rate'])
+}
+
+/**
+ * @throws StrettoError BAD_REQUEST
+ * @internal
+ */
+export function parseGroupLimits({ concurrency, rate }: JobGroupLimits): GroupLimits {
   if (concurrency !== undefined) checkConcurrency(concurrency, 'the concurrency of a group')
-  if (rate === undefined) return { group: name, concurrency }
+  if (rate === undefined) return { concurrency, rateMax: undefined, ratePerMs: undefined }
   if (typeof rate !== 'object' || rate === null) refuseInput("rate must be an object such as { max: 10, per: '1s' }")
   rejectUnknownOptions(rate, ['max', 'per'])
   const rateMax = parseCount(rate.max, 'rate.max', 1)
-  return { group: name, concurrency, rateMax, ratePerMs: Math.ceil(parseMs(rate.per, 'rate.per', timeMax)) }
+  return { concurrency, rateMax, ratePerMs: Math.ceil(parseMs(rate.per, 'rate.per', timeMax)) }
 }
 
 function checkConcurrency(concurrency: number, name: string): void {
   if (parseCount(concurrency, name, 1) > concurrencyMax) refuseInput(`${name} must be at most ${concurrencyMax}`)
 }
 
-/** @throws StrettoError BAD_REQUEST */
+/**
+ * @throws StrettoError BAD_REQUEST
+ * @internal
+ */
 export function parseWorkerOptions(
   options: WorkerOptions,
   queue: string,
@@ -275,7 +357,7 @@ export function parseWorkerOptions(
     console.error('%s', `${name}${job === null ? '' : `, job ${quote(job.id)}, attempt ${job.attempt}`}:`, error)
   }
   const { concurrency = 1, attempts = 10, backoff = 1000, timeout, ttl = 30_000, onError = print } = options
-  const { losses: lossesMax = 2, onDead } = options
+  const { losses: lossesMax = 3, onDead } = options
   checkConcurrency(concurrency, 'concurrency')
   parseCount(attempts, 'attempts', 1)
   parseCount(lossesMax, 'losses', 1)
@@ -288,8 +370,8 @@ export function parseWorkerOptions(
     timeoutMs: timeout === undefined ? null : parseMs(timeout, 'timeout'),
     onDead,
     retryDelayMs(failures, losses, error) {
-      // One loss may be the fault of another job, so it does not end the last attempt. The second bound holds where
-      // losses are not recorded: under a full quota, and by workers of 0.2.1.
+      // One loss may be the fault of another job, so it does not end the last attempt. The second bound ends
+      // a job that blocks each of its workers for too long: those come back, so their losses do not add up.
       const mayRetry = losses === 0 ? failures < attempts : losses < lossesMax && failures < attempts + lossesMax
       const delay = mayRetry ? delayOf(failures, error) : null
       catchRejection(delay, printFailureOf(`\`backoff\` of the ${name}`))

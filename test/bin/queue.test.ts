@@ -82,4 +82,42 @@ await t.test('jobs are listed and changed', async t => {
   t.same(linesOf(await inShop('empty', 'mail')), [{ queue: 'mail', removed: 2 }])
 })
 
+await t.test('a group is counted, listed, paused, limited and emptied', async t => {
+  const hooks = createQueue(db, 'hooks')
+  await Promise.all(['a1', 'a2', 'b1'].map(id => hooks.add(0, { id, group: id[0]! })))
+  const inA = (...args: string[]) => run(...args, '--group', 'a')
+  t.match(linesOf(await run('groups', 'hooks')), [
+    { name: 'a', waiting: 2 },
+    { name: 'b', waiting: 1 }
+  ])
+  t.equal((await inA('jobs', 'hooks', '-o', 'value')).out, 'a1\na2\n')
+  t.same(linesOf(await inA('pause', 'hooks')), [{ queue: 'hooks', group: 'a' }])
+  t.match((await inA('limit', 'hooks', '--concurrency', '2', '--rate', '5/1s', '-o', 'table')).out, /yes\W+2\W+5\/1 ?s/)
+  t.match(linesOf(await inA('list', 'hooks')), [
+    { paused: true, limits: { concurrency: 2, rate: { max: 5, per: 1000 } } }
+  ])
+  t.same(linesOf(await inA('empty', 'hooks')), [{ queue: 'hooks', removed: 2 }])
+  t.match(await hooks.stats(), { waiting: 1, paused: false })
+  t.match(await run('pause', 'hooks', '--group', 'c'), { code: 3, err: /the group 'c' has no jobs/ })
+  t.match(await inA('remove', 'hooks', 'b1'), { code: 2, err: /takes no --group/ })
+  t.match(await inA('limit', 'hooks', '--rate', '5'), { code: 2, err: /invalid --rate/ })
+  t.match(await run('limit', 'hooks', '--rate', '5/1s'), { code: 2, err: /belong to a group/ })
+})
+
+await t.test('schedules are listed and removed, and a remembered id is freed', async t => {
+  const upkeep = createQueue(db, 'upkeep')
+  await upkeep.schedule('purge', 1, { cron: '0 3 1 1 *', timeZone: 'Asia/Tokyo' })
+  await upkeep.add(2, { id: 'once' })
+  const worker = upkeep.work(() => {})
+  await until('the job is completed', async () => (await upkeep.get('once')) === null)
+  await worker.stop()
+  t.match((await run('schedules', 'upkeep', '-o', 'table')).out, /purge.*0 3 1 1 \* \(Asia\/Tokyo\).*-12-31T18:00:00/)
+  t.match(
+    [await run('unschedule', 'upkeep', 'once'), await run('unschedule', 'upkeep', 'purge')],
+    [{ code: 3 }, { code: 0 }]
+  )
+  t.match(await run('remove', 'upkeep', 'once'), { code: 0 })
+  t.match(await upkeep.add(2, { id: 'once' }), { added: true })
+})
+
 await store.stop()

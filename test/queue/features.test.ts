@@ -180,7 +180,7 @@ void t.test('a result can be awaited before and after the end of its job, and ex
     { state: 'completed', value: 2 },
     { state: 'completed', value: undefined },
     { state: 'dead', error: 'Error: no' },
-    { state: 'dead' },
+    { state: 'completed', value: undefined, error: /its result cannot be stored/ },
     null
   ]
   t.match(await sim.end(early), expected)

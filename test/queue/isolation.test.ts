@@ -51,7 +51,7 @@ void t.test('data that a worker cannot decode cost no attempt while another work
   }
 })
 
-void t.test('a job that crashes its process dies at the second crash, and its neighbours do not', async t => {
+void t.test('a job that crashes its process dies at the third crash, and its neighbours do not', async t => {
   for (const options of [{}, { priority: 3 }, { group: 'g' }]) {
     const q = await SimQueue.start(t)
     await q.sim.end(Promise.all(Array.from({ length: 8 }, (_, at) => q.queue.add(at, options))))
@@ -71,7 +71,7 @@ void t.test('a job that crashes its process dies at the second crash, and its ne
       )
     start()
     await q.sim.rest(10_000)
-    t.same([crashes, done.size], [2, 7])
+    t.same([crashes, done.size], [3, 7])
     t.match((await q.sim.end(q.queue.dead())).jobs, [{ data: 3, error: /its worker died/ }])
   }
 })
@@ -191,7 +191,7 @@ void t.test('a worker that has recovered runs the retries that it has left to a 
   t.same(await q.sim.end(q.queue.counts()), { ...noJobs, active: 1 })
 })
 
-void t.test('groups that need further keys drain a quota that they have filled, and leave no reserve', async t => {
+void t.test('groups that need further keys drain a quota that they have filled, and leave nothing behind', async t => {
   const limited = { name: 'g', concurrency: 1, rate: { max: 50, per: '1s' } }
   for (const limits of [{ maxKeys: 40 }, { maxBytes: 6000 }]) {
     for (const options of [{ group: limited }, { group: 'g', delay: 500 }, { group: limited, delay: 500 }]) {
@@ -237,7 +237,7 @@ void t.test('a queue that has filled its quota drains, although its worker start
   }
 })
 
-void t.test('the claims of a worker without room to register last as long as it lives, and no longer', async t => {
+void t.test('a worker registers although the quota is full, and its claims last as long as it lives', async t => {
   const q = await SimQueue.start(t)
   await q.sim.end(q.queue.add('x'))
   await q.sim.end(q.db.quotas.set('', { maxKeys: 2 }))

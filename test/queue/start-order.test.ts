@@ -1,30 +1,9 @@
 // The order in which workers start due jobs and the turns of groups, also when they compete for them.
 import t, { type Test } from 'tap'
-import type { QueueLane } from '../../lib/queue/format/queue-keys.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
-import { type HeadEntry, inStartOrder } from '../../lib/queue/worker/queue-head.ts'
 import { never, SimQueue } from '../helpers/sim/sim-queues.ts'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at)
-
-function entry(id: string, lane: QueueLane, time: number, priority = 0): HeadEntry {
-  return { id, key: id, lane, time, priority, isImmediate: lane !== 'timed', modRevision: 1, revision: 1, terms: {} }
-}
-
-void t.test('within each priority, jobs start by their times and alternate with tickets', async t => {
-  const due = [
-    entry('urgent ticket', 'ticket', 9, 5),
-    entry('ticket 1', 'ticket', 1),
-    entry('ticket 2', 'ticket', 2),
-    entry('urgent job', 'ready', 9, 5),
-    entry('job 2', 'ready', 5),
-    entry('job 3', 'ready', 6),
-    entry('job 1', 'timed', 4)
-  ]
-  const order = (ticketsFirst: boolean): string[] => inStartOrder(due, 10, ticketsFirst).map(({ id }) => id)
-  t.same(order(true), ['urgent ticket', 'urgent job', 'ticket 1', 'job 1', 'ticket 2', 'job 2', 'job 3'])
-  t.same(order(false), ['urgent job', 'urgent ticket', 'job 1', 'ticket 1', 'job 2', 'ticket 2', 'job 3'])
-})
 
 void t.test('workers that collide still start urgent jobs first, and no more than they have slots for', async t => {
   const q = await SimQueue.start(t)

@@ -178,11 +178,11 @@ void t.test('a long job keeps its claim; that of a paused worker returns, and on
 void t.test('a job that kills each of its workers becomes dead', async t => {
   const queue = createQueue(db, 'poison')
   await sim.end(queue.add('x'))
-  for (let count = 0; count < 3; count++) {
+  for (let count = 0; count < 4; count++) {
     const { client } = startWorker('poison', () => (sim.die(client), never), { ttl: '1s', attempts: 2, backoff: 0 })
     await sim.rest(3000)
   }
-  t.match((await sim.end(queue.dead())).jobs, [{ failures: 2, error: /its worker died/ }])
+  t.match((await sim.end(queue.dead())).jobs, [{ failures: 3, error: /its worker died/ }])
 })
 
 void t.test('a completion that fails fails the attempt, even if the handler ignores it', async t => {

@@ -21,6 +21,7 @@ import {
   toBinaryString
 } from '../encoding.ts'
 import {
+  type CallOptions,
   checkNumber,
   type FencingRef,
   knownOptions,
@@ -55,6 +56,8 @@ interface Written {
 export class TransactionAttempt {
   /** The function has returned: later reads and writes throw. */
   over = false
+  /** Runs after the function, and may still read and write. If it gives false, the function runs again. */
+  declare finish?: (options: CallOptions) => Promise<boolean>
   /** The first key or range that was read: the transaction takes turns by it if it fails without a conflict. */
   firstRead = ''
   /** A read failed because the revision of the transaction is compacted. */
@@ -200,6 +203,7 @@ export class TransactionAttempt {
 
   /** False if the function must run again. The transaction has waited for its turn then. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
+    if (this.finish && !(await this.finish(this.#attempts.options))) return false
     this.over = true
     if (this.#written.size + this.#included.size === 0) return true
     const client = this.#client

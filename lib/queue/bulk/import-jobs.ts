@@ -1,5 +1,4 @@
 // Imports jobs as units, unless the history of the cluster shows that it has completed them.
-
 import type { Client } from '../../client/client.ts'
 import { endOfPrefix, fromBinaryString } from '../../client/encoding.ts'
 import { replayChanges } from '../../client/watch/key-changes.ts'

@@ -2,9 +2,16 @@
 //
 // Both end with the deletion of the record. But only a claimed job can be completed, and a completion leaves the
 // registration of its worker alone, while the deletion of a whole queue takes it along.
-
 import type { ReplayedChange } from '../../client/watch/key-changes.ts'
-import { idOfPosition, isClaimKey, jobKey, laneOf, parseClaimKey, splitQueueKey } from '../format/queue-keys.ts'
+import {
+  idOfPosition,
+  isClaimKey,
+  isTicketLane,
+  jobKey,
+  laneOf,
+  parseClaimKey,
+  splitQueueKey
+} from '../format/queue-keys.ts'
 import { registrationsPrefix } from '../worker/registration.ts'
 
 /** What has happened to a job. */
@@ -91,7 +98,7 @@ export function isRecordKey(rest: string): boolean {
 
 function isPositionKey(rest: string): boolean {
   const lane = laneOf(rest)
-  const isTicket = lane === 'ticket' || lane === 'timedTicket'
+  const isTicket = isTicketLane(lane) || lane === 'timedTicket'
   return lane === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket
 }
 

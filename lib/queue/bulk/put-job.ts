@@ -1,23 +1,23 @@
 // Writes a job from its record alone, in one transaction, so that a worker sees all of it or nothing.
 //
 // The other keys of a queue are derived from its records or belong to its workers. Tools never copy them.
-
 import type { Client } from '../../client/client.ts'
 import { decodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
-import { type Move, operationsOf, waitingMove, when, withWrites } from '../format/job-moves.ts'
+import { type Move, operationsOf, waitingMove, withWrites } from '../format/job-moves.ts'
 import { decodeJob, emptyValue, isMalformed } from '../format/job-record.ts'
 import {
   deadKey,
   type JobQueueKey,
   jobKey,
+  limitsKey,
+  orderOf,
   parseWaiting,
   pausedKey,
   resultKey,
-  sortOffsetOf,
   splitQueueKey
 } from '../format/queue-keys.ts'
-import { keepReserve } from '../format/reserve.ts'
+import { when } from '../format/steps.ts'
 import { isRecordKey } from './job-history.ts'
 
 interface StoredEntry {
@@ -25,12 +25,15 @@ interface StoredEntry {
   readonly value: Uint8Array
 }
 
-/** `job`: a record. `plain`: a key that stands alone, also a result. `derived`: the other keys of a queue. */
+/**
+ * `job`: a record. `plain`: a key that stands alone, also a result and the settings of a group. `derived`: the other
+ * keys of a queue.
+ */
 export function roleOf({ key, value }: StoredEntry): 'job' | 'plain' | 'derived' {
   const rest = splitQueueKey(toBinaryString(key))?.rest
   if (rest === undefined) return 'plain'
   if (isRecordKey(rest)) return value.length === 0 ? 'plain' : 'job'
-  return rest === pausedKey || rest.startsWith(resultKey('')) ? 'plain' : 'derived'
+  return rest === pausedKey || rest.startsWith(resultKey('')) || rest.startsWith(limitsKey('')) ? 'plain' : 'derived'
 }
 
 /**
@@ -45,7 +48,6 @@ export async function putJob(
 ): Promise<boolean> {
   const id = decodeText(fromBinaryString(key.rest.slice(jobKey('').length)))
   const operations = operationsOf(moveOf(id, record), { time: Date.now(), order: 0 })
-  if (decodeJob(record)!.group !== undefined) operations.push(keepReserve())
   const step = when([cmp(jobKey(id)).modRevision.eq(ifRevision)], operations)
   const { responses } = await db.namespace(fromBinaryString(key.prefix)).txn().then(step).commit()
   return responses[0]!.succeeded
@@ -85,10 +87,14 @@ function moveOf(id: string, bytes: Uint8Array): Move {
     ]
     return { writes }
   }
-  // The last three digits of a rank or a time order the jobs of one millisecond.
-  const at = sortOffsetOf(position)
-  const stamp = { time, order: Number.parseInt(position.slice(at + 14, at + 17), 16) || 0 }
-  const move = waitingMove(id, job, stamp, parseWaiting(position).isImmediate ? null : time, failures > 0)
+  const stamp = { time, order: orderOf(position) }
+  const move = waitingMove(
+    id,
+    job,
+    stamp,
+    parseWaiting(position).isImmediate ? null : time,
+    failures > 0 && job.concurrency === 1
+  )
   // The old position may have outlived the record.
   return move.writes.some(({ key }) => key === position) ? move : withWrites(move, [{ key: position, value: null }])
 }

@@ -35,8 +35,12 @@ export interface JobInfo<V> {
   readonly priority?: number
   /** The name of its `group`, if it has one. */
   readonly group?: string
-  /** The interval of a repeating job, in milliseconds. */
+  /** The interval of a schedule, in milliseconds. */
   readonly every?: number
+  /** The cron expression of a schedule. */
+  readonly cron?: string
+  /** The time zone of `cron`. */
+  readonly timeZone?: string
 }
 
 /** When a job of a group may start. */
@@ -46,6 +50,7 @@ export interface GroupLimits {
   readonly ratePerMs?: number | undefined
 }
 
+/** @internal */
 export interface JobHeader extends GroupLimits {
   /** The position that the job has, or had before a worker claimed it. Empty in a malformed record. */
   readonly position: string
@@ -57,30 +62,56 @@ export interface JobHeader extends GroupLimits {
   readonly stack?: string | undefined
   /** How many of the last attempts in a row have ended with the loss of their worker. */
   readonly losses?: number | undefined
+  /** The workers whose loss counts in `losses`, without the numbers of their registrations, separated by spaces. */
+  readonly lostBy?: string | undefined
   /** The workers that could not decode the data since the last attempt, separated by spaces. */
   readonly refusedBy?: string | undefined
   readonly priority?: number | undefined
-  /** Repeating jobs without a group share the one with the empty name, where workers of 0.2.1 cannot end them. */
   readonly group?: string | undefined
   /** How long the result is kept. */
   readonly resultMs?: number | undefined
+  /** Makes the job a schedule. `schedule-times.ts` explains this field and the following ones. */
   readonly everyMs?: number | undefined
-  /** The time for which the current run of a repeating job was planned. */
+  readonly cron?: string | undefined
+  readonly timeZone?: string | undefined
+  /** The time for which the current run was planned. A dead run keeps it. */
   readonly plannedAt?: number | undefined
+  /** The time of the next regular run, while an extra one takes place before it. */
+  readonly regularAt?: number | undefined
+  /** The schedule was removed during this run, and ends with it. */
+  readonly isLast?: boolean | undefined
 }
 
+/** @internal */
 export interface JobRecord extends JobHeader {
   readonly data: Uint8Array
 }
 
-/** What a worker must know of a job or ticket before it claims or promotes it. */
+/**
+ * What a worker must know of a job or ticket before it claims or promotes it.
+ * @internal
+ */
 export interface Terms extends GroupLimits {
   /** Above 0, the job must run alone. */
   readonly losses?: number | undefined
   /** The ordered group that waits for this scheduled job. */
   readonly holds?: string | undefined
-  /** The priority of a timed ticket. */
+  /** The priority of a timed ticket, of a scheduled job, and of a retry at the front of its line. */
   readonly priority?: number | undefined
+  /** The group of a scheduled or dead job. Version 0.3.0 writes neither it nor the priority. */
+  readonly group?: string | undefined
+  /** The job has its place in a line by its due time, and not by its commit. */
+  readonly wasDelayed?: boolean | undefined
+  /** The job is a schedule, or a dead run of one that is retried. */
+  readonly isRun?: boolean | undefined
+}
+
+/**
+ * The value of `limits/<group>`.
+ * @internal
+ */
+export interface GroupSettings extends GroupLimits {
+  readonly isPaused?: boolean | undefined
 }
 
 export const idLengthMax = 256
@@ -89,12 +120,17 @@ export const errorLengthMax = 1000
 export const dataBytesMax = valueBytesMax - 8192
 export const emptyValue = new Uint8Array(0)
 const lineFeed = 0x0a
-const textFields = new Set(['position', 'error', 'stack', 'refusedBy', 'group', 'holds'])
+const textFields = new Set(['position', 'error', 'stack', 'lostBy', 'refusedBy', 'group', 'holds', 'cron', 'timeZone'])
 const numberFields = new Set(
-  'time failures rememberMs losses priority resultMs everyMs plannedAt concurrency rateMax ratePerMs'.split(' ')
+  'time failures rememberMs losses priority resultMs everyMs plannedAt regularAt concurrency rateMax ratePerMs'.split(
+    ' '
+  )
 )
 
-/** @throws StrettoError TOO_LARGE */
+/**
+ * @throws StrettoError TOO_LARGE
+ * @internal
+ */
 export function encodeJob(record: JobRecord): Uint8Array {
   const { data, ...header } = record
   checkSize('data of the job', data.length, dataBytesMax)
@@ -103,7 +139,10 @@ export function encodeJob(record: JobRecord): Uint8Array {
   return mustShrink ? encodeJob({ ...record, error: '', stack: undefined }) : concatBytes([text, data])
 }
 
-/** Null for a completed job. Bytes that are no record become the data of a malformed one. */
+/**
+ * Null for a completed job. Bytes that are no record become the data of a malformed one.
+ * @internal
+ */
 export function decodeJob(bytes: Uint8Array): JobRecord | null {
   if (bytes.length === 0) return null
   const end = bytes.indexOf(lineFeed)
@@ -115,17 +154,21 @@ export function decodeJob(bytes: Uint8Array): JobRecord | null {
   return { position: '', time: 0, failures: 0, error, rememberMs: 0, data: bytes.subarray(0, dataBytesMax) }
 }
 
+/** @internal */
 export function isMalformed({ position }: JobRecord): boolean {
   return position === ''
 }
 
+/** @internal */
 export function recordOf(entry: Entry<Uint8Array> | null): JobRecord | null {
   return entry === null ? null : decodeJob(entry.value)
 }
 
+/** @internal */
 export function infoOf<V>(id: string, record: JobRecord, state: JobState, decode: (data: Uint8Array) => V): JobInfo<V> {
-  const { failures, error, time, stack, priority, group, everyMs } = record
-  const used = Object.entries({ stack, priority, group, every: everyMs }).filter(([, value]) => Boolean(value))
+  const { failures, error, time, stack, priority, group, everyMs, cron, timeZone } = record
+  const timing = cron === undefined ? { every: everyMs } : everyMs ? { cron, timeZone } : {}
+  const used = Object.entries({ stack, priority, group, ...timing }).filter(([, value]) => Boolean(value))
   const info = { id, state, failures, error, time, ...Object.fromEntries(used) }
   try {
     return { ...info, data: decode(record.data) }
@@ -135,12 +178,14 @@ export function infoOf<V>(id: string, record: JobRecord, state: JobState, decode
   }
 }
 
-export function encodeTerms(terms: Terms): Uint8Array {
+/** @internal */
+export function encodeTerms(terms: Terms | GroupSettings): Uint8Array {
   const text = JSON.stringify(terms)
   return text === '{}' ? emptyValue : encodeText(text)
 }
 
-export function decodeTerms(bytes: Uint8Array): Terms {
+/** @internal */
+export function decodeTerms(bytes: Uint8Array): Terms & GroupSettings {
   return bytes.length === 0 ? {} : parseFields(bytes)
 }
 

@@ -1,4 +1,5 @@
-// The keys of a queue. Workers of different releases share them. `job-record.ts` has their values.
+// The keys of a queue. Workers of different releases share them. `job-record.ts` has their values, and
+// docs/internals/queue.md follows a job through them.
 //
 // Below `<namespace>\0jobqueue\0<name>\0`, a job has a record and exactly one other key, its position:
 //
@@ -12,21 +13,21 @@
 //   running/<group>\0<worker>/<id>   the same for a job of a group
 //   dead/<id>                        it has used up its attempts
 //
-// A group has keys only while jobs are in its line (`group-turn.ts`):
+// A group has these keys only while jobs are in its line (`group-tickets.ts`):
 //
 //   due.<rank><group>                a ticket: a worker should give the group a turn
 //   due,<time><group>                a ticket that a worker promotes at that time, when the rate limit allows a job
-//   turn/<group>                     the key of its valid ticket, or `~` if it rests until one of its jobs ends
-//   rest/<group>                     keeps the room of the ticket within a quota while the group rests
+//   turn/<group>                     the key of its valid ticket; with `~` before it if it rests until a job of it ends
 //   held/<group>                     the position of a delayed retry for which an ordered group waits
 //   rate/<group>                     its recent starts, with a ttl
 //
 // The rest:
 //
 //   due!paused                       no worker may claim a job
-//   reserve/<number>                 keeps room for groups within a quota (`reserve.ts`)
+//   limits/<group>                   the pause of a group, and limits that replace those of its jobs
 //   result/<id>                      what the handler has returned, with a ttl
 //   cancel/<worker>/<token>/<id>     tells a worker that one of its claims is gone, with a ttl
+//   reserve/<number>, rest/<group>   only 0.3.0 writes these, to keep room within a quota. Later releases delete them
 //
 // A rank is `#`, 255 minus the priority, the Unix milliseconds, an order within them, and `!`. A time is the Unix
 // milliseconds, an order, and `@`. All numbers are hexadecimal, and both have 18 characters. So ready jobs never stand
@@ -41,7 +42,9 @@
 export const lanes = {
   scheduled: { from: 'due+', to: 'due,' },
   timedTicket: { from: 'due,', to: 'due-' },
-  ticket: { from: 'due.', to: 'due/' },
+  // These are read apart from the other tickets, so that many of them cannot hide those.
+  unrankedTicket: { from: 'due.', to: 'due.#01' },
+  ticket: { from: 'due.#01', to: 'due/' },
   ready: { from: 'due/', to: 'due/0' },
   timed: { from: 'due/0', to: 'due0' }
 } as const
@@ -49,6 +52,7 @@ export const lanes = {
 export type QueueLane = keyof typeof lanes
 
 export const lines = { from: 'line/', to: 'line0' }
+export const ticketPrefix = 'due.'
 export const reservePrefix = 'reserve/'
 export const duePrefix = 'due'
 export const pausedKey = 'due!paused'
@@ -56,9 +60,15 @@ export const claimPrefixes = ['active/', 'running/']
 
 /** The last millisecond that a time can hold, in the year 10889. */
 export const timeMax = 16 ** 12 - 1
-/** Ranks a job before all others of its line. */
+/** Ranks a job before all others of its line, and a ticket whose priority is unknown before all other tickets. */
 export const frontPriority = 255
 const sortLength = 18
+/** How many jobs a rank can order within one millisecond. */
+export const ranksPerMs = 16 ** 3
+/**
+ * The group of the schedules that have no other one. Workers of 0.2.1 would end a schedule, but never touch a group.
+ */
+export const schedulesGroup = ''
 
 /** A moment, and the number of positions that a process has made in the same millisecond before. */
 export interface Stamp {
@@ -66,6 +76,8 @@ export interface Stamp {
   readonly order: number
   /** The latest revision that the process has seen. Unlike a clock, it is never ahead. */
   readonly revision?: number
+  /** Counts all stamps of the process, and so orders its jobs that have the same due time. */
+  readonly serial?: number
 }
 
 /** What a key with a rank or a time says. */
@@ -84,6 +96,7 @@ export const resultKey = (id: string): string => `result/${id}`
 export const turnKey = (group: string): string => `turn/${group}`
 export const restKey = (group: string): string => `rest/${group}`
 export const heldKey = (group: string): string => `held/${group}`
+export const limitsKey = (group: string): string => `limits/${group}`
 export const rateKey = (group: string): string => `rate/${group}`
 export const linePrefix = (group: string): string => `line/${group}\0`
 export const runningPrefix = (group: string): string => `running/${group}\0`
@@ -135,12 +148,16 @@ export function rankOf(priority: number, { time, order }: Stamp): string {
   return `${rankPrefix(priority)}${hex(time, 11)}${hex(order, 3)}!`
 }
 
-export function dueTimeOf({ time, order }: Stamp): string {
-  return `${hex(time, 12)}${hex(order, 5)}@`
+export function dueTimeOf({ time, order, serial = order }: Stamp): string {
+  return `${hex(time, 12)}${hex(serial % 16 ** 5, 5)}@`
 }
 
 export function laneOf(key: string): QueueLane | undefined {
   return (Object.keys(lanes) as QueueLane[]).find(lane => key >= lanes[lane].from && key < lanes[lane].to)
+}
+
+export function isTicketLane(lane: QueueLane | undefined): boolean {
+  return lane === 'ticket' || lane === 'unrankedTicket'
 }
 
 /** Where the rank or time begins in a key of a lane or a line. */
@@ -155,6 +172,12 @@ export function parseWaiting(key: string): Waiting {
   const id = key.slice(at + sortLength)
   if (key[at] === '#') return { id, time: numberAt(3, 14), priority: frontPriority - numberAt(1, 3), isImmediate: true }
   return { id, time: numberAt(0, 12), priority: 0, isImmediate: key[at + sortLength - 1] === '!' }
+}
+
+/** The last three digits of a rank or a time, which order the keys of one millisecond. */
+export function orderOf(key: string): number {
+  const at = sortOffsetOf(key)
+  return Number.parseInt(key.slice(at + 14, at + 17), 16) || 0
 }
 
 /** The id of the job that has this position. */

@@ -1,19 +1,30 @@
-// Reads the jobs of a queue by their state: pages, counts, and the age of the oldest one.
-import type { CallOptions } from '../../client/options.ts'
+// Reads the jobs of a queue or of one group by their state: pages, counts, and the age of the oldest one.
+import { refuseInput } from '../../base/errors.ts'
+import { shownKey } from '../../client/encoding.ts'
+import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../../client/options.ts'
+import { keyOfPageCursor } from '../../client/read/page.ts'
 import type { Entry } from '../../client/results.ts'
-import type { JobCounts, JobState } from '../format/job-record.ts'
+import { decodeTerms, infoOf, type JobCounts, type JobInfo, type JobState, recordOf } from '../format/job-record.ts'
 import {
+  deadKey,
   dueTimeOf,
+  groupOfLine,
   idOfPosition,
   isClaimKey,
   isDue,
+  jobKey,
+  laneOf,
   lanes,
+  linePrefix,
   lines,
+  parseClaimKey,
   parseWaiting,
   pausedKey,
   rankPrefix,
+  runningPrefix,
   sortOffsetOf
 } from '../format/queue-keys.ts'
+import type { JobPageOptions } from '../queue-options.ts'
 import type { JobTable } from './job-table.ts'
 
 /** The result of `stats`: the number of jobs in each state, and more for monitoring. */
@@ -24,29 +35,55 @@ export interface QueueStats extends JobCounts {
   readonly paused: boolean
 }
 
+/** The result of `list` and `dead`. */
+export interface JobPage<V> {
+  readonly jobs: JobInfo<V>[]
+  /** Pass it to the same call for the next jobs; null if there are no more. */
+  readonly cursor: string | null
+}
+
+/**
+ * The jobs that a call concerns: those of one group, or all.
+ * @internal
+ */
+export interface JobScope {
+  readonly jobs: JobTable
+  readonly group?: string | undefined
+}
+
 interface KeyRange {
   readonly from: string
   readonly to: string
 }
 
 /** The options of reads at one revision. */
-type Snapshot = CallOptions & { readonly atRevision?: number }
+export type Snapshot = CallOptions & { readonly atRevision?: number }
 
 export const jobStates: readonly JobState[] = ['waiting', 'delayed', 'active', 'dead']
 const scanPage = 64
+/** A search through the positions reads this many at a time. */
+const searchPage = 500
 
-/** The positions of the jobs in a state, in the order of their keys. @param now - Unix milliseconds. */
-function rangesOf(state: JobState, now: number): KeyRange[] {
+/**
+ * The positions of the jobs in a state, in the order of their keys. With `group`, they are the ones that its jobs can
+ * have, and with `isGrouped` those that the jobs of any group can have. Other jobs may share them.
+ * @param now - Unix milliseconds.
+ */
+function rangesOf(state: JobState, now: number, group?: string, isGrouped = false): KeyRange[] {
   const later = dueTimeOf({ time: now + 1, order: 0 })
   const [scheduled, timed] = [lanes.scheduled.from + later, `due/${later}`]
-  const below = (name: string): KeyRange => ({ from: `${name}/`, to: `${name}0` })
-  if (state === 'waiting') return [{ ...lanes.scheduled, to: scheduled }, { ...lanes.ready, to: timed }, lines]
-  if (state === 'active') return [below('active'), below('running')]
-  if (state === 'dead') return [below('dead')]
-  return [
-    { ...lanes.scheduled, from: scheduled },
-    { ...lanes.timed, from: timed }
-  ]
+  const below = (prefix: string): KeyRange => ({
+    from: prefix,
+    to: prefix.slice(0, -1) + (prefix.endsWith('/') ? '0' : '\u0001')
+  })
+  const ungrouped = (range: KeyRange): KeyRange[] => (isGrouped ? [] : [range])
+  if (state === 'dead') return [below('dead/')]
+  if (state === 'active')
+    return [...ungrouped(below('active/')), below(group === undefined ? 'running/' : runningPrefix(group))]
+  if (state === 'delayed')
+    return [{ ...lanes.scheduled, from: scheduled }, ...ungrouped({ ...lanes.timed, from: timed })]
+  const line = group === undefined ? lines : below(linePrefix(group))
+  return [{ ...lanes.scheduled, to: scheduled }, ...ungrouped({ ...lanes.ready, to: timed }), line]
 }
 
 /** @param now - Unix milliseconds. */
@@ -56,7 +93,10 @@ export function stateAt(position: string, now: number): JobState {
   return isDue(parseWaiting(position), now) ? 'waiting' : 'delayed'
 }
 
-/** Whether the queue is paused, and the options to read more at the same revision. */
+/**
+ * Whether the queue is paused, and the options to read more at the same revision.
+ * @internal
+ */
 export async function readPauseState({ store }: JobTable, options: CallOptions) {
   const { revision, entry } = await store.read(pausedKey, options)
   // A store that was never written has the revision 0, which no read can name.
@@ -64,24 +104,116 @@ export async function readPauseState({ store }: JobTable, options: CallOptions) 
   return { snapshot, revision, paused: entry !== null }
 }
 
-/** The first positions of a state whose keys are above `after`. */
-export async function readPositions(
-  jobs: JobTable,
+/**
+ * Yields the positions of a state whose keys are above `after`, in pages of at most `pageSize`. With `isGrouped`, it
+ * may leave out the jobs without a group.
+ * @internal
+ */
+export async function* positionsOf(
+  { jobs, group }: JobScope,
   state: JobState,
-  after: string,
-  limit: number,
-  options: Snapshot
-): Promise<Entry<Uint8Array>[]> {
-  let found: Entry<Uint8Array>[] = []
-  for (const { from, to } of rangesOf(state, jobs.now())) {
-    if (to <= after || found.length === limit) continue
-    const rest = { from: from > after ? from : `${after}\0`, to, limit: limit - found.length }
-    found = [...found, ...(await jobs.store.range({ ...rest, ...options }).toArray())]
+  options: Snapshot,
+  { after = '', pageSize = searchPage, now = jobs.now(), isGrouped = group !== undefined } = {}
+): AsyncGenerator<Entry<Uint8Array>[]> {
+  for (const { from: first, to } of rangesOf(state, now, group, isGrouped)) {
+    for (let from = first > after ? first : `${after}\0`; from < to; ) {
+      const page = await jobs.store.range({ from, to, limit: pageSize, ...options }).toArray()
+      const groups = group === undefined ? null : await Promise.all(page.map(entry => groupOf(jobs, entry, options)))
+      yield groups === null ? page : page.filter((_, at) => groups[at] === group)
+      from = page.length < pageSize ? to : `${page.at(-1)!.key}\0`
+    }
   }
-  return found
 }
 
-/** Searches for the position of a job: among the claims, or everywhere for a record that does not name it. */
+/**
+ * The group of the job at a position. It reads the record only if the position does not say.
+ * @internal
+ */
+export async function groupOf(
+  jobs: JobTable,
+  { key, value }: Entry<Uint8Array>,
+  options: Snapshot
+): Promise<string | undefined> {
+  if (isClaimKey(key)) return parseClaimKey(key).group
+  if (key.startsWith(lines.from) || key.startsWith(lanes.ready.from)) return groupOfLine(key)
+  const { group, priority } = decodeTerms(value)
+  if (group !== undefined || priority !== undefined) return group
+  return recordOf(await jobs.store.get(jobKey(idOfPosition(key)), options))?.group
+}
+
+/** @throws StrettoError BAD_REQUEST */
+export function checkJobState(state: JobState, allowed: readonly JobState[]): void {
+  if (!allowed.includes(state)) refuseInput(`the state must be one of ${allowed.join(', ')}`)
+}
+
+/** @internal */
+export async function listJobs<V>(
+  scope: JobScope,
+  state: JobState,
+  options: JobPageOptions,
+  decode: (data: Uint8Array) => V
+): Promise<JobPage<V>> {
+  checkJobState(state, jobStates)
+  rejectUnknownOptions(options, [...knownOptions.call, 'limit', 'cursor'])
+  const { limit = 100, cursor, ...terms } = options
+  parseCount(limit, 'limit', 1)
+  const after = keyOfCursor(cursor ?? '', state)
+  const { snapshot } = await readPauseState(scope.jobs, terms)
+  // One more position shows whether another page follows.
+  const pageSize = scope.group === undefined ? limit + 1 : searchPage
+  let positions: Entry<Uint8Array>[] = []
+  for await (const page of positionsOf(scope, state, snapshot, { after, pageSize })) {
+    positions = [...positions, ...page]
+    if (positions.length > limit) break
+  }
+  const hasMore = positions.splice(limit).length > 0
+  const jobs = positions.map(async ({ key }) => {
+    const id = idOfPosition(key)
+    const record = recordOf(await scope.jobs.store.get(jobKey(id), snapshot))
+    return record === null ? [] : infoOf(id, record, state, decode)
+  })
+  return { jobs: (await Promise.all(jobs)).flat(), cursor: hasMore ? encodeURIComponent(positions.at(-1)!.key) : null }
+}
+
+/**
+ * All schedules at one revision, in the order of their ids.
+ * @internal
+ */
+export async function listSchedules<V>(
+  jobs: JobTable,
+  options: CallOptions,
+  decode: (data: Uint8Array) => V
+): Promise<JobInfo<V>[]> {
+  const { snapshot } = await readPauseState(jobs, options)
+  const now = jobs.now()
+  const schedules: JobInfo<V>[] = []
+  const take = async (position: Entry<Uint8Array>): Promise<void> => {
+    const id = idOfPosition(position.key)
+    const record = recordOf(await jobs.store.get(jobKey(id), snapshot))
+    if (record?.everyMs && record.isLast !== true)
+      schedules.push(infoOf(id, record, stateAt(position.key, now), decode))
+  }
+  for (const state of ['delayed', 'waiting', 'active'] as const) {
+    for await (const page of positionsOf({ jobs }, state, snapshot, { now, isGrouped: true }))
+      await Promise.all(page.filter(mayBeSchedule).map(take))
+  }
+  return schedules.toSorted((a, b) => (a.id < b.id ? -1 : 1))
+}
+
+/**
+ * False if the position shows that its job is no schedule. Version 0.3.0 leaves no mark on a position in a line.
+ * @internal
+ */
+export function mayBeSchedule({ key, value }: Entry<Uint8Array>): boolean {
+  if (laneOf(key) !== 'scheduled') return key.startsWith(lines.from) || key.startsWith('running/')
+  const { group, priority, ...terms } = decodeTerms(value)
+  return terms.isRun === true || (group === undefined && priority === undefined)
+}
+
+/**
+ * Searches for the position of a job: among the claims, or everywhere for a record that does not name it.
+ * @internal
+ */
 export async function findPosition(jobs: JobTable, id: string, everywhere: boolean): Promise<Entry<Uint8Array> | null> {
   const { snapshot } = await readPauseState(jobs, {})
   const now = jobs.now()
@@ -92,6 +224,7 @@ export async function findPosition(jobs: JobTable, id: string, everywhere: boole
   return null
 }
 
+/** @internal */
 export async function countJobs(jobs: JobTable, snapshot: Snapshot): Promise<JobCounts> {
   const now = jobs.now()
   const count = async (state: JobState): Promise<[JobState, number]> => {
@@ -101,7 +234,10 @@ export async function countJobs(jobs: JobTable, snapshot: Snapshot): Promise<Job
   return Object.fromEntries(await Promise.all(jobStates.map(count))) as JobCounts
 }
 
-/** The oldest job is the first of its lane, or of its priority in a lane or line, so the search skips the others. */
+/**
+ * The oldest job is the first of its lane, or of its priority in a lane or line, so the search skips the others.
+ * @internal
+ */
 export async function oldestWaitingMs(jobs: JobTable, snapshot: Snapshot): Promise<number> {
   const now = jobs.now()
   let oldest = now
@@ -115,4 +251,19 @@ export async function oldestWaitingMs(jobs: JobTable, snapshot: Snapshot): Promi
     }
   }
   return now - oldest
+}
+
+/**
+ * A cursor is the key of the last position of a page, encoded for a URL. For dead jobs, 0.2.1 returned the id in
+ * base64url instead. The two forms cannot be confused, because only the first one contains a percent sign.
+ */
+function keyOfCursor(cursor: string, state: JobState): string {
+  try {
+    const key = decodeURIComponent(cursor)
+    if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key)) return key
+  } catch {}
+  const bytes = state === 'dead' ? keyOfPageCursor(cursor) : null
+  const id = bytes === null ? null : shownKey(bytes)
+  if (typeof id === 'string') return deadKey(id)
+  refuseInput('cursor must be that of a page of jobs')
 }

@@ -2,29 +2,58 @@
 import { StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { addAbortListener, removeAbortListener } from '../../client/core/call.ts'
-import { encodeValue, json } from '../../client/encoding.ts'
+import { decodeText, encodeText, encodeValue, json } from '../../client/encoding.ts'
 import { withRetries } from '../../client/lock/wait-queue.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
-import { hasCode } from '../format/error-text.ts'
+import { describeFailure, hasCode } from '../format/error-text.ts'
 import type { KeyWrite } from '../format/job-moves.ts'
 import { emptyValue, recordOf } from '../format/job-record.ts'
 import { deadKey, jobKey, resultKey } from '../format/queue-keys.ts'
 import type { JobClaim, JobTable } from './job-table.ts'
 
-/** How a job has ended: the result of `result`. */
+/**
+ * How a job has ended: the result of `result`. A completed job has an `error` only if what its handler returned could
+ * not be stored, and its `value` is then undefined.
+ */
 export type JobEnd =
-  | { readonly state: 'completed'; readonly value: unknown }
+  | { readonly state: 'completed'; readonly value: unknown; readonly error?: string }
   | { readonly state: 'dead'; readonly error: string }
 
-/** @throws StrettoError BAD_REQUEST or TOO_LARGE if the job keeps its result, and JSON cannot hold it */
-export function resultWrites({ id, record }: JobClaim, result: unknown): KeyWrite[] {
-  if (record.resultMs === undefined) return []
-  const value = result === undefined ? emptyValue : encodeValue(json, result)
-  checkSize('result of the job', value.length, valueBytesMax)
-  return [{ key: resultKey(id), value, ttl: record.resultMs }]
+/** A value that begins with it says why there is no result. No JSON does, so an earlier release fails to read it. */
+const errorMark = '!'
+/** A result outlives its id by this time, so that it is still there for a caller whose `add` was just refused. */
+const resultGraceMs = 1_000
+
+/**
+ * The job has succeeded even if JSON cannot hold its result, and another attempt would only repeat its effects. So the
+ * reason is stored in place of the result, and passed to `report`.
+ * @internal
+ */
+export function resultWrites({ id, record }: JobClaim, result: unknown, report: (error: unknown) => void): KeyWrite[] {
+  const { resultMs, rememberMs } = record
+  if (resultMs === undefined) return []
+  const write = { key: resultKey(id), ttl: resultMs + (rememberMs === resultMs ? resultGraceMs : 0) }
+  try {
+    const value = result === undefined ? emptyValue : encodeValue(json, result)
+    checkSize('result of the job', value.length, valueBytesMax)
+    return [{ ...write, value }]
+  } catch (cause) {
+    const text = `the job is completed, but its result cannot be stored: ${describeFailure(cause).error}`
+    report(new StrettoError('BAD_REQUEST', text, { cause }))
+    return [{ ...write, value: encodeText(errorMark + text) }]
+  }
 }
 
-/** Rejects with TIMED_OUT after `waitMs`, and with the reason of `signal`. */
+function endOf(value: Uint8Array): JobEnd {
+  if (value[0] === errorMark.charCodeAt(0))
+    return { state: 'completed', value: undefined, error: decodeText(value).slice(errorMark.length) }
+  return { state: 'completed', value: value.length === 0 ? undefined : json.decode(value) }
+}
+
+/**
+ * Rejects with TIMED_OUT after `waitMs`, and with the reason of `signal`.
+ * @internal
+ */
 export async function awaitResult(
   jobs: JobTable,
   id: string,
@@ -53,10 +82,7 @@ async function follow({ store }: JobTable, id: string, signal: AbortSignal): Pro
     const keys = [jobKey(id), resultKey(id)]
     const [job = null, result = null] = await withRetries(timeout => store.getMany(keys, { timeout, signal }), signal)
     const record = recordOf(job)
-    if (record === null) {
-      if (result === null) return null
-      return { state: 'completed', value: result.value.length === 0 ? undefined : json.decode(result.value) }
-    }
+    if (record === null) return result && endOf(result.value)
     if (record.position === deadKey(id)) return { state: 'dead', error: record.error ?? '' }
     // The record may be older than the history, so the watch begins at a revision that is read now.
     const { entry, revision } = await withRetries(timeout => store.read(jobKey(id), { timeout, signal }), signal)

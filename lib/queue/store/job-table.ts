@@ -14,33 +14,35 @@
 // - A worker can claim only while it is registered (`registration.ts`). Names of workers are never used again. So once
 //   a registration is gone, the claims under its name are final, and any worker may release them.
 import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
+import { sleep } from '../../base/process/sleep.ts'
 import type { Namespace } from '../../client/encoding.ts'
-import type { Lock } from '../../client/lock/lock.ts'
-import type { CallOptions, FencingRef } from '../../client/options.ts'
+import { type CallOptions, type FencingRef, parseMs } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import type { Store } from '../../client/store.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import type { TxnAnswer } from '../../client/txn/encode-txn.ts'
 import { op } from '../../client/txn/operations.ts'
+import { txnRangesMax } from '../../protocol/kv/commands.ts'
 import { hasCode } from '../format/error-text.ts'
+import { type Wake, Wakes, wakeKeys } from '../format/group-tickets.ts'
+import { completingMove, type KeyWrite, type Move, withWrites, writeOperationsOf } from '../format/job-moves.ts'
+import { decodeTerms, emptyValue, type JobRecord, recordOf, type Terms } from '../format/job-record.ts'
 import {
-  completingMove,
-  dyingMove,
-  type KeyWrite,
-  leaving,
-  type Move,
-  type Operation,
-  operationsOf,
-  promotingMove,
-  type Step,
-  wakeIfResting,
-  when,
-  withWrites
-} from '../format/job-moves.ts'
-import { emptyValue, isMalformed, type JobRecord, recordOf, type Terms } from '../format/job-record.ts'
-import { claimKey, jobKey, parseClaimKey, pausedKey, type Stamp, type Waiting } from '../format/queue-keys.ts'
-import { keepReserve, reviewReserve, spendReserve } from '../format/reserve.ts'
+  claimKey,
+  jobKey,
+  lanes,
+  lines,
+  parseClaimKey,
+  parseWaiting,
+  pausedKey,
+  reservePrefix,
+  type Stamp,
+  type Waiting
+} from '../format/queue-keys.ts'
+import { type Operation, type Step, when } from '../format/steps.ts'
+import { NodeClock } from './node-clock.ts'
 
 /** A key of a lane or a line, as a worker has read it. */
 export interface Candidate extends Waiting {
@@ -54,9 +56,8 @@ export interface Registration {
   readonly name: string
   /** Aborts before the registration can expire. */
   readonly signal: AbortSignal
-  /** What a claim requires. */
-  readonly fencing: FencingRef | undefined
-  readonly conditions: readonly Comparison<Uint8Array>[]
+  /** A claim requires this lock. */
+  readonly fencing: FencingRef
   release(): Promise<void>
 }
 
@@ -81,16 +82,32 @@ export interface Selection {
   readonly group?: string
   readonly conditions?: readonly Comparison<Uint8Array>[]
   readonly operations?: readonly Operation[]
+  /** How many keys the conditions and operations name at most. */
+  readonly keys?: number
 }
 
-/** Completions that are sent together. */
-interface Completions {
-  readonly steps: Step[]
-  readonly committed: Promise<readonly TxnAnswer[]>
+/** An upper bound for the size of a part of a transaction. */
+export interface StepSize {
+  /** How many keys it names. */
+  readonly keys: number
+  /** The size of the values that it writes or deletes. */
+  readonly bytes?: number
 }
 
-/** This many claims fit into one command even with the longest keys. */
-export const jobsPerTransaction = 32
+/** A completion that waits for the end of this turn of the event loop. */
+interface Completion {
+  readonly claim: JobClaim
+  readonly move: Move
+  readonly settle: (isApplied: Promise<boolean>) => void
+}
+
+/** Each part of a transaction may name two ranges. */
+export const stepsPerTransaction = txnRangesMax / 2
+const transactionBytesMax = 1_048_576
+/** The longest id and the longest name of a group, in UTF-8, with a rank. */
+const keyBytesMax = 1_200
+/** While the nodes do not know the time yet, the client asks them again after this pause. */
+const clockPollMs = 20
 
 /** The jobs of one queue in the store. */
 export class JobTable {
@@ -99,10 +116,9 @@ export class JobTable {
   readonly namespace: Namespace
   readonly session: SessionClient
   readonly env: Env
+  readonly clock: NodeClock
   #lastStamp: Stamp = { time: 0, order: 0 }
-  /** Null once they are sent. */
-  #completions: Completions | null = null
-  #isShortOfRoom = false
+  #completions: Completion[] = []
 
   constructor(store: Store<Uint8Array>) {
     const { session, namespace } = store.internals
@@ -110,17 +126,37 @@ export class JobTable {
     this.namespace = namespace
     this.session = session
     this.env = session.context.env
+    this.clock = new NodeClock(session)
   }
 
-  /** Unix milliseconds. Cluster time cannot serve: it stands still while the cluster has no leader. */
+  /**
+   * The wall clock that the nodes report, in Unix milliseconds. Cluster time cannot serve, because it stands still
+   * while the cluster has no leader.
+   */
   now(): number {
-    return Math.floor(this.env.wallClock?.() ?? this.env.now())
+    return Math.floor(this.clock.now())
+  }
+
+  /** Resolves when `now` can be relied on. Before the first connection, it is only the clock of this process. */
+  async awaitClock({ timeout, signal }: CallOptions): Promise<void> {
+    const { session, env } = this
+    const deadline = env.now() + parseMs(timeout ?? session.timeoutMs, 'timeout')
+    while (!this.clock.isKnown) {
+      if (env.now() >= deadline)
+        throw new StrettoError('TIMED_OUT', 'the nodes have not agreed on the time yet', { fate: 'not-applied' })
+      // The read connects the client, or fails with the reason why it cannot.
+      await this.store.read(pausedKey, { timeout: Math.ceil(deadline - env.now()), signal })
+      if (this.clock.isKnown) return
+      session.context.connections.active?.ping()
+      await sleep(env, clockPollMs)
+    }
   }
 
   stamp(): Stamp {
     const time = this.now()
-    const order = time === this.#lastStamp.time ? this.#lastStamp.order + 1 : 0
-    this.#lastStamp = { time, order, revision: this.session.context.seenRevision }
+    const { serial = 0, ...last } = this.#lastStamp
+    const order = time === last.time ? last.order + 1 : 0
+    this.#lastStamp = { time, order, serial: serial + 1, revision: this.session.context.seenRevision }
     return this.#lastStamp
   }
 
@@ -134,10 +170,31 @@ export class JobTable {
     return `${this.now().toString(36)}${random()}${random()}`
   }
 
+  /** Splits a list into parts that each fit into one transaction. */
+  inTransactions<Item>(
+    items: readonly Item[],
+    sizeOf: (item: Item) => StepSize,
+    countMax = stepsPerTransaction
+  ): Item[][] {
+    const batches: Item[][] = []
+    let total = Infinity
+    for (const item of items) {
+      const { keys, bytes = 0 } = sizeOf(item)
+      const size = keys * (this.namespace.prefix.length + keyBytesMax) + bytes
+      if (total + size > transactionBytesMax || batches.at(-1)!.length === countMax) {
+        batches.push([])
+        total = 0
+      }
+      batches.at(-1)!.push(item)
+      total += size
+    }
+    return batches
+  }
+
   /**
-   * Claims up to `jobsPerTransaction` jobs. The result has the claims of each selection; null if another worker was
-   * faster or the queue is paused. Rejects with FENCED if the registration is gone. With `isRetry`, an earlier call for
-   * these selections may have been applied, in which case this one returns those claims.
+   * Claims jobs in one transaction. The result has the claims of each selection; null if another worker was faster or
+   * the queue is paused. Rejects with FENCED if the registration is gone. With `isRetry`, an earlier call for these
+   * selections may have been applied, in which case this one returns those claims.
    */
   async claim(
     selections: readonly Selection[],
@@ -145,16 +202,12 @@ export class JobTable {
     isRetry: boolean
   ): Promise<(Claim[] | null)[]> {
     let readsRecords = true
-    const commit = async () => {
-      const steps = selections.map(selection => claimStep(selection, registration.name, readsRecords))
-      return await this.#withReserve(steps, 1, all =>
-        this.store
-          .txn()
-          .if(cmp(pausedKey).absent(), ...registration.conditions)
-          .then(...all)
-          .commit({ fencing: registration.fencing })
-      )
-    }
+    const commit = () =>
+      this.store
+        .txn()
+        .if(cmp(pausedKey).absent())
+        .then(...selections.map(selection => claimStep(selection, registration.name, readsRecords)))
+        .commit({ fencing: registration.fencing })
     // The data of the jobs can exceed what one transaction may read.
     const { responses, revision } = await commit().catch((error: unknown) => {
       if (!hasCode(error, 'TOO_LARGE')) throw error
@@ -179,36 +232,34 @@ export class JobTable {
     return active === null ? null : claimOf(key, active.createRevision, job)
   }
 
-  /** False if the claim has ended before. Plain completions of one turn of the event loop share a transaction. */
+  /** False if the claim has ended before. Completions of one turn of the event loop share a transaction. */
   complete(claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
     const move = withWrites(completingMove(claim.id, claim.record, this.stamp()), result)
-    // A quota can refuse what writes a value, and a transaction can wake a group only once.
-    if (claim.group !== undefined || move.writes.some(({ value }) => value !== null)) return this.endClaim(claim, move)
-    if (this.#completions === null || this.#completions.steps.length === jobsPerTransaction)
-      this.#completions = this.#gatherCompletions()
-    const { steps, committed } = this.#completions
-    const at = steps.push(this.#endOf(claim, move)) - 1
-    return committed.then(responses => responses[at]!.succeeded)
+    // A quota may refuse a value, which must not hold up the other completions.
+    if (move.writes.some(({ value }) => value !== null)) return this.endClaim(claim, move)
+    if (this.#completions.length === 0) this.env.defer(() => this.#sendCompletions())
+    return new Promise(settle => this.#completions.push({ claim, move, settle }))
   }
 
   /** False if the claim has ended before. */
   async endClaim(claim: Claim, move: Move): Promise<boolean> {
-    const end = this.#endOf(claim, move)
-    const [answer] = await (claim.group === undefined
-      ? this.commit([end])
-      : this.#withReserve([end], 1, all => this.commit(all)))
-    return answer!.succeeded
+    return (await this.#endClaims([{ claim, move }]))[0]!.succeeded
   }
 
-  /** Moves a scheduled job whose time has come to the ready jobs or to its line, unless another worker was faster. */
-  async promote({ id, key, modRevision, time, terms }: Candidate): Promise<void> {
-    const record = recordOf(await this.store.get(jobKey(id)))
-    const stamp = this.stamp()
-    let move = leaving(key, terms)
-    if (record !== null && isMalformed(record)) move = withWrites(move, dyingMove(id, record, stamp, 0).writes)
-    else if (record !== null) move = promotingMove(id, { ...record, position: key }, terms, { ...stamp, time })
-    const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, stamp))
-    await this.#withReserve([step], 0.5, all => this.commit(all))
+  /**
+   * Makes each move whose condition holds. A group is woken even if it does not, which only costs a
+   * worker a read.
+   */
+  commitMoves(
+    moves: readonly { readonly condition: Comparison<Uint8Array>; readonly move: Move }[],
+    options: CallOptions = {},
+    wakes = new Wakes()
+  ): Promise<readonly TxnAnswer[]> {
+    const steps = moves.map(({ condition, move }) => {
+      if (move.wake !== undefined) wakes.add(move.wake)
+      return when([condition], writeOperationsOf(move.writes))
+    })
+    return this.commit([...steps, ...wakes.steps(() => this.stamp()).values()], options)
   }
 
   async commit(steps: readonly Step[], options: CallOptions = {}): Promise<readonly TxnAnswer[]> {
@@ -220,16 +271,10 @@ export class JobTable {
     ).responses
   }
 
-  /** A lock of a worker. Once a quota has refused one, the reserve has the first claim to new room. */
-  async lock(name: string, options: { readonly ttl: number; readonly signal: AbortSignal }): Promise<Lock> {
-    try {
-      if (this.#isShortOfRoom) await this.commit([reviewReserve(keepReserve())], { signal: options.signal })
-      this.#isShortOfRoom = false
-      return await this.store.lock(name, options)
-    } catch (error) {
-      this.#isShortOfRoom ||= hasCode(error, 'QUOTA_EXCEEDED')
-      throw error
-    }
+  /** Deletes the room that 0.3.0 has kept within a quota, unless its workers may still need it for a group. */
+  async dropOldReserve(options: CallOptions = {}): Promise<void> {
+    const isUnused = [cmp(lines).absent(), cmp(lanes.scheduled).absent()]
+    await this.commit([when(isUnused, [op.deleteRange({ prefix: reservePrefix })])], options)
   }
 
   /**
@@ -264,38 +309,33 @@ export class JobTable {
     }
   }
 
-  /** Repeats steps that a quota refuses, with the deletion of this share of the reserve. */
-  async #withReserve<T>(
-    steps: readonly Step[],
-    share: number,
-    commit: (steps: readonly Step[]) => Promise<T>
-  ): Promise<T> {
-    try {
-      return await commit(steps)
-    } catch (error) {
-      if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
-      this.#isShortOfRoom = true
-      return await commit([...steps, spendReserve(share)])
+  #sendCompletions(): void {
+    const sizeOf = ({ claim }: Completion): StepSize => ({ keys: 3 + wakeKeys, bytes: claim.record.data.length })
+    for (const batch of this.inTransactions(this.#completions.splice(0), sizeOf)) {
+      const committed = this.#endClaims(batch)
+      for (const [at, { settle }] of batch.entries()) settle(committed.then(answers => answers[at]!.succeeded))
     }
   }
 
-  #endOf({ key, token, group }: Claim, move: Move): Step {
-    const stamp = this.stamp()
-    const operations = [op.delete(key), ...operationsOf(move, stamp)]
-    if (group !== undefined && move.wakes !== group) operations.push(wakeIfResting(group, move.priority ?? 0, stamp))
-    return when([cmp(key).createRevision.eq(token)], operations)
+  async #endClaims(ends: readonly { readonly claim: Claim; readonly move: Move }[]): Promise<readonly TxnAnswer[]> {
+    const wakes = new Wakes()
+    const moves = ends.map(({ claim, move }) => {
+      const wake = wakeAfter(claim)
+      if (wake !== undefined) wakes.add(wake)
+      const condition = cmp(claim.key).createRevision.eq(claim.token)
+      return { condition, move: withWrites(move, [{ key: claim.key, value: null }]) }
+    })
+    return await this.commitMoves(moves, {}, wakes)
   }
+}
 
-  #gatherCompletions(): Completions {
-    const steps: Step[] = []
-    const committed = new Promise<readonly TxnAnswer[]>(resolve =>
-      this.env.defer(() => {
-        if (this.#completions?.steps === steps) this.#completions = null
-        resolve(this.commit(steps))
-      })
-    )
-    return { steps, committed }
-  }
+/** Each end of a claim in a group includes this wake. */
+export function wakeAfter({ group, record }: Pick<Claim, 'group' | 'record'>): Wake | undefined {
+  return group === undefined ? undefined : { group, reason: 'ended', priority: record?.priority ?? 0 }
+}
+
+export function candidateOf({ key, modRevision, value }: Entry<Uint8Array>): Candidate {
+  return { key, modRevision, terms: decodeTerms(value), ...parseWaiting(key) }
 }
 
 export function hasJob(claim: Claim): claim is JobClaim {

@@ -1,44 +1,78 @@
 // Changes jobs within an optimistic transaction, which may also write the data of the application.
+import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
+import { clockToleranceMs } from '../../base/remote-clock.ts'
 import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
+import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import { hasCode } from '../format/error-text.ts'
+import { reviewStep, Wakes } from '../format/group-tickets.ts'
 import {
-  aheadOfPlan,
+  addingMove,
   leaving,
   type Move,
-  operationsOf,
+  nextRunMove,
   promotingMove,
   waitingMove,
-  wake,
-  wakeIfResting,
-  when,
   withoutFailures,
-  withWrites
+  withWrites,
+  writeOperationsOf
 } from '../format/job-moves.ts'
-import { decodeTerms, emptyValue, isMalformed, recordOf } from '../format/job-record.ts'
+import {
+  decodeTerms,
+  emptyValue,
+  encodeJob,
+  encodeTerms,
+  type GroupSettings,
+  isMalformed,
+  type JobRecord,
+  recordOf
+} from '../format/job-record.ts'
 import {
   cancelKey,
   deadKey,
+  frontPriority,
   isClaimKey,
   isDue,
   jobKey,
+  limitsKey,
   parseClaimKey,
   parseWaiting,
+  resultKey,
+  type Stamp,
   turnKey
 } from '../format/queue-keys.ts'
+import {
+  hasSameDefinition,
+  hasSameTiming,
+  isParked,
+  nextRunTime,
+  withDefinition,
+  withExtraRun
+} from '../format/schedule-times.ts'
+import { when } from '../format/steps.ts'
 import type { JobTransaction } from '../queue-options.ts'
 import { findPosition } from './job-listing.ts'
-import type { Claim, JobTable } from './job-table.ts'
+import { type JobClaim, type JobTable, wakeAfter } from './job-table.ts'
 
-/** What a transaction has written to the key of a record: whether the id is free after it. */
-type FreedIds = Map<string, boolean>
+/** What `declare` has done. The id is `taken` if it belongs to a job that is no schedule. */
+export type Declaration = 'added' | 'updated' | 'unchanged' | 'taken'
 
-/** By attempt, because each call of `tx.in` makes a new view, also of the same queue. */
-const freedIds = new WeakMap<TransactionAttempt, FreedIds>()
+/** What one attempt of a transaction has staged for one queue. */
+interface Staged {
+  /** For each record that it has written, whether the id is free after it. */
+  readonly freedIds: Map<string, boolean>
+  readonly wakes: Wakes
+  /** The work of calls that return before they could read. It runs just before the commit. */
+  readonly lastSteps: ((options: CallOptions) => Promise<boolean>)[]
+}
+
+/** By attempt and by the prefix of the queue, because each call of `tx.in` makes a new view. */
+const stagedByAttempt = new WeakMap<TransactionAttempt, Map<string, Staged>>()
 /** A worker reads its notice within moments or not at all. */
 const noticeTtlMs = 10_000
 
@@ -49,15 +83,22 @@ export class StagedJobs {
   readonly #tx: Transaction<Uint8Array>
   readonly #jobs: JobTable
   readonly #attempt: TransactionAttempt
-  readonly #freedIds: FreedIds
+  readonly #staged: Staged
 
   /** @throws StrettoError BAD_REQUEST if the transaction belongs to another client */
   constructor(jobs: JobTable, attempt: TransactionAttempt) {
     this.#tx = jobs.store.joinTransaction(attempt)
     this.#jobs = jobs
     this.#attempt = attempt
-    this.#freedIds = freedIds.get(attempt) ?? new Map()
-    freedIds.set(attempt, this.#freedIds)
+    const queues = stagedByAttempt.get(attempt) ?? new Map<string, Staged>()
+    stagedByAttempt.set(attempt, queues)
+    const prefix = toBinaryString(jobs.namespace.prefix)
+    // The transaction may change other queues too.
+    const { finish } = attempt
+    if (!queues.has(prefix))
+      attempt.finish = async options => (await finish?.(options)) !== false && (await this.#finish(options))
+    this.#staged = queues.get(prefix) ?? { freedIds: new Map(), wakes: new Wakes(), lastSteps: [] }
+    queues.set(prefix, this.#staged)
   }
 
   static transact<T>(
@@ -74,40 +115,58 @@ export class StagedJobs {
   /** Ends a claim together with the writes of `body`. Rejects with FENCED if the claim has ended before. */
   static endClaim<T>(
     jobs: JobTable,
-    { key, token, group }: Claim,
-    move: Move,
+    claim: JobClaim,
+    moveOf: (job: JobRecord) => Move,
     body: (staged: StagedJobs) => Promise<T>,
     options: CallOptions
   ): Promise<T> {
+    const { id, key, token, record } = claim
     const run = async (staged: StagedJobs): Promise<T> => {
-      staged.apply(withWrites(move, [{ key, value: null }]))
-      const result = await body(staged)
-      // Last, because only the first wake of a group counts, and that of a job which `body` adds does more.
-      if (group !== undefined)
-        staged.#attempt.include(jobs.namespace, turnKey(group), wakeIfResting(group, move.priority ?? 0, jobs.stamp()))
-      return result
+      // A schedule may have been declared again during its run.
+      const declared = record.everyMs ? recordOf(await staged.#tx.get(jobKey(id))) : null
+      staged.apply(moveOf(declared?.everyMs ? withDefinition(record, declared) : record))
+      staged.apply({ writes: [{ key, value: null }], wake: wakeAfter(claim) })
+      return await body(staged)
     }
     const fencing = { key: jobs.namespace.toStoredKey(key), fencingToken: token }
     return StagedJobs.transact(jobs, run, { ...options, fencing })
   }
 
-  apply(move: Move): void {
-    for (const { key, value, ttl } of move.writes) {
+  apply({ writes, wake }: Move): void {
+    for (const { key, value, ttl } of writes) {
       if (value === null) this.#tx.delete(key)
       else this.#tx.put(key, value, { ttl })
-      if (key.startsWith(jobKey(''))) this.#freedIds.set(this.#fullName(key), value === null)
+      if (key.startsWith(jobKey(''))) this.#staged.freedIds.set(key, value === null)
     }
-    this.#wake(move)
+    if (wake !== undefined) this.#staged.wakes.add(wake)
+  }
+
+  /** Runs the transaction again if the nodes report another time than the one that it has computed with. */
+  requireClock(): void {
+    const jobs = this.#jobs
+    if (jobs.clock.isKnown) return
+    const originOf = (): number => jobs.now() - jobs.env.now()
+    const assumed = originOf()
+    this.#staged.lastSteps.push(async options => {
+      await jobs.awaitClock(options)
+      return Math.abs(originOf() - assumed) <= clockToleranceMs
+    })
+  }
+
+  /** Runs `step` when the function of the transaction has returned. */
+  later(step: () => Promise<unknown>): void {
+    if (this.#attempt.over) refuseInput('the transaction has ended; declare its schedules inside the function')
+    this.#staged.lastSteps.push(() => step().then(() => true))
   }
 
   /** Adds a job unless its id is taken at the commit. It reads nothing, so it causes no conflict. */
   add(id: string, move: Move): void {
-    const name = this.#fullName(jobKey(id))
-    const isFreed = this.#freedIds.get(name)
+    const { freedIds } = this.#staged
+    const isFreed = freedIds.get(jobKey(id))
     if (isFreed === true) {
       this.apply(move)
       // A second addition of this id is ignored, as it is outside of a transaction.
-      return void this.#freedIds.delete(name)
+      return void freedIds.delete(jobKey(id))
     }
     if (isFreed === false) {
       refuseInput(
@@ -115,20 +174,63 @@ export class StagedJobs {
           'remove it first, or use `job.postpone`, `remember: 0` or another id'
       )
     }
-    const addition = when([cmp(jobKey(id)).absent()], operationsOf({ writes: move.writes }, this.#jobs.stamp()))
+    const addition = when([cmp(jobKey(id)).absent()], writeOperationsOf(move.writes))
     this.#attempt.include(this.#jobs.namespace, jobKey(id), addition)
-    this.#wake(move)
+    this.apply({ writes: [], wake: move.wake })
   }
 
-  /** False if the job is completed or unknown, or active without `force`. */
-  async remove(id: string, force: boolean): Promise<boolean> {
+  /**
+   * Adds a schedule, or gives the one with this id the data and options of `declared`.
+   * @param time - When the first run of a new schedule is due; null for immediately.
+   * @param stamp - That of the call, so that the schedule keeps its place among the jobs that are added with it.
+   */
+  async declare(id: string, declared: JobRecord, time: number | null, stamp: Stamp): Promise<Declaration> {
+    const entry = await this.#tx.get(jobKey(id))
+    if (entry === null) {
+      this.apply(addingMove(id, declared, stamp, time, false))
+      return 'added'
+    }
+    const stored = recordOf(entry)
+    if (!stored?.everyMs) return 'taken'
+    if (hasSameDefinition(stored, declared)) return 'unchanged'
+    const job = withDefinition(stored, declared)
+    const position = await this.#tx.get(stored.position)
+    // The worker of an active schedule reads the record again when the run ends.
+    if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
+    else this.#replace(id, position, stored, job, this.#jobs.stamp())
+    return 'updated'
+  }
+
+  /** Removes a schedule, and lets a run that is active finish. False if no schedule has this id. */
+  async unschedule(id: string): Promise<boolean> {
     const record = recordOf(await this.#tx.get(jobKey(id)))
-    if (record === null) return false
+    if (!record?.everyMs || record.isLast === true) return false
+    if (!(await this.remove(id, false)))
+      this.apply({ writes: [{ key: jobKey(id), value: encodeJob({ ...record, isLast: true }) }] })
+    return true
+  }
+
+  /** Gives a schedule its right time, if a worker of 0.3.0 has parked it. */
+  async unpark(id: string): Promise<void> {
+    const record = recordOf(await this.#tx.get(jobKey(id)))
+    if (record === null || !isParked(record) || (await this.#tx.get(record.position)) === null) return
+    this.apply(leaving(record.position, {}))
+    this.apply(nextRunMove(id, record, this.#jobs.stamp()))
+  }
+
+  /** False if the job is unknown, active without `force`, or completed. A completed job gives up its id and result. */
+  async remove(id: string, force: boolean): Promise<boolean> {
+    const entry = await this.#tx.get(jobKey(id))
+    const record = recordOf(entry)
+    const deletion = [{ key: jobKey(id), value: null }]
+    if (record === null) {
+      if (entry !== null) this.apply({ writes: [...deletion, { key: resultKey(id), value: null }] })
+      return false
+    }
     const known = isMalformed(record) ? null : await this.#tx.get(record.position)
     if (known === null && !isMalformed(record) && !force) return false
     // The search is no part of the snapshot. If the job has moved since then, its record or its position conflicts.
     const position = known ?? (await findPosition(this.#jobs, id, isMalformed(record)))
-    const deletion = [{ key: jobKey(id), value: null }]
     if (position === null) this.apply({ writes: deletion })
     else if (!isClaimKey(position.key)) {
       if (known === null) await this.#tx.get(position.key)
@@ -136,7 +238,10 @@ export class StagedJobs {
     } else if (force) {
       const { worker, group } = parseClaimKey(position.key)
       const notice = { key: cancelKey(worker, id, position.createRevision), value: emptyValue, ttl: noticeTtlMs }
-      this.apply({ writes: [...deletion, { key: position.key, value: null }, notice], wakes: group })
+      this.apply({
+        writes: [...deletion, { key: position.key, value: null }, notice],
+        wake: wakeAfter({ group, record })
+      })
     } else return false
     return true
   }
@@ -154,20 +259,56 @@ export class StagedJobs {
   /** Makes a delayed job due. False if no delayed job has this id. */
   async runNow(id: string): Promise<boolean> {
     const record = recordOf(await this.#tx.get(jobKey(id)))
-    if (record?.position.startsWith('due') !== true || isDue(parseWaiting(record.position), this.#jobs.now()))
-      return false
+    const stamp = this.#jobs.stamp()
+    if (record?.position.startsWith('due') !== true || isDue(parseWaiting(record.position), stamp.time)) return false
     const position = await this.#tx.get(record.position)
-    if (position !== null)
-      this.apply(promotingMove(id, aheadOfPlan(record), decodeTerms(position.value), this.#jobs.stamp()))
-    return position !== null
+    if (position === null) return false
+    const job = { ...withExtraRun(record, stamp.time), time: stamp.time }
+    this.apply(promotingMove(id, job, decodeTerms(position.value), { stamp }))
+    return true
   }
 
-  #wake({ wakes, priority = 0 }: Move): void {
-    if (wakes !== undefined)
-      this.#attempt.include(this.#jobs.namespace, turnKey(wakes), wake(wakes, priority, this.#jobs.stamp()))
+  /** Changes the settings of a group. Those that `changes` does not name stay as they are. */
+  async changeSettings(group: string, changes: GroupSettings): Promise<void> {
+    const entry = await this.#tx.get(limitsKey(group))
+    const value = encodeTerms({ ...decodeTerms(entry?.value ?? emptyValue), ...changes })
+    if (compareBytes(value, entry?.value ?? emptyValue) === 0) return
+    this.apply({ writes: [{ key: limitsKey(group), value: value.length === 0 ? null : value }] })
+    this.#attempt.include(this.#jobs.namespace, turnKey(group), reviewStep(group, this.#jobs.stamp()))
   }
 
-  #fullName(key: string): string {
-    return toBinaryString(this.#jobs.namespace.toStoredKey(key))
+  /** Moves a schedule that is not active to the position for its new definition, `job`. */
+  #replace(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, stamp: Stamp): void {
+    const terms = decodeTerms(position.value)
+    const waiting = parseWaiting(position.key)
+    const holdsGroup = (terms.holds !== undefined || waiting.priority === frontPriority) && job.group === stored.group
+    this.apply(leaving(position.key, terms))
+    if (isDue(waiting, stamp.time))
+      return this.apply(waitingMove(id, job, { ...stamp, time: stored.time }, null, holdsGroup))
+    // A run that has begun keeps the time of its retry.
+    if (hasSameTiming(stored, job) || (stored.plannedAt !== stored.time && !isParked(stored)))
+      return this.apply(waitingMove(id, job, stamp, stored.time, holdsGroup))
+    const next = nextRunTime({ ...job, plannedAt: stamp.time }, stamp.time)
+    const plannedAt = job.cron === undefined ? Math.min(next, stored.time) : next
+    this.apply(waitingMove(id, { ...job, plannedAt }, stamp, plannedAt))
+  }
+
+  async #finish(options: CallOptions): Promise<boolean> {
+    const { lastSteps, wakes } = this.#staged
+    for (const step of lastSteps) if (!(await step(options))) return false
+    for (const [group, step] of wakes.steps(() => this.#jobs.stamp()))
+      this.#attempt.include(this.#jobs.namespace, turnKey(group), step)
+    return true
+  }
+}
+
+/** Ends a claim with the move of its job. False if the claim has ended before. */
+export async function endClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
+  if (!claim.record.everyMs) return await jobs.endClaim(claim, moveOf(claim.record))
+  try {
+    return await StagedJobs.endClaim(jobs, claim, moveOf, () => Promise.resolve(true), {})
+  } catch (error) {
+    if (hasCode(error, 'FENCED')) return false
+    throw error
   }
 }

@@ -1,4 +1,4 @@
-// Finds and claims due jobs for one worker.
+// Finds and claims due jobs for one worker. `next-jobs.ts` decides which, and this module decides when to look.
 //
 // A worker with a free slot reads the head of the queue. If nothing is due, it sleeps until its `Lookout` reports a new
 // job or the first delayed one is due. A worker that has taken all due jobs keeps the lookout even if its slots are
@@ -6,23 +6,17 @@
 //
 // Busy workers need no lookout. They would all pick the same first jobs, so after a collision a worker picks at
 // random from a wider part of the head. A worker without collisions takes jobs in order, and reads ahead.
-//
-// A job that has lost its worker may have crashed it, and is a suspect. A worker claims a suspect when its other jobs
-// have ended, and nothing else until the suspect has. So a second loss is the fault of that job, and harms no other.
 import { letExpire } from '../../client/lock/lease.ts'
-import type { SessionClient } from '../../client/session-client.ts'
 import { hasCode } from '../format/error-text.ts'
-import { isDue } from '../format/queue-keys.ts'
-import {
-  type Candidate,
-  type Claim,
-  jobsPerTransaction,
-  type Registration,
-  type Selection
-} from '../store/job-table.ts'
-import { planTurn, promoteTicket, readGroup } from './group-turn.ts'
+import { isDue, isTicketLane, lanes, orderOf, ranksPerMs } from '../format/queue-keys.ts'
+import type { Candidate, Claim, Registration, StepSize } from '../store/job-table.ts'
+import { DueBacklog } from './due-backlog.ts'
+import { Isolation, isSuspect } from './isolation.ts'
 import { clockCheckMs, type HeadReader, Lookout } from './lookout.ts'
-import { type HeadEntry, inStartOrder, type QueueHead, readQueueHead } from './queue-head.ts'
+import { noJob } from './next-jobs.ts'
+import { type HeadEntry, type QueueHead, readQueueHead } from './queue-head.ts'
+import { registeredWorkers } from './registration.ts'
+import { type ClaimPlan, planRound } from './round.ts'
 import { Wakeup } from './wakeup.ts'
 import { pauseMs, type WorkerContext } from './worker-context.ts'
 
@@ -35,12 +29,6 @@ export interface Slots {
   fill(claim: Claim, registration: Registration): Promise<void>
 }
 
-/** An entry of the head, and what the worker claims for it. */
-interface Plan {
-  readonly entry: HeadEntry
-  readonly selection: Selection
-}
-
 /** Without collisions, one read serves this many rounds of claims. */
 const roundsAhead = 8
 const candidatesMin = 32
@@ -48,8 +36,6 @@ const candidatesMin = 32
 const aheadMsMax = 250
 const spreadMax = 64
 const candidatesMax = 2000
-/** The clients that are running a suspect: two suspects of different queues must not share a crash either. */
-const clientsWithSuspect = new WeakSet<SessionClient>()
 
 /** The loop that fills the free slots of one worker with due jobs. */
 export class Dispatcher implements HeadReader {
@@ -59,9 +45,11 @@ export class Dispatcher implements HeadReader {
   readonly #slots: Slots
   readonly #wakeup: Wakeup
   readonly #lookout: Lookout
+  readonly #backlog: DueBacklog
+  readonly #isolation: Isolation
   /** Candidates that are read for each free slot. Doubles after a collision, and shrinks slowly without one. */
   #spread = 1
-  /** Due entries that were read ahead. They may have been claimed by others since. */
+  /** Jobs without a group that were read ahead. They may have been claimed by others since. */
   #ahead: HeadEntry[] = []
   #aheadUntil = 0
   /** Counts the reports of the lookout. */
@@ -70,15 +58,18 @@ export class Dispatcher implements HeadReader {
   #drainedAt = -1
   /** The due entries of the head that this worker leaves to others. It reads past them, and looks again unasked. */
   #leftInHead = 0
-  #isRunningSuspect = false
-  /** Until then a suspect waits for the other jobs of the worker, which may never end; null if none waits. */
-  #suspectWaitsUntil: number | null = null
+  /** The last step was a promotion, so the next one claims, however much has become due since. */
+  #hasPromoted = false
+  #hasSeenGroups = false
+  #isGroupNext = false
 
   constructor(context: WorkerContext, slots: Slots) {
     this.#context = context
     this.#slots = slots
     this.#wakeup = new Wakeup(context.jobs.env)
     this.#lookout = new Lookout(context, this)
+    this.#backlog = new DueBacklog(context)
+    this.#isolation = new Isolation(context)
     context.left.onLeave = () => this.#lookout.stepBack()
   }
 
@@ -87,7 +78,13 @@ export class Dispatcher implements HeadReader {
     this.#wakeup.set()
   }
 
-  slotFreed(): void {
+  /** @param isOfGroup - The group may now have a job that is more urgent than those that were read ahead. */
+  slotFreed(isOfGroup: boolean): void {
+    if (isOfGroup) {
+      this.#aheadUntil = 0
+      this.#drainedAt = -1
+      this.#context.left.forgetTickets()
+    }
     this.#wakeup.set()
   }
 
@@ -104,15 +101,19 @@ export class Dispatcher implements HeadReader {
     const isDrained = this.#lookout.isWatching && this.#drainedAt === this.#changes && this.nextAt > jobs.now()
     if (isDrained) return await this.#sleep(signal)
     this.#drainedAt = -1
-    if (this.#slots.free <= 0 || this.#isRunningSuspect) return await this.#standAside(signal, Infinity)
+    const { free } = this.#slots
+    if (free <= 0 || this.#isolation.isRunning) return await this.#standAside(signal, Infinity)
+    if (!jobs.clock.isKnown) return await jobs.awaitClock({ signal })
     if (this.#ahead.length > 0 && jobs.env.now() < this.#aheadUntil) {
-      if (!(await this.#start(this.#ahead.splice(0, this.#slots.free), registration, signal))) this.#ahead = []
+      const plans = this.#ahead.splice(0, free).map(job => ({ entries: [job], selection: { jobs: [job] } }))
+      if (!(await this.#start(plans, registration, signal))) this.#ahead = []
       return
     }
     this.#ahead = []
+    this.#aheadUntil = jobs.env.now() + aheadMsMax
     this.nextAt = Infinity
-    const inOrder = Math.max(candidatesMin, settings.concurrency * roundsAhead)
-    const wanted = this.#spread === 1 ? inOrder : Math.ceil(this.#slots.free * this.#spread)
+    const inOrder = Math.max(candidatesMin, this.#hasSeenGroups ? 2 * free : settings.concurrency * roundsAhead)
+    const wanted = this.#spread === 1 ? inOrder : Math.ceil(free * this.#spread)
     const limit = Math.min(candidatesMax, wanted + 2 * this.#leftInHead)
     const changes = this.#changes
     const head = await readQueueHead(jobs, limit, { signal })
@@ -120,24 +121,24 @@ export class Dispatcher implements HeadReader {
     const allDue = head.entries.filter(entry => isDue(entry, now))
     const due = allDue.filter(entry => !this.#isLeft(entry))
     this.#leftInHead = allDue.length - due.length
-    const leftDue = this.#leftInHead > 0 && this.#lookout.isWatching ? allDue.filter(entry => this.#isLeft(entry)) : []
+    const leftDue = this.#leftInHead > 0 && this.#lookout.isWatching ? allDue.filter(this.#isLeft) : []
     if (leftDue.filter(entry => left.announce(entry)).length > 0) this.#lookout.stepBack()
     if (due.length === 0) {
       if (allDue.length >= limit && limit < candidatesMax) return
+      if (this.#slots.isEmpty && this.#isolation.endOrdinaryTime()) return left.forgetTickets()
+      this.#hasPromoted = false
       this.idleHead = head
       this.#lookout.enter()
     } else {
-      const takesAll = allDue.length < limit && due.length <= this.#slots.free && due.every(isJob)
-      const [hasAll] = await Promise.all([
-        this.#startFrom(
-          due.filter(entry => !needsPromotion(entry)),
-          registration,
-          signal
-        ),
-        ...due.filter(needsPromotion).map(entry => this.#promote(entry))
-      ])
-      // What is promoted may be more urgent than what was read ahead.
-      if (due.some(needsPromotion)) this.#ahead = []
+      await this.#backlog.update(head, limit, this.#isLeft, signal)
+      this.#hasPromoted = !this.#hasPromoted && !this.#backlog.isEmpty
+      if (this.#hasPromoted) return await this.#backlog.promote(free)
+      // A group whose job has ended meanwhile is not in this head, and competes for its slot in the next round.
+      const slots = this.#aheadUntil === 0 ? free : this.#slots.free
+      const takesAll = allDue.length < limit && due.length <= slots && due.every(isJob)
+      const tickets = allDue.filter(({ lane }) => lane === 'ticket')
+      const isCut = tickets.length >= limit && due.some(({ lane }) => lane === 'ticket')
+      const hasAll = await this.#startFrom(due, slots, isCut ? tickets.at(-1)!.priority : noJob, registration, signal)
       if (!hasAll || !takesAll) return
     }
     this.#drainedAt = changes
@@ -159,104 +160,85 @@ export class Dispatcher implements HeadReader {
     await this.#wakeup.wait(signal, ms)
   }
 
-  #isLeft(job: Candidate): boolean {
+  readonly #isLeft = (job: Candidate): boolean => {
     const { jobs, left } = this.#context
-    return left.has(job, jobs.now()) || (isSuspect(job) && clientsWithSuspect.has(jobs.session))
+    const isScheduled = job.key.startsWith(lanes.scheduled.from)
+    return left.has(job, jobs.now()) || (isSuspect(job) && !isScheduled && this.#isolation.defersSuspects)
   }
 
-  /** Picks as many entries as there are free slots: the most urgent ones, and among equally urgent ones at random. */
-  #pick(due: readonly HeadEntry[]): HeadEntry[] {
-    const least = due[this.#slots.free - 1]?.priority ?? -1
-    const urgent = due.filter(({ priority }) => priority > least)
-    const equal = due.filter(({ priority }) => priority === least)
-    let wanted = this.#slots.free - urgent.length
-    return [
-      ...urgent,
-      ...equal.filter((_, at) => this.#context.jobs.env.random(equal.length - at) < wanted && wanted-- > 0)
-    ]
-  }
-
-  /** False unless it has claimed all that it picked. */
-  async #startFrom(entries: readonly HeadEntry[], registration: Registration, signal: AbortSignal): Promise<boolean> {
-    const { jobs } = this.#context
-    const due = inStartOrder(entries, jobs.now(), jobs.env.random(2) === 0)
-    const isAlone = this.#spread === 1 || this.#suspectWaitsUntil !== null
-    this.#aheadUntil = jobs.env.now() + aheadMsMax
-    const hasAll = await this.#start(isAlone ? due.splice(0, this.#slots.free) : this.#pick(due), registration, signal)
-    // A turn issues a new ticket, which must not wait for all jobs that were read ahead.
-    if (isAlone && hasAll)
-      this.#ahead = entries.every(isJob) ? due : due.slice(0, due.findLastIndex(each => !isJob(each)) + 1)
-    this.#spread = hasAll ? Math.max(1, this.#spread * 0.95) : Math.min(spreadMax, this.#spread * 2)
+  /** False unless it has claimed all that it chose. */
+  async #startFrom(
+    due: readonly HeadEntry[],
+    slots: number,
+    unreadPriority: number,
+    registration: Registration,
+    signal: AbortSignal
+  ): Promise<boolean> {
+    const context = this.#context
+    const { jobs } = context
+    const isInOrder = this.#spread === 1 || this.#isolation.isDraining
+    const now = jobs.now()
+    const sorted = (entries: readonly HeadEntry[], placeOf: (entry: HeadEntry) => number): HeadEntry[] =>
+      entries
+        .map(entry => ({ entry, place: isInOrder ? placeOf(entry) : jobs.env.random(2 ** 30) }))
+        .toSorted((a, b) => a.place - b.place)
+        .map(({ entry }) => entry)
+    const ungrouped = sorted(due.filter(isJob), ({ time }) => Math.min(time, now)).toSorted(
+      (a, b) => b.priority - a.priority
+    )
+    const tickets = sorted(
+      due.filter(({ lane }) => isTicketLane(lane)),
+      ({ time, key }) => time * ranksPerMs + orderOf(key)
+    )
+    this.#hasSeenGroups = tickets.length > 0
+    const known = { context, backlog: this.#backlog, isGroupNext: this.#isGroupNext, isLeft: this.#isLeft }
+    const round = await planRound({ ...known, slots, ungrouped, tickets, unreadPriority })
+    this.#isGroupNext = round.isGroupNext
+    const hasAll = await this.#start(round.plans, registration, signal)
+    if (isInOrder && hasAll && due.every(isJob)) this.#ahead = ungrouped.slice(round.ungrouped)
+    // A claim also fails if a producer or an operator was faster, which is no reason for a lone worker to leave the
+    // order.
+    const isContended = !hasAll && (this.#spread > 1 || (await registeredWorkers(jobs, { signal })).length > 1)
+    this.#spread = isContended ? Math.min(spreadMax, this.#spread * 2) : Math.max(1, this.#spread * 0.95)
     return hasAll
   }
 
-  /** False unless it has claimed all entries. */
-  async #start(entries: readonly HeadEntry[], registration: Registration, signal: AbortSignal): Promise<boolean> {
-    const tickets = entries.filter(entry => !isJob(entry))
-    const jobs = entries.filter(isJob).map(entry => ({ entry, selection: { jobs: [entry] } }))
-    const share = Math.floor((this.#slots.free - jobs.length) / tickets.length)
-    const turns = tickets.length === 0 ? [] : (await Promise.all(tickets.map(each => this.#plan(each, share)))).flat()
-    const suspect = [...jobs, ...turns].find(({ selection }) => selection.jobs.some(isSuspect))
-    if (suspect !== undefined) return (await this.#startAlone(suspect, registration, signal)) && entries.length === 1
-    this.#suspectWaitsUntil = null
-    const batches: Plan[][] = turns.map(turn => [turn])
-    for (let at = 0; at < jobs.length; at += jobsPerTransaction) batches.push(jobs.slice(at, at + jobsPerTransaction))
+  /** False unless it has claimed the jobs of all plans. */
+  async #start(plans: readonly ClaimPlan[], registration: Registration, signal: AbortSignal): Promise<boolean> {
+    const suspect = plans.find(({ selection }) => selection.jobs.some(isSuspect))
+    if (suspect !== undefined) return (await this.#startAlone(suspect, registration, signal)) && plans.length === 1
+    const { jobs } = this.#context
+    const isRemoval = ({ selection }: ClaimPlan): boolean =>
+      selection.jobs.length === 0 && selection.group === undefined
+    if (plans.some(({ selection }) => selection.jobs.length > 0)) this.#isolation.stopDraining()
+    const sizeOf = ({ selection }: ClaimPlan): StepSize => ({ keys: 4 * selection.jobs.length + (selection.keys ?? 0) })
+    // A turn may issue a ticket with the key of one that is removed, and a transaction may write a key only once.
+    const batches = [plans.filter(plan => !isRemoval(plan)), plans.filter(isRemoval)].flatMap(each =>
+      jobs.inTransactions(each, sizeOf)
+    )
     const claimed = await Promise.all(batches.map(batch => this.#claim(batch, registration)))
-    return claimed.every(({ hasAll }) => hasAll)
+    return claimed.every(({ hasAll }, at) => hasAll || isRemoval(batches[at]![0]!))
   }
 
   /** False unless it has claimed the suspect. */
-  async #startAlone(suspect: Plan, registration: Registration, signal: AbortSignal): Promise<boolean> {
-    const { jobs, settings } = this.#context
-    if (clientsWithSuspect.has(jobs.session)) return false
-    this.#suspectWaitsUntil ??= jobs.env.now() + settings.ttlMs
-    if (!this.#slots.isEmpty && jobs.env.now() < this.#suspectWaitsUntil) {
+  async #startAlone(suspect: ClaimPlan, registration: Registration, signal: AbortSignal): Promise<boolean> {
+    const isolation = this.#isolation
+    if (isolation.defersSuspects) return false
+    if (isolation.mustDrain(this.#slots.isEmpty)) {
       await this.#standAside(signal, pauseMs)
       return false
     }
-    this.#isRunningSuspect = true
-    clientsWithSuspect.add(jobs.session)
+    isolation.begin()
     const { hasAll, ended } = await this.#claim([suspect], registration)
     void Promise.all(ended).then(() => {
-      this.#isRunningSuspect = false
-      clientsWithSuspect.delete(jobs.session)
+      isolation.end(hasAll)
       this.#wakeup.set()
     })
     return hasAll
   }
 
-  /** The turn of a group; none if this worker leaves it to others. */
-  async #plan(entry: HeadEntry, wanted: number): Promise<Plan[]> {
-    const { jobs, left } = this.#context
-    try {
-      const selection = planTurn(await readGroup(jobs, entry), wanted, job => this.#isLeft(job), jobs.stamp())
-      if (selection !== null) return [{ entry, selection }]
-      left.leave(entry, jobs.now() + pauseMs)
-    } catch (error) {
-      // The next head has a revision that the history still has.
-      if (!hasCode(error, 'COMPACTED')) throw error
-    }
-    return []
-  }
-
-  async #promote(entry: HeadEntry): Promise<void> {
-    const { jobs } = this.#context
-    try {
-      await (entry.lane === 'scheduled' ? jobs.promote(entry) : promoteTicket(jobs, entry))
-    } catch (error) {
-      if (!jobs.session.isClosing) this.#skip([entry], error)
-    }
-  }
-
-  /** What cannot be written must not hold up the other jobs, whose completion may make room for it. */
-  #skip(entries: readonly HeadEntry[], error: unknown): void {
-    const { jobs, settings, left } = this.#context
-    settings.report(error, null)
-    for (const entry of entries) left.leave(entry, jobs.now() + pauseMs)
-  }
-
   /** A claim whose outcome is unknown is repeated until it is known: no other worker would release it. */
-  async #claim(plans: readonly Plan[], registration: Registration) {
+  async #claim(plans: readonly ClaimPlan[], registration: Registration) {
     const selections = plans.map(({ selection }) => selection)
     const claims = await this.#context.persist(async isRetry => {
       try {
@@ -264,9 +246,9 @@ export class Dispatcher implements HeadReader {
       } catch (error) {
         if (hasCode(error, 'FENCED')) void letExpire(registration.release())
         // Only a claim whose conditions hold is refused, so no earlier call was applied.
-        if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
-        return this.#skip(
-          plans.map(({ entry }) => entry),
+        if (!hasCode(error, 'QUOTA_EXCEEDED', 'TOO_LARGE')) throw error
+        return this.#context.skip(
+          plans.flatMap(({ entries }) => entries),
           error
         )
       }
@@ -278,12 +260,4 @@ export class Dispatcher implements HeadReader {
 
 function isJob({ lane }: HeadEntry): boolean {
   return lane === 'ready' || lane === 'timed'
-}
-
-function needsPromotion({ lane }: HeadEntry): boolean {
-  return lane === 'scheduled' || lane === 'timedTicket'
-}
-
-function isSuspect({ terms }: Candidate): boolean {
-  return Boolean(terms.losses)
 }

@@ -1,137 +1,195 @@
-// The turn of a group: a worker takes its ticket, claims the jobs that its limits allow, and decides when it is next.
-//
-//            add                     full or held
-//   closed ───────► has a ticket ───────────────────► rests
-//      ▲              │  ▲   ▲                          │
-//      └──line empty──┘  │   └──── a job of it ends ────┘
-//                        └── has a timed ticket, while its rate is used up
-//
-// Workers read tickets and never search the lines, so a job costs the same however many jobs and groups wait, and a
-// group that may start nothing is in nobody's way. A new ticket goes to the end of its lane: groups take turns.
+// The turn of a group: which of its jobs may start, and the writes that claim them and decide when the group is next.
+// `group-tickets.ts` has the states of a group.
 //
 // Invariants:
-// - A group whose line has a job has a valid ticket, or rests while a claim or a delayed retry of it exists. Each step
-//   that adds to the line or ends one of those wakes the group. A turn closes it, or lets it rest, only under a
-//   condition that is checked at its commit. So turns do not conflict with producers or completions, and lose no wake.
 // - Only turns start jobs of a group. Each requires and changes the `turn/` key, so its counts are never too low.
+// - A turn closes a group, lets it rest or lowers its ticket only under a condition that is checked at its commit. So
+//   turns do not conflict with producers or completions, and lose no wake.
 import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
-import { cmp } from '../../client/txn/comparisons.ts'
+import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
-import { issueTicket, type Operation, restMark, when } from '../format/job-moves.ts'
-import { encodeTerms, type GroupLimits } from '../format/job-record.ts'
+import { issueTicket, issueTimedTicket, pausedTicketTime, restMark, ticketKey } from '../format/group-tickets.ts'
 import {
-  dueTimeOf,
-  heldKey,
-  lanes,
+  frontPriority,
+  isTicketLane,
+  laneOf,
   linePrefix,
+  orderOf,
+  parseClaimKey,
+  parseWaiting,
+  rankPrefix,
   rateKey,
-  restKey,
-  runningPrefix,
   type Stamp,
-  turnKey
+  turnKey,
+  type Waiting
 } from '../format/queue-keys.ts'
 import { RecentStarts } from '../format/recent-starts.ts'
-import { concurrencyMax } from '../queue-options.ts'
-import { type Candidate, type JobTable, jobsPerTransaction, type Selection } from '../store/job-table.ts'
-import { candidateOf, type HeadEntry } from './queue-head.ts'
+import { scheduleNameOf } from '../format/schedule-times.ts'
+import { when } from '../format/steps.ts'
+import type { Candidate, Selection } from '../store/job-table.ts'
+import { type GroupState, underSettings } from './group-state.ts'
+import { isSuspect } from './isolation.ts'
+import { noJob, type Offer } from './next-jobs.ts'
 
-/** A group at one revision. */
-interface GroupState {
-  readonly ticket: HeadEntry
-  /** Null if a more urgent ticket has replaced this one. */
-  readonly turn: Entry<Uint8Array> | null
-  /** The first jobs of its line, in the order in which they start. */
-  readonly line: readonly Candidate[]
-  readonly running: readonly Entry<null>[]
-  /** The delayed retry that it waits for. */
-  readonly holder: Entry<Uint8Array> | null
-  readonly starts: RecentStarts
+/** What a group can start now. */
+export interface GroupOffer extends Offer {
+  readonly jobs: readonly Candidate[]
+  /** The worker leaves the next jobs of the group to other workers, or to a later time. */
+  readonly isLeft: boolean
+  /** Only a promotion can give the group its next job. */
+  readonly awaitsPromotion: boolean
 }
 
-/**
- * The clocks of producers order the keys of a line. This many first keys are ordered again by their commits, so clocks
- * may differ by the time in which a group gets that many jobs.
- */
-const lineWindow = 64
-
-export async function readGroup({ store }: JobTable, ticket: HeadEntry): Promise<GroupState> {
-  const { id: group, revision: atRevision } = ticket
-  const [[turn = null, held = null, rate = null], line, running] = await Promise.all([
-    store.getMany([turnKey(group), heldKey(group), rateKey(group)], { atRevision }),
-    store.range({ prefix: linePrefix(group), limit: lineWindow, atRevision }).toArray(),
-    store.range({ prefix: runningPrefix(group), limit: concurrencyMax, keysOnly: true, atRevision }).toArray()
-  ])
-  return {
-    ticket,
-    turn: turn !== null && decodeText(turn.value) === ticket.key ? turn : null,
-    line: line.map(candidateOf).toSorted((a, b) => b.priority - a.priority || a.modRevision - b.modRevision),
-    running,
-    // A client of 0.2.1 removes a job without its `held/` key.
-    holder: held === null ? null : await store.get(held.value, { atRevision }),
-    starts: new RecentStarts(rate?.value)
-  }
+/** What a worker knows beyond the keys of a group. */
+export interface TurnView {
+  /** Unix milliseconds. */
+  readonly now: number
+  /** The first job of the group that is due and not promoted yet. */
+  readonly unpromoted: Candidate | undefined
+  /** Whether a job that the worker has not seen may have become due before this one. */
+  mayFollowUnseen(job: Candidate): boolean
+  isLeft(job: Candidate): boolean
 }
 
-/**
- * Decides a turn. Null if this worker should leave it to another one.
- *
- * @param wanted - The most jobs to claim.
- * @param isLeft - Whether this worker leaves a job to others.
- */
-export function planTurn(
-  { ticket, turn, line, running, holder, starts }: GroupState,
-  wanted: number,
-  isLeft: (job: Candidate) => boolean,
-  stamp: Stamp
-): Selection | null {
-  const group = ticket.id
-  const isUnchanged = cmp(ticket.key).modRevision.eq(ticket.modRevision)
-  if (turn === null) return { jobs: [], conditions: [isUnchanged], operations: [op.delete(ticket.key)] }
+/** This many claims fit into one command even with the longest keys. */
+export const jobsPerTurnMax = 32
+/** The keys that the decision of a turn names, besides those of the active jobs. */
+const decisionKeys = 18
+
+/** The retry of an ordered group stands at the front of its line, but competes with its own priority. */
+export function priorityOf({ terms, priority }: Candidate): number {
+  return terms.priority ?? priority
+}
+
+export function offerOf(state: GroupState, view: TurnView): GroupOffer {
+  const { turn, line, isCut, running, settings } = state
+  const limits = new GroupLimiter(state, view.now)
+  const unpromoted = view.unpromoted && underSettings(view.unpromoted, settings)
+  const runs = new Set(running.map(({ key }) => scheduleNameOf(parseClaimKey(key).id)))
   const jobs: Candidate[] = []
-  const isFull = ({ concurrency = Infinity }: GroupLimits): boolean =>
-    holder !== null || running.length + jobs.length >= concurrency
-  const mayStart = ({ terms }: Candidate): boolean =>
-    !isFull(terms) && starts.allowedAt(terms, stamp.time) <= stamp.time
-  for (const job of line) {
-    // A job that must run alone gets a turn of its own.
-    const isCrowded = jobs.length > 0 && Boolean(job.terms.losses ?? jobs[0]!.terms.losses)
-    if (jobs.length === Math.min(wanted, jobsPerTransaction) || isCrowded || !mayStart(job)) break
-    if (!isLeft(job)) {
-      jobs.push(job)
-      starts.add(job.terms, stamp.time)
-    } else if (job.terms.concurrency === 1) break
+  let isLeft = false
+  const offer = (next?: Candidate, awaitsPromotion = false): GroupOffer => {
+    const beyond = next === undefined ? noJob : priorityOf(next)
+    return {
+      jobs,
+      priorities: jobs.map(priorityOf),
+      beyond,
+      isLeft: isLeft && jobs.length === 0 && next === undefined,
+      awaitsPromotion
+    }
   }
-  const next = line.find(job => !jobs.includes(job))
-  if (jobs.length === 0 && next !== undefined && mayStart(next)) return null
+  for (const job of withJob(line, unpromoted, isCut)) {
+    if (!limits.mayStart(job)) break
+    if (job === unpromoted) return offer(job, true)
+    // A group without a valid ticket gets one when its timed ticket or its delayed job is promoted.
+    if (ticketOf(turn) === null) return offer(unpromoted, unpromoted !== undefined)
+    const isOrdered = job.terms.concurrency === 1
+    if (isOrdered && job.priority !== frontPriority && view.mayFollowUnseen(job)) break
+    if (view.isLeft(job) || (job.terms.isRun === true && runs.has(scheduleNameOf(job.id)))) {
+      isLeft = true
+      if (isOrdered) break
+      continue
+    }
+    // A job that must run alone gets a turn of its own, and the last job that was read must stay to decide the ticket.
+    const isCrowded = jobs.length > 0 && (isSuspect(job) || isSuspect(jobs[0]!))
+    if (isCrowded || jobs.length === jobsPerTurnMax || (isCut && jobs.length === line.length - 1)) return offer(job)
+    jobs.push(job)
+    limits.start(job)
+    if (job.terms.isRun === true) runs.add(scheduleNameOf(job.id))
+  }
+  return offer()
+}
+
+/** Claims these jobs, and decides when the group is next. Null if there is nothing to write. */
+export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: Stamp): Selection | null {
+  const { group, revision, turn, line, running, holder } = state
+  const ticket = ticketOf(turn)
+  if (ticket === null) return null
+  const limits = new GroupLimiter(state, stamp.time)
+  for (const job of jobs) limits.start(job)
+  const rest = line.filter(job => !jobs.includes(job))
+  const [next] = rest
+  const priority = next === undefined ? ticket.priority : Math.max(...rest.map(priorityOf))
+  const keepsPlace = jobs.length === 0 && next !== undefined && limits.mayStart(next)
+  if (keepsPlace && priority === ticket.priority) return null
 
   // The new ticket must not be the old one, which this turn deletes.
-  const later = stamp.revision === ticket.time ? { ...stamp, revision: ticket.time + 1 } : stamp
-  const again = issueTicket(group, (next ?? ticket).priority, later)
-  const operations: Operation[] = [op.delete(ticket.key)]
-  // The turn has read fewer jobs than the window and claims them all, so only a later one can be left.
-  const isEmpty = cmp({ prefix: linePrefix(group) }).modRevision.lt(ticket.revision + 1)
-  if (next === undefined) operations.push(when([isEmpty], [op.delete(turnKey(group))], again))
-  else if (isFull(next.terms)) {
-    const stillFull = (holder === null ? running : [holder]).map(each => cmp(each.key).modRevision.eq(each.modRevision))
-    const mark = encodeText(restMark + ticket.key)
-    operations.push(when(stillFull, [op.put(turnKey(group), mark), op.put(restKey(group), mark)], again))
-  } else if (mayStart(next)) operations.push(...again)
-  else {
-    const timed =
-      lanes.timedTicket.from + dueTimeOf({ time: starts.allowedAt(next.terms, stamp.time), order: 0 }) + group
-    operations.push(op.put(timed, encodeTerms({ priority: next.priority })), op.put(turnKey(group), encodeText(timed)))
-  }
+  const later = { ...stamp, revision: Math.max(stamp.revision ?? 0, ticket.time + 1) }
+  const again = issueTicket(
+    group,
+    priority,
+    keepsPlace ? { ...stamp, revision: ticket.time, order: ticket.order } : later
+  )
+  const isAsRead = (rank: string): Comparison<never> =>
+    cmp({ from: linePrefix(group), to: linePrefix(group) + rank }).modRevision.lt(revision + 1)
+  let decision = again
+  if (next === undefined) decision = [when([isAsRead('~')], [op.delete(turnKey(group))], again)]
+  else if (state.settings.isPaused === true) decision = issueTimedTicket(group, priority, pausedTicketTime(stamp.time))
+  else if (limits.isFull(next)) {
+    const stillFull = (limits.isHeld ? [holder!] : running).map(each => cmp(each.key).modRevision.eq(each.modRevision))
+    decision = [
+      when(stillFull, [op.put(turnKey(group), encodeText(restMark + ticketKey(group, priority, later)))], again)
+    ]
+  } else if (!limits.mayStart(next))
+    decision = issueTimedTicket(group, priority, limits.starts.allowedAt(next.terms, stamp.time))
+  // A producer may have relied on the old ticket for a job that is more urgent than the new one.
+  if (priority < ticket.priority)
+    decision = [when([isAsRead(rankPrefix(priority))], decision, issueTicket(group, ticket.priority, later))]
+  const operations = [op.delete(ticket.key), ...decision]
   if (jobs.some(({ terms }) => terms.rateMax !== undefined)) {
-    const { value, ttl } = starts.encode(stamp.time)
+    const { value, ttl } = limits.starts.encode(stamp.time)
     operations.push(op.put(rateKey(group), value, { ttl }))
   }
-  return { jobs, group, conditions: [isUnchanged, cmp(turn.key).modRevision.eq(turn.modRevision)], operations }
+  const conditions = [cmp(turnKey(group)).modRevision.eq(turn!.modRevision)]
+  return { jobs, group, conditions, operations, keys: decisionKeys + running.length }
 }
 
-/** Makes a timed ticket whose time has come an ordinary one, unless another worker or a wake was faster. */
-export async function promoteTicket(jobs: JobTable, { id: group, key, modRevision, terms }: Candidate): Promise<void> {
-  const isValid = cmp(turnKey(group)).value.eq(encodeText(key))
-  const operations = [op.delete(key), when([isValid], issueTicket(group, terms.priority ?? 0, jobs.stamp()))]
-  await jobs.commit([when([cmp(key).modRevision.eq(modRevision)], operations)])
+/** The valid ticket of a group; null if it is closed, rests, or waits for a time. */
+function ticketOf(turn: Entry<Uint8Array> | null): (Waiting & { readonly key: string; readonly order: number }) | null {
+  const key = turn === null ? '' : decodeText(turn.value)
+  return isTicketLane(laneOf(key)) ? { key, order: orderOf(key), ...parseWaiting(key) } : null
+}
+
+/** Puts a delayed job where its promotion would put it, unless that is behind the part of the line that was read. */
+function withJob(line: readonly Candidate[], job: Candidate | undefined, isCut: boolean): readonly Candidate[] {
+  if (job === undefined || line.some(({ id }) => id === job.id)) return line
+  const priority = job.terms.holds === undefined ? priorityOf(job) : frontPriority
+  const at = line.findIndex(other => (priority - other.priority || other.time - job.time) > 0)
+  return at >= 0 ? line.toSpliced(at, 0, job) : isCut ? line : [...line, job]
+}
+
+/** The limits of a group, while a turn starts its jobs. */
+class GroupLimiter {
+  readonly starts: RecentStarts
+  /** The group waits for a delayed retry. It does not once an operator has allowed it more than one job. */
+  readonly isHeld: boolean
+  readonly #state: GroupState
+  readonly #now: number
+  #active: number
+
+  constructor(state: GroupState, now: number) {
+    this.starts = new RecentStarts(state.rate)
+    this.isHeld = state.holder !== null && (state.settings.concurrency ?? 1) === 1
+    this.#state = state
+    this.#now = now
+    this.#active = state.running.length
+  }
+
+  isFull({ key, terms }: Candidate): boolean {
+    return (this.isHeld && this.#state.holder!.key !== key) || this.#active >= (terms.concurrency ?? Infinity)
+  }
+
+  mayStart(job: Candidate): boolean {
+    return (
+      this.#state.settings.isPaused !== true &&
+      !this.isFull(job) &&
+      this.starts.allowedAt(job.terms, this.#now) <= this.#now
+    )
+  }
+
+  start({ terms }: Candidate): void {
+    this.#active++
+    this.starts.add(terms, this.#now)
+  }
 }

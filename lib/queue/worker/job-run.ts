@@ -7,22 +7,31 @@ import {
   checkFunction,
   type Duration,
   knownOptions,
+  parseMs,
   rejectUnknownOptions
 } from '../../client/options.ts'
-import { hasCode } from '../format/error-text.ts'
-import { completingMove, type KeyWrite } from '../format/job-moves.ts'
-import { isMalformed } from '../format/job-record.ts'
+import { hasCode, isPassingFault } from '../format/error-text.ts'
+import { completingMove, type KeyWrite, type Move } from '../format/job-moves.ts'
+import { isMalformed, type JobRecord } from '../format/job-record.ts'
+import { cancelKey } from '../format/queue-keys.ts'
+import { runIdOf } from '../format/schedule-times.ts'
 import { type JobTransaction, parseDelay } from '../queue-options.ts'
 import { resultWrites } from '../store/job-result.ts'
 import type { JobClaim, Registration } from '../store/job-table.ts'
-import { StagedJobs } from '../store/staged-jobs.ts'
+import { endClaim, StagedJobs } from '../store/staged-jobs.ts'
 import { type AttemptOutcome, decideRelease, type Release, storeRelease } from './release.ts'
-import { claimLostError, type WorkerContext } from './worker-context.ts'
+import { Wakeup } from './wakeup.ts'
+import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
 
 /** A job, as its handler gets it. */
 export interface ActiveJob<V> {
-  /** The id, which is the same in all attempts. Pass it to other systems as an idempotency key. */
+  /** The id of the job, or of the schedule that this is a run of. */
   readonly id: string
+  /**
+   * Pass it to other systems as an idempotency key. It is the same in all attempts, and differs between the runs of a
+   * schedule: it is then `id`, an `@`, and the planned time of the run in Unix milliseconds. Otherwise it equals `id`.
+   */
+  readonly runId: string
   /** What was passed to `add`, after the schema of the queue. */
   readonly data: V
   /** 1 for the first attempt. */
@@ -34,7 +43,8 @@ export interface ActiveJob<V> {
   readonly signal: AbortSignal
   /**
    * Completes the job and commits the writes of `body` in one transaction, exactly once over all attempts. `body` may
-   * run several times, as in `transact`. Rejects with FENCED if the job has returned to the queue. If it rejects, the
+   * run several times, as in `transact`. While the cluster does not answer or has no room, the call waits and tries
+   * again, unless you pass a `timeout`. Rejects with FENCED if the job has returned to the queue. If it rejects, the
    * attempt fails even if the handler catches the error. With `keepResult`, the result is what `body` returns.
    *
    * @example
@@ -60,7 +70,10 @@ interface Success {
   readonly result: readonly KeyWrite[]
 }
 
-/** One claimed job, from the call of its handler to its outcome in the store. */
+/**
+ * One claimed job, from the call of its handler to its outcome in the store.
+ * @internal
+ */
 export class JobRun {
   readonly registration: Registration
   readonly claim: JobClaim
@@ -70,6 +83,9 @@ export class JobRun {
   #completion: Promise<unknown> | null = null
   /** The claim is known to have ended. */
   #isSettled = false
+  /** `job.complete` waits for the cluster. That does not count towards `timeout`, which would repeat the handler. */
+  #waitsForCluster = false
+  #cancelTimeout: (() => void) | null = null
   /** The time that `job.postpone` has asked for. */
   #postponedTo: number | null = null
   /** Ends the wait for the handler; null after that wait. */
@@ -82,20 +98,20 @@ export class JobRun {
   }
 
   /** Never rejects. `handled` is called when the outcome is known, before it is stored. */
-  async run(handler: JobHandler<unknown>, handled: () => void): Promise<void> {
+  async run(handler: JobHandler<unknown>, handled: (isCompleted: boolean) => void): Promise<void> {
     const { timeoutMs } = this.#context.settings
     const decided = new Promise<AttemptOutcome | Success>(resolve => {
       this.#decide = resolve
     })
-    const cancel = timeoutMs === null ? null : this.#context.jobs.env.after(timeoutMs, () => this.#timeOut(timeoutMs))
+    if (timeoutMs !== null) this.#timeOutAfter(timeoutMs, timeoutMs)
     this.#handle(handler).then(
       outcome => this.#end(outcome),
       (error: unknown) => this.#fail(error)
     )
     const outcome = await decided
-    cancel?.()
+    this.#cancelTimeout?.()
     if (outcome.kind === 'completed') this.#context.left.succeeded()
-    handled()
+    handled(outcome.kind === 'completed')
     if (!this.#isSettled) await this.#settle(outcome)
   }
 
@@ -118,11 +134,19 @@ export class JobRun {
     this.#signal.abort(() => claimLostError('the job was removed'))
   }
 
+  #timeOutAfter(waitMs: number, timeoutMs: number): void {
+    this.#cancelTimeout = this.#context.jobs.env.after(waitMs, () =>
+      this.#waitsForCluster ? this.#timeOutAfter(pauseMs, timeoutMs) : this.#timeOut(timeoutMs)
+    )
+  }
+
   #timeOut(ms: number): void {
     const error = new StrettoError('TIMED_OUT', `the attempt took longer than ${ms} ms`, { fate: 'unknown' })
     this.#fail(error)
     this.#signal.abort(() => error)
   }
+
+  readonly #report = (error: unknown): void => this.#context.reportAttempt(this.claim, error)
 
   #fail(error: unknown): void {
     if (this.#end({ kind: 'failed', error })) this.#context.reportAttempt(this.claim, error)
@@ -148,6 +172,7 @@ export class JobRun {
     const signal = this.#signal
     const result = await handler({
       id,
+      runId: runIdOf(id, record),
       data,
       attempt: record.failures + 1,
       get signal() {
@@ -168,7 +193,7 @@ export class JobRun {
     // Completing the job after this has failed would lose the writes of the handler.
     await this.#completion
     if (this.#postponedTo !== null) return { kind: 'postponed', time: this.#postponedTo }
-    return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result) }
+    return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result, this.#report) }
   }
 
   async #complete<T>(body: (tx: JobTransaction) => Promise<T> | T, options: CallOptions): Promise<T> {
@@ -177,26 +202,51 @@ export class JobRun {
     if (this.#postponedTo !== null) refuseInput('a job cannot be completed after `postpone`')
     const { jobs } = this.#context
     const { claim } = this
-    // `body` may be fenced out of a lock of its own, which says nothing about the job.
-    let hasReturned = false
+    const deadline = options.timeout === undefined ? Infinity : jobs.env.now() + parseMs(options.timeout, 'timeout')
+    /** What `body` has returned in this commit, and in the last one that may have been applied. */
+    let [returned, uncertain]: ({ readonly result: T } | null)[] = [null, null]
     const run = async (staged: StagedJobs): Promise<T> => {
-      hasReturned = false
+      returned = null
       const result = await body(staged.forHandler)
-      hasReturned = true
-      staged.apply({ writes: resultWrites(claim, result) })
+      returned = { result }
+      staged.apply({ writes: resultWrites(claim, result, this.#report) })
       return result
     }
-    try {
-      const move = completingMove(claim.id, claim.record, jobs.stamp())
-      const result = await StagedJobs.endClaim(jobs, claim, move, run, options)
-      this.#isSettled = true
-      return result
-    } catch (error) {
-      if (!(hasReturned && hasCode(error, 'FENCED'))) throw error
-      throw new StrettoError('FENCED', 'not applied: the job is completed, or has returned to the queue', {
-        cause: error
-      })
+    for (;;) {
+      try {
+        returned = null
+        const moveOf = (job: JobRecord): Move => completingMove(claim.id, job, jobs.stamp())
+        const isApplied = uncertain !== null && (await this.#hasEndedClaim())
+        const result = isApplied ? uncertain!.result : await StagedJobs.endClaim(jobs, claim, moveOf, run, options)
+        this.#isSettled = true
+        this.#waitsForCluster = false
+        return result
+      } catch (error) {
+        // `body` may be fenced out of a lock of its own, which says nothing about the job.
+        const isFenced = returned !== null && hasCode(error, 'FENCED')
+        if (isFenced && uncertain !== null && !this.#signal.signal.aborted && (await this.#hasEndedClaim())) continue
+        this.#waitsForCluster = isPassingFault(error) && jobs.env.now() + pauseMs < deadline && !jobs.session.isClosing
+        if (isFenced)
+          throw new StrettoError('FENCED', 'not applied: the job is completed, or has returned to the queue', {
+            cause: error
+          })
+        if (!this.#waitsForCluster) throw error
+        if ((error as StrettoError).fate === 'unknown') uncertain = returned ?? uncertain
+        this.#context.settings.report(error, null)
+        if (await new Wakeup(jobs.env).wait(this.#signal.signal, pauseMs)) {
+          this.#waitsForCluster = false
+          throw error
+        }
+      }
     }
+  }
+
+  /** Whether this run has ended its claim itself. Others end it only after its registration, or with a notice. */
+  async #hasEndedClaim(): Promise<boolean> {
+    const { claim, registration } = this
+    const keys = [claim.key, cancelKey(registration.name, claim.id, claim.token)]
+    const [active, notice] = await this.#context.jobs.store.getMany(keys)
+    return active?.createRevision !== claim.token && notice === null && !registration.signal.aborted
   }
 
   /** If this fails until the registration ends, another worker releases the claim. */
@@ -208,9 +258,17 @@ export class JobRun {
       if (outcome.kind !== 'completed') {
         release ??= await decideRelease(context, claim, outcome, registration.name)
         await storeRelease(context, claim, release)
-      } else if (!(await context.jobs.complete(claim, outcome.result)) && !isRetry) {
+      } else if (!(await this.#storeCompletion(outcome.result)) && !isRetry) {
         context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
       }
     }, registration.signal)
+  }
+
+  /** False if the claim has ended before. */
+  #storeCompletion(result: readonly KeyWrite[]): Promise<boolean> {
+    const { jobs } = this.#context
+    const { claim } = this
+    if (!claim.record.everyMs) return jobs.complete(claim, result)
+    return endClaim(jobs, claim, job => completingMove(claim.id, job, jobs.stamp()))
   }
 }

@@ -23,6 +23,8 @@ export class LeftJobs {
   /** Called when the next idle worker should look at the queue instead of this one. */
   onLeave: () => void = () => {}
   readonly #left = new Map<string, Left>()
+  /** The names of those entries that are tickets. */
+  readonly #tickets = new Set<string>()
   #failuresInRow = 0
   #successes = 0
 
@@ -49,6 +51,19 @@ export class LeftJobs {
     if (this.#left.size === entriesMax) this.#left.delete(this.#left.keys().next().value!)
     const isAnnounced = this.#left.get(attemptName(job))?.isAnnounced ?? false
     this.#left.set(attemptName(job), { until, whileFailing, isAnnounced })
+  }
+
+  /** Leaves a group whose next jobs are left. */
+  leaveTicket(ticket: Waiting, until: number): void {
+    if (this.#tickets.size === entriesMax) this.#tickets.clear()
+    this.#tickets.add(attemptName(ticket))
+    this.leave(ticket, until)
+  }
+
+  /** Call it when the worker may be able to start a job that it has left in a group. */
+  forgetTickets(): void {
+    for (const name of this.#tickets) this.#left.delete(name)
+    this.#tickets.clear()
   }
 
   /** @param now - Unix milliseconds. */

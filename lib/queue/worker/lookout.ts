@@ -8,8 +8,7 @@
 // after a job has become due, they look whether it is still there. If it is, they take it and remove the holder.
 //
 // The lock only saves work. Two holders, or none, cause a collision or a delay, but cannot lose or repeat a job. So
-// workers of 0.2.1, which line up for the lock `idle` with a short ttl, can serve the same queue, and a worker watches
-// without the lock if a quota has no room for it.
+// workers of 0.2.1, which line up for the lock `idle` with a short ttl, can serve the same queue.
 import { letExpire } from '../../client/lock/lease.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { hasCode } from '../format/error-text.ts'
@@ -99,7 +98,7 @@ export class Lookout {
   }
 
   /** Null if the worker has lost its place in the line. */
-  async #awaitLock(inLine: AbortSignal): Promise<Pick<Lock, 'signal' | 'release'> | null> {
+  async #awaitLock(inLine: AbortSignal): Promise<Lock | null> {
     const { jobs, settings } = this.#context
     const waiting = new AbortController()
     let head = this.#reader.idleHead
@@ -108,10 +107,9 @@ export class Lookout {
     }
     void this.#repeat(supervise, waiting.signal)
     try {
-      return await jobs.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
+      return await jobs.store.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
     } catch (error) {
       if (hasCode(error, 'LOCK_LOST')) return null
-      if (hasCode(error, 'QUOTA_EXCEEDED')) return { signal: inLine, release: () => Promise.resolve() }
       throw error
     } finally {
       waiting.abort()

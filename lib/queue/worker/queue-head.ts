@@ -1,14 +1,10 @@
-// Reads the first entries of each lane of a queue, and orders those that a worker can start.
+// Reads the first entries of each lane of a queue.
 import type { CallOptions } from '../../client/options.ts'
-import type { Entry } from '../../client/results.ts'
-import { decodeTerms } from '../format/job-record.ts'
-import { duePrefix, laneOf, lanes, parseWaiting, pausedKey, type QueueLane } from '../format/queue-keys.ts'
-import type { Candidate, JobTable } from '../store/job-table.ts'
+import { duePrefix, laneOf, lanes, pausedKey, type QueueLane } from '../format/queue-keys.ts'
+import { type Candidate, candidateOf, type JobTable } from '../store/job-table.ts'
 
 export interface HeadEntry extends Candidate {
   readonly lane: QueueLane
-  /** The revision at which it was read. */
-  readonly revision: number
 }
 
 export interface QueueHead {
@@ -26,7 +22,7 @@ export async function readQueueHead({ store }: JobTable, limit: number, options:
     const revision = range.revision!
     const entries = found.flatMap(entry => {
       const lane = laneOf(entry.key)
-      return lane === undefined ? [] : { ...candidateOf(entry), lane, revision }
+      return lane === undefined ? [] : { ...candidateOf(entry), lane }
     })
     return { found, revision, entries }
   }
@@ -39,33 +35,4 @@ export async function readQueueHead({ store }: JobTable, limit: number, options:
     return to <= last || missing === 0 ? [] : read({ from: from > last ? from : `${last}\0`, to }, missing)
   })
   return { revision, entries: [...entries, ...(await Promise.all(rest)).flatMap(each => each.entries)] }
-}
-
-export function candidateOf({ key, modRevision, value }: Entry<Uint8Array>): Candidate {
-  return { key, modRevision, terms: decodeTerms(value), ...parseWaiting(key) }
-}
-
-/**
- * Orders due jobs and tickets by priority. Within one priority, jobs are in the order of their times, and alternate
- * with tickets, so that neither a group nor the jobs without one wait for the whole backlog of the other.
- *
- * @param now - Unix milliseconds.
- * @param ticketsFirst - Chosen at random, since a worker may have room for only one entry.
- */
-export function inStartOrder(due: readonly HeadEntry[], now: number, ticketsFirst: boolean): HeadEntry[] {
-  const byTime = (a: HeadEntry, b: HeadEntry): number =>
-    b.priority - a.priority || Math.min(a.time, now) - Math.min(b.time, now)
-  const numbered = (entries: readonly HeadEntry[], offset: number) => {
-    let first = 0
-    return entries.map((entry, at) => {
-      if (entry.priority !== entries[first]!.priority) first = at
-      return { entry, turn: at - first + offset }
-    })
-  }
-  const jobs = due.filter(({ lane }) => lane !== 'ticket').toSorted(byTime)
-  const tickets = due.filter(({ lane }) => lane === 'ticket')
-  if (tickets.length === 0) return jobs
-  return [...numbered(jobs, 0), ...numbered(tickets, ticketsFirst ? -0.5 : 0.5)]
-    .toSorted((a, b) => b.entry.priority - a.entry.priority || a.turn - b.turn)
-    .map(({ entry }) => entry)
 }

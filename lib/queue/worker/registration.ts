@@ -3,47 +3,46 @@
 // A registration is a lock with the name of the worker. It fences the claims, and its end tells all other workers to
 // release them.
 //
-// A quota can leave no room for the key of the lock, and only a worker can make room. So the first worker then takes a
-// provisional registration, a lease without a key, which its name identifies. No watch reports the end of that lease.
-// Instead it may claim only while no worker has a lock: each later one finds its claims, and polls until they end.
+// A worker that has lost its registration takes the next one under the same stem with a new number. That shows the
+// other workers that its process has survived, so that none of its jobs can have crashed it.
 import type { CallOptions } from '../../client/options.ts'
 import { reservedPrefix } from '../../client/reserved-keys.ts'
-import { cmp } from '../../client/txn/comparisons.ts'
 import { claimPrefixes, parseClaimKey } from '../format/queue-keys.ts'
 import type { Claim, JobTable, Registration } from '../store/job-table.ts'
 
 /** The claims of a queue whose workers are gone. */
 interface AbandonedClaims {
   readonly claims: readonly Claim[]
-  /** Other claims belong to a provisional registration, whose end nothing reports. */
+  /** Other claims belong to a worker of 0.3.0 that had no room for a lock. Nothing reports the end of such a worker. */
   readonly mustLookAgain: boolean
 }
 
 /** The keys of the locks whose names begin with `worker/`. */
 export const registrationsPrefix = reservedPrefix('lock', 'worker/').slice(0, -1)
+/** The name of a worker of 0.3.0 without a lock is this mark and the id of its lease. */
 const provisionalMark = '~'
-/** The key of a claim is then as long as the position that it replaces, so a full quota allows claim and release. */
-const nameLength = 14
+const stemLength = 12
 
-export async function register(jobs: JobTable, ttl: number, signal: AbortSignal): Promise<Registration> {
+export function newWorkerStem(jobs: JobTable): string {
   // It has a part of the time, since processes that are restored from one snapshot share their random numbers.
-  const name = jobs
-    .newId()
-    .slice(-nameLength - 4, -4)
-    .padStart(nameLength, '0')
-  const lock = await jobs.lock(`worker/${name}`, { ttl, signal })
-  return { name, signal: lock.signal, fencing: lock, conditions: [], release: () => lock.release() }
+  return jobs.newId().slice(-stemLength - 4, -4)
 }
 
-export async function registerProvisionally(jobs: JobTable, ttl: number, signal: AbortSignal): Promise<Registration> {
-  const lease = await jobs.store.lease({ ttl, signal })
-  return {
-    name: provisionalMark + lease.id.toString(36).padStart(nameLength - 1, '0'),
-    signal: lease.lost,
-    fencing: undefined,
-    conditions: [cmp({ prefix: registrationsPrefix }).absent()],
-    release: () => lease.revoke()
-  }
+/** What all names of one worker begin with. */
+export function stemOf(name: string): string {
+  return name.split('.', 1)[0]!
+}
+
+/** @param number - Differs in each call with this stem. */
+export async function register(
+  jobs: JobTable,
+  stem: string,
+  number: number,
+  options: { readonly ttl: number; readonly signal: AbortSignal }
+): Promise<Registration> {
+  const name = `${stem}.${number}`
+  const lock = await jobs.store.lock(`worker/${name}`, options)
+  return { name, signal: lock.signal, fencing: lock, release: () => lock.release() }
 }
 
 /** The names of the workers that hold a lock. */

@@ -1,12 +1,11 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
-import { StrettoError } from '../../base/errors.ts'
-import { describeFailure, hasCode } from '../format/error-text.ts'
+import { describeFailure, hasCode, isPassingFault } from '../format/error-text.ts'
 import { deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
-import { infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'
-import { parseWaiting } from '../format/queue-keys.ts'
+import { decodeTerms, emptyValue, infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'
+import { limitsKey, parseClaimKey, parseWaiting } from '../format/queue-keys.ts'
 import type { JobClaim } from '../store/job-table.ts'
-import { StagedJobs } from '../store/staged-jobs.ts'
-import { registeredWorkers } from './registration.ts'
+import { endClaim, StagedJobs } from '../store/staged-jobs.ts'
+import { registeredWorkers, stemOf } from './registration.ts'
 import type { WorkerContext } from './worker-context.ts'
 
 /** How an attempt has ended. Only `failed` and `lost` always count as failures. */
@@ -23,6 +22,8 @@ export interface Release {
   readonly isLeft?: boolean
 }
 
+/** Where a quota has no room for the text of an error, this much of it is stored. */
+const shortErrorLength = 60
 /** Beyond this many workers that cannot decode a job, it costs an attempt. */
 const refusalsMax = 64
 
@@ -36,16 +37,18 @@ export async function decideRelease(
   const { record } = claim
   if (isMalformed(record)) return { record, next: 'dead' }
   if (outcome.kind === 'handed back') return { record, next: 'in place' }
-  if (outcome.kind === 'postponed') return { record: { ...record, losses: undefined }, next: outcome.time }
-  if (outcome.kind === 'lost') return afterFailure(context, claim, outcome.error, (record.losses ?? 0) + 1)
-  const others = (await registeredWorkers(context.jobs)).filter(name => name !== worker)
+  if (outcome.kind === 'postponed')
+    return { record: { ...record, losses: undefined, lostBy: undefined }, next: outcome.time }
+  const workers = await registeredWorkers(context.jobs)
+  if (outcome.kind === 'lost') return afterFailure(context, claim, outcome.error, lostWorkersOf(claim, workers))
+  const others = workers.filter(name => name !== worker)
   if (outcome.kind === 'undecodable') {
     const refusers = others.filter(name => record.refusedBy?.includes(name))
     if (refusers.length < Math.min(others.length, refusalsMax))
       return { record: { ...record, refusedBy: [...refusers, worker].join(' ') }, next: 'in place', isLeft: true }
     context.reportAttempt(claim, outcome.error)
   }
-  return { ...afterFailure(context, claim, outcome.error, 0), isLeft: others.length > 0 }
+  return { ...afterFailure(context, claim, outcome.error, null), isLeft: others.length > 0 }
 }
 
 /** False if the claim has ended before. */
@@ -54,18 +57,45 @@ export async function storeRelease(context: WorkerContext, claim: JobClaim, rele
     return await (release.next === 'dead' ? bury(context, claim, release.record) : requeue(context, claim, release))
   } catch (error) {
     if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
-    // A full queue must drain, so the record gives up all that has made it grow.
-    const { losses, refusedBy } = claim.record
-    const record = { ...release.record, error: '', stack: undefined, losses, refusedBy }
+    // A long text counts as an addition, and a full queue must drain without it.
+    const record = {
+      ...release.record,
+      error: release.record.error?.slice(0, shortErrorLength) ?? null,
+      stack: undefined
+    }
     return await (release.next === 'dead'
       ? bury(context, claim, record)
       : requeue(context, claim, { ...release, record }))
   }
 }
 
-function afterFailure(context: WorkerContext, claim: JobClaim, error: unknown, losses: number): Release {
+/**
+ * The workers whose loss counts against a job that has just lost another one. A worker that is registered again was
+ * only paused or cut off, and a process that has had the job several times can have died of it only once.
+ */
+function lostWorkersOf({ key, record }: JobClaim, registered: readonly string[]): string[] {
+  const earlier = record.losses ? (record.lostBy?.split(' ') ?? ['unknown']) : []
+  const living = new Set(['', ...registered.map(stemOf)])
+  return [...new Set([...earlier, stemOf(parseClaimKey(key).worker)])].filter(stem => !living.has(stem))
+}
+
+/** @param lostBy - Null unless this attempt has lost its worker. */
+function afterFailure(
+  context: WorkerContext,
+  claim: JobClaim,
+  error: unknown,
+  lostBy: readonly string[] | null
+): Release {
   const failures = claim.record.failures + 1
-  const failure = { failures, ...describeFailure(error), losses: losses || undefined, refusedBy: undefined }
+  // The job is a suspect even if its worker has come back, because it may have blocked that worker.
+  const losses = lostBy === null ? 0 : Math.max(1, lostBy.length)
+  const failure = {
+    failures,
+    ...describeFailure(error),
+    losses: losses || undefined,
+    lostBy: lostBy?.join(' '),
+    refusedBy: undefined
+  }
   const record = { ...claim.record, ...failure }
   try {
     const delayMs = context.settings.retryDelayMs(failures, losses, error)
@@ -77,13 +107,21 @@ function afterFailure(context: WorkerContext, claim: JobClaim, error: unknown, l
   }
 }
 
-function requeue({ jobs, left }: WorkerContext, claim: JobClaim, { record, next, isLeft }: Release): Promise<boolean> {
+async function requeue(
+  { jobs, left }: WorkerContext,
+  claim: JobClaim,
+  { record, next, isLeft }: Release
+): Promise<boolean> {
+  const settings = claim.group === undefined ? null : await jobs.store.get(limitsKey(claim.group))
+  const isOrdered = (decodeTerms(settings?.value ?? emptyValue).concurrency ?? record.concurrency) === 1
   const stamp = jobs.stamp()
   const time = typeof next === 'number' && next > stamp.time ? next : null
-  const rank = next === 'in place' ? { ...stamp, time: parseWaiting(record.position).time } : stamp
-  const move = waitingMove(claim.id, record, rank, time, true)
-  if (isLeft === true) left.leaveAfterFailure(parseWaiting(move.writes[0]!.key), stamp.time, next !== 'in place')
-  return jobs.endClaim(claim, move)
+  const rank = next === 'in place' ? { ...stamp, time: record.time } : stamp
+  const moveOf = (job: JobRecord): Move =>
+    waitingMove(claim.id, job, rank, time, isOrdered && job.group === claim.group)
+  if (isLeft === true)
+    left.leaveAfterFailure(parseWaiting(moveOf(record).writes[0]!.key), stamp.time, next !== 'in place')
+  return await endClaim(jobs, { ...claim, record }, moveOf)
 }
 
 /** Makes a job dead, together with the writes of `onDead`. */
@@ -91,7 +129,7 @@ async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord):
   const { jobs, settings } = context
   const { onDead, ttlMs } = settings
   const moveOf = (dead: JobRecord): Move => dyingMove(claim.id, dead, jobs.stamp(), claim.token)
-  if (onDead === undefined) return await jobs.endClaim(claim, moveOf(record))
+  if (onDead === undefined) return await endClaim(jobs, { ...claim, record }, moveOf)
   const job = infoOf(deadIdOf(claim.id, record, claim.token), { ...record, time: jobs.now() }, 'dead', context.decode)
   // A function that hangs must not keep the job active forever.
   const run = ({ forHandler }: StagedJobs): Promise<unknown> =>
@@ -100,32 +138,17 @@ async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord):
       void (async () => await onDead(forHandler, job))().then(resolve, reject).finally(cancel)
     })
   try {
-    await StagedJobs.endClaim(jobs, claim, moveOf(record), run, {})
+    await StagedJobs.endClaim(jobs, { ...claim, record }, moveOf, run, {})
     return true
   } catch (fault) {
     // The cluster is at fault, and not the function: the caller tries again.
-    if (
-      fault instanceof StrettoError &&
-      !hasCode(
-        fault,
-        'BAD_REQUEST',
-        'TOO_LARGE',
-        'FENCED',
-        'QUOTA_EXCEEDED',
-        'PERMISSION_DENIED',
-        'LEASE_NOT_FOUND',
-        'CONDITION_FAILED'
-      )
-    )
-      throw fault
-    const hasDied = await jobs.endClaim(claim, moveOf(withFault(record, 'onDead', fault)))
+    if (isPassingFault(fault)) throw fault
+    const hasDied = await endClaim(jobs, { ...claim, record: withFault(record, 'onDead', fault) }, moveOf)
     if (hasDied) context.reportAttempt(claim, fault)
     return hasDied
   }
 }
 
 function withFault(record: JobRecord, option: string, fault: unknown): JobRecord {
-  // An empty error has made room within a quota.
-  if (record.error === '') return record
   return { ...record, error: `${record.error}; then ${option} failed: ${describeFailure(fault).error}` }
 }

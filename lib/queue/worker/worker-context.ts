@@ -1,5 +1,6 @@
 // What the parts of a worker share: its queue, its settings, and how it deals with errors of the cluster.
 import { StrettoError } from '../../base/errors.ts'
+import type { Waiting } from '../format/queue-keys.ts'
 import type { WorkerSettings } from '../queue-options.ts'
 import type { JobClaim, JobTable } from '../store/job-table.ts'
 import { LeftJobs } from './left-jobs.ts'
@@ -15,6 +16,10 @@ export class WorkerContext {
   /** Throws for data that the queue of this worker does not accept. */
   readonly decode: (data: Uint8Array) => unknown
   readonly left = new LeftJobs()
+  /** The groups that the worker has read last were all ordered, so it reads a whole window of the next ones at once. */
+  hasOrderedGroups = false
+  /** An operator has set the concurrency of a group, so the record of a job may not have the one that is in effect. */
+  hasSeenSettings = false
 
   constructor(jobs: JobTable, settings: WorkerSettings, decode: (data: Uint8Array) => unknown) {
     this.jobs = jobs
@@ -37,6 +42,12 @@ export class WorkerContext {
         if (signal.aborted) return undefined
       }
     }
+  }
+
+  /** What cannot be written must not hold up the other jobs, whose completion may make room for it. */
+  skip(entries: readonly Waiting[], error: unknown): void {
+    this.settings.report(error, null)
+    for (const entry of entries) this.left.leave(entry, this.jobs.now() + pauseMs)
   }
 
   reportAttempt({ id, record }: JobClaim, error: unknown): void {

@@ -4,21 +4,16 @@
 // loses it registers again under a new name.
 import { letExpireSoon } from '../../client/lock/lease.ts'
 import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
-import { hasCode } from '../format/error-text.ts'
-import { cancelKey, cancelPrefix } from '../format/queue-keys.ts'
-import { reviewReserve } from '../format/reserve.ts'
+import { cancelKey, cancelPrefix, idOfPosition } from '../format/queue-keys.ts'
+import { isRun, parkedPrefix } from '../format/schedule-times.ts'
 import { parseDelay, type WorkerStopOptions } from '../queue-options.ts'
+import { mayBeSchedule } from '../store/job-listing.ts'
+import type { JobClaim } from '../store/job-table.ts'
 import { type Claim, hasJob, type Registration } from '../store/job-table.ts'
+import { StagedJobs } from '../store/staged-jobs.ts'
 import { Dispatcher, type Slots } from './dispatcher.ts'
 import { type JobHandler, JobRun } from './job-run.ts'
-import {
-  claimKeys,
-  findAbandoned,
-  register,
-  registeredWorkers,
-  registerProvisionally,
-  registrationsPrefix
-} from './registration.ts'
+import { claimKeys, findAbandoned, newWorkerStem, register, registrationsPrefix } from './registration.ts'
 import { decideRelease, storeRelease } from './release.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
@@ -38,7 +33,10 @@ const stopMsDefault = 30_000
 /** How often `awaitOthers` looks at the claims of the other workers. */
 const othersPollMs = 100
 
-/** The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs. */
+/**
+ * The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs.
+ * @internal
+ */
 export class RunningWorker implements QueueWorker, Slots {
   readonly #context: WorkerContext
   readonly #handler: JobHandler<unknown>
@@ -48,9 +46,9 @@ export class RunningWorker implements QueueWorker, Slots {
   readonly #stopping = new AbortController()
   readonly #ended: Promise<void>
   #registration: Registration | null = null
-  /** Stands in while a quota has no room for a registration. */
-  #provisional: Registration | null = null
-  /** The runs whose handler has not ended. */
+  readonly #stem: string
+  #registrations = 0
+  /** The runs that occupy a slot. */
   #handling = 0
   #hasGivenUp = false
 
@@ -59,13 +57,15 @@ export class RunningWorker implements QueueWorker, Slots {
     checkFunction(handler, 'handler')
     this.#context = context
     this.#handler = handler
+    this.#stem = newWorkerStem(context.jobs)
     this.#dispatcher = new Dispatcher(context, this)
     this.#ended = this.#work()
   }
 
   /**
    * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. Only
-   * one outcome for each slot may be pending.
+   * one outcome for each slot may be pending. A job whose end may let its group start another one keeps its slot until
+   * its outcome is stored, because the group can compete for the slot only then.
    */
   get free(): number {
     const { concurrency } = this.#context.settings
@@ -81,14 +81,19 @@ export class RunningWorker implements QueueWorker, Slots {
     if (!hasJob(claim))
       return void (await context.persist(() => context.jobs.endClaim(claim, { writes: [] }), registration.signal))
     const run = new JobRun(context, registration, claim)
-    const handled = (): void => {
+    const isOfGroup = claim.group !== undefined
+    let keepsSlot = false
+    const handled = (isCompleted: boolean): void => {
+      keepsSlot = isOfGroup && (!isCompleted || this.#mayBeBlocked(claim))
+      if (keepsSlot) return
       this.#handling--
-      this.#dispatcher.slotFreed()
+      this.#dispatcher.slotFreed(isOfGroup)
     }
     this.#handling++
     const ended = run.run(this.#handler, handled).then(() => {
       this.#runs.delete(run)
-      this.#dispatcher.slotFreed()
+      if (keepsSlot) this.#handling--
+      this.#dispatcher.slotFreed(keepsSlot)
     })
     this.#runs.set(run, ended)
     if (this.#hasGivenUp) run.handBack()
@@ -112,6 +117,15 @@ export class RunningWorker implements QueueWorker, Slots {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
+  }
+
+  /** Whether the jobs of this worker alone can keep the group of this one from starting another. */
+  #mayBeBlocked({ group, record }: JobClaim): boolean {
+    if (isRun(record) || this.#context.hasSeenSettings) return true
+    let left = record.concurrency ?? Infinity
+    if (left > this.#runs.size) return false
+    for (const { claim } of this.#runs.keys()) if (claim.group === group) left--
+    return left <= 0
   }
 
   #endsWithin(ms: number): Promise<boolean> {
@@ -149,37 +163,28 @@ export class RunningWorker implements QueueWorker, Slots {
 
   async #register(signal: AbortSignal): Promise<Registration> {
     const { jobs, settings } = this.#context
-    const adopt = (registration: Registration): Registration => {
-      void this.#followRemovals(registration)
-      registration.signal.addEventListener('abort', () => {
-        for (const run of this.#runs.keys()) if (run.registration === registration) run.warn()
-      })
-      return registration
-    }
-    try {
-      this.#registration = adopt(await register(jobs, settings.ttlMs, signal))
-      return this.#registration
-    } catch (error) {
-      if (!hasCode(error, 'QUOTA_EXCEEDED') || (await registeredWorkers(jobs, { signal })).length > 0) throw error
-      if (this.#provisional?.signal.aborted !== false)
-        this.#provisional = adopt(await registerProvisionally(jobs, settings.ttlMs, signal))
-      return this.#provisional
-    }
+    const registration = await register(jobs, this.#stem, ++this.#registrations, { ttl: settings.ttlMs, signal })
+    this.#registration = registration
+    void this.#followRemovals(registration)
+    registration.signal.addEventListener('abort', () => {
+      for (const run of this.#runs.keys()) if (run.registration === registration) run.warn()
+    })
+    return registration
   }
 
-  /**
-   * Returns when the registration is lost or the worker stops, and for a provisional one when it is time to try for a
-   * real one. Its jobs may still be running.
-   */
+  /** Returns when the registration is lost or the worker stops. Its jobs may still be running. */
   async #serve(registration: Registration): Promise<void> {
     const causes = [registration.signal, this.#stopping.signal]
     const ended = new AbortController()
     const end = (): void => ended.abort()
     for (const cause of causes) cause.addEventListener('abort', end)
     if (causes.some(({ aborted }) => aborted)) end()
-    const cancel = registration === this.#provisional ? this.#context.jobs.env.after(pauseMs, end) : null
-    await Promise.all([this.#dispatcher.run(registration, ended.signal), this.#recover(registration, ended.signal)])
-    cancel?.()
+    const { signal } = ended
+    await Promise.all([
+      this.#dispatcher.run(registration, signal),
+      this.#recover(registration, signal),
+      this.#unpark(signal)
+    ])
     for (const cause of causes) cause.removeEventListener('abort', end)
   }
 
@@ -209,6 +214,20 @@ export class RunningWorker implements QueueWorker, Slots {
     if (await storeRelease(context, claim, release)) context.reportAttempt(claim, error)
   }
 
+  /** Gives the schedules with a cron expression their next time, after a worker of 0.3.0 has run them. */
+  async #unpark(signal: AbortSignal): Promise<void> {
+    const { jobs } = this.#context
+    const follow = async (): Promise<void> => {
+      for await (const _ of jobs.changes(parkedPrefix, 'put', signal)) {
+        for await (const position of jobs.store.range({ prefix: parkedPrefix, signal })) {
+          if (mayBeSchedule(position))
+            await StagedJobs.transact(jobs, staged => staged.unpark(idOfPosition(position.key)), { signal })
+        }
+      }
+    }
+    while (!signal.aborted) await this.#context.persist(follow, signal)
+  }
+
   /** Ends the runs whose jobs are removed with `force`, until the registration ends. */
   async #followRemovals({ name, signal }: Registration): Promise<void> {
     const { jobs } = this.#context
@@ -224,11 +243,9 @@ export class RunningWorker implements QueueWorker, Slots {
   }
 
   async #unregister(): Promise<void> {
-    const registrations = [this.#registration, this.#provisional].filter(each => each !== null)
-    this.#registration = null
-    this.#provisional = null
     const { jobs } = this.#context
-    const ends = [...registrations.map(each => each.release()), jobs.commit([reviewReserve()]).then(() => {})]
+    const ends = [this.#registration?.release() ?? Promise.resolve(), jobs.dropOldReserve()]
+    this.#registration = null
     await Promise.all(ends.map(end => letExpireSoon(end, jobs.env)))
   }
 }

@@ -75,9 +75,9 @@ export class SimQueue {
     await this.sim.rest(200)
   }
 
-  /** The keys of the queue, without those of locks and the reserve, which last as long as a worker. */
+  /** The keys of the queue, without those of locks, which last as long as a worker. */
   async keys(): Promise<string[]> {
     const entries = await this.sim.end(this.db.namespace('\0jobqueue\0jobs\0').range({ keysOnly: true }).toArray())
-    return entries.map(({ key }) => key).filter(key => !/^(?:\0|reserve\/)/.test(key))
+    return entries.map(({ key }) => key).filter(key => !key.startsWith('\0'))
   }
 }

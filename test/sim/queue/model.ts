@@ -16,6 +16,14 @@ export interface ModelJob extends JobSpec {
   readonly losses: number
   /** The revision of its last step. */
   readonly since: number
+  /** The revision at which it last began to wait. A promotion does not change it. */
+  readonly waitsSince: number
+  /** When it is or was due, in Unix milliseconds. */
+  readonly dueAt: number
+  /** It has its place by `dueAt`, and not by its commit. */
+  readonly wasDelayed: boolean
+  /** The workers whose loss counts against it, without the numbers of their registrations. */
+  readonly lostBy: readonly string[]
   readonly worker?: string
   /** It has started, so its ordered group waits for it. */
   readonly hasStarted: boolean
@@ -23,9 +31,19 @@ export interface ModelJob extends JobSpec {
   readonly refusers: readonly string[]
 }
 
+/** What an operator has set for a group. */
+export interface GroupRules {
+  readonly isPaused?: boolean | undefined
+  readonly concurrency?: number | undefined
+}
+
 export const attemptsMax = 3
-const lossesMax = 2
-const untried = { failures: 0, losses: 0, hasStarted: false, refusers: [] }
+/** Two clients that follow the nodes can differ by this much, without the delays of the network. */
+export const clockSpreadMs = 200
+const lossesMax = 3
+const stemOf = (worker: string): string => worker.split('.')[0]!
+const scheduleOf = (id: string): string => id.split('@')[0]!
+const untried = { failures: 0, losses: 0, lostBy: [], hasStarted: false, refusers: [] }
 
 export class QueueModel {
   revision = 0
@@ -33,6 +51,10 @@ export class QueueModel {
   readonly jobs = new Map<string, ModelJob>()
   /** The registered workers, each with the revision of its registration. */
   readonly workers = new Map<string, number>()
+  /** Replaced with each change, so that the history can keep it. */
+  groups: ReadonlyMap<string, GroupRules> = new Map()
+  /** The revision at which each registration has ended. */
+  readonly unregistered = new Map<string, number>()
   /** Workers of 0.2.1 take part, which know only plain jobs and count a loss like any failure. */
   readonly #isMixed: boolean
 
@@ -42,23 +64,62 @@ export class QueueModel {
 
   add(id: string, spec: JobSpec, state: ModelJob['state']): void {
     this.require(!this.jobs.has(id), id, 'is added although its id is taken')
-    this.jobs.set(id, { ...spec, ...untried, state, since: this.revision })
+    this.jobs.set(id, {
+      ...spec,
+      ...untried,
+      state,
+      since: this.revision,
+      waitsSince: this.revision,
+      dueAt: 0,
+      wasDelayed: state === 'scheduled'
+    })
   }
 
-  promote(id: string): void {
-    this.#move(id, ['scheduled', 'waiting'], { state: 'waiting' })
+  /** Takes over what the record of a job that is not active says. A schedule may have been declared again. */
+  describe(id: string, { priority, group, concurrency }: JobSpec, dueAt: number): void {
+    const job = this.jobs.get(id)!
+    this.jobs.set(id, {
+      ...job,
+      priority,
+      group,
+      concurrency,
+      dueAt,
+      hasStarted: job.hasStarted && group === job.group
+    })
+  }
+
+  redeclare(id: string, state: ModelJob['state']): void {
+    const job = this.jobs.get(id)!
+    this.require(job.repeats && (state === 'active') === (job.state === 'active'), id, 'is declared again')
+    if (state !== 'active') this.#move(id, ['scheduled', 'waiting'], { state, hasStarted: job.hasStarted })
+  }
+
+  /** @param isEarly - `runNow` has made it due, so it stands behind the jobs that wait already. */
+  promote(id: string, isEarly: boolean): void {
+    const { waitsSince } = this.jobs.get(id)!
+    this.#move(id, ['scheduled', 'waiting'], { state: 'waiting', ...(!isEarly && { wasDelayed: true, waitsSince }) })
   }
 
   start(id: string, worker: string, isOldWorker: boolean): void {
     const job = this.jobs.get(id)!
     const others = [...this.jobs.values()].filter(other => other !== job)
     const peers = others.filter(({ group }) => group !== undefined && group === job.group)
-    const isBefore = (other: ModelJob): boolean =>
-      other.hasStarted || (other.state === 'waiting' && other.priority >= job.priority && other.since < job.since)
+    const isBefore = (other: ModelJob): boolean => {
+      if (other.hasStarted) return true
+      if (other.state === 'dead' || other.priority < job.priority) return false
+      if (other.priority > job.priority || !(other.wasDelayed || job.wasDelayed))
+        return other.state === 'waiting' && other.since < job.since
+      return other.waitsSince < job.waitsSince && other.dueAt + clockSpreadMs < job.dueAt
+    }
+    const rules = this.groups.get(job.group ?? '') ?? {}
+    const overlaps = ([name, other]: [string, ModelJob]): boolean =>
+      other.state === 'active' && other.group === job.group && scheduleOf(name) === scheduleOf(id)
+    this.require(rules.isPaused !== true, id, 'starts although its group is paused')
+    this.require(![...this.jobs].some(overlaps), id, 'overlaps another run of its schedule')
     this.require(this.workers.has(worker), id, 'is claimed by a worker that is not registered')
     this.require(isOldWorker ? job.group === undefined : !this.isPaused, id, 'starts in a pause, or in an old worker')
     this.require(
-      peers.filter(({ state }) => state === 'active').length < (job.concurrency ?? Infinity),
+      peers.filter(({ state }) => state === 'active').length < (rules.concurrency ?? job.concurrency ?? Infinity),
       id,
       'exceeds the concurrency of its group'
     )
@@ -79,14 +140,34 @@ export class QueueModel {
 
   /** Postponed, handed back or refused. */
   giveBack(id: string, state: ModelJob['state'], isPostponed: boolean): void {
-    const { worker, refusers, losses } = this.jobs.get(id)!
-    this.#move(id, ['active'], { state, refusers: [...refusers, worker!], losses: isPostponed ? 0 : losses })
+    const { worker, refusers, losses, lostBy } = this.jobs.get(id)!
+    this.#move(id, ['active'], {
+      state,
+      refusers: [...refusers, worker!],
+      losses: isPostponed ? 0 : losses,
+      lostBy: isPostponed ? [] : lostBy
+    })
   }
 
-  /** @param deadId - The job that is dead after this step, if there is one. */
-  fail(id: string, cause: 'error' | 'loss' | 'schema', state: ModelJob['state'], deadId: string | undefined): void {
+  /**
+   * @param deadId - The job that is dead after this step, if there is one.
+   * @param lostBy - The workers that the record counts after a loss.
+   */
+  fail(
+    id: string,
+    cause: 'error' | 'loss' | 'schema',
+    state: ModelJob['state'],
+    deadId: string | undefined,
+    lostBy: readonly string[]
+  ): void {
     const job = this.jobs.get(id)!
-    const failure = { failures: job.failures + 1, losses: cause === 'loss' ? job.losses + 1 : 0, refusers: [] }
+    const failure = {
+      failures: job.failures + 1,
+      losses: cause === 'loss' ? Math.max(1, lostBy.length) : 0,
+      lostBy,
+      refusers: []
+    }
+    if (cause === 'loss' && (!this.#isMixed || job.group !== undefined)) this.#checkLosses(id, lostBy)
     const mustDie =
       cause === 'loss'
         ? failure.losses >= lossesMax || failure.failures >= attemptsMax + lossesMax
@@ -124,9 +205,32 @@ export class QueueModel {
     check(holds, 'IF3', () => `at revision ${this.revision}, job ${id} ${what}: ${JSON.stringify(this.jobs.get(id))}`)
   }
 
+  /** A worker that has never come back counts. One that was back before this loss does not. */
+  #checkLosses(id: string, counted: readonly string[]): void {
+    const { lostBy, worker } = this.jobs.get(id)!
+    const lost = new Set([...lostBy, stemOf(worker!)])
+    const lostAt = this.unregistered.get(worker!)!
+    this.require(
+      counted.every(stem => lost.has(stem)),
+      id,
+      `counts a worker that it has not lost: ${counted.join()}`
+    )
+    for (const stem of lost) {
+      const names = [...this.workers.keys(), ...this.unregistered.keys()].filter(name => stemOf(name) === stem)
+      const wasBack = names.some(name => (this.workers.get(name) ?? Infinity) < lostAt)
+      this.require(counted.includes(stem) ? !wasBack : names.length > 1, id, `is wrong about the loss of ${stem}`)
+    }
+  }
+
   #move(id: string, from: readonly ModelJob['state'][], changes: Partial<ModelJob>): void {
     const job = this.jobs.get(id)!
     this.require(from.includes(job.state), id, `cannot become ${changes.state}`)
-    this.jobs.set(id, { ...job, ...changes, since: this.revision })
+    this.jobs.set(id, {
+      ...job,
+      waitsSince: this.revision,
+      wasDelayed: changes.state === 'scheduled',
+      ...changes,
+      since: this.revision
+    })
   }
 }

@@ -1,10 +1,11 @@
 // Replays the history of a store on the model: each revision must be a step that the model allows, with its result.
 import { decodeText } from '../../../lib/client/encoding.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
-import { decodeJob, type JobRecord } from '../../../lib/queue/format/job-record.ts'
+import { decodeJob, decodeTerms, type JobRecord } from '../../../lib/queue/format/job-record.ts'
 import { idOfPosition, isClaimKey, parseClaimKey, pausedKey } from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
 import { type JobSpec, type ModelJob, QueueModel } from './model.ts'
+import { type ClockSample, judgeStart, type QueueState } from './start-rule.ts'
 
 export const queuePrefix = '\0jobqueue\0work\0'
 
@@ -32,6 +33,9 @@ export interface Testimony {
   readonly returned: ReadonlySet<number>
   /** The calls of `empty`. */
   readonly emptied: readonly Span[]
+  readonly samples: readonly ClockSample[]
+  /** Every worker has one slot. Otherwise a claim that fails leaves its slot free, which the history does not show. */
+  readonly hasSingleSlots: boolean
 }
 
 const isPosition = (key: string): boolean => /^(?:due[+/]|(?:line|active|running|dead)\/)/.test(key)
@@ -40,9 +44,11 @@ const workOf = ({ data }: JobRecord): Work => JSON.parse(decodeText(data)) as Wo
 export class Replay {
   readonly model: QueueModel
   /** The jobs of the model after each revision. */
-  readonly history: { readonly revision: number; readonly jobs: ReadonlyMap<string, ModelJob> }[] = [
-    { revision: 0, jobs: new Map() }
-  ]
+  readonly history: QueueState[] = [{ revision: 0, jobs: new Map(), groups: new Map() }]
+  /** The data with which each job has started. */
+  readonly #started = new Map<string, Work>()
+  /** The revision of the last start of each worker. */
+  readonly #lastStarts = new Map<string, number>()
   readonly #records = new Map<string, JobRecord>()
   readonly #positions = new Map<string, Set<string>>()
   readonly #isMixed: boolean
@@ -66,10 +72,15 @@ export class Replay {
     for (const { type, entry } of changes.filter(change => change.entry.key.startsWith(queuePrefix))) {
       const key = entry.key.slice(queuePrefix.length)
       if (key === pausedKey) model.isPaused = type === 'put'
+      else if (key.startsWith('limits/'))
+        model.groups = new Map(model.groups).set(
+          key.slice('limits/'.length),
+          decodeTerms(entry.value ?? new Uint8Array(0))
+        )
       else if (key.startsWith(registrationsPrefix)) {
         const worker = key.slice(registrationsPrefix.length).split('\0')[0]!
         if (type === 'put') model.workers.set(worker, revision)
-        else model.workers.delete(worker)
+        else if (model.workers.delete(worker)) model.unregistered.set(worker, revision)
       } else if (isPosition(key) || key.startsWith('job/')) {
         const id = isPosition(key) ? idOfPosition(key) : key.slice('job/'.length)
         if (!before.has(id)) before.set(id, this.#records.get(id))
@@ -81,7 +92,8 @@ export class Replay {
     const ids = [...before.keys()].filter(id => id !== deadRun)
     for (const id of ids) this.#count(this.#step(id, before.get(id), notes, deadRun))
     for (const id of before.keys()) this.#compare(id)
-    if (before.size > 0) this.history.push({ revision, jobs: new Map(model.jobs) })
+    if (before.size > 0 || model.groups !== this.history.at(-1)!.groups)
+      this.history.push({ revision, jobs: new Map(model.jobs), groups: model.groups })
   }
 
   #store(id: string, key: string, value: Uint8Array | null): void {
@@ -107,28 +119,34 @@ export class Replay {
       model.add(id, workOf(after), state)
       return 'add'
     }
-    const { serial, isPlain, group } = workOf(before)
     const was = model.jobs.get(id)!.state
+    const { serial, isPlain, group } = was === 'active' ? this.#started.get(id)! : workOf(before)
     if (notes.has(`removed/${id}`) || notes.has(`forced/${id}`)) {
       model.remove(id, notes.has(`forced/${id}`))
       if (after !== undefined) model.add(id, workOf(after), state)
       return was === 'active' ? 'cancel' : 'remove'
     }
+    if (after !== undefined && workOf(after).serial !== workOf(before).serial) {
+      model.redeclare(id, state)
+      return 'declare again'
+    }
     if (state === 'active') {
+      this.#started.set(id, workOf(before))
       const { worker } = parseClaimKey([...this.#positions.get(id)!][0]!)
-      // Virtual time is short, so the current release pads the name.
-      const isOld = !worker.startsWith('0')
+      const isOld = !worker.includes('.')
+      if (this.#testimony.hasSingleSlots && !this.#isMixed) this.#checkRule(id, worker)
       model.start(id, worker, isOld)
       return isOld ? 'old start' : 'start'
     }
     if (was !== 'active' && after === undefined) {
       const isEmptied = this.#testimony.emptied.some(({ from, to }) => from < model.revision && model.revision <= to)
-      model.require(isEmptied, id, 'is lost')
+      model.require(isEmptied && !model.jobs.get(id)!.repeats, id, 'is lost')
       model.remove(id, false)
       return 'empty'
     }
     if (was !== 'active') {
-      model[was === 'dead' ? 'retry' : 'promote'](id)
+      if (was === 'dead') model.retry(id)
+      else model.promote(id, after!.time !== before.time)
       return was === 'dead' ? 'retry' : 'promote'
     }
     if (deadRun === undefined && (after === undefined || after.plannedAt !== before.plannedAt) && state !== 'dead') {
@@ -138,7 +156,7 @@ export class Replay {
     }
     model.require(!notes.has(`done/${serial}`), id, 'stays although its completion is applied')
     const deadId = deadRun ?? (state === 'dead' ? id : undefined)
-    const { failures, error, losses, refusedBy } = this.#records.get(deadId ?? id)!
+    const { failures, error, losses, lostBy, refusedBy } = this.#records.get(deadId ?? id)!
     if (failures === before.failures) {
       model.giveBack(id, state, losses === undefined)
       return refusedBy === before.refusedBy ? 'give back' : 'refuse'
@@ -146,8 +164,19 @@ export class Replay {
     const cause = error!.includes('its worker died') ? 'loss' : error!.includes('its schema') ? 'schema' : 'error'
     const hasHook = notes.has(`died/${deadId ?? id}`) === (deadId !== undefined)
     model.require(hasHook || (this.#isMixed && group === undefined), id, 'does not die together with onDead')
-    model.fail(id, cause, state, deadId)
+    model.fail(id, cause, state, deadId, lostBy ? lostBy.split(' ') : [])
     return deadId === undefined ? cause : deadId === id ? 'death' : 'dead run'
+  }
+
+  #checkRule(id: string, worker: string): void {
+    const { model } = this
+    const previous = this.#lastStarts.get(worker) ?? model.workers.get(worker) ?? 0
+    this.#lastStarts.set(worker, model.revision)
+    // A retry may stand at the front of an ordered group, whatever its priority is.
+    if (model.jobs.get(id)!.hasStarted) return
+    const { rivals, passed } = judgeStart(id, this.history, this.#testimony.samples, previous)
+    if (rivals > 0) this.#count('start beside a rival')
+    model.require(passed === undefined, id, `starts before ${passed} (${JSON.stringify(model.jobs.get(passed!))})`)
   }
 
   #stateOf(id: string): ModelJob['state'] | undefined {
@@ -158,6 +187,8 @@ export class Replay {
   }
 
   #compare(id: string): void {
+    const record = this.#records.get(id)
+    if (record !== undefined && this.#stateOf(id) !== 'active') this.model.describe(id, workOf(record), record.time)
     const job = this.model.jobs.get(id)
     const real = [this.#positions.get(id)?.size ?? 0, this.#stateOf(id), this.#records.get(id)?.failures].join()
     this.model.require(

@@ -26,10 +26,16 @@ import {
   type WorkloadParts
 } from '../../../lib/sim/workload/workload.ts'
 import { attemptsMax, type ModelJob } from './model.ts'
+import type { Testimony } from './replay.ts'
 import { queuePrefix, Replay, type Span, type Work } from './replay.ts'
+import type { ClockSample } from './start-rule.ts'
 
 const ttlMs = 1_500
 const skewMsMax = 400
+const hourMs = 3_600_000
+/** The wall clock at the start, which leaves room for clocks that are behind. */
+const epoch = 500_000 * hourMs
+const quotas = [null, { maxKeys: 60 }, null, { maxBytes: 12_000 }, { maxKeys: 24 }] as const
 const drainMsMax = 90_000
 const rate = { max: 2, per: 1000 }
 const groups: readonly JobGroup[] = [
@@ -46,7 +52,6 @@ interface Process {
   readonly db: Client
   readonly queue: JobQueue<Work>
   readonly isOld: boolean
-  readonly wallClock: () => number
   readonly close: () => Promise<void>
 }
 
@@ -63,7 +68,7 @@ interface Answer extends Span {
  * @param createOld - The queue of an earlier release, which half of the processes then use.
  */
 export async function runQueueSeed(seed: number, steps: Map<string, number>, createOld?: CreateQueue) {
-  const workload = (parts: WorkloadParts): Workload => new ModelWorkload(parts, steps, createOld)
+  const workload = (parts: WorkloadParts): Workload => new ModelWorkload(parts, seed, steps, createOld)
   const faults = seed % 3 === 2 ? [] : faultNames
   const { violation } = await runSeed({ seed, nodes: 3, clients: 2, faults, durationMs: 15_000, workload })
   return violation === null ? null : `seed ${seed}: ${violation.invariant}: ${violation.message}`
@@ -77,7 +82,8 @@ class ModelWorkload implements Workload {
   readonly #createOld: CreateQueue | undefined
   readonly #calls: CallTracker
   readonly #producers: CallerGroup<Process>
-  readonly #testimony = { returned: new Set<number>(), emptied: [] as Span[] }
+  readonly #testimony: Testimony & { returned: Set<number>; emptied: Span[]; samples: ClockSample[] }
+  readonly #quota: (typeof quotas)[number]
   readonly #answers: Answer[] = []
   readonly #batches: Batch<Uint8Array>[] = []
   #isRecording = true
@@ -86,9 +92,14 @@ class ModelWorkload implements Workload {
   readonly #hurried = new Set<string>()
   #finalReads = 0
 
-  constructor(parts: WorkloadParts, steps: Map<string, number>, createOld: CreateQueue | undefined) {
+  constructor(parts: WorkloadParts, seed: number, steps: Map<string, number>, createOld: CreateQueue | undefined) {
     this.#cluster = parts.cluster
     this.#steps = steps
+    this.#testimony = { returned: new Set(), emptied: [], samples: [], hasSingleSlots: seed % 2 === 0 }
+    this.#quota = createOld === undefined ? quotas[seed % quotas.length]! : null
+    // One node has a wrong clock.
+    for (const [at, node] of parts.cluster.nodes.entries())
+      node.setWallClock(() => this.#trueTime + (at === 0 ? hourMs : 0))
     this.#createOld = createOld
     this.#calls = new CallTracker(parts)
     this.#producers = new CallerGroup(parts, this.#calls, {
@@ -106,6 +117,10 @@ class ModelWorkload implements Workload {
     return this.#calls.operations
   }
 
+  get #trueTime(): number {
+    return epoch + Math.floor(this.#cluster.world.now)
+  }
+
   get pending(): number {
     return this.#calls.pending
   }
@@ -113,6 +128,8 @@ class ModelWorkload implements Workload {
   start(): void {
     this.#producers.start()
     this.#calls.run(() => this.#record())
+    this.#calls.run(() => this.#setQuota())
+    this.#sampleClock()
     for (const number of [100, 101, 102]) this.#calls.run(() => this.#superviseWorker(number))
   }
 
@@ -124,14 +141,15 @@ class ModelWorkload implements Workload {
     const process = this.#connect(new SimulatedCaller(this.#cluster, 900 + this.#finalReads++), false, 2)
     const { caller, db, queue, close } = process
     const worker = queue.work(job => this.#complete(db, job), this.#workerOptions(process, 16, 5000))
+    const reset = (name: string) => Promise.all([queue.group(name).resume(), queue.group(name).setLimits({})])
     const begun = this.#calls.now
     for (let left = ['all']; left.length > 0; await caller.sleep(500)) {
       check(this.#calls.now - begun < drainMsMax, 'IF3', () => `these keys are stuck: ${JSON.stringify(left)}`)
       try {
         await Promise.all([queue.resume(), queue.retryAll(), this.#remove(process, 'tick', true, false)])
+        await Promise.all(groups.map(({ name }) => reset(name)))
         const entries = await db.namespace(queuePrefix).range().toArray()
-        // The reserve lasts until a worker stops.
-        left = entries.filter(({ key, leaseId }) => leaseId === 0 && !key.startsWith('reserve/')).map(({ key }) => key)
+        left = entries.filter(({ leaseId }) => leaseId === 0).map(({ key }) => key)
       } catch (error) {
         this.#onError(error)
       }
@@ -145,6 +163,21 @@ class ModelWorkload implements Workload {
 
   /** `readFinalState` makes all checks. */
   check(): void {}
+
+  /** The quota stays to the end, so the queue has to drain within it. */
+  async #setQuota(): Promise<void> {
+    if (this.#quota === null) return
+    const db = connectCaller(new SimulatedCaller(this.#cluster, 801))
+    await db.quotas.set(queuePrefix, this.#quota, { timeout: 10_000 }).catch(this.#onError)
+    await db.close()
+  }
+
+  #sampleClock(): void {
+    const revision = Math.max(...this.#cluster.nodes.map(({ machine }) => machine?.revision() ?? 0))
+    const { samples } = this.#testimony
+    samples.push({ time: this.#trueTime, revision: Math.max(revision, samples.at(-1)?.revision ?? 0) })
+    if (!this.#producers.stopped) this.#cluster.world.after(20, null, () => this.#sampleClock())
+  }
 
   /** Faults can compact the history before the watch has read it. Then only its beginning is compared. */
   async #record(): Promise<void> {
@@ -179,9 +212,10 @@ class ModelWorkload implements Workload {
 
   /** @param version - The highest version of the data that its schema accepts. */
   #connect(caller: SimulatedCaller, wantsOld: boolean, version: number): Process {
-    const { world } = this.#cluster
-    const skew = caller.random.below(skewMsMax)
-    const wallClock = (): number => Math.floor(world.now) + skew
+    const isOld = wantsOld && this.#createOld !== undefined
+    // Only the current release follows the clock of the nodes.
+    const skew = isOld ? caller.random.below(skewMsMax) : caller.random.below(2 * hourMs) - hourMs
+    const wallClock = (): number => this.#trueTime + skew
     const parts = { ...caller.parts, env: { ...caller.env, wallClock } }
     const db = new Client<string>(parts, caller.endpoints, { timeout: callMsMax })
     const create = (wantsOld ? this.#createOld : undefined) ?? createQueue
@@ -190,7 +224,7 @@ class ModelWorkload implements Workload {
       'work',
       v.custom<Work>(data => (data as Work).version <= version)
     )
-    return { caller, db, queue, isOld: create !== createQueue, wallClock, close: () => db.close() }
+    return { caller, db, queue, isOld, close: () => db.close() }
   }
 
   /** One of a few recent ids, so that calls meet each other. */
@@ -198,9 +232,9 @@ class ModelWorkload implements Workload {
     return random.below(12) === 0 ? 'tick' : String(Math.max(0, this.#serial - random.below(12)))
   }
 
-  #newJob({ caller: { random }, isOld, wallClock }: Process, id: string): [Work, AddOptions] {
-    const notBefore = random.below(4) === 0 ? wallClock() + 100 + random.below(2_000) : 0
+  #newJob({ caller: { random }, isOld }: Process, id: string): [Work, AddOptions] {
     const repeats = id === 'tick'
+    const notBefore = random.below(4) === 0 && !repeats ? this.#trueTime + 100 + random.below(2_000) : 0
     const group = isOld ? undefined : groups[random.below(groups.length + 3)]
     const priority = isOld || random.below(4) > 0 ? 0 : 1 + random.below(2)
     const work = {
@@ -240,7 +274,8 @@ class ModelWorkload implements Workload {
   async #operate(process: Process): Promise<void> {
     const { caller, db, queue } = process
     const id = this.#someId(process)
-    const choice = caller.random.below(40)
+    const choice = caller.random.below(48)
+    const group = queue.group(groups[caller.random.below(groups.length)]!.name)
     const stateIn = (jobs: ReadonlyMap<string, ModelJob>): string | undefined =>
       jobs.get(id)?.state.replace('scheduled', 'waiting')
     if (choice < 10) {
@@ -289,9 +324,16 @@ class ModelWorkload implements Workload {
     } else if (choice < 33) {
       const span = { from: (await db.read('-')).revision, to: Infinity }
       this.#testimony.emptied.push(span)
-      await queue.empty([(['waiting', 'delayed', 'dead'] as const)[caller.random.below(3)]!])
+      await (caller.random.below(2) === 0 ? queue : group).empty([
+        (['waiting', 'delayed', 'dead'] as const)[caller.random.below(3)]!
+      ])
       span.to = (await db.read('-')).revision
-    } else await (choice < 34 ? queue.pause() : queue.resume())
+    } else if (choice < 40) await (choice < 34 ? queue.pause() : queue.resume())
+    else if (choice < 46) await (choice < 42 ? group.pause() : group.resume())
+    else
+      await queue
+        .group(choice < 47 ? 'narrow' : 'wide')
+        .setLimits({ concurrency: [undefined, 1, 3][caller.random.below(3)] })
   }
 
   #remove(process: Process, id: string, force: boolean, addsAgain: boolean): Promise<boolean> {
@@ -342,14 +384,15 @@ class ModelWorkload implements Workload {
     }
   }
 
-  #workerOptions({ db, isOld }: Process, concurrency: number, ttl: number): WorkerOptions<Work> {
+  #workerOptions({ db, isOld }: Process, slots: number, ttl: number): WorkerOptions<Work> {
+    const concurrency = this.#testimony.hasSingleSlots ? 1 : slots
     const options = { concurrency, ttl, attempts: attemptsMax, backoff: 50, onError: this.#onError }
     return isOld ? options : { ...options, onDead: (tx, { id }) => tx.in(db).put(`died/${id}`, '') }
   }
 
-  async #handle({ caller, db, isOld, wallClock }: Process, job: ActiveJob<Work>): Promise<void> {
+  async #handle({ caller, db, isOld }: Process, job: ActiveJob<Work>): Promise<void> {
     const { random } = caller
-    const early = job.data.notBefore - wallClock()
+    const early = (job.data.repeats ? Number(job.runId.split('@')[1]) : job.data.notBefore) - this.#trueTime
     // A job that has returned to the queue is due immediately, also for a worker whose clock is behind.
     check(early <= skewMsMax || this.#hurried.has(job.id), 'IF3', () => `job ${job.id} runs ${early} ms early`)
     await caller.sleep(random.below(40) === 0 ? 2 * ttlMs : random.below(100))

@@ -12,7 +12,7 @@ export async function scenario(): Promise<void> {
   const { db } = sim.client()
   const queue = createQueue(db, 'jobs')
   const jobs = new JobTable(db.namespace('\0jobqueue\0jobs\0').internals.raw)
-  const registration = await sim.end(register(jobs, 5000, new AbortController().signal))
+  const registration = await sim.end(register(jobs, 'late', 1, { ttl: 5000, signal: new AbortController().signal }))
   await sim.end(queue.add('x', { delay: 2000 }))
   const { entries } = await sim.end(readQueueHead(jobs, 1, {}))
   let runs = 0

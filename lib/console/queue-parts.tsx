@@ -1,0 +1,118 @@
+// The groups and the schedules of one job queue. Reading them takes time in proportion to the number of jobs, so they
+// are refreshed seldom, and after each change that the user makes.
+import { formatDuration, parseDuration } from '../base/duration-text.ts'
+import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
+import { jobStates } from '../queue/store/job-listing.ts'
+import { Fault, Table } from './elements/components.tsx'
+import { formatNumber } from './elements/format.ts'
+import { usePolling } from './elements/polling.ts'
+
+/** Makes a change after the user has confirmed `question`, and shows its error. */
+export type Act = (work: () => Promise<unknown>, question?: string) => void
+
+interface PartProps {
+  readonly queue: JobQueue<Uint8Array>
+  /** Counts the changes that the user has made. */
+  readonly changes: number
+  readonly act: Act
+}
+
+const refreshMs = 30_000
+const groupsMax = 50
+
+export function QueueGroups(props: PartProps & { readonly showJobs: (group: string, state: JobState) => void }) {
+  const { queue, changes, act, showJobs } = props
+  const { data, error } = usePolling(() => queue.groups(), refreshMs, [changes])
+  // A group that is paused or limited stays visible, so that this can be undone.
+  const shown = data?.filter((group, at) => at < groupsMax || group.paused || limitsText(group) !== '') ?? []
+  const changeLimits = (group: GroupStats): void => {
+    const text = prompt(
+      'A concurrency, a rate, or both, such as "4 50/1s". Nothing: each job has its own.',
+      limitsText(group)
+    )
+    if (text !== null) act(async () => queue.group(group.name).setLimits(parseLimits(text)))
+  }
+  return (
+    <div class="wide">
+      <Fault text={error} variant="card" />
+      <Table columns={['Group', 'Waiting', 'Delayed', 'Active', 'Dead', 'Limits', '']}>
+        {shown.map(group => {
+          const { name, paused } = group
+          return (
+            <tr key={name}>
+              <td>
+                {name} {paused && <span class="badge">paused</span>}
+              </td>
+              {jobStates.map(state => (
+                <td key={state}>
+                  <Button text={formatNumber(group[state])} click={() => showJobs(name, state)} />
+                </td>
+              ))}
+              <td>{limitsText(group)}</td>
+              <td>
+                <Button
+                  text={paused ? 'Resume group' : 'Pause group'}
+                  click={() => act(() => queue.group(name)[paused ? 'resume' : 'pause']())}
+                />
+                <Button text="Set limits" click={() => changeLimits(group)} />
+                <Button
+                  text="Empty"
+                  click={() => act(() => queue.group(name).empty(), `Delete the waiting and delayed jobs of ${name}?`)}
+                />
+              </td>
+            </tr>
+          )
+        })}
+      </Table>
+      {data?.length === 0 && <p class="quiet">No group has jobs.</p>}
+      {data !== null && data.length > shown.length && (
+        <p class="quiet">{`${formatNumber(data.length - shown.length)} more groups have shorter backlogs.`}</p>
+      )}
+    </div>
+  )
+}
+
+export function QueueSchedules({ queue, changes, act }: PartProps) {
+  const { data, error } = usePolling(() => queue.schedules(), refreshMs, [changes])
+  return (
+    <div class="wide">
+      <Fault text={error} variant="card" />
+      <Table columns={['Schedule', 'Runs', 'Next run', '']}>
+        {(data ?? []).map(({ id, every, cron, timeZone, state, time }) => (
+          <tr key={id}>
+            <td>{id}</td>
+            <td>{every === undefined ? `${cron} (${timeZone})` : `every ${formatDuration(every)}`}</td>
+            <td>{state === 'delayed' ? new Date(time).toLocaleString() : state}</td>
+            <td>
+              {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}
+              <Button text="Remove" click={() => act(() => queue.unschedule(id), `Remove the schedule ${id}?`)} />
+            </td>
+          </tr>
+        ))}
+      </Table>
+      {data?.length === 0 && <p class="quiet">This queue has no schedule.</p>}
+    </div>
+  )
+}
+
+export function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
+  return (
+    <button type="button" class="plain" onClick={click}>
+      {text}
+    </button>
+  )
+}
+
+function limitsText({ limits: { concurrency, rate } }: GroupStats): string {
+  return [concurrency, rate && `${rate.max}/${formatDuration(rate.per)}`].filter(Boolean).join(' ')
+}
+
+function parseLimits(text: string): JobGroupLimits {
+  const match = /^\s*(\d+(?![\d/]))?\s*(?:(\d+)\/(.+?))?\s*$/.exec(text)
+  if (match === null) throw new Error('Write a concurrency such as 4, a rate such as 50/1s, or both.')
+  const [, concurrency, max, per] = match
+  return {
+    concurrency: concurrency === undefined ? undefined : Number(concurrency),
+    rate: per === undefined ? undefined : { max: Number(max), per: parseDuration(per) }
+  }
+}

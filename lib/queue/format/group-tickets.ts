@@ -1,0 +1,113 @@
+// The tickets by which groups ask for a turn, and the writes that wake a group.
+//
+//            add                     full or held
+//   closed ───────► has a ticket ───────────────────► rests
+//      ▲              │  ▲   ▲                          │
+//      └──line empty──┘  │   └──── a job of it ends ────┘
+//                        └── has a timed ticket, while its rate is used up or it is paused
+//
+// Workers read tickets and never search the lines. So a job costs the same however many jobs and groups wait, and a
+// group that may start nothing is in nobody's way. A new ticket goes to the end of its priority, so groups take turns.
+//
+// Invariants:
+// - A group whose line has a job has a valid ticket, or rests while a claim or a delayed retry of it exists.
+// - No job that the group can start has a higher priority than its ticket. A wake reads nothing, so it often does not
+//   know the priority of the next job. It then writes an unranked ticket, which stands before all others until a
+//   worker has read the group and corrected it. Version 0.3.0 does not keep this invariant.
+import { encodeText } from '../../client/encoding.ts'
+import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
+import { op } from '../../client/txn/operations.ts'
+import { emptyValue, encodeTerms } from './job-record.ts'
+import {
+  dueTimeOf,
+  frontPriority,
+  lanes,
+  rankOf,
+  rankPrefix,
+  restKey,
+  type Stamp,
+  ticketPrefix,
+  turnKey
+} from './queue-keys.ts'
+import { type Operation, type Step, when } from './steps.ts'
+
+/** Why a group may be able to start a job that it could not start before. */
+export interface Wake {
+  readonly group: string
+  /** A job was `added` at the end of the line, a claim has `ended`, or the line has `changed` in any other way. */
+  readonly reason: 'added' | 'ended' | 'changed'
+  /** The priority of the job that is concerned. */
+  readonly priority: number
+}
+
+/** The value of the `turn/` key of a resting group begins with it. It sorts behind every ticket. */
+export const restMark = '~'
+/** The most keys that the step of a wake names. */
+export const wakeKeys = 10
+/** A paused group keeps a timed ticket, so that workers of 0.3.0 resume it after a rollback instead of stranding it. */
+const pausedTicketMs = 3_600_000
+
+/** The wakes of one transaction, which may write the ticket of a group only once. */
+export class Wakes {
+  readonly #byGroup = new Map<string, Wake>()
+
+  add(wake: Wake): void {
+    const { group, reason, priority } = this.#byGroup.get(wake.group) ?? wake
+    const merged = {
+      reason: reason === wake.reason ? reason : 'changed',
+      priority: Math.max(priority, wake.priority)
+    } as const
+    this.#byGroup.set(group, { group, ...merged })
+  }
+
+  /** The writes, by the name of their group. */
+  steps(stamp: () => Stamp): Map<string, Step> {
+    return new Map(Array.from(this.#byGroup, ([group, wake]) => [group, wakeStep(wake, stamp())]))
+  }
+}
+
+export function wakeStep({ group, reason, priority }: Wake, stamp: Stamp): Step {
+  const turn = cmp(turnKey(group))
+  const ticket = issueTicket(group, priority, stamp)
+  // A job of the lowest priority stands behind all others of its line, so it matters only if there is no other.
+  if (reason === 'added' && priority === 0) return when([turn.absent()], ticket)
+  const rank = ticketPrefix + rankPrefix(priority)
+  const reopen = (isMostUrgent: Comparison<Uint8Array>): Operation[] => [
+    when([isMostUrgent], ticket, issueTicket(group, frontPriority, stamp)),
+    op.delete(restKey(group))
+  ]
+  // A resting group remembers the priority of its next job.
+  if (reason === 'ended')
+    return when([turn.value.gt(encodeText(restMark))], reopen(turn.value.gt(encodeText(restMark + rank))))
+  const hasTicket = [turn.value.gt(encodeText(ticketPrefix)), turn.value.lt(encodeText(`${rank}~`))]
+  return when(hasTicket, [], reopen(turn.absent()))
+}
+
+/** Makes workers read a group again after its settings have changed. A turn that began before that fails. */
+export function reviewStep(group: string, stamp: Stamp): Step {
+  const obsolete = [op.delete(restKey(group)), op.delete(timedTicketKey(group, pausedTicketTime(stamp.time)))]
+  return when([], [when([cmp(turnKey(group)).exists()], issueTicket(group, frontPriority, stamp)), ...obsolete])
+}
+
+export function ticketKey(group: string, priority: number, { revision = 0, order }: Stamp): string {
+  return ticketPrefix + rankOf(priority, { time: revision, order }) + group
+}
+
+export function issueTicket(group: string, priority: number, stamp: Stamp): Operation[] {
+  const ticket = ticketKey(group, priority, stamp)
+  return [op.put(ticket, emptyValue), op.put(turnKey(group), encodeText(ticket))]
+}
+
+export function issueTimedTicket(group: string, priority: number, time: number): Operation[] {
+  const ticket = timedTicketKey(group, time)
+  return [op.put(ticket, encodeTerms({ priority })), op.put(turnKey(group), encodeText(ticket))]
+}
+
+/** The next full hour, so that a paused group which is woken many times gets the same key each time. */
+export function pausedTicketTime(now: number): number {
+  return (Math.floor(now / pausedTicketMs) + 1) * pausedTicketMs
+}
+
+function timedTicketKey(group: string, time: number): string {
+  return lanes.timedTicket.from + dueTimeOf({ time, order: 0 }) + group
+}

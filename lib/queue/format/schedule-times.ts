@@ -1,0 +1,85 @@
+// Computes when the runs of a schedule are due, and names them.
+//
+// A schedule is stored as one job whose record is written again for each run, so its runs cannot overlap. Version 0.3.0
+// knows only `everyMs`. A schedule with `cron` therefore has the longest possible interval in that field: an old worker
+// then parks it at the end of time instead of ending it, and a current worker gives it its right time again.
+import { Cron } from 'croner'
+import { compareBytes } from '../../base/bytes.ts'
+import type { JobHeader, JobRecord } from './job-record.ts'
+import { lanes, schedulesGroup, timeMax } from './queue-keys.ts'
+
+/** The fields of a record that the user has declared, as opposed to those of the current run. */
+const definitionFields = [
+  'everyMs',
+  'cron',
+  'timeZone',
+  'priority',
+  'group',
+  'concurrency',
+  'rateMax',
+  'ratePerMs',
+  'isLast'
+] as const
+
+/** The positions of the schedules that a worker of 0.3.0 has parked begin with it. */
+export const parkedPrefix = lanes.scheduled.from + timeMax.toString(16)
+
+/** The first time after `after` that fits the expression. @throws if the expression or the time zone is invalid */
+export function nextCronTime(cron: string, timeZone: string, after: number): number {
+  // The library would take a text with a colon for a single date.
+  if (cron.includes(':')) throw new Error('it needs five fields, or six with the seconds first')
+  const options = { timezone: timeZone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const
+  const next = new Cron(cron, options).nextRun(new Date(after))
+  if (next === null) throw new Error('it fits no day')
+  return next.getTime()
+}
+
+/** When the run after the current one is due. The runs that were due up to `now` are skipped. */
+export function nextRunTime(schedule: JobHeader, now: number): number {
+  const { everyMs = 1, cron, timeZone = 'UTC', plannedAt = now, regularAt = plannedAt + everyMs } = schedule
+  if (cron !== undefined) return nextCronTime(cron, timeZone, Math.max(now, plannedAt % timeMax))
+  return regularAt + everyMs * Math.max(0, Math.floor((Math.max(now, plannedAt) - regularAt) / everyMs) + 1)
+}
+
+/** A schedule whose next run is made due before its time gets an extra run, and keeps the regular one. */
+export function withExtraRun(job: JobRecord, now: number): JobRecord {
+  return job.everyMs && job.plannedAt === job.time ? { ...job, plannedAt: now, regularAt: job.time } : job
+}
+
+export function isParked({ everyMs, cron, plannedAt = 0 }: JobHeader): boolean {
+  return Boolean(everyMs) && cron !== undefined && plannedAt >= timeMax
+}
+
+/** Whether the job is a schedule or a dead run of one. Version 0.3.0 drops `plannedAt` from a dead run. */
+export function isRun({ plannedAt, group }: JobHeader): boolean {
+  return plannedAt !== undefined || group === schedulesGroup
+}
+
+/** Gives the same text for a schedule and for its dead runs, whose ids end with `@` and a number. */
+export function scheduleNameOf(id: string): string {
+  return id.replace(/(?:@\d+)+$/, '')
+}
+
+/** Stays the same in all attempts of a run, also when it is retried as a dead job. */
+export function runIdOf(id: string, { everyMs, plannedAt }: JobHeader): string {
+  return plannedAt === undefined ? id : `${everyMs ? id : id.replace(/@\d+$/, '')}@${plannedAt}`
+}
+
+export function hasSameTiming(a: JobHeader, b: JobHeader): boolean {
+  return a.everyMs === b.everyMs && a.cron === b.cron && a.timeZone === b.timeZone
+}
+
+export function hasSameDefinition(a: JobRecord, b: JobRecord): boolean {
+  return definitionFields.every(name => a[name] === b[name]) && compareBytes(a.data, b.data) === 0
+}
+
+/** The current run of `job`, with the data and options of `declared`. */
+export function withDefinition(job: JobRecord, declared: JobRecord): JobRecord {
+  const definition = Object.fromEntries(definitionFields.map(name => [name, declared[name]]))
+  return {
+    ...job,
+    ...definition,
+    data: declared.data,
+    regularAt: hasSameTiming(job, declared) ? job.regularAt : undefined
+  }
+}

@@ -1,0 +1,71 @@
+// Changes all jobs of a queue or a group that are in some state: removes them, or retries the dead ones.
+import { type CallOptions, checkList, knownOptions, rejectUnknownOptions } from '../../client/options.ts'
+import type { Entry } from '../../client/results.ts'
+import { cmp } from '../../client/txn/comparisons.ts'
+import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
+import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
+import { idOfPosition, jobKey, parseWaiting } from '../format/queue-keys.ts'
+import { when } from '../format/steps.ts'
+import { checkJobState, type JobScope, mayBeSchedule, positionsOf, readPauseState } from './job-listing.ts'
+import { StagedJobs } from './staged-jobs.ts'
+
+type Position = Entry<Uint8Array>
+
+/** This many jobs are changed at a time. */
+const batchSize = 200
+
+export async function retryDeadJobs(scope: JobScope, options: CallOptions): Promise<number> {
+  rejectUnknownOptions(options, knownOptions.call)
+  const dead: { readonly id: string; readonly modRevision: number }[] = []
+  for await (const positions of presentPositions(scope, ['dead'], options))
+    dead.push(...positions.map(({ key, modRevision }) => ({ id: idOfPosition(key), modRevision })))
+  dead.sort((a, b) => a.modRevision - b.modRevision)
+  let count = 0
+  for (let at = 0; at < dead.length; at += batchSize) {
+    const batch = dead.slice(at, at + batchSize)
+    const retries = batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), options))
+    count += (await Promise.all(retries)).filter(Boolean).length
+  }
+  return count
+}
+
+/** Schedules stay: whoever drops a backlog does not mean to end them. */
+export async function removeJobs(scope: JobScope, states: readonly JobState[], options: CallOptions): Promise<number> {
+  checkList(states, 'states')
+  for (const state of states) checkJobState(state, ['waiting', 'delayed', 'dead'])
+  rejectUnknownOptions(options, knownOptions.call)
+  const { jobs } = scope
+  const remove = async (position: Position): Promise<boolean> => {
+    const { key, value, modRevision } = position
+    const record = jobKey(idOfPosition(key))
+    if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, options))?.everyMs) return false
+    const move = withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
+    // A transaction may delete only a few large records, and commits of one tick share a log entry anyway.
+    const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, jobs.stamp()))
+    return (await jobs.commit([step], options))[0]!.succeeded
+  }
+  // Delayed jobs become waiting ones as time passes, so they go first.
+  const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
+  let count = 0
+  for await (const positions of presentPositions(scope, ordered, options))
+    count += (await Promise.all(positions.map(remove))).filter(Boolean).length
+  await jobs.dropOldReserve(options)
+  return count
+}
+
+/** Yields the positions of the jobs that were in these states before the call, in batches. */
+async function* presentPositions(
+  scope: JobScope,
+  states: readonly JobState[],
+  options: CallOptions
+): AsyncGenerator<Position[]> {
+  const { revision } = await readPauseState(scope.jobs, options)
+  const now = scope.jobs.now()
+  // A worker may promote a job meanwhile. It has not changed its state by that, and must not be overlooked.
+  const isPresent = ({ key, value, modRevision }: Position): boolean =>
+    modRevision <= revision || (decodeTerms(value).wasDelayed === true && parseWaiting(key).time <= now)
+  for (const state of states) {
+    for await (const positions of positionsOf(scope, state, options, { pageSize: batchSize }))
+      yield positions.filter(isPresent)
+  }
+}

@@ -1,0 +1,81 @@
+// Decides which jobs start next. docs/guides/queues.md states the rule, and nothing else decides it.
+//
+// The function fills the free slots of a worker one by one. Each slot goes to:
+//
+// 1. the highest priority;
+// 2. within that, a group and a job without a group alternately;
+// 3. among groups, the one whose last turn is the longest ago;
+// 4. within a group, or without one, the first job of the line.
+//
+// A worker knows only a part of the queue. When a slot belongs to a job that the worker has not read, or cannot claim
+// yet, the function stops there. It never gives that slot to a lesser job, and the next round goes on from that point.
+
+/** The jobs that one line can start now, in their order. */
+export interface Offer {
+  /** The priorities of those that the worker can claim in this round. */
+  readonly priorities: readonly number[]
+  /** The priority of the next one, which it cannot claim in this round; `noJob` if there is none. */
+  readonly beyond: number
+}
+
+/** A group that may be able to start a job. */
+export interface Contender {
+  /** Null stands for all groups whose tickets the worker has not read. */
+  readonly group: string | null
+  /** No job that it can start has a higher priority. */
+  readonly bound: number
+  /** Absent until the worker has read the group. */
+  readonly offer?: Offer | undefined
+}
+
+export interface Situation {
+  readonly slots: number
+  readonly ungrouped: Offer
+  /** The groups of one priority are in the order of their turns. */
+  readonly contenders: readonly Contender[]
+  /** The last job that the worker has started had no group. */
+  readonly isGroupNext: boolean
+}
+
+export interface Choice {
+  /** How many jobs without a group start. */
+  readonly ungrouped: number
+  /** How many jobs of each group start, in the order of the last slot that each has got. */
+  readonly turns: ReadonlyMap<string, number>
+  readonly isGroupNext: boolean
+  /** The slots that are left, and who has the next of them; null for a job without a group. Absent if none is. */
+  readonly stop?: { readonly slots: number; readonly at: Contender | null }
+}
+
+export const noJob = -1
+
+export function chooseNextJobs({ slots, ungrouped, contenders, isGroupNext: beginsWithGroup }: Situation): Choice {
+  const turns = new Map<string, number>()
+  const waiting = contenders.map(contender => ({ contender, taken: 0, priority: priorityAt(contender, 0) }))
+  let [taken, isGroupNext] = [0, beginsWithGroup]
+  for (let left = slots; left > 0; left--) {
+    const best = waiting.reduce((first, each) => (each.priority > first!.priority ? each : first), waiting[0])
+    const [ofGroup, ofJob] = [best?.priority ?? noJob, ungrouped.priorities[taken] ?? ungrouped.beyond]
+    if (ofGroup === noJob && ofJob === noJob) break
+    if (ofJob > ofGroup || (ofJob === ofGroup && !isGroupNext)) {
+      if (taken === ungrouped.priorities.length)
+        return { ungrouped: taken, turns, isGroupNext, stop: { slots: left, at: null } }
+      taken++
+      isGroupNext = true
+      continue
+    }
+    const { contender } = best!
+    if (best!.taken >= (contender.offer?.priorities.length ?? 0))
+      return { ungrouped: taken, turns, isGroupNext, stop: { slots: left, at: contender } }
+    best!.priority = priorityAt(contender, ++best!.taken)
+    waiting.push(...waiting.splice(waiting.indexOf(best!), 1))
+    turns.delete(contender.group!)
+    turns.set(contender.group!, best!.taken)
+    isGroupNext = false
+  }
+  return { ungrouped: taken, turns, isGroupNext }
+}
+
+function priorityAt({ bound, offer }: Contender, at: number): number {
+  return offer === undefined ? bound : (offer.priorities[at] ?? offer.beyond)
+}

@@ -1,0 +1,54 @@
+// Producers and workers follow the clock on which the nodes agree. In virtual time.
+import t from 'tap'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { SimClients } from '../helpers/sim/sim-clients.ts'
+
+const hourMs = 3_600_000
+const epoch = 500_000 * hourMs
+
+async function startCluster(nodeErrors: readonly number[]) {
+  const sim = await new SimClients(7, nodeErrors.length).awaitBootstrap()
+  for (const [at, node] of sim.cluster.nodes.entries()) node.setWallClock(() => epoch + sim.now + nodeErrors[at]!)
+  const connect = (error: () => number) => {
+    const { db } = sim.client()
+    Object.assign(db.internals.session.context.env, { wallClock: () => epoch + sim.now + error() })
+    return { db, queue: createQueue(db, 'jobs') }
+  }
+  return { sim, connect }
+}
+
+void t.test('one wrong node and wrong clients shift no delay, even in the first call of a client', async t => {
+  for (const wrongNode of [0, 1, 2]) {
+    for (const errorMs of [hourMs, -hourMs]) {
+      const { sim, connect } = await startCluster([0, 1, 2].map(at => (at === wrongNode ? errorMs : 0)))
+      const begun = sim.now
+      const waits: number[] = []
+      connect(() => errorMs).queue.work(() => waits.push(Math.floor((sim.now - begun) / 1000)), { concurrency: 4 })
+      const { db, queue } = connect(() => -errorMs)
+      await sim.end(
+        Promise.all([
+          connect(() => errorMs).queue.add(0, { delay: '5s' }),
+          db.transact(tx => tx.in(queue).add(0, { delay: '7s' })),
+          connect(() => errorMs).queue.add(0, { at: epoch + Math.ceil(begun) + 9_100 })
+        ])
+      )
+      await sim.rest(12_000)
+      t.same(waits, [5, 7, 9], `node ${wrongNode} is off by ${errorMs} ms`)
+    }
+  }
+})
+
+void t.test('a worker whose clock jumps keeps to the rate of a group, and starts no delayed job early', async t => {
+  for (const jumpMs of [hourMs, -hourMs]) {
+    const { sim, connect } = await startCluster([0])
+    let [errorMs, starts] = [0, 0]
+    const { queue } = connect(() => errorMs)
+    const group = { name: 'g', rate: { max: 1, per: '10s' } }
+    await sim.end(Promise.all([queue.add(0, { delay: '30m' }), ...[1, 2, 3, 4].map(() => queue.add(0, { group }))]))
+    queue.work(() => starts++)
+    await sim.rest(2000)
+    errorMs = jumpMs
+    await sim.rest(23_000)
+    t.equal(starts, 3)
+  }
+})

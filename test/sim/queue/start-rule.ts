@@ -1,0 +1,75 @@
+// Checks that a start has not passed a job that should have had its slot: one with a higher priority, or an earlier
+// one of the same group.
+//
+// A worker decides on what it has read some time before. So a job counts only if it could start during the whole time
+// in which that read can have been made, which begins a quarter of a second before the worker's previous start.
+import { clockSpreadMs, type GroupRules, type ModelJob } from './model.ts'
+
+/** The queue after a revision. */
+export interface QueueState {
+  readonly revision: number
+  readonly jobs: ReadonlyMap<string, ModelJob>
+  readonly groups: ReadonlyMap<string, GroupRules>
+}
+
+/** No node had applied more than `revision` at `time`, in Unix milliseconds. */
+export interface ClockSample {
+  readonly time: number
+  readonly revision: number
+}
+
+const overlookMs = 250
+/** For so long a worker leaves a group in which it has found only jobs that it leaves to others. */
+const leftGroupMs = 1_000
+
+/**
+ * The waiting jobs that the rule lets the job be compared with, and the first of them that it has wrongly passed.
+ * @param history - Up to the state just before the start.
+ * @param previous - The revision of the previous start of the worker, or of its registration.
+ */
+export function judgeStart(
+  id: string,
+  history: readonly QueueState[],
+  samples: readonly ClockSample[],
+  previous: number
+) {
+  const { jobs } = history.at(-1)!
+  const job = jobs.get(id)!
+  const readAt = (samples.findLast(({ revision }) => revision < previous)?.time ?? 0) - overlookMs
+  const statesSince = (time: number): readonly QueueState[] => {
+    const revision = samples.findLast(sample => sample.time <= time)?.revision ?? 0
+    // A node applies a revision only after its commit, so this state may be older than needed, but not newer.
+    return history.slice(
+      Math.max(
+        0,
+        history.findLastIndex(state => state.revision <= revision)
+      )
+    )
+  }
+  const [window, longWindow] = [statesSince(readAt), statesSince(readAt - leftGroupMs - clockSpreadMs)]
+  const rivals = [...jobs].filter(([name, { dueAt, group }]) => {
+    if (name === id || dueAt > readAt - clockSpreadMs) return false
+    return window.every(state => canStart(state, name, dueAt)) && !longWindow.some(state => hasExceptions(state, group))
+  })
+  const precedes = ({ priority, group, dueAt }: ModelJob): boolean =>
+    priority > job.priority ||
+    (priority === job.priority && group !== undefined && group === job.group && dueAt + clockSpreadMs < job.dueAt)
+  return { rivals: rivals.length, passed: rivals.find(([, other]) => precedes(other))?.[0] }
+}
+
+function canStart({ jobs, groups }: QueueState, id: string, dueAt: number): boolean {
+  const job = jobs.get(id)
+  if (job?.dueAt !== dueAt || job.state === 'active' || job.state === 'dead' || job.hasStarted) return false
+  if (job.group === undefined) return true
+  const { isPaused, concurrency = job.concurrency ?? Infinity } = groups.get(job.group) ?? {}
+  const active = [...jobs.values()].filter(other => other.group === job.group && other.state === 'active')
+  // The model does not follow rates, and the runs of a schedule exclude each other.
+  return isPaused !== true && active.length < concurrency && job.group !== 'slow' && !id.startsWith('tick')
+}
+
+/** A job that has begun and waits again may be left to other workers, or hold its group. So may a run of a schedule. */
+function hasExceptions({ jobs }: QueueState, group: string | undefined): boolean {
+  const isException = ([id, job]: [string, ModelJob]): boolean =>
+    job.group === group && job.state !== 'dead' && (id.includes('@') || (job.hasStarted && job.state !== 'active'))
+  return group !== undefined && [...jobs].some(isException)
+}
