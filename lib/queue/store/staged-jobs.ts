@@ -259,6 +259,7 @@ export class StagedJobs {
   /** Makes a delayed job due. False if no delayed job has this id. */
   async runNow(id: string): Promise<boolean> {
     const record = recordOf(await this.#tx.get(jobKey(id)))
+    this.requireClock()
     const stamp = this.#jobs.stamp()
     if (record?.position.startsWith('due') !== true || isDue(parseWaiting(record.position), stamp.time)) return false
     const position = await this.#tx.get(record.position)

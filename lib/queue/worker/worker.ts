@@ -163,6 +163,8 @@ export class RunningWorker implements QueueWorker, Slots {
 
   async #register(signal: AbortSignal): Promise<Registration> {
     const { jobs, settings } = this.#context
+    // The first thing that a worker does may be to plan the retries of a lost worker's jobs.
+    await jobs.awaitClock({ signal })
     const registration = await register(jobs, this.#stem, ++this.#registrations, { ttl: settings.ttlMs, signal })
     this.#registration = registration
     void this.#followRemovals(registration)

@@ -11,3 +11,7 @@ t.test('each step and each answer of the queue is one of the model', async t => 
   for (const seed of dailySeeds(2 * scale)) t.equal(await runQueueSeed(seed, steps), null)
   t.comment(JSON.stringify(Object.fromEntries(steps)))
 })
+
+t.test('a new worker plans no retry by its own clock, while its node does not know the time yet', async t => {
+  t.equal(await runQueueSeed(10, new Map()), null)
+})
