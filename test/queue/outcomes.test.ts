@@ -85,7 +85,7 @@ void t.test('workers that were paused and have come back do not count against a 
   const workers = [1, 2].map(() =>
     q.work(
       ({ attempt, signal }) => attempt <= 6 && new Promise((_, reject) => signal.addEventListener('abort', reject)),
-      { ttl: '1s', backoff: 0, attempts: 1000 }
+      { ttl: '1s', backoff: 0, attempts: 1000, losses: 2 }
     )
   )
   for (let runs = 1; runs <= 6; runs++) {
