@@ -43,7 +43,10 @@ export interface Choice {
   /** How many jobs of each group start, in the order of the last slot that each has got. */
   readonly turns: ReadonlyMap<string, number>
   readonly isGroupNext: boolean
-  /** The slots that are left, and who has the next of them; null for a job without a group. Absent if none is. */
+  /**
+   * Absent unless the choice has stopped early. `slots` counts the unfilled slots, and `at` is the group that owns the
+   * next one, or null for a job without a group.
+   */
   readonly stop?: { readonly slots: number; readonly at: Contender | null }
 }
 

@@ -4,7 +4,7 @@
 // record of its rate. If a quota refused those keys, no job could end, and so no room would ever become free. A quota
 // therefore limits what is added, and lets the keys that only move jobs exceed it by a bounded amount.
 //
-// The node cannot know who has written such a key. So the bound is what keeps a user from storing data this way.
+// A user can write such keys by hand too. The bound limits how much data a user can store that way.
 import type { QuotaUnit } from '../../../protocol/kv/quotas.ts'
 
 /** Lengths of the value of a key before and after a change; null where the key does not exist. */
