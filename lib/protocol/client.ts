@@ -58,7 +58,7 @@ const appliedHeadBytes = 32
 /** Largest message from a client: the largest record, with some space for other frames. */
 export const clientMessageBytesMax = 2_097_152
 /** Largest message to a client: a response may hold a list of values of the largest size. */
-export const clientResponseBytesMax = 64 * clientMessageBytesMax
+export const clientResponseBytesMax = 134_217_728
 
 export const clientFrameKind = {
   command: 1,

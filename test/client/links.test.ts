@@ -51,6 +51,22 @@ void t.test('silent addresses do not keep the client from the one that answers',
   }
 })
 
+void t.test('a dial that hangs since a node was down is repeated when that node becomes the leader', async t => {
+  const rig = new ClientHarness(2)
+  const { address, links } = rig.node('n2')
+  rig.network.silent.add(address)
+  const db = rig.client({}, [rig.node('n1').address])
+  await rig.settled(db.ready())
+  rig.time.run(500)
+  rig.network.silent.delete(address)
+  rig.time.run(100)
+  t.equal(links.size, 0, 'the first dial still hangs')
+  rig.cluster.elect('n2')
+  rig.time.run(100)
+  t.equal(links.size, 1)
+  await rig.settled(db.close())
+})
+
 void t.test('when the leader crashes, the warm connection takes over at once', async t => {
   const rig = new ClientHarness()
   const db = await rig.readyClient()

@@ -163,8 +163,7 @@ export class Connections implements ConnectionOwner {
   close(): void {
     this.#closed = true
     this.#timer?.()
-    const all = [...this.#dials, this.#active, this.#warm]
-    for (const connection of all) connection?.close('the client was closed')
+    for (const connection of [...this.#dials, this.#active, this.#warm]) connection?.close('the client was closed')
   }
 
   /**
@@ -225,8 +224,17 @@ export class Connections implements ConnectionOwner {
     connection.endpoint.isSilent = false
     this.#endpoints.learn(welcome, connection.endpoint)
     if (first && !this.#admit(connection)) return
-    this.#updateLeader(connection, first)
-    this.#prefer()
+    const formerLeader = this.#leader
+    // The first welcome of a second node may be outdated, so it counts only if no leader is known.
+    if (connection === this.#active || (welcome.leader !== null && (!first || formerLeader === null)))
+      this.#leader = welcome.leader
+    // The connection to the leader becomes the active one once it is ready.
+    if (this.#warm?.nodeId === this.#leader) this.#swap()
+    // A dial that began while the node was down hangs until its timeout, although a new leader is surely running.
+    for (const dial of this.#dials) {
+      const isToLeader = this.#leader !== formerLeader && dial.endpoint.nodeId === (this.#leader ?? '')
+      if (isToLeader && this.#parts.env.now() - dial.dialledAt > hedgeMs) dial.close(notNeeded)
+    }
     this.#owner.activeChanged()
     this.#dialMissing()
   }
@@ -283,25 +291,10 @@ export class Connections implements ConnectionOwner {
     return true
   }
 
-  /**
-   * Updates the known leader. The first welcome of a second node may be outdated: it counts only if no leader is known.
-   */
-  #updateLeader(connection: Connection, first: boolean): void {
-    const { leader } = connection.welcome!
-    if (connection === this.#active) this.#leader = leader
-    else if (leader !== null && (!first || this.#leader === null)) this.#leader = leader
-  }
-
   #swap(): void {
     const former = this.#active
     this.#active = this.#warm
     this.#warm = former
-  }
-
-  /** Makes the connection to the leader the active one once it is ready. */
-  #prefer(): void {
-    if (this.#leader === null || this.#warm?.nodeId !== this.#leader) return
-    this.#swap()
   }
 
   #backOff(connection: Connection, reason: string): void {
@@ -382,29 +375,27 @@ export class Connections implements ConnectionOwner {
   #dialFirst(now: number): number {
     let newest = -Infinity
     for (const dial of this.#dials) newest = Math.max(newest, dial.dialledAt)
-    if (this.#dials.size > 0 && now < newest + hedgeMs) return newest + hedgeMs
+    if (now < newest + hedgeMs) return newest + hedgeMs
     const at = this.#dialBest(now)
     return this.#dials.size > 0 ? Math.min(at, now + hedgeMs) : at
   }
 
   #dialPreferred(endpoint: Endpoint, now: number): number {
     if (endpoint.inUse) return never
-    if (endpoint.notBefore > now) return endpoint.notBefore
-    this.#dial(endpoint)
-    return never
+    return endpoint.notBefore > now ? endpoint.notBefore : this.#dial(endpoint)
   }
 
   #dialBest(now: number): number {
     const next = this.#endpoints.next(now, this.#parts.env)
-    if (typeof next === 'number') return next
-    this.#dial(next)
-    return never
+    return typeof next === 'number' ? next : this.#dial(next)
   }
 
-  #dial(endpoint: Endpoint): void {
+  /** Returns when to try again, which is never, because the end of the dial decides that. */
+  #dial(endpoint: Endpoint): number {
     endpoint.inUse = true
     const doublings = Math.min(welcomeTimeoutDoublingsMax, endpoint.failures + (this.#active === null ? 0 : 2))
     this.#dials.add(new Connection(this.#parts, endpoint, this, welcomeTimeoutMs * 2 ** doublings))
+    return never
   }
 
   #wakeAt(at: number, now: number): void {

@@ -104,8 +104,12 @@ export class Endpoints {
     from.hasServed = true
     if (!this.#learnsMembers) return
     this.#members = welcome.members.flatMap(({ id, address }) => {
-      const endpoint = this.#parse(address, from.scheme)
-      return endpoint === null ? [] : [{ ...endpoint, nodeId: id }]
+      try {
+        return { ...parseEndpoint(address, false, from.scheme), nodeId: id }
+      } catch {
+        // A member with an address that cannot be dialled does not keep the client from the others.
+        return []
+      }
     })
     this.renew()
   }
@@ -115,15 +119,15 @@ export class Endpoints {
    * keeps an unused one only if the caller gave it or the cluster reports it.
    */
   renew(): void {
-    const named = new Set<string>()
     for (const member of this.#members) {
-      named.add(member.address)
       const known = this.#list.find(one => one.address === member.address)
       if (known !== undefined) known.nodeId = member.nodeId
       else if (!this.#list.some(one => one.nodeId === member.nodeId && one.failures === 0))
         this.#list.push({ ...member })
     }
-    this.#list = this.#list.filter(({ given, inUse, address }) => given || inUse || named.has(address))
+    this.#list = this.#list.filter(
+      ({ given, inUse, address }) => given || inUse || this.#members.some(one => one.address === address)
+    )
   }
 
   /** The endpoint of node `id` with the fewest failures; undefined if there is none. */
@@ -167,13 +171,5 @@ export class Endpoints {
   /** Whether an endpoint of the same node is connected or being dialled. */
   isNodeInUse({ nodeId }: Endpoint): boolean {
     return nodeId !== null && this.#list.some(endpoint => endpoint.inUse && endpoint.nodeId === nodeId)
-  }
-
-  #parse(address: string, scheme: 'ws' | 'wss'): Endpoint | null {
-    try {
-      return parseEndpoint(address, false, scheme)
-    } catch {
-      return null
-    }
   }
 }
