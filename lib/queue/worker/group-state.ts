@@ -1,6 +1,10 @@
-// Reads what the turns of several groups depend on, in one transaction.
+// Reads what the turns of groups depend on.
+//
+// A transaction reads many groups with one request, but it is an entry of the log, so it waits for the disks. That
+// would slow down a worker with one slot, which reads one group for each job. A single group is therefore read with
+// queries.
 import type { Entry } from '../../client/results.ts'
-import { op, type Responses } from '../../client/txn/operations.ts'
+import { op } from '../../client/txn/operations.ts'
 import { hasCode } from '../format/error-text.ts'
 import { decodeTerms, emptyValue, type GroupSettings } from '../format/job-record.ts'
 import { heldKey, limitsKey, linePrefix, rateKey, runningPrefix, turnKey } from '../format/queue-keys.ts'
@@ -31,10 +35,11 @@ export interface GroupState {
 export const lineWindow = 64
 
 type Answer = readonly [
-  Responses<Uint8Array>['getRange'],
-  Responses<Uint8Array>['getKeys'],
-  ...(Entry<Uint8Array> | null)[]
+  line: { readonly entries: readonly Entry<Uint8Array>[]; readonly more: boolean },
+  running: { readonly entries: readonly Entry<null>[] },
+  ...keys: (Entry<Uint8Array> | null)[]
 ]
+const keysOfGroup = [turnKey, heldKey, rateKey, limitsKey]
 const readsPerGroup = 6
 
 /**
@@ -53,10 +58,11 @@ export function underSettings(job: Candidate, settings: GroupSettings): Candidat
 }
 
 async function readTogether(jobs: JobTable, groups: readonly string[], depth: number): Promise<GroupState[]> {
+  if (groups.length === 1) return await readAlone(jobs, groups[0]!, depth)
   const reads = groups.flatMap(group => [
     op.getRange({ prefix: linePrefix(group), limit: depth }),
     op.getRange({ prefix: runningPrefix(group), limit: concurrencyMax, keysOnly: true }),
-    ...[turnKey, heldKey, rateKey, limitsKey].map(keyOf => op.get(keyOf(group)))
+    ...keysOfGroup.map(keyOf => op.get(keyOf(group)))
   ])
   try {
     const { responses, revision } = await jobs.store
@@ -68,8 +74,26 @@ async function readTogether(jobs: JobTable, groups: readonly string[], depth: nu
     return (await Promise.all(groups.map((group, at) => stateOf(jobs, group, revision, answerAt(at))))).flat()
   } catch (error) {
     // Groups with many active jobs can exceed what one transaction may read.
-    if (groups.length === 1 || !hasCode(error, 'TOO_LARGE')) throw error
-    return (await Promise.all(groups.map(group => readTogether(jobs, [group], depth)))).flat()
+    if (!hasCode(error, 'TOO_LARGE')) throw error
+    return (await Promise.all(groups.map(group => readAlone(jobs, group, depth)))).flat()
+  }
+}
+
+/** Reads at the latest revision that the client has seen, which is not older than the tickets that it has read. */
+async function readAlone(jobs: JobTable, group: string, depth: number): Promise<GroupState[]> {
+  const { store, session } = jobs
+  const at = { atRevision: session.context.seenRevision, consistency: 'session' } as const
+  const keys = keysOfGroup.map(keyOf => keyOf(group))
+  try {
+    const [{ entries, cursor }, running, others] = await Promise.all([
+      store.page({ prefix: linePrefix(group), limit: depth, ...at }),
+      store.page({ prefix: runningPrefix(group), limit: concurrencyMax, keysOnly: true, ...at }),
+      store.getMany(keys, at)
+    ])
+    return await stateOf(jobs, group, at.atRevision, [{ entries, more: cursor !== null }, running, ...others])
+  } catch (error) {
+    if (hasCode(error, 'COMPACTED')) return []
+    throw error
   }
 }
 
