@@ -336,3 +336,14 @@ const goldenDigests = [
   '66d06815fe22',
   '66bfa6ffffb8'
 ]
+
+t.test('a welcome and a pong carry the wall time only if the node has one', async t => {
+  const welcome = { protocol: 1, clusterId: 'c', nodeId: 'n1', clusterTime: 5, leader: null, members: [] }
+  for (const wallTime of [undefined, 0, 1_800_000_000_000]) {
+    t.strictSame(client.readWallTime(client.writeWelcome({ ...welcome, requestBytesMax: 9, wallTime })), {
+      wallTime,
+      ping: null
+    })
+    t.strictSame(client.readWallTime(client.writePong(2 ** 32 - 1, wallTime)), { wallTime, ping: 2 ** 32 - 1 })
+  }
+})

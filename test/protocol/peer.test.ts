@@ -221,6 +221,14 @@ t.test('a hello names the zone and the traits of its sender only if it has any',
   }
 })
 
+t.test('a hello says that its sender tells the time, also without the fields before that one', async t => {
+  const { hello } = frameExamples['hello'] as Extract<PeerFrame, { kind: 'hello' }>
+  const sent = (fields: object) => readPeerFrame(writePeerFrame({ kind: 'hello', hello: { ...hello, ...fields } }))
+  const plain = sent({ isEphemeral: true }) as Extract<PeerFrame, { kind: 'hello' }>
+  t.equal(plain.hello.tellsTime, undefined)
+  t.strictSame(sent({ isEphemeral: true, tellsTime: true }), { ...plain, hello: { ...plain.hello, tellsTime: true } })
+})
+
 t.test('the hello of a later version may have more fields, and its versions can always be read', async t => {
   const { hello } = frameExamples['hello'] as Extract<PeerFrame, { kind: 'hello' }>
   const { clusterId, from, to, boot, machine, nonce } = hello

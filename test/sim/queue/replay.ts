@@ -4,8 +4,8 @@ import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import { decodeJob, decodeTerms, type JobRecord } from '../../../lib/queue/format/job-record.ts'
 import { idOfPosition, isClaimKey, parseClaimKey, pausedKey } from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
-import { type JobSpec, type ModelJob, QueueModel } from './model.ts'
-import { type ClockSample, judgeStart, type QueueState } from './start-rule.ts'
+import { clockSpreadMs, type JobSpec, type ModelJob, QueueModel } from './model.ts'
+import { type ClaimSpan, type ClockSample, judgeStart, longestSpanMs, type QueueState, rate } from './start-rule.ts'
 
 export const queuePrefix = '\0jobqueue\0work\0'
 
@@ -49,6 +49,7 @@ export class Replay {
   readonly #started = new Map<string, Work>()
   /** The revision of the last start of each worker. */
   readonly #lastStarts = new Map<string, number>()
+  readonly #slowClaims: ClaimSpan[] = []
   readonly #records = new Map<string, JobRecord>()
   readonly #positions = new Map<string, Set<string>>()
   readonly #isMixed: boolean
@@ -135,6 +136,8 @@ export class Replay {
       const { worker } = parseClaimKey([...this.#positions.get(id)!][0]!)
       const isOld = !worker.includes('.')
       if (this.#testimony.hasSingleSlots && !this.#isMixed) this.#checkRule(id, worker)
+      if (group === 'slow') this.#checkRate(id, worker)
+      this.#lastStarts.set(worker, model.revision)
       model.start(id, worker, isOld)
       return isOld ? 'old start' : 'start'
     }
@@ -171,12 +174,22 @@ export class Replay {
   #checkRule(id: string, worker: string): void {
     const { model } = this
     const previous = this.#lastStarts.get(worker) ?? model.workers.get(worker) ?? 0
-    this.#lastStarts.set(worker, model.revision)
     // A retry may stand at the front of an ordered group, whatever its priority is.
     if (model.jobs.get(id)!.hasStarted) return
     const { rivals, passed } = judgeStart(id, this.history, this.#testimony.samples, previous)
     if (rivals > 0) this.#count('start beside a rival')
     model.require(passed === undefined, id, `starts before ${passed} (${JSON.stringify(model.jobs.get(passed!))})`)
+  }
+
+  /** A worker decides on a claim after it has seen the job, the group's previous turn, and its own previous claim. */
+  #checkRate(id: string, worker: string): void {
+    const { model } = this
+    const claims = this.#slowClaims
+    const earlier = [model.jobs.get(id)!.since, claims.at(-1)?.revision ?? 0, this.#lastStarts.get(worker) ?? 0]
+    claims.push({ after: Math.max(...earlier.filter(revision => revision < model.revision)), revision: model.revision })
+    const ms = longestSpanMs(claims, this.#testimony.samples)
+    if (ms < 2 * rate.per) this.#count('start near the rate')
+    model.require(ms >= rate.per - clockSpreadMs, id, `is claim ${rate.max + 1} of its group within ${ms} ms`)
   }
 
   #stateOf(id: string): ModelJob['state'] | undefined {

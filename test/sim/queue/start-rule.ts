@@ -3,6 +3,8 @@
 //
 // A worker decides on what it has read some time before. So a job counts only if it could start during the whole time
 // in which that read can have been made, which begins a quarter of a second before the worker's previous start.
+//
+// It also checks the rate of a group, which limits the times at which workers decide on their claims.
 import { clockSpreadMs, type GroupRules, type ModelJob } from './model.ts'
 
 /** The queue after a revision. */
@@ -17,6 +19,15 @@ export interface ClockSample {
   readonly time: number
   readonly revision: number
 }
+
+/** A claim that was decided after the commit of `after`, and committed with `revision`. */
+export interface ClaimSpan {
+  readonly after: number
+  readonly revision: number
+}
+
+/** The rate of the group `slow`. */
+export const rate = { max: 2, per: 1000 }
 
 const overlookMs = 250
 /** For so long a worker leaves a group in which it has found only jobs that it leaves to others. */
@@ -57,13 +68,21 @@ export function judgeStart(
   return { rivals: rivals.length, passed: rivals.find(([, other]) => precedes(other))?.[0] }
 }
 
+/** The longest time in which the last claims of `slow` can have been decided, if they are one more than its rate. */
+export function longestSpanMs(claims: readonly ClaimSpan[], samples: readonly ClockSample[]): number {
+  const first = claims.at(-1 - rate.max)
+  if (first === undefined) return Infinity
+  const from = samples.findLast(({ revision }) => revision < first.after)?.time ?? -Infinity
+  return (samples.find(({ revision }) => revision >= claims.at(-1)!.revision)?.time ?? Infinity) - from
+}
+
 function canStart({ jobs, groups }: QueueState, id: string, dueAt: number): boolean {
   const job = jobs.get(id)
   if (job?.dueAt !== dueAt || job.state === 'active' || job.state === 'dead' || job.hasStarted) return false
   if (job.group === undefined) return true
   const { isPaused, concurrency = job.concurrency ?? Infinity } = groups.get(job.group) ?? {}
   const active = [...jobs.values()].filter(other => other.group === job.group && other.state === 'active')
-  // The model does not follow rates, and the runs of a schedule exclude each other.
+  // A rate may hold the job back, and the runs of a schedule exclude each other.
   return isPaused !== true && active.length < concurrency && job.group !== 'slow' && !id.startsWith('tick')
 }
 

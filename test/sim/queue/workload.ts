@@ -28,7 +28,7 @@ import {
 import { attemptsMax, type ModelJob } from './model.ts'
 import type { Testimony } from './replay.ts'
 import { queuePrefix, Replay, type Span, type Work } from './replay.ts'
-import type { ClockSample } from './start-rule.ts'
+import { type ClockSample, rate } from './start-rule.ts'
 
 const ttlMs = 1_500
 const skewMsMax = 400
@@ -37,7 +37,6 @@ const hourMs = 3_600_000
 const epoch = 500_000 * hourMs
 const quotas = [null, { maxKeys: 60 }, null, { maxBytes: 12_000 }, { maxKeys: 24 }] as const
 const drainMsMax = 90_000
-const rate = { max: 2, per: 1000 }
 const groups: readonly JobGroup[] = [
   { name: 'ordered', concurrency: 1 },
   { name: 'also ordered', concurrency: 1 },
