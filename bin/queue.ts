@@ -8,7 +8,7 @@ import { reservedPrefix } from '../lib/client/reserved-keys.ts'
 import type { Store } from '../lib/client/store.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { closestName } from '../lib/options/closest-name.ts'
-import { jobKey } from '../lib/queue/format/queue-keys.ts'
+import { jobKey, resultKey } from '../lib/queue/format/queue-keys.ts'
 import {
   createQueue,
   type GroupStats,
@@ -148,11 +148,13 @@ function checkOptions(verb: string, options: QueueOptions): QueueOptions {
 }
 
 function limitsOf({ concurrency, rate }: QueueOptions): JobGroupLimits {
-  if (concurrency !== undefined && !/^\d+$/.test(concurrency))
-    throw new UsageError(`invalid --concurrency '${formatText(concurrency)}': use a whole number`)
-  const [, max, per] = /^(\d+)\/(.+)$/.exec(rate ?? '') ?? []
+  if (concurrency !== undefined && !/^0*[1-9]\d*$/.test(concurrency))
+    throw new UsageError(`invalid --concurrency '${formatText(concurrency)}': use a whole number of 1 or more`)
+  const [, max, per] = /^(0*[1-9]\d*)\/(.+)$/.exec(rate ?? '') ?? []
   if (rate !== undefined && per === undefined)
-    throw new UsageError(`invalid --rate '${formatText(rate)}': write the starts and a duration, such as 50/1s`)
+    throw new UsageError(
+      `invalid --rate '${formatText(rate)}': write a number of starts above 0 and a duration, such as 50/1s`
+    )
   return {
     concurrency: concurrency === undefined ? undefined : Number(concurrency),
     rate: per === undefined ? undefined : { max: Number(max), per: parseDuration(per) }
@@ -172,8 +174,9 @@ async function chosenJobs(jobs: Queue, { group }: QueueOptions): Promise<Jobs> {
 
 /** `remove` gives false for a completed job although it frees its id, which is what the user has asked for. */
 async function removeJob(jobs: Queue, id: string, keys: Store<Uint8Array>, force: boolean): Promise<boolean> {
-  const isRemembered = (await keys.get(jobKey(id)))?.value.length === 0
-  return (await jobs.remove(id, { force })) || isRemembered
+  const [record, result] = await keys.getMany([jobKey(id), resultKey(id)])
+  const isCompleted = record ? record.value.length === 0 : result !== null
+  return (await jobs.remove(id, { force })) || isCompleted
 }
 
 /** @param prepare - Gets the arguments that follow the name of the queue. */

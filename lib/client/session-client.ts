@@ -181,6 +181,12 @@ export class SessionClient implements AsyncDisposable {
     return this.#connections.active?.clusterTime(this.context.env.now()) ?? 0
   }
 
+  /**
+   * Set while calls of a job queue wait for the time of the nodes before they can be sent. It never rejects.
+   * @internal
+   */
+  declare unsentCalls?: Promise<void> | undefined
+
   /** Resolves once a node of the cluster has answered. */
   ready(options: CallOptions = {}): Promise<void> {
     return this.attempt((): Promise<void> => {
@@ -192,6 +198,7 @@ export class SessionClient implements AsyncDisposable {
 
   /** Rejects new calls, waits for pending calls until their deadlines, and closes the connections. */
   close(): Promise<void> {
+    if (this.unsentCalls) return this.unsentCalls.then(() => this.close())
     if (this.#closing === null) {
       this.#closing = new PendingCall()
       this.context.requests.close()

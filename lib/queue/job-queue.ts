@@ -21,13 +21,12 @@ import {
   infoOf,
   isMalformed,
   type JobCounts,
-  type JobHeader,
   type JobInfo,
   type JobRecord,
   type JobState,
   recordOf
 } from './format/job-record.ts'
-import { jobKey, pausedKey } from './format/queue-keys.ts'
+import { jobKey, pausedKey, type Stamp } from './format/queue-keys.ts'
 import { when } from './format/steps.ts'
 import { QueueGroup } from './queue-group.ts'
 import {
@@ -121,6 +120,14 @@ export interface QueueTransaction<In> {
   remove(id: string, options?: RemoveOptions): Promise<boolean>
 }
 
+/** A job with its place. `time` is null if it is due at once. */
+interface Addition {
+  readonly id: string
+  readonly job: JobRecord
+  readonly time: number | null
+  readonly stamp: Stamp
+}
+
 /** What `schedule` has done. */
 export type ScheduleOutcome = 'added' | 'updated' | 'unchanged'
 
@@ -163,24 +170,13 @@ export class JobQueue<V = unknown, In = V> {
     options: AddOptions & WriteOptions = {}
   ): Promise<{ readonly id: string; readonly added: boolean }> {
     rejectUnknownOptions(options, [...addOptionNames, ...knownOptions.write])
-    const { timeout, signal, notAfter } = options
     const jobs = this.#jobs
     // Invalid options are refused at once, even if no node answers.
-    let addition = this.#addition(data, options)
-    if (dependsOnClock(options) && !jobs.clock.isKnown) {
-      await jobs.awaitClock(options)
-      addition = this.#addition(data, options)
-    }
-    const { id, job, time, stamp } = addition
-    // A transaction with reads cannot have `notAfter`, so such a call only adds a schedule, and never updates it.
-    if (job.everyMs && notAfter === undefined) {
-      const declare = (staged: StagedJobs): Promise<Declaration> => staged.declare(id, job, time, stamp)
-      return { id, added: (await StagedJobs.transact(jobs, declare, { timeout, signal })) === 'added' }
-    }
-    const operations = operationsOf(addingMove(id, job, stamp, time, options.id === undefined), stamp)
-    const step = when([cmp(jobKey(id)).absent()], operations)
-    const { responses } = await jobs.store.txn().then(step).commit({ timeout, signal, notAfter })
-    return { id, added: responses[0]!.succeeded }
+    const addition = this.#addition(data, options)
+    const mustWait = jobs.session.unsentCalls !== undefined || (dependsOnClock(options) && !jobs.clock.isKnown)
+    if (!mustWait) return await this.#send(addition, options)
+    const { data: encoded } = addition.job
+    return await jobs.sendWithClock(options, () => this.#send(this.#placed(encoded, options), options))
   }
 
   /**
@@ -199,7 +195,7 @@ export class JobQueue<V = unknown, In = V> {
   }
 
   /**
-   * Removes a schedule. A run that is active may finish. False if no schedule has this id.
+   * Removes a schedule. An attempt that is active may finish, and is the last one. False if no schedule has this id.
    *
    * @example
    * await mails.unschedule('digest')
@@ -252,7 +248,7 @@ export class JobQueue<V = unknown, In = V> {
       add: (data, options = {}) => {
         rejectUnknownOptions(options, addOptionNames)
         const { id, job, time, stamp } = this.#addition(data, options)
-        if (dependsOnClock(options)) staged.requireClock()
+        staged.requireClock()
         if (job.everyMs) staged.later(() => staged.declare(id, job, time, stamp))
         else staged.add(id, addingMove(id, job, stamp, time, options.id === undefined))
         return id
@@ -446,17 +442,41 @@ export class JobQueue<V = unknown, In = V> {
     await this.#jobs.commit([when([cmp(pausedKey).exists()], writes)], options)
   }
 
-  #addition(data: In, options: AddOptions) {
+  async #send({ id, job, time, stamp }: Addition, options: AddOptions & WriteOptions) {
+    const { timeout, signal, notAfter } = options
+    const jobs = this.#jobs
+    // A transaction with reads cannot have `notAfter`, so such a call only adds a schedule, and never updates it.
+    if (job.everyMs && notAfter === undefined) {
+      const declare = (staged: StagedJobs): Promise<Declaration> => staged.declare(id, job, time, stamp)
+      return { id, added: (await StagedJobs.transact(jobs, declare, { timeout, signal })) === 'added' }
+    }
+    const assumedOrigin = jobs.clock.isKnown ? null : jobs.clockOrigin
+    const operations = operationsOf(addingMove(id, job, stamp, time, options.id === undefined), stamp)
+    const step = when([cmp(jobKey(id)).absent()], operations)
+    const { responses } = await jobs.store.txn().then(step).commit({ timeout, signal, notAfter })
+    const added = responses[0]!.succeeded
+    const shiftMs = added && assumedOrigin !== null ? jobs.shiftSince(assumedOrigin) : 0
+    // The job is added even if its place cannot be corrected, so an error would only make the caller add it again.
+    if (shiftMs !== 0)
+      await StagedJobs.transact(jobs, staged => staged.correctPlace(id, stamp, shiftMs), { timeout }).catch(() => {})
+    return { id, added }
+  }
+
+  #addition(data: In, options: AddOptions): Addition {
+    return this.#placed(this.#encode(data), options)
+  }
+
+  #placed(data: Uint8Array, options: AddOptions): Addition {
     const stamp = this.#jobs.stamp()
     const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
-    return { id, time, stamp, job: this.#recordOf(header, data) }
+    return { id, time, stamp, job: { ...header, data } }
   }
 
   /** Checks a schedule, and returns the function that declares it. */
   #declaration(staged: StagedJobs, id: string, data: In, options: JobScheduleOptions): () => Promise<ScheduleOutcome> {
     const stamp = this.#jobs.stamp()
     const { time, header } = parseScheduleOptions(id, options, stamp.time)
-    const job = this.#recordOf(header, data)
+    const job = { ...header, data: this.#encode(data) }
     staged.requireClock()
     return async () => {
       const outcome = await staged.declare(id, job, time, stamp)
@@ -465,16 +485,16 @@ export class JobQueue<V = unknown, In = V> {
     }
   }
 
-  #recordOf(header: JobHeader, data: In): JobRecord {
-    const record = { ...header, data: this.#values.value(data) }
-    checkSize('data of the job', record.data.length, dataBytesMax)
-    return record
+  #encode(data: In): Uint8Array {
+    const bytes = this.#values.value(data)
+    checkSize('data of the job', bytes.length, dataBytesMax)
+    return bytes
   }
 
   readonly #decode = (data: Uint8Array): V => this.#values.codec.decode(data) as V
 }
 
-/** The clock decides only the place of any other job in a backlog, which is not worth a wait. */
+/** Any other job is sent at once, in the order of the client's calls. A wrong clock only misplaces it for a moment. */
 function dependsOnClock({ delay, at, every }: AddOptions): boolean {
   return Boolean(delay) || at !== undefined || every !== undefined
 }

@@ -79,9 +79,11 @@ export interface JobScheduleOptions extends Pick<AddOptions, 'priority' | 'group
    * @defaultValue UTC
    */
   readonly timeZone?: string | undefined
-  /** No run of a new schedule is due before this time has passed. It does not move a schedule that exists. */
+  /**
+   * No run of a new schedule is due before this time has passed. For one that exists, it matters only to a new timing.
+   */
   readonly delay?: AddOptions['delay']
-  /** No run of a new schedule is due before this date. It does not move a schedule that exists. */
+  /** No run of a new schedule is due before this date. For one that exists, it matters only to a new timing. */
   readonly at?: AddOptions['at']
 }
 

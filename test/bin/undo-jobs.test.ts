@@ -60,6 +60,32 @@ await t.test('only the keys of the named change return, and only once', async t 
   await lock.release()
 })
 
+await t.test('a group returns with its pause, its order and the job that it waits for', async t => {
+  const queue = createQueue<string>(db.namespace('groups/'), 'q')
+  const started: string[] = []
+  const work = () =>
+    queue.work(job => (started.push(job.data) && job.data === 'holder' ? job.postpone('1h') : 0), { onError: () => {} })
+  await queue.group('held').setLimits({ concurrency: 1 })
+  for (const data of ['holder', 'behind']) await queue.add(data, { group: 'held' })
+  const first = work()
+  await until('a postponed job', async () => (await queue.counts()).delayed === 1)
+  await first.stop()
+  // More than one batch, with ids in the reverse order. The jobs are due, but no worker has promoted them.
+  await queue.group('paused').pause()
+  const [at, group] = [Date.now() + 1_000, { name: 'paused', concurrency: 1 }]
+  await Promise.all(Array.from({ length: 600 }, (_, n) => queue.add(`${n}`, { id: `${1999 - n}`, at: at + n, group })))
+  await until('due jobs', async () => (await queue.counts()).delayed === 1)
+  const { revision } = await db.deleteRange({ prefix: 'groups/' })
+  const second = work()
+  t.match(await undo('groups/', '--revision', revision), { code: 0 })
+  t.same(started, ['holder'])
+  await queue.group('paused').resume()
+  await until('three more starts', () => started.length > 3)
+  await second.stop()
+  t.same(started.slice(0, 4), ['holder', '0', '1', '2'])
+  t.notOk(started.includes('behind'))
+})
+
 await t.test('jobs of all states return beside a worker, and completed ones never', async t => {
   const queue = createQueue<string>(db.namespace('all/'), 'q')
   await queue.add('dead', { id: 'dead' })

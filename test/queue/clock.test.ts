@@ -52,3 +52,34 @@ void t.test('a worker whose clock jumps keeps to the rate of a group, and starts
     t.equal(starts, 3)
   }
 })
+
+void t.test('the first jobs of a client with a wrong clock have their right place', async t => {
+  for (const errorMs of [hourMs, -hourMs]) {
+    for (const group of [undefined, { name: 'ordered', concurrency: 1 }]) {
+      const { sim, connect } = await startCluster([0])
+      const { queue } = connect(() => 0)
+      const addMany = (from: number) =>
+        Promise.all(Array.from({ length: 70 }, (_, at) => queue.add(from + at, { group })))
+      const [plain, inTransaction] = [connect(() => errorMs), connect(() => errorMs)]
+      await sim.end(addMany(0))
+      await sim.rest(10)
+      await sim.end(Promise.all([70, 71].map(data => plain.queue.add(data, { group }))))
+      await sim.rest(10)
+      await sim.end(inTransaction.db.transact(tx => tx.in(inTransaction.queue).add(72, { group })))
+      await sim.rest(100)
+      await sim.end(addMany(73))
+      const started: unknown[] = []
+      queue.work(({ data }) => started.push(data))
+      await sim.rest(10_000)
+      t.same(started, [...Array(143).keys()], `${errorMs} ms, ${group?.name ?? 'no'} group`)
+    }
+  }
+})
+
+void t.test('a job that waits for the clock is added before later jobs, and before the client closes', async t => {
+  const { sim, connect } = await startCluster([0])
+  const { db, queue } = connect(() => 0)
+  const added = [queue.add('delayed', { id: 'a', delay: '1h' }), queue.add('immediate', { id: 'a' })]
+  await sim.end(db.close())
+  t.match(await sim.end(Promise.all(added)), [{ added: true }, { added: false }])
+})

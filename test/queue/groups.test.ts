@@ -81,3 +81,15 @@ void t.test('a group that is limited to one job waits for the retries of that jo
   await q.untilStarted(4)
   t.same(q.started, [0, 0, 1, 1])
 })
+
+void t.test('a rate with a shorter window ends the wait for the longer one', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, queue } = q
+  await sim.end(times(10, at => queue.add(at, { group: { name: 'a', rate: { max: 2, per: '1d' } } })))
+  q.work()
+  await sim.rest(5_000)
+  t.equal(q.runs.length, 2)
+  await sim.end(queue.group('a').setLimits({ rate: { max: 2, per: '1s' } }))
+  await sim.rest(1_500)
+  t.equal(q.runs.length, 4)
+})

@@ -1,6 +1,7 @@
 // The end of a job waits for the cluster instead of repeating its handler, and ids agree with results.
 
 import t from 'tap'
+import { hasCode } from '../../lib/queue/format/error-text.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
 
@@ -95,4 +96,37 @@ void t.test('workers that were paused and have come back do not count against a 
   }
   await q.untilStarted(7)
   t.same(await q.sim.end(q.queue.counts()), noJobs)
+})
+
+void t.test('jobs that wait for room leave their slot to the jobs that make it', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, db, queue } = q
+  await sim.end(queue.schedule('dies', 'x'.repeat(500), { every: '1h', priority: 1 }))
+  for (const data of ['receipt', 'result', 'result']) await sim.end(queue.add(data, { priority: 1, keepResult: '1h' }))
+  await sim.end(Promise.all(Array.from({ length: 100 }, () => queue.add('plain'))))
+  const [{ bytes }] = await sim.end(db.quotas.set('', { maxBytes: 1e6 }).then(() => db.quotas.list()))
+  await sim.end(db.quotas.set('', { maxBytes: bytes }))
+  const large = 'r'.repeat(1_000)
+  q.work(
+    async (job, { db }) => {
+      if (job.id === 'dies') throw new Error('no')
+      if (job.data === 'receipt') await job.complete(tx => tx.in(db).put('receipt', large))
+      return large
+    },
+    { attempts: 1 }
+  )
+  await sim.rest(20_000)
+  t.same(await sim.end(queue.counts()), { ...noJobs, delayed: 1, dead: 1 })
+  t.equal(q.runs.length, 104, 'no handler was repeated')
+  t.ok(q.errors.filter(error => hasCode(error, 'QUOTA_EXCEEDED')).length >= 4, 'each of them had to wait')
+})
+
+void t.test('`remove` deletes the result of a job whose id is not remembered', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, queue } = q
+  q.work(() => 'personal')
+  const { id } = await sim.end(queue.add(0, { keepResult: '1h' }))
+  t.match(await sim.end(queue.result(id)), { value: 'personal' })
+  await sim.end(queue.remove(id))
+  t.equal(await sim.end(queue.result(id)), null)
 })

@@ -159,3 +159,48 @@ void t.test('a run that outlasts its interval is not overlapped, and invalid sch
   for (const [options, message] of invalid)
     t.match(await q.sim.rejection(q.queue.schedule('x', 0, options)), { code: 'BAD_REQUEST', message })
 })
+
+void t.test('a new timing does not make a run due before the start of its schedule', async t => {
+  const { sim, queue } = await SimQueue.start(t)
+  const at = Math.floor(sim.now) + 30 * 86_400_000
+  for (const timing of [{ every: '1h' }, { every: '2h' }, { cron: '0 8 * * *' }, { cron: '0 9 * * *' }] as const) {
+    await sim.end(queue.schedule('s', 0, { ...timing, at }))
+    const [{ time }] = await sim.end(queue.schedules())
+    t.ok(time >= at && time <= at + 86_400_000, JSON.stringify(timing))
+  }
+})
+
+void t.test('a schedule that is removed during an attempt gets no further one', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, queue } = q
+  const ids = ['fails', 'postpones']
+  for (const id of ids) await sim.end(queue.schedule(id, 0, { every: '1h' }))
+  q.work((job, { sleep }) => sleep(1_000).then(() => (job.id === 'fails' ? fail() : job.postpone(100))), {
+    concurrency: 2
+  })
+  await q.untilStarted(2)
+  for (const id of ids) await sim.end(queue.unschedule(id))
+  await sim.rest(10_000)
+  t.same([q.runs.length, await q.keys()], [2, []])
+})
+
+void t.test('schedules whose ids look like those of dead runs do not wait for each other', async t => {
+  const q = await SimQueue.start(t)
+  for (const id of ['sync@1', 'sync@2']) await q.sim.end(q.queue.schedule(id, id, { every: '1h' }))
+  q.work(() => never, { concurrency: 2 })
+  await q.sim.rest(5_000)
+  t.same(q.started, ['sync@1', 'sync@2'])
+})
+
+void t.test('in a transaction, the later one of a declaration and a removal counts', async t => {
+  const { sim, db, queue } = await SimQueue.start(t)
+  for (const isRemovalLast of [false, true]) {
+    const change = db.transact(async tx => {
+      if (!isRemovalLast) await tx.in(queue).remove('s')
+      tx.in(queue).schedule('s', isRemovalLast, { every: '1h' })
+      if (isRemovalLast) await tx.in(queue).remove('s')
+    })
+    await sim.end(change)
+    t.equal((await sim.end(queue.schedules())).length, isRemovalLast ? 0 : 1)
+  }
+})

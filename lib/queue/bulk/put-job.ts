@@ -5,15 +5,17 @@ import type { Client } from '../../client/client.ts'
 import { decodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { type Move, operationsOf, waitingMove, withWrites } from '../format/job-moves.ts'
-import { decodeJob, emptyValue, isMalformed } from '../format/job-record.ts'
+import { decodeJob, emptyValue, isMalformed, type JobRecord } from '../format/job-record.ts'
 import {
   deadKey,
+  frontPriority,
   type JobQueueKey,
   jobKey,
   limitsKey,
   orderOf,
   parseWaiting,
   pausedKey,
+  rankOf,
   resultKey,
   splitQueueKey
 } from '../format/queue-keys.ts'
@@ -54,32 +56,40 @@ export async function putJob(
 }
 
 /**
- * The jobs of groups, which are held back until all records are read. Records come in the order of their ids, but a
- * group runs its jobs in the order in which they are written.
+ * The jobs of groups, which are held back until all other keys are written. Records come in the order of their ids, but
+ * a worker may start a job as soon as it is written. So the pause and the limits of its group must be there before it,
+ * and so must the jobs that precede it.
  */
 export class GroupedJobs<Entry extends StoredEntry> {
-  readonly #held: { readonly position: string; readonly entry: Entry }[] = []
+  readonly #held: { readonly rank: string; readonly entry: Entry }[] = []
 
-  /** Keeps the entry and returns true if it is the record of a job in the line of a group. */
+  /** Keeps the entry and returns true if it is the record of a job of a group that is not dead. */
   holds(entry: Entry): boolean {
-    const position = roleOf(entry) === 'job' ? decodeJob(entry.value)!.position : ''
-    if (!position.startsWith('line/')) return false
+    const job = roleOf(entry) === 'job' ? decodeJob(entry.value)! : null
+    if (job?.group === undefined || job.position.startsWith(deadKey(''))) return false
+    const priority = holdsGroup(job) ? frontPriority : (job.priority ?? 0)
+    const rank = rankOf(priority, { time: job.time, order: 0 }) + job.position
     // The bytes may be views into a whole page.
     this.#held.push({
-      position,
+      rank,
       entry: { ...entry, key: new Uint8Array(entry.key), value: new Uint8Array(entry.value) }
     })
     return true
   }
 
   inOrder(): Entry[] {
-    return this.#held.toSorted((a, b) => (a.position < b.position ? -1 : 1)).map(({ entry }) => entry)
+    return this.#held.toSorted((a, b) => (a.rank < b.rank ? -1 : 1)).map(({ entry }) => entry)
   }
+}
+
+/** Whether the job has begun, so that its ordered group runs no other one first. Version 0.3.0 writes no `isHolder`. */
+function holdsGroup({ position, isHolder, failures, concurrency }: JobRecord): boolean {
+  return isHolder === true || parseWaiting(position).priority === frontPriority || (failures > 0 && concurrency === 1)
 }
 
 function moveOf(id: string, bytes: Uint8Array): Move {
   const job = decodeJob(bytes)!
-  const { position, time, failures } = job
+  const { position, time } = job
   if (isMalformed(job) || position === deadKey(id)) {
     const writes = [
       { key: deadKey(id), value: emptyValue },
@@ -88,13 +98,7 @@ function moveOf(id: string, bytes: Uint8Array): Move {
     return { writes }
   }
   const stamp = { time, order: orderOf(position) }
-  const move = waitingMove(
-    id,
-    job,
-    stamp,
-    parseWaiting(position).isImmediate ? null : time,
-    failures > 0 && job.concurrency === 1
-  )
+  const move = waitingMove(id, job, stamp, parseWaiting(position).isImmediate ? null : time, holdsGroup(job))
   // The old position may have outlived the record.
   return move.writes.some(({ key }) => key === position) ? move : withWrites(move, [{ key: position, value: null }])
 }

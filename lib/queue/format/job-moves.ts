@@ -61,7 +61,8 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   const due = { ...stamp, time: Math.min(time, timeMax) }
   // A timed job needs no promotion, but has neither a priority nor a line.
   const position = (group === undefined && !priority ? 'due/' : lanes.scheduled.from) + dueTimeOf(due) + id
-  const writes = writesOf(id, { ...job, position, time: due.time }, { ...termsOf(job), holds, group, priority })
+  const record = { ...job, position, time: due.time, isHolder: holdsGroup || undefined }
+  const writes = writesOf(id, record, { ...termsOf(job), holds, group, priority })
   if (holds !== undefined) writes.push({ key: heldKey(holds), value: encodeText(position) })
   return { writes }
 }
@@ -148,12 +149,16 @@ function readyMove(id: string, job: JobRecord, { stamp, holdsGroup, wasDelayed }
   const place = group === schedulesGroup && !everyMs ? { ...stamp, time: retriedRunsFrom + plannedAt } : stamp
   const position = linePrefix(group) + rankOf(holdsGroup ? frontPriority : priority, place) + id
   const terms = { ...termsOf(job), ...(holdsGroup ? { priority } : { wasDelayed }) }
-  return { writes: writesOf(id, { ...job, position }, terms), wake: { group, reason: 'changed', priority } }
+  return {
+    writes: writesOf(id, { ...job, position, isHolder: undefined }, terms),
+    wake: { group, reason: 'changed', priority }
+  }
 }
 
 function termsOf(job: JobHeader): Terms {
   const { losses, concurrency, rateMax, ratePerMs } = job
-  return { losses, concurrency, rateMax, ratePerMs, isRun: isRun(job) || undefined }
+  const run = isRun(job) && { isRun: true, isDeadRun: !job.everyMs || undefined }
+  return { losses, concurrency, rateMax, ratePerMs, ...run }
 }
 
 function writesOf(id: string, job: JobRecord, terms: Terms): KeyWrite[] {

@@ -68,6 +68,8 @@ export interface JobHeader extends GroupLimits {
   readonly refusedBy?: string | undefined
   readonly priority?: number | undefined
   readonly group?: string | undefined
+  /** The job is delayed, and its ordered group waits for it. `undo` and `import` rebuild the `held/` key from this. */
+  readonly isHolder?: true | undefined
   /** How long the result is kept. */
   readonly resultMs?: number | undefined
   /** Makes the job a schedule. `schedule-times.ts` explains this field and the following ones. */
@@ -104,6 +106,8 @@ export interface Terms extends GroupLimits {
   readonly wasDelayed?: boolean | undefined
   /** The job is a schedule, or a dead run of one that is retried. */
   readonly isRun?: boolean | undefined
+  /** It is such a dead run, so its id is that of the schedule with a suffix. */
+  readonly isDeadRun?: boolean | undefined
 }
 
 /**

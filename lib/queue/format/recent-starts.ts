@@ -32,9 +32,21 @@ export class RecentStarts {
 
   add({ ratePerMs }: GroupLimits, now: number): void {
     if (!ratePerMs) return
-    const step = Math.ceil(ratePerMs / stepsPerWindow)
-    const until = Math.ceil((now + ratePerMs) / step) * step
-    this.#counts.set(until, (this.#counts.get(until) ?? 0) + 1)
+    this.#count(endOfWindow(ratePerMs, now), 1)
+  }
+
+  /**
+   * A start counts for the window of the rate under which it took place. If such starts would keep a job with these
+   * limits waiting for more than its own window, they count as if they had taken place now. True if that is so.
+   */
+  shortenFor(limits: GroupLimits, now: number): boolean {
+    const end = limits.ratePerMs ? endOfWindow(limits.ratePerMs, now) : Infinity
+    if (this.allowedAt(limits, now) <= end) return false
+    for (const [until, count] of this.#after(end)) {
+      this.#counts.delete(until)
+      this.#count(end, count)
+    }
+    return true
   }
 
   encode(now: number): { readonly value: Uint8Array; readonly ttl: number } {
@@ -42,8 +54,17 @@ export class RecentStarts {
     return { value: encodeText(JSON.stringify(counts)), ttl: (counts[0]?.[0] ?? now) - now + ttlMsMin }
   }
 
+  #count(until: number, count: number): void {
+    this.#counts.set(until, (this.#counts.get(until) ?? 0) + count)
+  }
+
   /** The latest first. */
   #after(now: number): Count[] {
     return [...this.#counts].filter(([until]) => until > now).toSorted(([a], [b]) => b - a)
   }
+}
+
+function endOfWindow(ratePerMs: number, now: number): number {
+  const step = Math.ceil(ratePerMs / stepsPerWindow)
+  return Math.ceil((now + ratePerMs) / step) * step
 }

@@ -26,8 +26,9 @@ export const parkedPrefix = lanes.scheduled.from + timeMax.toString(16)
 
 /** The first time after `after` that fits the expression. @throws if the expression or the time zone is invalid */
 export function nextCronTime(cron: string, timeZone: string, after: number): number {
-  // The library would take a text with a colon for a single date.
-  if (cron.includes(':')) throw new Error('it needs five fields, or six with the seconds first')
+  // The library would take a text with a colon for a single date, and its message for other numbers allows seven.
+  if (cron.includes(':') || !/^(?:@\w+|\S+(?:\s+\S+){4,5})$/.test(cron.trim()))
+    throw new Error('it needs five fields, or six with the seconds first')
   const options = { timezone: timeZone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const
   const next = new Cron(cron, options).nextRun(new Date(after))
   if (next === null) throw new Error('it fits no day')
@@ -55,14 +56,14 @@ export function isRun({ plannedAt, group }: JobHeader): boolean {
   return plannedAt !== undefined || group === schedulesGroup
 }
 
-/** Gives the same text for a schedule and for its dead runs, whose ids end with `@` and a number. */
-export function scheduleNameOf(id: string): string {
-  return id.replace(/(?:@\d+)+$/, '')
+/** The id of a dead run is that of its schedule, an `@` and a number. */
+export function scheduleOfDeadRun(id: string): string {
+  return id.replace(/@\d+$/, '')
 }
 
 /** Stays the same in all attempts of a run, also when it is retried as a dead job. */
 export function runIdOf(id: string, { everyMs, plannedAt }: JobHeader): string {
-  return plannedAt === undefined ? id : `${everyMs ? id : id.replace(/@\d+$/, '')}@${plannedAt}`
+  return plannedAt === undefined ? id : `${everyMs ? id : scheduleOfDeadRun(id)}@${plannedAt}`
 }
 
 export function hasSameTiming(a: JobHeader, b: JobHeader): boolean {

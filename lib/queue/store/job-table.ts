@@ -16,6 +16,7 @@
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
+import { clockToleranceMs } from '../../base/remote-clock.ts'
 import type { Namespace } from '../../client/encoding.ts'
 import { type CallOptions, type FencingRef, parseMs } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
@@ -137,6 +138,29 @@ export class JobTable {
     return Math.floor(this.clock.now())
   }
 
+  /** `now` minus the monotonic clock. It changes when the nodes report another time than this process has assumed. */
+  get clockOrigin(): number {
+    return this.now() - this.env.now()
+  }
+
+  /** By how many milliseconds `clockOrigin` has changed; 0 if that is within the tolerance of clocks. */
+  shiftSince(origin: number): number {
+    const ms = Math.round(this.clockOrigin - origin)
+    return Math.abs(ms) > clockToleranceMs ? ms : 0
+  }
+
+  /** Calls `send` when the clock is known, after the calls that have waited here before. `close` waits for them too. */
+  async sendWithClock<T>(options: CallOptions, send: () => Promise<T>): Promise<T> {
+    const { session } = this
+    const earlier = session.unsentCalls
+    const sent = Promise.all([earlier, this.awaitClock(options)]).then(() => ({ answer: send() }))
+    const unsent: Promise<void> = Promise.allSettled([earlier, sent]).then(() => {
+      if (session.unsentCalls === unsent) session.unsentCalls = undefined
+    })
+    session.unsentCalls = unsent
+    return await (await sent).answer
+  }
+
   /** Resolves when `now` can be relied on. Before the first connection, it is only the clock of this process. */
   async awaitClock({ timeout, signal }: CallOptions): Promise<void> {
     const { session, env } = this
@@ -144,8 +168,8 @@ export class JobTable {
     while (!this.clock.isKnown) {
       if (env.now() >= deadline)
         throw new StrettoError('TIMED_OUT', 'the nodes have not agreed on the time yet', { fate: 'not-applied' })
-      // The read connects the client, or fails with the reason why it cannot.
-      await this.store.read(pausedKey, { timeout: Math.ceil(deadline - env.now()), signal })
+      signal?.throwIfAborted()
+      await session.ready({ timeout: Math.ceil(deadline - env.now()), signal })
       if (this.clock.isKnown) return
       session.context.connections.active?.ping()
       await sleep(env, clockPollMs)

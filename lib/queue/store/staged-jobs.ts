@@ -2,7 +2,6 @@
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
-import { clockToleranceMs } from '../../base/remote-clock.ts'
 import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
@@ -67,8 +66,12 @@ interface Staged {
   /** For each record that it has written, whether the id is free after it. */
   readonly freedIds: Map<string, boolean>
   readonly wakes: Wakes
-  /** The work of calls that return before they could read. It runs just before the commit. */
-  readonly lastSteps: ((options: CallOptions) => Promise<boolean>)[]
+  /**
+   * The declarations of schedules, whose calls return before they could read. They run before the commit at the latest.
+   */
+  readonly declarations: (() => Promise<unknown>)[]
+  /** What the transaction has taken for `JobTable.clockOrigin` before the nodes had reported their time. */
+  assumedOrigin?: number
 }
 
 /** By attempt and by the prefix of the queue, because each call of `tx.in` makes a new view. */
@@ -97,7 +100,7 @@ export class StagedJobs {
     const { finish } = attempt
     if (!queues.has(prefix))
       attempt.finish = async options => (await finish?.(options)) !== false && (await this.#finish(options))
-    this.#staged = queues.get(prefix) ?? { freedIds: new Map(), wakes: new Wakes(), lastSteps: [] }
+    this.#staged = queues.get(prefix) ?? { freedIds: new Map(), wakes: new Wakes(), declarations: [] }
     queues.set(prefix, this.#staged)
   }
 
@@ -143,20 +146,13 @@ export class StagedJobs {
 
   /** Runs the transaction again if the nodes report another time than the one that it has computed with. */
   requireClock(): void {
-    const jobs = this.#jobs
-    if (jobs.clock.isKnown) return
-    const originOf = (): number => jobs.now() - jobs.env.now()
-    const assumed = originOf()
-    this.#staged.lastSteps.push(async options => {
-      await jobs.awaitClock(options)
-      return Math.abs(originOf() - assumed) <= clockToleranceMs
-    })
+    if (!this.#jobs.clock.isKnown) this.#staged.assumedOrigin ??= this.#jobs.clockOrigin
   }
 
-  /** Runs `step` when the function of the transaction has returned. */
+  /** Runs a declaration before the next removal, or when the function of the transaction has returned. */
   later(step: () => Promise<unknown>): void {
     if (this.#attempt.over) refuseInput('the transaction has ended; declare its schedules inside the function')
-    this.#staged.lastSteps.push(() => step().then(() => true))
+    this.#staged.declarations.push(step)
   }
 
   /** Adds a job unless its id is taken at the commit. It reads nothing, so it causes no conflict. */
@@ -181,7 +177,7 @@ export class StagedJobs {
 
   /**
    * Adds a schedule, or gives the one with this id the data and options of `declared`.
-   * @param time - When the first run of a new schedule is due; null for immediately.
+   * @param time - When the first run of a new schedule is due; null for immediately. A new timing begins no earlier.
    * @param stamp - That of the call, so that the schedule keeps its place among the jobs that are added with it.
    */
   async declare(id: string, declared: JobRecord, time: number | null, stamp: Stamp): Promise<Declaration> {
@@ -197,7 +193,7 @@ export class StagedJobs {
     const position = await this.#tx.get(stored.position)
     // The worker of an active schedule reads the record again when the run ends.
     if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
-    else this.#replace(id, position, stored, job, this.#jobs.stamp())
+    else this.#replace(id, position, stored, job, time)
     return 'updated'
   }
 
@@ -220,11 +216,13 @@ export class StagedJobs {
 
   /** False if the job is unknown, active without `force`, or completed. A completed job gives up its id and result. */
   async remove(id: string, force: boolean): Promise<boolean> {
+    await this.#declareAll()
     const entry = await this.#tx.get(jobKey(id))
     const record = recordOf(entry)
     const deletion = [{ key: jobKey(id), value: null }]
     if (record === null) {
-      if (entry !== null) this.apply({ writes: [...deletion, { key: resultKey(id), value: null }] })
+      if (entry !== null || (await this.#tx.get(resultKey(id))) !== null)
+        this.apply({ writes: [...deletion, { key: resultKey(id), value: null }] })
       return false
     }
     const known = isMalformed(record) ? null : await this.#tx.get(record.position)
@@ -269,6 +267,15 @@ export class StagedJobs {
     return true
   }
 
+  /** Moves a job that was added at `wrong.time` by a wrong clock to its place, unless it has moved since. */
+  async correctPlace(id: string, wrong: Stamp, shiftMs: number): Promise<void> {
+    const record = recordOf(await this.#tx.get(jobKey(id)))
+    const position = record?.time === wrong.time ? await this.#tx.get(record.position) : null
+    if (position === null) return
+    const stamp = { ...wrong, time: wrong.time + shiftMs }
+    this.apply(promotingMove(id, { ...record!, time: stamp.time }, {}, { stamp, wasDelayed: true }))
+  }
+
   /** Changes the settings of a group. Those that `changes` does not name stay as they are. */
   async changeSettings(group: string, changes: GroupSettings): Promise<void> {
     const entry = await this.#tx.get(limitsKey(group))
@@ -279,7 +286,8 @@ export class StagedJobs {
   }
 
   /** Moves a schedule that is not active to the position for its new definition, `job`. */
-  #replace(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, stamp: Stamp): void {
+  #replace(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, begin: number | null): void {
+    const stamp = this.#jobs.stamp()
     const terms = decodeTerms(position.value)
     const waiting = parseWaiting(position.key)
     const holdsGroup = (terms.holds !== undefined || waiting.priority === frontPriority) && job.group === stored.group
@@ -289,14 +297,22 @@ export class StagedJobs {
     // A run that has begun keeps the time of its retry.
     if (hasSameTiming(stored, job) || (stored.plannedAt !== stored.time && !isParked(stored)))
       return this.apply(waitingMove(id, job, stamp, stored.time, holdsGroup))
-    const next = nextRunTime({ ...job, plannedAt: stamp.time }, stamp.time)
+    const next = Math.max(begin ?? 0, nextRunTime({ ...job, plannedAt: stamp.time }, stamp.time))
     const plannedAt = job.cron === undefined ? Math.min(next, stored.time) : next
     this.apply(waitingMove(id, { ...job, plannedAt }, stamp, plannedAt))
   }
 
+  async #declareAll(): Promise<void> {
+    for (const declare of this.#staged.declarations.splice(0)) await declare()
+  }
+
   async #finish(options: CallOptions): Promise<boolean> {
-    const { lastSteps, wakes } = this.#staged
-    for (const step of lastSteps) if (!(await step(options))) return false
+    const { assumedOrigin, wakes } = this.#staged
+    if (assumedOrigin !== undefined) {
+      await this.#jobs.awaitClock(options)
+      if (this.#jobs.shiftSince(assumedOrigin) !== 0) return false
+    }
+    await this.#declareAll()
     for (const [group, step] of wakes.steps(() => this.#jobs.stamp()))
       this.#attempt.include(this.#jobs.namespace, turnKey(group), step)
     return true

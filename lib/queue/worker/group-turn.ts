@@ -25,7 +25,7 @@ import {
   type Waiting
 } from '../format/queue-keys.ts'
 import { RecentStarts } from '../format/recent-starts.ts'
-import { scheduleNameOf } from '../format/schedule-times.ts'
+import { scheduleOfDeadRun } from '../format/schedule-times.ts'
 import { when } from '../format/steps.ts'
 import type { Candidate, Selection } from '../store/job-table.ts'
 import { type GroupState, underSettings } from './group-state.ts'
@@ -66,7 +66,8 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
   const { turn, line, isCut, running, settings } = state
   const limits = new GroupLimiter(state, view.now)
   const unpromoted = view.unpromoted && underSettings(view.unpromoted, settings)
-  const runs = new Set(running.map(({ key }) => scheduleNameOf(parseClaimKey(key).id)))
+  // A claim does not say whether its job is a schedule or a dead run, so it counts as both.
+  const runs = new Set(running.map(({ key }) => parseClaimKey(key).id).flatMap(id => [id, scheduleOfDeadRun(id)]))
   const jobs: Candidate[] = []
   let isLeft = false
   const offer = (next?: Candidate, awaitsPromotion = false): GroupOffer => {
@@ -86,7 +87,7 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
     if (ticketOf(turn) === null) return offer(unpromoted, unpromoted !== undefined)
     const isOrdered = job.terms.concurrency === 1
     if (isOrdered && job.priority !== frontPriority && view.mayFollowUnseen(job)) break
-    if (view.isLeft(job) || (job.terms.isRun === true && runs.has(scheduleNameOf(job.id)))) {
+    if (view.isLeft(job) || (job.terms.isRun === true && runs.has(scheduleOf(job)))) {
       isLeft = true
       if (isOrdered) break
       continue
@@ -96,7 +97,7 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
     if (isCrowded || jobs.length === jobsPerTurnMax || (isCut && jobs.length === line.length - 1)) return offer(job)
     jobs.push(job)
     limits.start(job)
-    if (job.terms.isRun === true) runs.add(scheduleNameOf(job.id))
+    if (job.terms.isRun === true) runs.add(scheduleOf(job))
   }
   return offer()
 }
@@ -123,6 +124,7 @@ export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: S
   )
   const isAsRead = (rank: string): Comparison<never> =>
     cmp({ from: linePrefix(group), to: linePrefix(group) + rank }).modRevision.lt(revision + 1)
+  const hasShortened = next !== undefined && limits.starts.shortenFor(next.terms, stamp.time)
   let decision = again
   if (next === undefined) decision = [when([isAsRead('~')], [op.delete(turnKey(group))], again)]
   else if (state.settings.isPaused === true) decision = issueTimedTicket(group, priority, pausedTicketTime(stamp.time))
@@ -137,12 +139,16 @@ export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: S
   if (priority < ticket.priority)
     decision = [when([isAsRead(rankPrefix(priority))], decision, issueTicket(group, ticket.priority, later))]
   const operations = [op.delete(ticket.key), ...decision]
-  if (jobs.some(({ terms }) => terms.rateMax !== undefined)) {
+  if (hasShortened || jobs.some(({ terms }) => terms.rateMax !== undefined)) {
     const { value, ttl } = limits.starts.encode(stamp.time)
     operations.push(op.put(rateKey(group), value, { ttl }))
   }
   const conditions = [cmp(turnKey(group)).modRevision.eq(turn!.modRevision)]
   return { jobs, group, conditions, operations, keys: decisionKeys + running.length }
+}
+
+function scheduleOf({ id, terms }: Candidate): string {
+  return terms.isDeadRun === true ? scheduleOfDeadRun(id) : id
 }
 
 /** The valid ticket of a group; null if it is closed, rests, or waits for a time. */

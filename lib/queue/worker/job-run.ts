@@ -78,6 +78,7 @@ export class JobRun {
   readonly registration: Registration
   readonly claim: JobClaim
   readonly #context: WorkerContext
+  readonly #waitsForRoom: () => void
   readonly #signal = new LazySignal()
   /** The last call of `job.complete`. */
   #completion: Promise<unknown> | null = null
@@ -91,8 +92,10 @@ export class JobRun {
   /** Ends the wait for the handler; null after that wait. */
   #decide: ((outcome: AttemptOutcome | Success) => void) | null = null
 
-  constructor(context: WorkerContext, registration: Registration, claim: JobClaim) {
+  /** @param waitsForRoom - Called each time that a quota refuses the outcome, which is then tried again. */
+  constructor(context: WorkerContext, registration: Registration, claim: JobClaim, waitsForRoom: () => void) {
     this.#context = context
+    this.#waitsForRoom = waitsForRoom
     this.registration = registration
     this.claim = claim
   }
@@ -232,6 +235,7 @@ export class JobRun {
           })
         if (!this.#waitsForCluster) throw error
         if ((error as StrettoError).fate === 'unknown') uncertain = returned ?? uncertain
+        if (hasCode(error, 'QUOTA_EXCEEDED')) this.#waitsForRoom()
         this.#context.settings.report(error, null)
         if (await new Wakeup(jobs.env).wait(this.#signal.signal, pauseMs)) {
           this.#waitsForCluster = false
@@ -254,14 +258,19 @@ export class JobRun {
     const context = this.#context
     const { claim, registration } = this
     let release: Release | undefined
-    await context.persist(async isRetry => {
+    const store = async (isRetry: boolean): Promise<void> => {
       if (outcome.kind !== 'completed') {
         release ??= await decideRelease(context, claim, outcome, registration.name)
         await storeRelease(context, claim, release)
       } else if (!(await this.#storeCompletion(outcome.result)) && !isRetry) {
         context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
       }
-    }, registration.signal)
+    }
+    const noteRefusal = (error: unknown): never => {
+      if (hasCode(error, 'QUOTA_EXCEEDED')) this.#waitsForRoom()
+      throw error
+    }
+    await context.persist(isRetry => store(isRetry).catch(noteRefusal), registration.signal)
   }
 
   /** False if the claim has ended before. */

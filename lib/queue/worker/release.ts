@@ -1,6 +1,6 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
 import { describeFailure, hasCode, isPassingFault } from '../format/error-text.ts'
-import { deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
+import { completingMove, deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'
 import { limitsKey, parseClaimKey, parseWaiting } from '../format/queue-keys.ts'
 import type { JobClaim } from '../store/job-table.ts'
@@ -117,8 +117,11 @@ async function requeue(
   const stamp = jobs.stamp()
   const time = typeof next === 'number' && next > stamp.time ? next : null
   const rank = next === 'in place' ? { ...stamp, time: record.time } : stamp
+  // A schedule that was removed during this attempt gets no further one.
   const moveOf = (job: JobRecord): Move =>
-    waitingMove(claim.id, job, rank, time, isOrdered && job.group === claim.group)
+    job.isLast === true
+      ? completingMove(claim.id, job, stamp)
+      : waitingMove(claim.id, job, rank, time, isOrdered && job.group === claim.group)
   if (isLeft === true)
     left.leaveAfterFailure(parseWaiting(moveOf(record).writes[0]!.key), stamp.time, next !== 'in place')
   return await endClaim(jobs, { ...claim, record }, moveOf)

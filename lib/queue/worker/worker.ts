@@ -32,6 +32,8 @@ export interface QueueWorker extends AsyncDisposable {
 const stopMsDefault = 30_000
 /** How often `awaitOthers` looks at the claims of the other workers. */
 const othersPollMs = 100
+/** If this many jobs wait for room, the next ones probably would too. Their handlers had better not run yet. */
+const waitingForRoomMax = 100
 
 /**
  * The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs.
@@ -49,7 +51,9 @@ export class RunningWorker implements QueueWorker, Slots {
   readonly #stem: string
   #registrations = 0
   /** The runs that occupy a slot. */
-  #handling = 0
+  readonly #handling = new Set<JobRun>()
+  /** The runs whose outcome a quota refuses. They occupy no slot, because the jobs behind them can make that room. */
+  readonly #waitingForRoom = new Set<JobRun>()
   #hasGivenUp = false
 
   /** @throws StrettoError BAD_REQUEST */
@@ -69,7 +73,7 @@ export class RunningWorker implements QueueWorker, Slots {
    */
   get free(): number {
     const { concurrency } = this.#context.settings
-    return Math.min(concurrency - this.#handling, 2 * concurrency - this.#runs.size)
+    return Math.min(concurrency - this.#handling.size, 2 * concurrency - this.#runs.size + this.#waitingForRoom.size)
   }
 
   get isEmpty(): boolean {
@@ -80,19 +84,20 @@ export class RunningWorker implements QueueWorker, Slots {
     const context = this.#context
     if (!hasJob(claim))
       return void (await context.persist(() => context.jobs.endClaim(claim, { writes: [] }), registration.signal))
-    const run = new JobRun(context, registration, claim)
+    const run: JobRun = new JobRun(context, registration, claim, () => this.#setAside(run))
     const isOfGroup = claim.group !== undefined
     let keepsSlot = false
     const handled = (isCompleted: boolean): void => {
       keepsSlot = isOfGroup && (!isCompleted || this.#mayBeBlocked(claim))
       if (keepsSlot) return
-      this.#handling--
+      this.#handling.delete(run)
       this.#dispatcher.slotFreed(isOfGroup)
     }
-    this.#handling++
+    this.#handling.add(run)
     const ended = run.run(this.#handler, handled).then(() => {
       this.#runs.delete(run)
-      if (keepsSlot) this.#handling--
+      this.#handling.delete(run)
+      this.#waitingForRoom.delete(run)
       this.#dispatcher.slotFreed(keepsSlot)
     })
     this.#runs.set(run, ended)
@@ -117,6 +122,14 @@ export class RunningWorker implements QueueWorker, Slots {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
+  }
+
+  #setAside(run: JobRun): void {
+    // The handler of an attempt that has timed out may still be trying to complete it.
+    if (!this.#runs.has(run) || this.#waitingForRoom.size === waitingForRoomMax) return
+    this.#waitingForRoom.add(run)
+    this.#handling.delete(run)
+    this.#dispatcher.slotFreed(false)
   }
 
   /** Whether the jobs of this worker alone can keep the group of this one from starting another. */

@@ -149,7 +149,7 @@ export class Replay {
     }
     if (was !== 'active') {
       if (was === 'dead') model.retry(id)
-      else model.promote(id, after!.time !== before.time)
+      else model.promote(id, was === 'scheduled' && after!.time !== before.time)
       return was === 'dead' ? 'retry' : 'promote'
     }
     if (deadRun === undefined && (after === undefined || after.plannedAt !== before.plannedAt) && state !== 'dead') {
