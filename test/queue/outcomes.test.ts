@@ -104,7 +104,7 @@ void t.test('jobs that wait for room leave their slot to the jobs that make it',
   await sim.end(queue.schedule('dies', 'x'.repeat(500), { every: '1h', priority: 1 }))
   for (const data of ['receipt', 'result', 'result']) await sim.end(queue.add(data, { priority: 1, keepResult: '1h' }))
   await sim.end(Promise.all(Array.from({ length: 100 }, () => queue.add('plain'))))
-  const [{ bytes }] = await sim.end(db.quotas.set('', { maxBytes: 1e6 }).then(() => db.quotas.list()))
+  const { bytes } = (await sim.end(db.quotas.set('', { maxBytes: 1e6 }).then(() => db.quotas.list())))[0]!
   await sim.end(db.quotas.set('', { maxBytes: bytes }))
   const large = 'r'.repeat(1_000)
   q.work(

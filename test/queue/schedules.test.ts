@@ -165,7 +165,7 @@ void t.test('a new timing does not make a run due before the start of its schedu
   const at = Math.floor(sim.now) + 30 * 86_400_000
   for (const timing of [{ every: '1h' }, { every: '2h' }, { cron: '0 8 * * *' }, { cron: '0 9 * * *' }] as const) {
     await sim.end(queue.schedule('s', 0, { ...timing, at }))
-    const [{ time }] = await sim.end(queue.schedules())
+    const { time } = (await sim.end(queue.schedules()))[0]!
     t.ok(time >= at && time <= at + 86_400_000, JSON.stringify(timing))
   }
 })
