@@ -9,6 +9,7 @@ import {
   readLineageEnd
 } from '../../lib/backup/objects/lineage.ts'
 import { isClusterId, ownerName, partName, stateDirectory } from '../../lib/backup/objects/object-names.ts'
+import { claimBackup, type GenerationClaimParts } from '../../lib/backup/upload/generation-claim.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { MemoryBucket } from '../helpers/sim/object-store.ts'
 
@@ -71,4 +72,15 @@ t.test('the previous generation is the nearest that is left, from any part of th
     const previous = await Promise.all(whole.map(each => findPrevious(store, lineage, each)))
     t.strictSame(previous.map(nameOf), [null, 'a1', 'c3'])
   }
+})
+
+t.test('an ephemeral cluster learns that it was replaced without reading all generations', async t => {
+  const { store } = await bucketOf(`${'ab'.repeat(20)}cde`)
+  const read = new Set<string>()
+  const get = store.get.bind(store)
+  store.get = name => (read.add(name), get(name))
+  const runtime = { metadataStore: { metadata: { clusterId: clusterOf('c') } } }
+  const parts = { store, runtime, options: { ephemeral: true } } as unknown as GenerationClaimParts
+  t.match(await claimBackup(parts, { kind: 'complete' }), { kind: 'refused', reason: /^cluster e+ has taken over/ })
+  t.same([...read].filter(name => name.startsWith('owner/')).toSorted(), [ownerName(41), ownerName(43)])
 })

@@ -12,6 +12,7 @@ import type { OwnerWatch } from '../lease/owner-watch.ts'
 import {
   type Branch,
   claimGeneration,
+  findGenerationOf,
   type Generation,
   type Lineage,
   readLineage,
@@ -80,10 +81,17 @@ export async function surveyClaimed(parts: GenerationClaimParts, claimed: Genera
   return (await isOtherHistory(parts, survey)) ? null : survey
 }
 
-/** Each cold start of an ephemeral cluster adds a generation, so the owner must not read them all. */
+/**
+ * Each cold start of an ephemeral cluster adds a generation, so neither the owner nor a cluster that it has replaced
+ * may read them all. The latter needs only its own generation to see that.
+ */
 async function readRelevantLineage({ store, runtime, options }: GenerationClaimParts): Promise<Lineage> {
-  const end = options.ephemeral === true ? await readLineageEnd(store) : []
-  return end.at(-1)?.cluster === runtime.metadataStore.metadata.clusterId ? end : readLineage(store)
+  if (options.ephemeral !== true) return readLineage(store)
+  const [cluster, end] = [runtime.metadataStore.metadata.clusterId!, await readLineageEnd(store)]
+  const owner = end.at(-1)
+  if (owner?.cluster === cluster) return end
+  const own = owner === undefined ? null : await findGenerationOf(store, end, cluster)
+  return own !== null && own.number < owner!.number ? [own, owner!] : readLineage(store)
 }
 
 export async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {
