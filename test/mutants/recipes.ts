@@ -76,6 +76,12 @@ export const recipes: readonly Mutant[] = [
     ' || hasOtherSecret(head, owner.cluster, secrets)',
     ''
   ),
+  foundBy('unready-owner-hands-over', 'IL1')(
+    'keeps-the-backup-while-it-is-not-ready',
+    'lib/embedded/handover/handover-server.ts',
+    "role === 'leader'",
+    'server.status().ready'
+  ),
   visitors('exits-after-a-handover', 'lib/embedded/handover/handover-server.ts', 'client.leaveCluster()', ''),
   foundBy('killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
     'keeps-the-log-of-an-unfinished-restore',

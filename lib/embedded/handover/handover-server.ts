@@ -208,10 +208,11 @@ export class HandoverServer implements ControlledServer, OwnLinks {
       lastNonce = request.nonce
       const handovers = this.#handovers.get(askerOf(request)) ?? 0
       if (!handsOver(this.#visits, request, handovers, this.#since, env.now())) continue
-      // Nodes that have joined this one would keep the cluster running, and the backup with it.
-      const { ready, members } = server.status()
+      // Nodes that have joined this one would keep the cluster running, and the backup with it. A leader need not be
+      // ready: one whose uploads fail may still renew its lease, and would keep every other instance out.
+      const { role, members } = server.status()
       this.#halt.signal.throwIfAborted()
-      if (ready && members.length === 1) return request
+      if (role === 'leader' && members.length === 1) return request
     }
   }
 

@@ -82,9 +82,10 @@ export class SimServer implements ControlledServer, OwnNode {
   status(): NodeStatus {
     const { supervisor, runtime } = this.#node
     const readiness = this.isRunning ? supervisor!.readiness() : { ready: false, reasons: ['the node does not run'] }
-    const { members = [] } = runtime?.node.raft.status.membership ?? {}
+    const { role = 'follower', membership } = runtime?.node.raft.status ?? {}
+    const members = membership?.members ?? []
     const clusterId = runtime?.metadataStore.metadata.clusterId ?? ''
-    return { ...readiness, clusterId, members, leader: this.#leader, silentVoters: [] } as unknown as NodeStatus
+    return { ...readiness, clusterId, role, members, leader: this.#leader, silentVoters: [] } as unknown as NodeStatus
   }
 
   on(event: string, listener: (fact: never) => void): void {
