@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { runSeed } from '../../lib/sim/run.ts'
 import { type CoreStep, CoreStepReporter } from '../../lib/sim/trace/core-steps.ts'
 import { RunFollower } from './follow-run.ts'
+import { followSeed } from './simulated-runs.ts'
 
 const steps: CoreStep[] = []
 
@@ -29,6 +30,13 @@ t.test('the run itself is accepted', async t => {
   t.equal(follower.refusal, null)
   t.ok(follower.steps > 500, `${follower.steps} steps`)
 })
+
+t.test(
+  'a candidate that hears of a leader in the turn in which its vote becomes durable asks for no votes',
+  async t => {
+    t.equal((await followSeed(20_819_002)).refusal, null)
+  }
+)
 
 t.test('a vote that is not on the disk of the voter', async t => {
   const isVote = (step: CoreStep): boolean => isSent('MsgVoteResp')(step) && step.msg?.reject === false
