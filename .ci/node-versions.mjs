@@ -45,7 +45,7 @@ async function check(version) {
 try {
   const nodes = await Promise.all(versions.map(check))
   const env = { ...process.env, NODES: nodes.join(delimiter) }
-  execFileSync('npm', ['test', '--silent', '--', 'test/package/process-starts.test.ts'], { env, stdio: 'inherit' })
+  execFileSync('npm', ['test', '--silent', '--', 'test/system/package/process-starts.test.ts'], { env, stdio: 'inherit' })
 } finally {
   rmSync(directory, { recursive: true, force: true })
 }

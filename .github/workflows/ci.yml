@@ -53,7 +53,7 @@ jobs:
       - run: .ci/debian iproute2:ip systemd:systemd-analyze
       - run: .ci/programs /tmp/programs && echo /tmp/programs/bin >> "$GITHUB_PATH"
       - run: npm ci --no-audit --no-fund
-      - run: npx tsx test/compat/build-releases.ts
+      - run: npx tsx test/system/compat/build-releases.ts
       - run: npm run test:all -- --commands --part ${{ matrix.part }}/4
 
   releases:
@@ -70,8 +70,8 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm ci --no-audit --no-fund
-      - run: npx tsx test/compat/build-releases.ts
-      - run: npm test -- test/compat
+      - run: npx tsx test/system/compat/build-releases.ts
+      - run: npm test -- test/system/compat
 
   mutants:
     strategy:

@@ -13,9 +13,9 @@ import { formatCase } from '../../lib/sim/shrink/case.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
-import { planted } from '../mutants/all.ts'
-import { patched } from '../mutants/mutant.ts'
-import { compileProgram } from '../runner/compile.ts'
+import { planted } from '../tools/mutants/all.ts'
+import { patched } from '../tools/mutants/mutant.ts'
+import { compileProgram } from '../tools/runner/compile.ts'
 
 t.test('the table shows the runs, the faults that took effect and those that did not', async t => {
   const args = ['sim', '--seeds', '3', '--duration', '1s', '--nodes', '3', '-o', 'table']

@@ -79,7 +79,7 @@ t.test('the manual explains every error code', async t => {
 })
 
 t.test('each guarantee is the name of a quick test', t => {
-  const names = textOf('test/guarantees/guarantees.test.ts')
+  const names = textOf('test/system/guarantees/guarantees.test.ts')
   const rows = [...textOf('docs/guides/guarantees.md').matchAll(/^\| ([A-Z][^.:|]+)[.:]/gm)]
   t.ok(rows.length > 5)
   for (const [, guarantee = ''] of rows) t.ok(names.includes(`'${guarantee}'`), guarantee)

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { transform } from 'esbuild'
 import { t } from 'tap'
-import { checkedInvariants, planted } from '../mutants/all.ts'
-import { patched } from '../mutants/mutant.ts'
+import { checkedInvariants, planted } from '../tools/mutants/all.ts'
+import { patched } from '../tools/mutants/mutant.ts'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 

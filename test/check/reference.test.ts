@@ -7,8 +7,8 @@ import { t } from 'tap'
 import { knownOptions } from '../../lib/client/options.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { cmp, op } from '../../lib/index.ts'
-import { withReferences } from '../reference/blocks.ts'
-import { ExportedTypes, root } from '../reference/types.ts'
+import { withReferences } from '../tools/reference/blocks.ts'
+import { ExportedTypes, root } from '../tools/reference/types.ts'
 
 const types = new ExportedTypes()
 t.teardown(() => types.close())

@@ -1,9 +1,9 @@
 // The test network in which fast-check orders the events passes the suite for networks.
 import { t } from 'tap'
 import { ScheduledNet } from '../helpers/client/scheduled-net.ts'
+import { type NetRig, netSuite } from '../helpers/suites/net.ts'
 import { schedulerOf } from '../helpers/time/any-order.ts'
 import { Arrivals } from '../helpers/time/arbitrary-event-order.ts'
-import { type NetRig, netSuite } from '../suite/net.ts'
 
 async function rig(): Promise<NetRig> {
   const arrivals = new Arrivals(schedulerOf(1), 100)

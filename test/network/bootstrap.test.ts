@@ -7,7 +7,7 @@ import type { AwaitedNode, BootstrapPlan, BootstrapSurvey } from '../../lib/netw
 import { PeerTransport } from '../../lib/network/peer-transport.ts'
 import { type Membership, memberKey } from '../../lib/raft/types.ts'
 import { type MemoryRig, memoryRig, socketRig } from '../helpers/node/transport-harness.ts'
-import { secret, type TransportRig } from '../suite/transport.ts'
+import { secret, type TransportRig } from '../helpers/suites/transport.ts'
 
 const numRuns = Number(process.env['FC_RUNS'] ?? 60)
 

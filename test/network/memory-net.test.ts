@@ -2,8 +2,8 @@
 import { t } from 'tap'
 import { MemoryNet, MemoryNetwork } from '../../lib/network/memory-net.ts'
 import type { Link } from '../../lib/network/net.ts'
+import { LinkRecorder, type NetRig, netSuite } from '../helpers/suites/net.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
-import { LinkRecorder, type NetRig, netSuite } from '../suite/net.ts'
 
 const listenAt = 'server:0/peer'
 

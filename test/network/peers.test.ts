@@ -19,15 +19,14 @@ import { peerSubprotocol } from '../../lib/protocol/protocol-version.ts'
 import { encodeProposal, recordKind } from '../../lib/protocol/record.ts'
 import { membership } from '../helpers/node/peer-frames.ts'
 import { type MemoryRig, memoryRig, socketRig } from '../helpers/node/transport-harness.ts'
-import { eventually } from '../helpers/time/real-time.ts'
-import { LinkRecorder } from '../suite/net.ts'
+import { LinkRecorder } from '../helpers/suites/net.ts'
 import {
   type ChunkResult,
   type ChunkRig,
   chunkOf,
   sendTestChunk,
   snapshotChunkSuite
-} from '../suite/snapshot-chunks.ts'
+} from '../helpers/suites/snapshot-chunks.ts'
 import {
   clusterId,
   keyOf,
@@ -36,7 +35,8 @@ import {
   TestMember,
   type TransportRig,
   transportSuite
-} from '../suite/transport.ts'
+} from '../helpers/suites/transport.ts'
+import { eventually } from '../helpers/time/real-time.ts'
 
 const numRuns = Number(process.env['FC_RUNS'] ?? 60)
 

@@ -4,8 +4,8 @@ import { WebSocket } from 'ws'
 import type { Link } from '../../lib/network/net.ts'
 import { type PageSocket, type RefusalOfPage, WebNet } from '../../lib/network/web-net.ts'
 import { WsNet } from '../../lib/network/ws-net.ts'
+import { LinkRecorder, listen } from '../helpers/suites/net.ts'
 import { eventually, realEnv } from '../helpers/time/real-time.ts'
-import { LinkRecorder, listen } from '../suite/net.ts'
 
 const shared = { env: realEnv, subprotocol: 'test' }
 const page = new WebNet({ ...shared, socketClass: WebSocket })

@@ -12,8 +12,8 @@ import type { Link } from '../../lib/network/net.ts'
 import { MessageSizes } from '../../lib/network/ws-link.ts'
 import { WsNet, type WsNetOptions } from '../../lib/network/ws-net.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
+import { LinkRecorder, listen, type NetRig, netSuite } from '../helpers/suites/net.ts'
 import { eventually, realEnv } from '../helpers/time/real-time.ts'
-import { LinkRecorder, listen, type NetRig, netSuite } from '../suite/net.ts'
 
 const options = {
   env: realEnv,

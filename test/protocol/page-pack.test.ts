@@ -6,7 +6,7 @@ import { isNativeAccelerationEnabled } from 'msgpackr'
 import t from 'tap'
 import { type MsgpackValue, msgpackDepthMax, pack, unpack } from '../../lib/protocol/msgpack.ts'
 import * as page from '../../lib/protocol/msgpack-browser.ts'
-import { compileProgram } from '../runner/compile.ts'
+import { compileProgram } from '../tools/runner/compile.ts'
 
 type Codec = Pick<typeof page, 'pack' | 'unpack'>
 /** `node` has the native part. */

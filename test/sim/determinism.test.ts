@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { t } from 'tap'
 import { runDigests } from '../helpers/sim/digests.ts'
-import { compileProgram } from '../runner/compile.ts'
+import { compileProgram } from '../tools/runner/compile.ts'
 
 /**
  * A process that runs for seconds takes a quarter less processor time if V8 compiles all functions at

@@ -15,11 +15,11 @@ import { RowBatch } from '../../lib/storage/lsm/batch.ts'
 import { bootstrapResult } from '../helpers/log/log-blocks.ts'
 import { mountLog, simParts } from '../helpers/log/log-restarts.ts'
 import { key, keysIn, put, SimDiskHarness, synced, unsynced } from '../helpers/log/sim-disk-harness.ts'
+import { logSuite } from '../helpers/suites/log.ts'
+import { machineSuite } from '../helpers/suites/machine.ts'
 import { hurried } from '../helpers/time/auto-advancing-time.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 import { kvRig } from '../state/kv/harness.ts'
-import { logSuite } from '../suite/log.ts'
-import { machineSuite } from '../suite/machine.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 60)
 const seeds = Array.from({ length: 40 }, (_, seed) => seed)

@@ -5,7 +5,7 @@ import type { LimitsMode } from '../../lib/sim/node/small-limits.ts'
 import { replayCommand } from '../../lib/sim/replay.ts'
 import { type RunReport, runSeed } from '../../lib/sim/run.ts'
 import { CoreStepReporter } from '../../lib/sim/trace/core-steps.ts'
-import { RunFollower } from '../model/follow-run.ts'
+import { RunFollower } from '../tools/model/follow-run.ts'
 
 const scale = Number(process.env['SIM_SCALE'] ?? 1)
 const firstSeed = Number(process.env['SIM_SEED'] ?? 1)

@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
-import { planted } from '../mutants/all.ts'
+import { planted } from '../tools/mutants/all.ts'
 
 const directory = fileURLToPath(new URL('scenarios/', import.meta.url))
 const names = readdirSync(directory).map(name => name.slice(0, -'.ts'.length))

@@ -16,9 +16,9 @@ import {
   Tally,
   textBytes
 } from '../helpers/machine/machine-harness.ts'
+import { machineSuite } from '../helpers/suites/machine.ts'
+import type { MachineRig } from '../helpers/suites/machine-driver.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
-import { machineSuite } from '../suite/machine.ts'
-import type { MachineRig } from '../suite/machine-driver.ts'
 
 async function createRig(): Promise<MachineRig> {
   const time = new VirtualTime()

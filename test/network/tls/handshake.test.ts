@@ -6,8 +6,8 @@ import { MemoryNet, MemoryNetwork } from '../../../lib/network/memory-net.ts'
 import type { Link, LinkHandler } from '../../../lib/network/net.ts'
 import type { CertifiedIdentity } from '../../../lib/network/tls/identity.ts'
 import { type MemberKey, memberKey } from '../../../lib/raft/types.ts'
+import { listen } from '../../helpers/suites/net.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
-import { listen } from '../../suite/net.ts'
 
 const keyOf = (id: string): MemberKey => memberKey(id, '0'.repeat(16))
 const none = new Uint8Array(0)

@@ -12,9 +12,9 @@ import type { TlsFiles } from '../../../lib/network/tls/files.ts'
 import { peekStart, serveTls } from '../../../lib/network/tls/port.ts'
 import { WsNet, type WsNetOptions } from '../../../lib/network/ws-net.ts'
 import { TcpProxy } from '../../helpers/node/tcp-proxy.ts'
+import { LinkRecorder, listen, netSuite } from '../../helpers/suites/net.ts'
 import { eventually, realEnv } from '../../helpers/time/real-time.ts'
 import { TestAuthority, validity } from '../../helpers/tls/certificates.ts'
-import { LinkRecorder, listen, netSuite } from '../../suite/net.ts'
 
 const options = {
   env: realEnv,

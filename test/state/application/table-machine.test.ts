@@ -18,9 +18,9 @@ import { type JobRunner, noResult } from '../../../lib/storage/lsm/jobs.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
+import { machineSuite } from '../../helpers/suites/machine.ts'
+import { Driver, type MachineRig } from '../../helpers/suites/machine-driver.ts'
 import { command, latin, Notes, textOf } from '../../helpers/tables/notes.ts'
-import { machineSuite } from '../../suite/machine.ts'
-import { Driver, type MachineRig } from '../../suite/machine-driver.ts'
 import { env, promised, temporaryDirectory } from '../kv/harness.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 60)

@@ -23,7 +23,7 @@ import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import type { RowStore } from '../../../lib/storage/rows/row-store.ts'
 import { type VersionOneCommand } from '../../helpers/machine/kv-writes.ts'
 import { packReadRequest } from '../../helpers/machine/pack-read-request.ts'
-import type { MachineRig } from '../../suite/machine-driver.ts'
+import type { MachineRig } from '../../helpers/suites/machine-driver.ts'
 
 /** Time that has passed at once, in milliseconds. */
 export const clock = { skippedMs: 0 }

@@ -9,8 +9,8 @@ import type { ScanPage, Source } from '../../../lib/state/state-machine.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
 import { HistoryHarness } from '../../helpers/machine/kv-history-model.ts'
 import { type VersionOneCommand } from '../../helpers/machine/kv-writes.ts'
-import { machineSuite } from '../../suite/machine.ts'
-import type { MachineRig } from '../../suite/machine-driver.ts'
+import { machineSuite } from '../../helpers/suites/machine.ts'
+import type { MachineRig } from '../../helpers/suites/machine-driver.ts'
 import {
   bytes,
   del,

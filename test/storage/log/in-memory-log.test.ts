@@ -5,9 +5,9 @@ import { initialLogStart } from '../../../lib/storage/log/create-log.ts'
 import type { OpenedLog } from '../../../lib/storage/log/log.ts'
 import { InMemoryLog, LogImage } from '../../helpers/log/in-memory-log.ts'
 import { block, bootstrapResult, call, chainOf, endOf, persist } from '../../helpers/log/log-blocks.ts'
+import { logSuite } from '../../helpers/suites/log.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
 import { VirtualTime } from '../../helpers/time/virtual-time.ts'
-import { logSuite } from '../../suite/log.ts'
 
 const base = initialLogStart(bootstrapResult)
 

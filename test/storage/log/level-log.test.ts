@@ -31,8 +31,8 @@ import {
 } from '../../helpers/log/log-blocks.ts'
 import { fileParts, mountLog, openMetadataOf, temporaryDirectory } from '../../helpers/log/log-restarts.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
+import { logSuite } from '../../helpers/suites/log.ts'
 import { realEnv } from '../../helpers/time/real-time.ts'
-import { logSuite } from '../../suite/log.ts'
 
 const base = initialLogStart(bootstrapResult)
 const runs = Number(process.env['FC_RUNS'] ?? 25)

@@ -1,0 +1,232 @@
+// Builds the program of each release from the history of this repository, to run beside the present program.
+import { execFile } from 'node:child_process'
+import { cpSync, existsSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { promisify } from 'node:util'
+import type * as Package from 'stretto'
+import { runProgram } from '../../../bin/program.ts'
+import { builtProgram } from '../../helpers/cluster/built-program.ts'
+import { runCommand } from '../../helpers/cluster/run-command.ts'
+import { day } from '../../helpers/daily.ts'
+import { installPackages, ownPackagesOf } from './released-packages.ts'
+
+/**
+ * Released commits, oldest first: what was written for them or stored by them keeps working.
+ * Each later release adds its own.
+ */
+const released = [
+  'f7437fb3a72a7693df8fa22a57aa8dfcaec67f03',
+  'fc23d79adc4f8e84b1ba903774c936ba386ae8af',
+  '2024d851c6e4a77e2e9ee6e0ab43044b597ff5af',
+  'e942115ec84e0e679e40988a3f00aba6ab00619f',
+  'dd54fbcb9ac58ee69bea45cda2835e00cdbc886f',
+  '362aa804ad774e6d3516f237488b8f5802c1f73e',
+  '4507a6237ec0d386253494410c9026a2d53fa28a',
+  '8b2dbd4ffb90e21d95b5b3390cded981c0b6b81b',
+  '43e806feb4ba452910f443fb42ade05e07d03d5d',
+  '0e02a7e08dbd33f38bb729f28e12577dc4325001',
+  '094ded6b4de3924271617c8d13bf8637a8764d87'
+]
+
+export const lastRelease = released.at(-1)!
+
+const { RELEASES: chosen } = process.env
+
+/**
+ * The releases that a run tries: `RELEASES=all`, `RELEASES=` how commits begin, with commas, or else
+ * another one each day.
+ */
+export const releases = released.filter((release, at) =>
+  chosen === undefined
+    ? at === day % released.length
+    : chosen === 'all' || chosen.split(',').some(start => release.startsWith(start))
+)
+
+/** Releases of 0.1.0 between two milestones. They are tried only on their day, to keep a run short. */
+const minorReleases = ['2024d851', 'e942115e', 'dd54fbcb', '362aa804', '4507a623'].map(releaseNamed)
+
+/** Every run of `artifacts.test.ts` tries these releases. A new release is one of them without a further entry. */
+const milestones = released.filter(release => !minorReleases.includes(release))
+
+/** The releases of this run and, unless `RELEASES` is set, the milestones. */
+export const releasesWithMilestones = released.filter(
+  release => releases.includes(release) || (chosen === undefined && milestones.includes(release))
+)
+
+/** The released commit that begins with this text. */
+export function releaseNamed(start: string): string {
+  const release = released.find(commit => commit.startsWith(start))
+  if (release === undefined) throw new Error(`${start} is not a release: add its commit to the list of releases`)
+  return release
+}
+
+/** Whether `release` is the one whose commit begins with `first`, or a later one. */
+export function isSince(release: string, first: string): boolean {
+  return released.indexOf(release) >= released.indexOf(releaseNamed(first))
+}
+
+export const repository = fileURLToPath(new URL('../../..', import.meta.url))
+const run = promisify(execFile)
+/** Lists the packages that were installed for a build. */
+const ownPackagesFile = 'own-packages.json'
+
+interface Manifest {
+  readonly exports: Readonly<Record<string, { readonly default: string }>>
+}
+
+interface Finished {
+  /** Null after a signal. */
+  readonly code: number | null
+  readonly out: string
+  readonly err: string
+}
+
+export interface RunSettings {
+  readonly input?: string
+  readonly env?: Readonly<Record<string, string>>
+  /** Interrupts a command that would go on without end, once it has printed this. */
+  readonly until?: string
+}
+
+const outputBytesMax = 64 * 1_048_576
+
+/** The present program or that of a release. */
+export class Program {
+  readonly directory: string
+  /** What Node runs for the command `stretto`. */
+  readonly launcher: string
+  /** The package as its users import it. */
+  readonly load: () => Promise<typeof Package>
+  readonly #loadCommands: () => Promise<typeof runProgram>
+
+  constructor(
+    directory: string,
+    launcher: string,
+    load: () => Promise<typeof Package>,
+    loadCommands: () => Promise<typeof runProgram>
+  ) {
+    this.directory = directory
+    this.launcher = launcher
+    this.load = load
+    this.#loadCommands = loadCommands
+  }
+
+  /** Imports an entry point of the package, such as `./queue`. */
+  async loadEntry<Entry>(name: string): Promise<Entry> {
+    const { exports } = JSON.parse(readFileSync(join(this.directory, 'package.json'), 'utf8')) as Manifest
+    return (await import(pathToFileURL(join(this.directory, exports[name]!.default)).href)) as Entry
+  }
+
+  /**
+   * Runs one command to its end in the process of the test, which costs a fraction of a process.
+   * See `runCommand` for its limits.
+   */
+  async runHere(args: readonly string[], settings: Omit<RunSettings, 'until'> = {}): Promise<Finished> {
+    return await runCommand(args, { ...settings, program: await this.#loadCommands() })
+  }
+
+  /** Runs one command to its end in a process. */
+  run(args: readonly string[], { input = '', env = {}, until }: RunSettings = {}): Promise<Finished> {
+    return new Promise(resolve => {
+      const options = { env: { ...process.env, ...env }, maxBuffer: outputBytesMax }
+      const child = execFile(process.execPath, [this.launcher, ...args], options, (_, out, err) => {
+        resolve({ code: child.exitCode, out, err })
+      })
+      child.stdin!.end(input)
+      if (until === undefined) return
+      let printed = ''
+      let interrupted = false
+      child.stdout!.on('data', (text: string) => {
+        printed += text
+        if (interrupted || !printed.includes(until)) return
+        // Once: a second interrupt ends a command that is still cleaning up.
+        interrupted = true
+        child.kill('SIGINT')
+      })
+    })
+  }
+}
+
+export const presentProgram = new Program(
+  repository,
+  builtProgram,
+  () => import('stretto'),
+  () => Promise.resolve(runProgram)
+)
+
+/** The name of a release in the titles of tests and in paths. */
+export function shortName(release: string): string {
+  return release.slice(0, 7)
+}
+
+/** Builds the program of a release, or finds it where an earlier run left it. */
+export async function releasedProgram(release: string): Promise<Program> {
+  const directory = join(repository, 'node_modules/.cache', `stretto-${shortName(release)}`)
+  if (!isUsable(directory)) await build(release, directory)
+  const launcher = join(directory, 'bin/stretto.js')
+  const entry = pathToFileURL(join(directory, 'dist/lib/index.js')).href
+  return new Program(
+    directory,
+    launcher,
+    () => import(entry) as Promise<typeof Package>,
+    () => commandsOf(directory)
+  )
+}
+
+/** `runProgram` of a release: its entry, without the lines that run it with the arguments of the process. */
+async function commandsOf(directory: string): Promise<typeof runProgram> {
+  const file = join(directory, 'dist/bin/run-program.js')
+  if (!existsSync(file)) {
+    const entry = readFileSync(join(directory, 'dist/bin/stretto.js'), 'utf8')
+    const own = join(directory, `run-program-${process.pid}`)
+    writeFileSync(own, entry.replace(/^\/\/ bin\/stretto\.ts\n[\s\S]*/m, 'export { runProgram }\n'))
+    renameSync(own, file)
+  }
+  const commands = (await import(pathToFileURL(file).href)) as { readonly runProgram: typeof runProgram }
+  return commands.runProgram
+}
+
+/** A build uses packages of the repository, so it is out of date when it would need other ones of its own now. */
+function isUsable(directory: string): boolean {
+  const file = join(directory, ownPackagesFile)
+  return existsSync(file) && readFileSync(file, 'utf8') === JSON.stringify(ownPackagesOf(directory, repository))
+}
+
+async function build(release: string, directory: string): Promise<void> {
+  await run('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: repository }).catch(() => {
+    throw new Error(`this clone lacks the released commit ${release}: fetch the whole history by git fetch --unshallow`)
+  })
+  // Outside of node_modules: the compiler emits nothing for sources below a directory of that name.
+  const workspace = mkdtempSync(join(tmpdir(), 'stretto-release-'))
+  const source = join(workspace, 'source')
+  const finished = `${directory}-${process.pid}`
+  try {
+    const archive = join(workspace, 'source.tar')
+    await run('git', ['archive', '--prefix', 'source/', '--output', archive, release, ':!test'], { cwd: repository })
+    await run('tar', ['-xf', archive, '-C', workspace])
+    const ownPackages = ownPackagesOf(source, repository)
+    await installPackages(ownPackages, finished)
+    symlinkSync(join(finished, 'node_modules'), join(source, 'node_modules'))
+    symlinkSync(join(repository, 'node_modules'), join(workspace, 'node_modules'))
+    skipTypeCheck(join(source, 'tsconfig.build.json'))
+    await run('npm', ['run', 'build'], { cwd: source })
+    // Without the sources, which the launcher of a clone would prefer to the build.
+    for (const name of ['bin/stretto.js', 'dist', 'examples', 'package.json', 'package-lock.json']) {
+      cpSync(join(source, name), join(finished, name), { recursive: true })
+    }
+    writeFileSync(join(finished, ownPackagesFile), JSON.stringify(ownPackages))
+    // Another test file may have finished first, and runs what it built.
+    if (isUsable(directory)) return
+    rmSync(directory, { recursive: true, force: true })
+    renameSync(finished, directory)
+  } finally {
+    for (const each of [workspace, finished]) rmSync(each, { recursive: true, force: true })
+  }
+}
+
+/** The types were checked before the release, so the compiler only needs to write its files. */
+function skipTypeCheck(configFile: string): void {
+  writeFileSync(configFile, readFileSync(configFile, 'utf8').replace('"compilerOptions": {', '$& "noCheck": true,'))
+}

@@ -1,0 +1,43 @@
+// The types of the packed package as users compile them: options declared before, and exports that are inferred, in
+// each module setting.
+import { fileURLToPath } from 'node:url'
+import { t } from 'tap'
+import { FreshProject } from '../../helpers/package/fresh-project.ts'
+
+const compiler = fileURLToPath(new URL('../../../node_modules/typescript/bin/tsc', import.meta.url))
+const project = await FreshProject.create(t, ['@types/node'])
+
+/** With `declaration`, the compiler refuses an inferred type that nobody can import. */
+const program = `import { connect, type Client, type ClientOptions } from 'stretto'
+import { startStore, type StoreOptions } from 'stretto/node'
+function clientOptions(): ClientOptions<string> {
+  return { name: 'billing', timeout: '2s' }
+}
+export const db: Client<string> = connect(['127.0.0.1:7001'], clientOptions())
+const storeOptions: StoreOptions = { id: 'n1', dataDir: 'data' }
+export const store = startStore(storeOptions)
+export function open<V>(options: ClientOptions<V>): Client<V> {
+  return connect(['127.0.0.1:7001'], options)
+}
+export const visit = (db: Client) => db.increment('visits')
+export const { cluster, auth, quotas, leases } = db
+export const [members, range, watch, namespace, txn] = [cluster.members(), db.range(), db.watch(), db.sub('a', 'utf8'), db.txn()]
+export const [lock, election, semaphore] = [db.lock('a'), db.election('a'), db.semaphore('a', 1)]
+export const status = store.then(each => each.status())
+`
+const settings = [
+  { module: 'nodenext' },
+  { module: 'node16' },
+  { module: 'esnext', moduleResolution: 'bundler' },
+  { module: 'commonjs', moduleResolution: 'bundler' }
+]
+
+for (const setting of settings) {
+  t.test(`the types compile with module ${setting.module}`, async t => {
+    project.write('main.mts', program)
+    const strict = { strict: true, exactOptionalPropertyTypes: true, skipLibCheck: false, declaration: true }
+    const compilerOptions = { ...strict, target: 'es2022', types: ['node'], outDir: 'out', ...setting }
+    const config = JSON.stringify({ compilerOptions, files: ['main.mts'] })
+    t.equal(await project.run(compiler, '-p', project.write(`tsconfig.${setting.module}.json`, config)), '')
+  })
+}

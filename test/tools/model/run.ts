@@ -1,0 +1,84 @@
+// Checks the consensus core with its model: simulated runs must be behaviours of the model, and no random behaviour of
+// the model may break a safety rule.
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { parseArgs } from 'node:util'
+import { printLine } from '../../../bin/support/print.ts'
+import type { FaultClass } from '../../../lib/sim/faults/schedule.ts'
+import type { CoreStep } from '../../../lib/sim/trace/core-steps.ts'
+import { planted } from '../mutants/all.ts'
+import { withMutant } from '../mutants/compile-mutant.ts'
+import { explore } from './explore.ts'
+import { RunFollower } from './follow-run.ts'
+import { formatStep } from './rules.ts'
+import { coreFaults, followSeed } from './simulated-runs.ts'
+
+const usage = `npm run model -- [FILE...] [options]
+  FILE             only checks these runs, which stretto sim --steps FILE has written
+  --seconds N      half of the time for simulated runs, half for random behaviours of the model (30)
+  --seed N         the first seed (1)
+  --seeds N        only checks so many simulated runs
+  --faults LIST    classes of faults, separated by commas
+  --planted NAME   with this planted bug of test/tools/mutants: a run must be rejected`
+
+/** Exit code if a run is no behaviour of the model, or a behaviour breaks a rule. */
+const rejectedCode = 3
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    seconds: { type: 'string', default: '30' },
+    seed: { type: 'string', default: '1' },
+    seeds: { type: 'string' },
+    faults: { type: 'string', default: coreFaults.join() },
+    planted: { type: 'string' },
+    help: { type: 'boolean', default: false }
+  }
+})
+const seed = Number(values.seed)
+
+function report(name: string, { steps, refusal }: RunFollower): void {
+  printLine(`${name}, ${steps} steps: ${refusal === null ? 'accepted' : `rejected at ${refusal}`}`)
+  if (refusal !== null) process.exitCode = rejectedCode
+}
+
+function checkFile(file: string): void {
+  const follower = new RunFollower()
+  for (const line of readFileSync(file, 'utf8').trim().split('\n')) follower.follow(JSON.parse(line) as CoreStep)
+  report(file, follower)
+}
+
+async function checkSimulatedRuns(seconds: number): Promise<void> {
+  const end = performance.now() + 1000 * seconds
+  const isDue = (done: number): boolean =>
+    values.seeds === undefined ? done === 0 || performance.now() < end : done < Number(values.seeds)
+  for (let done = 0; isDue(done); done++)
+    report(`seed ${seed + done}`, await followSeed(seed + done, values.faults.split(',') as FaultClass[]))
+}
+
+function checkBehaviours(seconds: number): void {
+  const { behaviours, steps, found } = explore({ seed, seconds })
+  printLine(`${behaviours} random behaviours of the model, ${steps} steps: ${found?.rule ?? 'no rule is broken'}`)
+  if (found === null) return
+  for (const step of found.steps) printLine(`  ${formatStep(step)}`)
+  process.exitCode = rejectedCode
+}
+
+/** Runs this program with the planted bug. */
+async function runPlanted(name: string): Promise<void> {
+  const mutant = planted.find(each => each.name.startsWith(name))
+  if (mutant === undefined) throw new Error(`there is no planted bug '${name}'`)
+  const args = ['--seed', values.seed, '--seeds', values.seeds ?? '10', '--faults', values.faults]
+  const { status } = await withMutant(['test/tools/model/run.ts'], mutant.patches, program =>
+    spawnSync(process.execPath, [program, ...args], { stdio: 'inherit' })
+  )
+  printLine(`${mutant.name} ${status === rejectedCode ? 'is' : 'is not'} noticed`)
+  process.exitCode = status === rejectedCode ? 0 : 1
+}
+
+if (values.help) printLine(usage)
+else if (values.planted !== undefined) await runPlanted(values.planted)
+else if (positionals.length > 0) for (const file of positionals) checkFile(file)
+else {
+  await checkSimulatedRuns(Number(values.seconds) / 2)
+  if (values.seeds === undefined) checkBehaviours(Number(values.seconds) / 2)
+}

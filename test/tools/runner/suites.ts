@@ -1,0 +1,67 @@
+// Lists the jobs that the runner knows. A job is a test file, or a command for bash that checks something else.
+import { readdirSync } from 'node:fs'
+
+/**
+ * What `npm test` runs: each guarantee and interface with real processes, and the tests of all parts below the store.
+ */
+const quick = 'system/guarantees adapters base client queue raft protocol network storage state node'.split(' ')
+/** Their directories that `npm test` leaves out. */
+const slow = ['test/state/kv/', 'test/state/application/', 'test/node/run/']
+
+/** A command that cannot run here ends with this code, and prints the reason as its last line. */
+export const skipCode = 77
+
+const coreMutants = [
+  'counts-pre-votes-as-votes',
+  'acknowledges-entries-before-they-are-durable',
+  'writes-the-log-without-a-sync',
+  'applies-beyond-the-commit-index',
+  'executes-duplicate-commands'
+]
+
+/** `$DAY` is the day of `test/helpers/daily.ts`. */
+const dailyCommands = [
+  `npm run mutants -- --children 1 ${coreMutants.join(' ')}`,
+  'npm run mutants -- --children 1 --part $((DAY % 32 + 1))/32',
+  'npm run model -- --seconds 20 --seed $((DAY * 1000))',
+  'node .ci/determinism.mjs',
+  'node .ci/package.mjs',
+  'npx tap --reporter=terse test/check/test-directories.test.ts'
+]
+
+const rotatingCommands = [
+  ...'next socket.io fastify bullmq sveltekit node-versions surroundings'
+    .split(' ')
+    .map(name => `node .ci/${name}.mjs`),
+  '.ci/debian wine; node .ci/windows.mjs',
+  'node .ci/package.mjs --git',
+  'npm run chaos -- --minutes 1 --seed $DAY'
+]
+
+const rotatingFiles = [
+  'bin/process-end bin/sim etcd/import node/run/vanished-data',
+  'system/deploy/kube-apiserver system/deploy/kubernetes system/deploy/prometheus',
+  'system/abort system/browser system/cli system/console system/faults system/full-disk system/history',
+  'system/lost-disks system/malformed-traffic system/overload offline/recover offline/repair offline/salvage',
+  'system/examples/recipes server/conversion-space sim/simulate'
+].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
+
+export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]
+
+/** The long jobs, which take turns in `.ci/run`. */
+export const rotation: readonly string[] = [...rotatingFiles, ...rotatingCommands]
+
+export function isCommand(job: string): boolean {
+  return job.includes(' ')
+}
+
+export function testFiles(): string[] {
+  return readdirSync(new URL('../..', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .filter(name => name.endsWith('.test.ts'))
+    .map(name => `test/${name}`)
+    .toSorted()
+}
+
+export function isQuick(file: string): boolean {
+  return quick.some(name => file.startsWith(`test/${name}/`)) && !slow.some(directory => file.startsWith(directory))
+}

@@ -1,0 +1,61 @@
+// Runs the job that its argument names, then those that `job-process.ts` sends, each as a suite of its own.
+import { once } from 'node:events'
+import { pathToFileURL } from 'node:url'
+import { setFlagsFromString } from 'node:v8'
+import type { Test } from 'tap'
+import { runCommandJob } from './command-job.ts'
+import { compilerFlags } from './compiler-flags.ts'
+import { currentFile, enterFile } from './current-file.ts'
+import type { Duration } from './durations.ts'
+import { processorSeconds } from './processor-time.ts'
+import { leavePromisesAlone } from './promise-hooks.ts'
+import { isCommand } from './suites.ts'
+import { removeDirectoriesLast } from './teardown-order.ts'
+
+/** Milliseconds for a file: long, because tests are slow but not wrong on a busy machine. */
+const timeout = 600_000
+
+const [program, first] = process.argv.splice(1)
+const root = new URL('../../../', pathToFileURL(program!))
+process.argv.push('tests') // tap names directories after the command
+leavePromisesAlone()
+const umask = process.umask()
+const { t } = await import('tap')
+t.setTimeout(0) // each file has a limit of its own
+process.on('uncaughtException', error => currentFile().threw(error))
+// `run.ts` has been killed.
+process.on('disconnect', () => process.exit(1))
+for (let job = first!; job !== ''; ) {
+  for (const flag of compilerFlags(job)) setFlagsFromString(flag)
+  const [begunAt, cpuBefore] = [performance.now(), processorSeconds()]
+  await t.test(job, { timeout, only: process.env['TAP_ONLY'] === '1' }, async t => {
+    enterFile(t)
+    removeDirectoriesLast(t)
+    nameTests(t)
+    process.argv[1] = job
+    process.umask(umask) // commands that run in the process of a test set it for the files of a node
+    if (isCommand(job)) await runCommandJob(t, job)
+    else await import(new URL(job.replace(/ts$/, 'js'), root).href)
+  })
+  const duration = { seconds: (performance.now() - begunAt) / 1_000, cpuSeconds: processorSeconds() - cpuBefore }
+  t.comment(`${duration.cpuSeconds.toFixed(1)} s of processor time: ${job}`)
+  job = await nextJob(duration)
+}
+
+/** Tells `npm run mutants:random` which outermost test runs. Its switches in threads and processes get the variable. */
+function nameTests(file: Test): void {
+  file.on('subtestStart', ({ name }) => {
+    process.env['TEST_NAME'] = name
+    process.send!({ begins: name })
+  })
+}
+
+/** Empty if there is none. */
+async function nextJob(ended: Duration): Promise<string> {
+  // tap lets a process end while it waits for a message.
+  process.channel!.ref()
+  process.send!({ ended })
+  const [job] = (await once(process, 'message')) as [string]
+  process.channel!.unref()
+  return job
+}
