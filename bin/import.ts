@@ -1,26 +1,18 @@
 // `stretto import`: writes keys from JSON lines, as `stretto export` and `stretto get -o json` print them.
 import { open } from 'node:fs/promises'
 import { addAbortSignal, type Readable } from 'node:stream'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { parseDuration } from '../lib/base/duration-text.ts'
-import { StrettoError } from '../lib/base/errors.ts'
 import { parseJson } from '../lib/base/json.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
-import type { Client } from '../lib/client/client.ts'
 import { encodeText } from '../lib/client/encoding.ts'
-import { putValue } from '../lib/etcd/import/put-value.ts'
-import { JobImport } from '../lib/queue/bulk/import-jobs.ts'
-import { GroupedJobs, roleOf } from '../lib/queue/bulk/put-job.ts'
-import { splitQueueKey } from '../lib/queue/format/queue-keys.ts'
-import { keyText } from '../lib/storage/rows/row-format.ts'
+import { EntryImport, type ImportedEntry } from '../lib/import/entry-import.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { readJsonLines } from './support/json-lines.ts'
 import { bytesOfBase64 } from './support/key-options.ts'
 import { outputOf, printJson, printLine } from './support/print.ts'
 import { interruption } from './support/process-end.ts'
-import { batchesOf } from './support/put-back.ts'
 import { ttlOf } from './support/txn-json.ts'
 
 interface ImportOptions extends ClientOptions {
@@ -31,25 +23,11 @@ interface ImportOptions extends ClientOptions {
   readonly follow?: boolean
 }
 
-interface ImportedEntry {
-  readonly line: number
-  readonly key: Uint8Array
-  readonly value: Uint8Array
-  readonly ttl: number | undefined
-  /** The key had a lease whose remaining time is unknown: without it, the key would stay for ever. */
-  readonly isLeased: boolean
-}
-
-/** `derived`: a key of a queue that is written together with its job, or not at all. */
-type Outcome = 'imported' | 'kept' | 'derived' | 'completedJobs' | 'unclearJobs'
-
 /** Limits of a batch. While one is written, the next one is read. */
 const batchEntriesMax = 2_000
 const batchBytesMax = 4_194_304
 /** An import is not in a hurry: it outlasts a failover, and a cluster that is busy. */
 const batchTimeout = '1m'
-/** Pause before a write that was refused for overload, unless the refusal names one. */
-const retryMs = 100
 
 export function importKeys(command: Command): void {
   command
@@ -80,43 +58,22 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
   const name = file === '-' ? 'standard input' : file
   const interrupted = interruption()
   await useClient(options, async db => {
-    let next = fromLine
-    const counts: Record<Outcome, number> = { imported: 0, kept: 0, derived: 0, completedJobs: 0, unclearJobs: 0 }
-    const jobs = new JobImport(db, options.allJobs === true)
-    let leased = 0
-    let writing = Promise.resolve()
-    const grouped = new GroupedJobs<ImportedEntry>()
-    let firstGroupedLine = Number.POSITIVE_INFINITY
-    const write = async (batch: readonly ImportedEntry[]): Promise<void> => {
-      const deadline = performance.now() + parseDuration(options.timeout)
-      const entries = batch.filter(({ isLeased }) => !isLeased)
-      const put = (entry: ImportedEntry) => putEntry(db, jobs, entry, options.ifAbsent === true)
-      for (const outcome of await Promise.all(entries.map(entry => writeEntry(put, entry, deadline)))) counts[outcome]++
-      leased += batch.length - entries.length
-    }
+    const entries = new EntryImport(db, {
+      fromLine,
+      ifAbsent: options.ifAbsent === true,
+      allJobs: options.allJobs === true,
+      timeoutMs: parseDuration(options.timeout),
+      errorAtLine: (error, line) => new CommandError(exitCodeOf(error), `line ${line}: ${errorLine(error)}`)
+    })
     try {
-      for await (const batch of readBatches(input, name, fromLine, interrupted)) {
-        await writing
-        const others: ImportedEntry[] = []
-        for (const entry of batch) {
-          if (grouped.holds(entry)) firstGroupedLine = Math.min(firstGroupedLine, entry.line)
-          else others.push(entry)
-        }
-        writing = write(others).then(() => void (next = Math.min(batch.at(-1)!.line + 1, firstGroupedLine)))
-        writing.catch(() => {})
-      }
-      await writing
-      for await (const batch of batchesOf(grouped.inOrder())) {
-        interrupted.throwIfAborted()
-        await write(batch)
-      }
-      interrupted.throwIfAborted()
+      await entries.run(readBatches(input, name, fromLine, interrupted), interrupted)
     } catch (error) {
-      await writing.catch(() => {})
+      const next = entries.nextLine
       if (next === fromLine) throw error
       const resumed = `all lines before ${next} are imported: continue with --from-line ${next}`
       throw new CommandError(exitCodeOf(error), `${errorLine(error)}; ${resumed}`)
     }
+    const { leased, counts } = entries
     if (leased > 0) {
       const keys = leased === 1 ? '1 key with a lease' : `${leased} keys with a lease`
       process.stderr.write(
@@ -139,39 +96,6 @@ async function runEtcdImport(file: string, endpoints: string, options: ImportOpt
   const { importFromEtcd } = await import('./support/import-etcd.ts')
   const { follow = false } = options
   await useClient(options, db => importFromEtcd(db, { endpoints, follow, output: outputOf(options) }))
-}
-
-async function putEntry(
-  db: Client<Uint8Array>,
-  jobs: JobImport,
-  { key, value, ttl }: ImportedEntry,
-  ifAbsent: boolean
-): Promise<Outcome> {
-  const inQueue = splitQueueKey(keyText(key))
-  const role = roleOf({ key, value })
-  if (role !== 'plain') return role === 'job' ? jobs.put(inQueue!, value) : role
-  // A remembered id must not replace a job.
-  return (await putValue(db, key, value, { ifAbsent: ifAbsent || inQueue !== null, ttl })) ? 'imported' : 'kept'
-}
-
-/** Waits for a busy cluster until `deadline`. */
-async function writeEntry(
-  put: (entry: ImportedEntry) => Promise<Outcome>,
-  entry: ImportedEntry,
-  deadline: number
-): Promise<Outcome> {
-  try {
-    return await put(entry)
-  } catch (error) {
-    if (error instanceof StrettoError && error.code === 'OVERLOADED' && error.fate === 'not-applied') {
-      const { retryAfterMs = retryMs } = error
-      if (performance.now() + retryAfterMs > deadline) throw error
-      await sleep(retryAfterMs)
-      return writeEntry(put, entry, deadline)
-    }
-    if (!(error instanceof StrettoError) || error.retryable) throw error
-    throw new CommandError(exitCodeOf(error), `line ${entry.line}: ${errorLine(error)}`)
-  }
 }
 
 /** Ends early when `interrupted` is aborted. If a line is faulty, what comes before it is a batch of its own. */

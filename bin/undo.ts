@@ -11,6 +11,8 @@ import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import type { KeyRange } from '../lib/protocol/kv/fields.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
 import { keyText } from '../lib/storage/rows/row-format.ts'
+import { entriesInHistory } from '../lib/undo/history-entries.ts'
+import { PutBack, type PutBackOutcome } from '../lib/undo/put-back.ts'
 import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './support/backup-key-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
@@ -18,7 +20,6 @@ import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/ke
 import { readMoment } from './support/moment.ts'
 import { runOffline } from './support/offline-options.ts'
 import { formatBytes, outputOf, printJson, printLine, printValue } from './support/print.ts'
-import { type Outcome, PutBack } from './support/put-back.ts'
 import { restoreProgress } from './support/restore-progress.ts'
 
 interface UndoOptions extends ClientOptions, RangeOptions, BackupKeyOptions {
@@ -105,14 +106,9 @@ function limitOf({ revision, at, from }: UndoOptions): RestoreLimit {
 }
 
 function historyOf(db: Client<Uint8Array>, atRevision: number): ReadEarlierEntries {
-  return async function* ({ from, to }) {
+  return async function* (range) {
     try {
-      for await (const { key, keyBytes, value, leaseId, leaseIdText } of db.range({
-        from,
-        to: to ?? undefined,
-        atRevision
-      }))
-        yield { key: keyBytes ?? Buffer.from(key), value, leaseId: leaseIdText ?? leaseId, expiresAt: null }
+      yield* entriesInHistory(db, range, atRevision)
     } catch (error) {
       if (!isCompacted(error)) throw error
       throw new CommandError(exitCodeOf(error), `${errorLine(error)}; add --from with the URL of the continuous backup`)
@@ -122,7 +118,7 @@ function historyOf(db: Client<Uint8Array>, atRevision: number): ReadEarlierEntri
 
 async function runAndReport(putBack: PutBack, revision: number, options: UndoOptions): Promise<void> {
   const { yes: writes = false } = options
-  const counts: Record<Outcome, number> = {
+  const counts: Record<PutBackOutcome, number> = {
     restored: 0,
     kept: 0,
     expired: 0,

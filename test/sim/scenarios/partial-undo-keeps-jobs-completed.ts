@@ -1,11 +1,12 @@
 // An `undo` covers only the records of a queue. A completion deletes a record too, and only the claims, which are
 // outside of that range, tell it from a deletion by mistake.
-import { PutBack } from '../../../bin/support/put-back.ts'
+
 import { Client } from '../../../lib/client/kv-client.ts'
 import type { KeyRange } from '../../../lib/protocol/kv/fields.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
+import { PutBack } from '../../../lib/undo/put-back.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'
 
 const records = { from: Buffer.from('\0jobqueue\0q\0job/'), to: Buffer.from('\0jobqueue\0q\0job0') }

@@ -26,7 +26,7 @@ export const queues: readonly Mutant[] = [
     invariant: 'IF3',
     also: [],
     patches: [
-      { file: 'bin/support/put-back.ts', find: 'withWholeQueues(this.#terms.range)', replace: 'this.#terms.range' }
+      { file: 'lib/undo/put-back.ts', find: 'withWholeQueues(this.#terms.range)', replace: 'this.#terms.range' }
     ],
     by: { scenario: 'partial-undo-keeps-jobs-completed' }
   },
@@ -34,7 +34,7 @@ export const queues: readonly Mutant[] = [
     name: 'undo-of-a-part-ignores-earlier-claims',
     invariant: 'IF3',
     also: [],
-    patches: [without('bin/support/put-back.ts', ', ...claimPrefixes')],
+    patches: [without('lib/undo/put-back.ts', ', ...claimPrefixes')],
     by: { scenario: 'partial-undo-keeps-jobs-completed' }
   },
   againstModel(

@@ -2,26 +2,34 @@
 //
 // A key returns only if it is absent, the named change has deleted it, and nothing has created it since. An earlier run
 // has created it, so a second one changes nothing, whatever the application has done with the key in between.
-import type { EarlierEntry, ReadEarlierEntries } from '../../lib/backup/restore/past-entries.ts'
-import { StrettoError } from '../../lib/base/errors.ts'
-import type { Client, Entry } from '../../lib/client/client.ts'
-import { endOfPrefix } from '../../lib/client/encoding.ts'
-import { reservedRangeOf } from '../../lib/client/reserved-keys.ts'
-import { type ReplayedChange, replayChanges } from '../../lib/client/watch/key-changes.ts'
-import { putValue } from '../../lib/etcd/import/put-value.ts'
-import type { KeyRange, LeaseId } from '../../lib/protocol/kv/fields.ts'
-import { JobHistory } from '../../lib/queue/bulk/job-history.ts'
-import { GroupedJobs, putJob, roleOf } from '../../lib/queue/bulk/put-job.ts'
-import { claimPrefixes, splitQueueKey } from '../../lib/queue/format/queue-keys.ts'
-import { registrationsPrefix } from '../../lib/queue/worker/registration.ts'
-import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
+import type { EarlierEntry, ReadEarlierEntries } from '../backup/restore/past-entries.ts'
+import { StrettoError } from '../base/errors.ts'
+import type { Client, Entry } from '../client/client.ts'
+import { endOfPrefix } from '../client/encoding.ts'
+import { reservedRangeOf } from '../client/reserved-keys.ts'
+import { type ReplayedChange, replayChanges } from '../client/watch/key-changes.ts'
+import { putValue } from '../etcd/import/put-value.ts'
+import { batchesOf } from '../import/batches.ts'
+import type { KeyRange, LeaseId } from '../protocol/kv/fields.ts'
+import { JobHistory } from '../queue/bulk/job-history.ts'
+import { GroupedJobs, putJob, roleOf } from '../queue/bulk/put-job.ts'
+import { claimPrefixes, splitQueueKey } from '../queue/format/queue-keys.ts'
+import { registrationsPrefix } from '../queue/worker/registration.ts'
+import { keyBytes, keyText } from '../storage/rows/row-format.ts'
 
 /**
  * What becomes of an entry or a job. It is `kept` if its key exists, `deletedLater` if a change after the named one has
  * deleted it, and `superseded` if it has been created again, or completed, and is gone now. With `unknownTtl` its lease
  * is gone and its ttl is unknown, and with `unclearJobs` it may have been completed.
  */
-export type Outcome = 'restored' | 'kept' | 'expired' | 'unknownTtl' | 'deletedLater' | 'superseded' | 'unclearJobs'
+export type PutBackOutcome =
+  | 'restored'
+  | 'kept'
+  | 'expired'
+  | 'unknownTtl'
+  | 'deletedLater'
+  | 'superseded'
+  | 'unclearJobs'
 
 export interface PutBackTerms {
   readonly range: KeyRange
@@ -40,8 +48,6 @@ export interface PutBackTerms {
   readonly allJobs: boolean
 }
 
-const batchEntriesMax = 500
-const batchBytesMax = 4_194_304
 /** The shortest ttl that a put accepts. */
 const ttlMsMin = 1_000
 
@@ -62,7 +68,7 @@ export class PutBack {
     this.#terms = terms
   }
 
-  async *run(): AsyncGenerator<readonly [EarlierEntry, Outcome]> {
+  async *run(): AsyncGenerator<readonly [EarlierEntry, PutBackOutcome]> {
     await this.#readHistory()
     const { read, range } = this.#terms
     for await (const batch of batchesOf(withGroupsLast(read(range)))) {
@@ -106,7 +112,10 @@ export class PutBack {
     return this.#survivors === null ? this.#deletedAt.get(key) === deletion : !this.#survivors.has(key)
   }
 
-  async #putEntry({ key, value, leaseId, expiresAt }: EarlierEntry, living: ReadonlySet<LeaseId>): Promise<Outcome> {
+  async #putEntry(
+    { key, value, leaseId, expiresAt }: EarlierEntry,
+    living: ReadonlySet<LeaseId>
+  ): Promise<PutBackOutcome> {
     const { writes, ttlMs } = this.#terms
     const text = keyText(key)
     if ((await this.#db.get(key)) !== null) return 'kept'
@@ -128,7 +137,7 @@ export class PutBack {
     }
   }
 
-  async #putJob({ key, value }: EarlierEntry, present: Entry<unknown> | null): Promise<Outcome> {
+  async #putJob({ key, value }: EarlierEntry, present: Entry<unknown> | null): Promise<PutBackOutcome> {
     const { writes, deletion, allJobs, revision } = this.#terms
     const text = keyText(key)
     const trace = this.#jobs.traceOf(text)
@@ -161,20 +170,4 @@ async function* withGroupsLast(entries: AsyncIterable<EarlierEntry>): AsyncGener
   const grouped = new GroupedJobs<EarlierEntry>()
   for await (const entry of entries) if (!grouped.holds(entry)) yield entry
   yield* grouped.inOrder()
-}
-
-export async function* batchesOf<Item extends { readonly value: Uint8Array }>(
-  entries: AsyncIterable<Item> | Iterable<Item>
-): AsyncGenerator<readonly Item[]> {
-  let batch: Item[] = []
-  let bytes = 0
-  for await (const entry of entries) {
-    batch.push(entry)
-    bytes += entry.value.length
-    if (batch.length < batchEntriesMax && bytes < batchBytesMax) continue
-    yield batch
-    batch = []
-    bytes = 0
-  }
-  if (batch.length > 0) yield batch
 }

@@ -1,0 +1,123 @@
+// Writes the entries of an import into a running cluster, and tracks the line at which a failed import can continue.
+import { setTimeout as sleep } from 'node:timers/promises'
+import { StrettoError } from '../base/errors.ts'
+import type { Client } from '../client/client.ts'
+import { putValue } from '../etcd/import/put-value.ts'
+import { JobImport } from '../queue/bulk/import-jobs.ts'
+import { GroupedJobs, roleOf } from '../queue/bulk/put-job.ts'
+import { splitQueueKey } from '../queue/format/queue-keys.ts'
+import { keyText } from '../storage/rows/row-format.ts'
+import { batchesOf } from './batches.ts'
+
+export interface ImportedEntry {
+  readonly line: number
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  readonly ttl: number | undefined
+  /** The key had a lease whose remaining time is unknown: without it, the key would stay for ever. */
+  readonly isLeased: boolean
+}
+
+/** `derived`: a key of a queue that is written together with its job, or not at all. */
+type Outcome = 'imported' | 'kept' | 'derived' | 'completedJobs' | 'unclearJobs'
+
+interface ImportTerms {
+  readonly fromLine: number
+  /** Keeps the keys that exist. */
+  readonly ifAbsent: boolean
+  /** Also imports the jobs that the cluster may have completed. */
+  readonly allJobs: boolean
+  /** How long a batch waits for a busy cluster. */
+  readonly timeoutMs: number
+  /** Creates the error for an entry that the cluster has refused. */
+  readonly errorAtLine: (error: StrettoError, line: number) => Error
+}
+
+/** Pause before a write that was refused for overload, unless the refusal names one. */
+const retryMs = 100
+
+/** One run of `import`. */
+export class EntryImport {
+  readonly counts: Record<Outcome, number> = { imported: 0, kept: 0, derived: 0, completedJobs: 0, unclearJobs: 0 }
+  /** The number of entries that were left out because they had a lease. */
+  leased = 0
+  /** All lines before this one are imported. */
+  nextLine: number
+  readonly #db: Client<Uint8Array>
+  readonly #terms: ImportTerms
+  readonly #jobs: JobImport
+
+  constructor(db: Client<Uint8Array>, terms: ImportTerms) {
+    this.nextLine = terms.fromLine
+    this.#db = db
+    this.#terms = terms
+    this.#jobs = new JobImport(db, terms.allJobs)
+  }
+
+  /** Reads the next batch while it writes the current one. */
+  async run(batches: AsyncIterable<readonly ImportedEntry[]>, interrupted: AbortSignal): Promise<void> {
+    let writing = Promise.resolve()
+    const grouped = new GroupedJobs<ImportedEntry>()
+    let firstGroupedLine = Number.POSITIVE_INFINITY
+    try {
+      for await (const batch of batches) {
+        await writing
+        const others: ImportedEntry[] = []
+        for (const entry of batch) {
+          if (grouped.holds(entry)) firstGroupedLine = Math.min(firstGroupedLine, entry.line)
+          else others.push(entry)
+        }
+        writing = this.#write(others).then(
+          () => void (this.nextLine = Math.min(batch.at(-1)!.line + 1, firstGroupedLine))
+        )
+        writing.catch(() => {})
+      }
+      await writing
+      for await (const batch of batchesOf(grouped.inOrder())) {
+        interrupted.throwIfAborted()
+        await this.#write(batch)
+      }
+      interrupted.throwIfAborted()
+    } catch (error) {
+      await writing.catch(() => {})
+      throw error
+    }
+  }
+
+  async #write(batch: readonly ImportedEntry[]): Promise<void> {
+    const deadline = performance.now() + this.#terms.timeoutMs
+    const entries = batch.filter(({ isLeased }) => !isLeased)
+    for (const outcome of await Promise.all(entries.map(entry => this.#writeEntry(entry, deadline))))
+      this.counts[outcome]++
+    this.leased += batch.length - entries.length
+  }
+
+  /** Waits for a busy cluster until `deadline`. */
+  async #writeEntry(entry: ImportedEntry, deadline: number): Promise<Outcome> {
+    try {
+      return await putEntry(this.#db, this.#jobs, entry, this.#terms.ifAbsent)
+    } catch (error) {
+      if (error instanceof StrettoError && error.code === 'OVERLOADED' && error.fate === 'not-applied') {
+        const { retryAfterMs = retryMs } = error
+        if (performance.now() + retryAfterMs > deadline) throw error
+        await sleep(retryAfterMs)
+        return this.#writeEntry(entry, deadline)
+      }
+      if (!(error instanceof StrettoError) || error.retryable) throw error
+      throw this.#terms.errorAtLine(error, entry.line)
+    }
+  }
+}
+
+async function putEntry(
+  db: Client<Uint8Array>,
+  jobs: JobImport,
+  { key, value, ttl }: ImportedEntry,
+  ifAbsent: boolean
+): Promise<Outcome> {
+  const inQueue = splitQueueKey(keyText(key))
+  const role = roleOf({ key, value })
+  if (role !== 'plain') return role === 'job' ? jobs.put(inQueue!, value) : role
+  // A remembered id must not replace a job.
+  return (await putValue(db, key, value, { ifAbsent: ifAbsent || inQueue !== null, ttl })) ? 'imported' : 'kept'
+}
