@@ -7,7 +7,7 @@ import type { NodeId } from '../../raft/types.ts'
 import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { BackupAccess } from './backup-access.ts'
-import { introduceUntilAdmitted, Newcomers } from './newcomers.ts'
+import { introduceWhileLeaderless, Newcomers } from './newcomers.ts'
 import { RelayClient } from './relay-client.ts'
 import { relayIdentity } from './relay-messages.ts'
 import { serveRelay } from './relay-server.ts'
@@ -78,12 +78,12 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     open: until => client.route(openDirect(until), until),
     serve: () => {
       serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, signal })
-      void introduceUntilAdmitted({
+      void introduceWhileLeaderless({
         net: net(),
         address,
         identity,
         seeds,
-        isAdmitted: () => runtime() !== null,
+        hasLeader: () => (runtime()?.node.raft.status.leader ?? null) !== null,
         signal
       })
     }

@@ -1,7 +1,11 @@
-// Makes a node known to those that it asks for admission, if neither their options nor DNS name it.
+// Sends the address of a newcomer to its seeds. A newcomer is a node that no `--cluster` option lists, and its seeds
+// are the nodes that it asks for admission.
 //
-// It may be the only node that can use the backup. The others then cannot admit it until they use the backup through it
-// (`relay-client.ts`), and for that they need its address. It gives that in a handshake, which then ends.
+// The newcomer may be the only node that can use the backup. The seeds must then use the backup through it
+// (`relay-client.ts`), for which they need its address. They cannot take the address from the membership in two cases:
+// before they have admitted the newcomer, and after a restart, because a node reads the backup before it opens its log.
+// If either case stops the cluster, the newcomer has no leader. So it introduces itself whenever it has none, with a
+// handshake that carries its address and opens no link.
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { Dialler } from '../../network/dialler.ts'
@@ -16,7 +20,7 @@ interface IntroductionParts {
   /** `host:port` of this node, and of those that it asks. */
   readonly address: string
   readonly seeds: readonly string[]
-  readonly isAdmitted: () => boolean
+  readonly hasLeader: () => boolean
   readonly signal: AbortSignal
 }
 
@@ -52,8 +56,8 @@ export class Newcomers {
 }
 
 /** Never rejects. */
-export async function introduceUntilAdmitted(parts: IntroductionParts): Promise<void> {
-  const { net, identity, address, seeds, isAdmitted, signal } = parts
+export async function introduceWhileLeaderless(parts: IntroductionParts): Promise<void> {
+  const { net, identity, address, seeds, hasLeader, signal } = parts
   let isDue = false
   const diallers = seeds.map(
     seed =>
@@ -69,7 +73,8 @@ export async function introduceUntilAdmitted(parts: IntroductionParts): Promise<
   )
   while (diallers.length > 0) {
     await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
-    if (signal.aborted || isAdmitted()) break
+    if (signal.aborted) break
+    if (hasLeader()) continue
     // A dialler would otherwise try again as soon as it is refused.
     isDue = true
     for (const dialler of diallers) dialler.dial()

@@ -38,6 +38,12 @@ export const recipes: readonly Mutant[] = [
     '...newcomers.addresses,',
     ''
   ),
+  foundBy('restarted-nodes-find-an-unlisted-relay', 'IL1')(
+    'introduces-itself-only-until-it-is-admitted',
+    'lib/backup/access/newcomers.ts',
+    'if (hasLeader()) continue',
+    'if (hasLeader()) break'
+  ),
   foundBy('relayed-node-writes-nothing-itself', 'IL1')(
     'writes-with-a-wrong-key',
     relay,
