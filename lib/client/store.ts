@@ -103,6 +103,12 @@ import { type UpdateFunction, type UpdateOptions, type UpdateResult, update } fr
 const leaseNameMax = 20
 
 /**
+ * The same type as `T`, but the compiler does not infer `T` from it. A generic function that takes a `Store<T>` thus
+ * gets the output type of a schema as `T`, and not its wider input type. The built-in `NoInfer` needs TypeScript 5.4.
+ */
+type NotInferred<T> = [T][T extends unknown ? 0 : never]
+
+/**
  * The keys of the store, or those under a prefix. Calls reject with the reason of their signal, or with a
  * `StrettoError`, whose `fate` says whether a write may have been applied.
  *
@@ -110,7 +116,7 @@ const leaseNameMax = 20
  * @typeParam In - The type that writes accept. It differs from `V` only with a schema.
  * @typeParam CounterKey - `never` if the values cannot be numbers, which rules out counters.
  */
-export class Store<V = string, In = V, CounterKey extends Key = Key> {
+export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key> {
   protected readonly sessionClient: KvSessionClient
   protected readonly storeNamespace: Namespace
 

@@ -8,7 +8,7 @@ const compiler = fileURLToPath(new URL('../../../node_modules/typescript/bin/tsc
 const project = await FreshProject.create(t, ['@types/node'])
 
 /** With `declaration`, the compiler refuses an inferred type that nobody can import. */
-const program = `import { connect, type Client, type ClientOptions } from 'stretto'
+const program = `import { connect, type Client, type ClientOptions, type StandardSchema, type Store } from 'stretto'
 import { startStore, type StoreOptions } from 'stretto/node'
 function clientOptions(): ClientOptions<string> {
   return { name: 'billing', timeout: '2s' }
@@ -24,6 +24,16 @@ export const { cluster, auth, quotas, leases } = db
 export const [members, range, watch, namespace, txn] = [cluster.members(), db.range(), db.watch(), db.sub('a', 'utf8'), db.txn()]
 export const [lock, election, semaphore] = [db.lock('a'), db.election('a'), db.semaphore('a', 1)]
 export const status = store.then(each => each.status())
+
+// The input of this schema is wider than its output, as with z.coerce.date().
+declare const Ticket: StandardSchema<{ createdAt: unknown }, { createdAt: Date }>
+export const tickets: Store<{ createdAt: Date }> = db.sub('tickets/', Ticket)
+export function table<T>(rows: Store<T>, keyOf: (row: T) => string) {
+  return { rows, archive: rows.namespace('old/'), save: (row: T) => rows.transact(tx => tx.put(keyOf(row), row)) }
+}
+export const byDate = table(db.sub('tickets/', Ticket), ticket => ticket.createdAt.toISOString())
+// @ts-expect-error: writes are still checked
+void byDate.rows.put('a', { createdAt: 1 })
 `
 const settings = [
   { module: 'nodenext' },
