@@ -9,7 +9,7 @@ import type { LeaseId } from '../lib/protocol/kv/fields.ts'
 import { type Action, type Actions, addActions } from './support/actions.ts'
 import { type ClientOptions, parseLeaseId } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
-import { formatBytes, outputOf, printJson, printLine, printResult, printTable, printValue } from './support/print.ts'
+import { formatKey, outputOf, printJson, printLine, printResult, printTable, printValue } from './support/print.ts'
 
 interface LeaseOptions extends ClientOptions {
   readonly keys?: boolean
@@ -86,7 +86,7 @@ async function show(db: Db, id: LeaseId, options: LeaseOptions): Promise<void> {
     printJson({ ...found, ...(found.keys && { keys: found.keys.map(key => jsonOfBytes('key', key)) }) })
   else {
     await printLeases([found])
-    for (const key of found.keys ?? []) printLine(formatBytes(key))
+    for (const key of found.keys ?? []) printLine(formatKey(key))
   }
 }
 

@@ -7,7 +7,16 @@ import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { addClientOptions, type ClientOptions, useClient } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { folderPrefix } from './support/key-options.ts'
-import { formatBytes, outputDrained, outputOf, printJson, printLine, printRows, printValue } from './support/print.ts'
+import {
+  formatBytes,
+  formatKey,
+  outputDrained,
+  outputOf,
+  printJson,
+  printLine,
+  printRows,
+  printValue
+} from './support/print.ts'
 
 /** The number of items in one read. */
 const itemsMax = 1000
@@ -55,7 +64,7 @@ async function* itemsBelow(db: Client<Uint8Array>, prefix: string): AsyncGenerat
 
 async function* rowsOf(items: AsyncIterable<TreeItem>): AsyncGenerator<readonly (string | number)[], void> {
   for await (const item of items) {
-    yield item.kind === 'folder' ? [formatBytes(item.prefix), item.keys!] : [formatBytes(item.key), '']
+    yield item.kind === 'folder' ? [formatBytes(item.prefix), item.keys!] : [formatKey(item.key), '']
   }
 }
 

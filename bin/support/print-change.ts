@@ -1,7 +1,16 @@
 // Prints one change of a key: a line for people, JSON, or the value.
 import type { Change } from '../../lib/client/client.ts'
 import { jsonOfEntry } from '../../lib/node/json-entry.ts'
-import { formatBytes, jsonOfPrevious, type Output, printJson, printLine, printValue, styled } from './print.ts'
+import {
+  formatBytes,
+  formatKey,
+  jsonOfPrevious,
+  type Output,
+  printJson,
+  printLine,
+  printValue,
+  styled
+} from './print.ts'
 
 export function printChange(change: Change<Uint8Array>, revision: number, output: Output, prev: boolean): void {
   if (output === 'json') printJson(jsonOfChange(change, revision))
@@ -24,7 +33,7 @@ function lineOf(change: Change<Uint8Array>, prev: boolean): string {
   const { entry, previous } = change
   const before = prev && previous ? styled('dim', `  was ${formatBytes(previous.value)}`) : ''
   const revision = String(entry.modRevision).padStart(8)
-  const key = formatBytes(entry.keyBytes ?? entry.key)
+  const key = formatKey(entry.keyBytes ?? entry.key)
   if (change.type === 'put')
     return `${revision}  ${styled('cyan', 'put   ')}  ${key}  ${formatBytes(change.entry.value)}${before}`
   const cause = change.cause === undefined ? '' : '  (lease expired)'

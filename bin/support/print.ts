@@ -2,6 +2,7 @@
 import { once } from 'node:events'
 import { styleText } from 'node:util'
 import { formatText } from '../../lib/base/pasted-value.ts'
+import { tupleKeyText } from '../../lib/client/tuple-key-text.ts'
 import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../lib/node/json-entry.ts'
 
 export { formatText } from '../../lib/base/pasted-value.ts'
@@ -111,7 +112,7 @@ export async function printRows(head: readonly string[], rows: AsyncIterable<Row
 const entryHead = ['key', 'value', 'revision', 'created', 'version']
 
 function rowOfEntry({ key, keyBytes, value, modRevision, createRevision, version }: PlainEntry): Row {
-  return [formatBytes(keyBytes ?? key), value === null ? '' : formatBytes(value), modRevision, createRevision, version]
+  return [formatKey(keyBytes ?? key), value === null ? '' : formatBytes(value), modRevision, createRevision, version]
 }
 
 export async function printEntries(entries: readonly PlainEntry[]): Promise<void> {
@@ -143,6 +144,15 @@ export function formatBytes(content: string | Uint8Array): string {
   return plain.length <= shownCharactersMax
     ? plain
     : `${plain.slice(0, shownCharactersMax)}... (${content.length} bytes)`
+}
+
+/** A tuple gets more room than other text, because its last part is usually what tells two keys apart. */
+const tupleCharactersMax = 200
+
+/** Formats a stored key for people: as its parts if it is a tuple, and otherwise like any bytes. */
+export function formatKey(key: string | Uint8Array): string {
+  const tuple = tupleKeyText(typeof key === 'string' ? key : (textOfBytes(key) ?? ''))
+  return tuple === null || tuple.length > tupleCharactersMax ? formatBytes(key) : formatText(tuple)
 }
 
 /** The text as one word of a shell. */

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { refuseLostResponse } from '../../bin/support/exit-code.ts'
 import { freePorts } from '../../bin/support/local-cluster.ts'
+import { tupleKey } from '../../lib/client/tuple-key.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { packageVersion } from '../../lib/node/package-version.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
@@ -111,4 +112,15 @@ t.test('a value or command that looks like an option of the program does not pri
   t.match(await runCli(['lock', ...end, 'job', '--', 'echo', '-v']), { code: 0, out: '-v\n' })
   for (const args of [['-v'], ['--version', 'put'], ['put', '--version']])
     t.match(await runCli(args), { code: 0, out: `${packageVersion}\n`, err: '' }, args.join(' '))
+})
+
+t.test('a tuple key is shown as its parts in tables, and as it is stored in the output for programs', async t => {
+  const key = `index/${tupleKey('open', 7)}`
+  await db.put(key, 'x')
+  const print = async (line: string): Promise<string> => (await runCommand([...line.split(' '), ...end])).out
+  for (const command of ['ls index/', 'get index/ --prefix', `history ${key}`]) {
+    t.match(await print(`${command} -o table`), 'index/("open", 7)', command)
+    t.equal(JSON.parse(await print(command)).key, key, command)
+  }
+  t.equal(await print('ls index/ -o value'), `${key}\n`)
 })
