@@ -1,5 +1,6 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
 import { t } from 'tap'
+import { tupleKey } from '../../lib/client/tuple-key.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
@@ -12,6 +13,7 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await db.put('config/theme', '{"name":"dark"}')
   await db.put('config/theme', '{"name":"light"}')
   await db.put('files/large', 'x'.repeat(200_000))
+  await db.put(`files/${tupleKey('report', 7)}`, '')
   await db.put('users/ada', 'Ada')
   const lease = await db.lease({ ttl: '2m' })
   await db.put('users/online', 'ada', { lease })
@@ -27,6 +29,7 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.shows('leader')
   await page.click('Keys')
   await page.click('config/')
+  await page.shows('{"name":"light"}')
   await page.click('theme')
   await page.shows('Created at')
   await page.click('History')
@@ -45,6 +48,8 @@ t.test('the console shows and changes the cluster, and asks for a login when the
 
   await page.click('Keys')
   await page.click('files/')
+  await page.shows('("report", 7)')
+  await page.shows(`${'x'.repeat(80)}…`)
   await page.click('large')
   await page.click('Show and edit the whole value')
 

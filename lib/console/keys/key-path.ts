@@ -1,5 +1,6 @@
 // Keys in the address of the page: as text, or in hexadecimal digits if they are not valid UTF-8.
 import type { Entry } from '../../client/client.ts'
+import { tupleKeyText } from '../../client/tuple-key-text.ts'
 import { textOrNull } from '../elements/format.ts'
 
 export type StoredKey = string | Uint8Array
@@ -36,4 +37,11 @@ export function fromPath(path: string): StoredKey {
 
 export function displayKey(key: StoredKey): string {
   return typeof key === 'string' ? key : (textOrNull(key) ?? toPath(key).slice(1))
+}
+
+/** The name of a key in a list: without the prefix of the open folder, and as its parts if it is a tuple. */
+export function keyLabel(key: StoredKey, prefix = ''): string {
+  const text = displayKey(key)
+  const name = text.slice(prefix.length) || text
+  return tupleKeyText(name) ?? name
 }

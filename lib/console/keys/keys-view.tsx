@@ -7,7 +7,8 @@ import { countText, formatNumber } from '../elements/format.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { Breadcrumbs } from './breadcrumbs.tsx'
 import { EntryView } from './entry-view.tsx'
-import { displayKey, fromPath, type StoredKey, splitPath, storedKeyOf, toPath } from './key-path.ts'
+import { displayKey, fromPath, keyLabel, type StoredKey, splitPath, storedKeyOf, toPath } from './key-path.ts'
+import { KeyRow } from './key-row.tsx'
 import { LiveChanges } from './live-changes.tsx'
 
 const itemsMax = 200
@@ -77,12 +78,7 @@ function TableDirectory({ session, prefix }: FolderProps) {
                   {item.keys !== null && <span class="quiet">{countText(item.keys, 'key')}</span>}
                 </li>
               ) : (
-                <li key={toPath(item.key)}>
-                  <a href={`#/keys/at/${toPath(item.key)}`}>
-                    {displayKey(item.key).slice(prefix.length) || displayKey(item.key)}
-                  </a>
-                  <span class="quiet">revision {formatNumber(item.modRevision)}</span>
-                </li>
+                <KeyRow key={toPath(item.key)} session={session} name={item.key} prefix={prefix} />
               )
             )}
           </ul>
@@ -113,6 +109,7 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
       const terms = { keysOnly: true, consistency: 'stale', signal: control.signal } as const
       const found = new Map<string, StoredKey>()
       const add = (key: StoredKey): unknown => found.set(toPath(key), key)
+      const matches = (name: string): boolean => name.toLowerCase().includes(text.toLowerCase())
       let seen = 0
       const show = (isDone: boolean): void => setState({ found: [...found.values()], seen, isDone })
       // The cluster finds the keys that begin with the text without reading the others.
@@ -122,7 +119,7 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
         show(false)
         for await (const entry of session.db.range({ ...terms, prefix })) {
           seen++
-          if (entry.key.toLowerCase().includes(text.toLowerCase())) add(storedKeyOf(entry))
+          if (matches(entry.key) || matches(keyLabel(entry.key))) add(storedKeyOf(entry))
           if (found.size === foundMax) break
           if (seen % progressKeys === 0) show(false)
         }
@@ -152,9 +149,7 @@ function SearchResults({ session, prefix, text }: FolderProps & { readonly text:
       </p>
       <ul class="keys">
         {found.map(key => (
-          <li key={toPath(key)}>
-            <a href={`#/keys/at/${toPath(key)}`}>{displayKey(key)}</a>
-          </li>
+          <KeyRow key={toPath(key)} session={session} name={key} />
         ))}
       </ul>
     </section>

@@ -5,7 +5,7 @@ import type { Change } from '../../client/client.ts'
 import { Fault } from '../elements/components.tsx'
 import { formatNumber, previewOf } from '../elements/format.ts'
 import type { ConsoleSession } from '../session/session.ts'
-import { displayKey, storedKeyOf, toPath } from './key-path.ts'
+import { keyLabel, storedKeyOf, toPath } from './key-path.ts'
 
 const shownMax = 50
 /** Under load, the list is updated no more often than this. */
@@ -47,7 +47,7 @@ export function LiveChanges({ session, prefix }: { readonly session: ConsoleSess
         {changes.map(({ type, entry }) => (
           <li key={`${entry.modRevision} ${toPath(storedKeyOf(entry))}`}>
             <span class="quiet">{formatNumber(entry.modRevision)}</span>
-            <a href={`#/keys/at/${toPath(storedKeyOf(entry))}`}>{displayKey(storedKeyOf(entry))}</a>
+            <a href={`#/keys/at/${toPath(storedKeyOf(entry))}`}>{keyLabel(storedKeyOf(entry))}</a>
             <code>{type === 'put' ? previewOf(entry.value) : 'deleted'}</code>
           </li>
         ))}

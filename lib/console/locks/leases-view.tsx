@@ -5,7 +5,7 @@ import { errorText } from '../../base/usage-error.ts'
 import type { LeaseInfo } from '../../client/client.ts'
 import { countText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
-import { displayKey, type StoredKey, toPath } from '../keys/key-path.ts'
+import { displayKey, keyLabel, type StoredKey, toPath } from '../keys/key-path.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
 import { lockOfKey } from './lock-queues.ts'
 
@@ -116,9 +116,8 @@ function Lease({ session, lease }: { readonly session: ConsoleSession; readonly 
 }
 
 function LeasedKey({ name }: { readonly name: StoredKey }) {
-  const text = displayKey(name)
-  const lock = lockOfKey(text)
-  if (lock === null) return <a href={`#/keys/at/${toPath(name)}`}>{text}</a>
+  const lock = lockOfKey(displayKey(name))
+  if (lock === null) return <a href={`#/keys/at/${toPath(name)}`}>{keyLabel(name)}</a>
   return (
     <a href="#/locks">
       {lock.kind} {lock.name}
