@@ -24,9 +24,9 @@ import {
 } from '../format/queue-keys.ts'
 import { type Step, when } from '../format/steps.ts'
 import { type Candidate, candidateOf } from '../store/job-table.ts'
-import { priorityOf } from './group-turn.ts'
+import { priorityOf } from './group-visit.ts'
 import { noJob } from './next-jobs.ts'
-import type { QueueHead } from './queue-head.ts'
+import type { QueueHead } from './queue-front.ts'
 import type { WorkerContext } from './worker-context.ts'
 
 /** The name of a group; null for the jobs without one; undefined for those of 0.3.0, whose keys do not say. */

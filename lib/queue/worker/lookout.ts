@@ -13,7 +13,7 @@ import { letExpire } from '../../client/lock/lease.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { hasCode } from '../format/error-text.ts'
 import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from '../format/queue-keys.ts'
-import { type QueueHead, readQueueHead } from './queue-head.ts'
+import { type QueueHead, readQueueHead } from './queue-front.ts'
 import { Wakeup } from './wakeup.ts'
 import type { WorkerContext } from './worker-context.ts'
 

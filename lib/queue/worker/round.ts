@@ -10,7 +10,7 @@ import { frontPriority } from '../format/queue-keys.ts'
 import { type Candidate, type Selection, stepsPerTransaction } from '../store/job-table.ts'
 import type { DueBacklog } from './due-backlog.ts'
 import { type GroupState, lineWindow, readGroups } from './group-state.ts'
-import { type GroupOffer, jobsPerTurnMax, offerOf, planTurn, priorityOf } from './group-turn.ts'
+import { type GroupOffer, jobsPerTurnMax, offerOf, planTurn, priorityOf } from './group-visit.ts'
 import { type Choice, type Contender, chooseNextJobs, noJob, type Offer } from './next-jobs.ts'
 import { pauseMs, type WorkerContext } from './worker-context.ts'
 

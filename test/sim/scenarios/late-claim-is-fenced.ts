@@ -2,7 +2,7 @@
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { JobTable } from '../../../lib/queue/store/job-table.ts'
-import { readQueueHead } from '../../../lib/queue/worker/queue-head.ts'
+import { readQueueHead } from '../../../lib/queue/worker/queue-front.ts'
 import { register } from '../../../lib/queue/worker/registration.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'

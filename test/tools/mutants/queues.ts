@@ -45,13 +45,13 @@ export const queues: readonly Mutant[] = [
   ),
   againstModel(
     'starts-jobs-of-a-paused-group',
-    'queue/worker/group-turn.ts',
+    'queue/worker/group-visit.ts',
     'this.#state.settings.isPaused !== true &&',
     ''
   ),
   againstModel(
     'forgets-the-starts-of-a-group',
-    'queue/worker/group-turn.ts',
+    'queue/worker/group-visit.ts',
     'new RecentStarts(state.rate)',
     'new RecentStarts(undefined)'
   ),
