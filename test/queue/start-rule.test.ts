@@ -18,7 +18,7 @@ void t.test('the slots go to the highest priorities, and are shared evenly withi
         const contenders = lines.map((priorities, at) => ({ group: `${at}`, bound: 255, offer: offerOf(priorities) }))
         const choice = chooseNextJobs({ slots, ungrouped: offerOf(plain), contenders, isGroupNext })
         const all = [plain, ...lines]
-        const counts = [choice.ungrouped, ...lines.map((_, at) => choice.turns.get(`${at}`) ?? 0)]
+        const counts = [choice.ungrouped, ...lines.map((_, at) => choice.jobsByGroup.get(`${at}`) ?? 0)]
         const started = all.flatMap((priorities, at) => priorities.slice(0, counts[at]))
         const least = Math.min(...started)
         const atLeast = all.map(

@@ -127,7 +127,7 @@ void t.test('a request for many queues reads only those with a job that is due, 
   })
   const queues = await census.read()
   t.same([queues.length, queues.filter(({ waiting }) => waiting > 0).length], [3_000, 1])
-  t.equal(keys.scans, 2, 'the two lanes of one queue')
+  t.equal(keys.scans, 2, 'the two sections of one queue')
   t.ok(hasOtherWorkRun)
 })
 

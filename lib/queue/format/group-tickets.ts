@@ -1,4 +1,4 @@
-// The tickets by which groups ask for a turn, and the writes that wake a group.
+// The tickets by which groups ask for a visit, and the writes that wake a group.
 //
 //            add                     full or held
 //   closed ───────► has a ticket ───────────────────► rests
@@ -21,13 +21,13 @@ import { emptyValue, encodeTerms } from './job-record.ts'
 import {
   dueTimeOf,
   frontPriority,
-  lanes,
   rankOf,
   rankPrefix,
   restKey,
   type Stamp,
-  ticketPrefix,
-  turnKey
+  sections,
+  statusKey,
+  ticketPrefix
 } from './queue-keys.ts'
 import { type Operation, type Step, when } from './steps.ts'
 
@@ -67,10 +67,10 @@ export class Wakes {
 }
 
 export function wakeStep({ group, reason, priority }: Wake, stamp: Stamp): Step {
-  const turn = cmp(turnKey(group))
+  const status = cmp(statusKey(group))
   const ticket = issueTicket(group, priority, stamp)
   // A job of the lowest priority stands behind all others of its line, so it matters only if there is no other.
-  if (reason === 'added' && priority === 0) return when([turn.absent()], ticket)
+  if (reason === 'added' && priority === 0) return when([status.absent()], ticket)
   const rank = ticketPrefix + rankPrefix(priority)
   const reopen = (isMostUrgent: Comparison<Uint8Array>): Operation[] => [
     when([isMostUrgent], ticket, issueTicket(group, frontPriority, stamp)),
@@ -78,15 +78,15 @@ export function wakeStep({ group, reason, priority }: Wake, stamp: Stamp): Step 
   ]
   // A resting group remembers the priority of its next job.
   if (reason === 'ended')
-    return when([turn.value.gt(encodeText(restMark))], reopen(turn.value.gt(encodeText(restMark + rank))))
-  const hasTicket = [turn.value.gt(encodeText(ticketPrefix)), turn.value.lt(encodeText(`${rank}~`))]
-  return when(hasTicket, [], reopen(turn.absent()))
+    return when([status.value.gt(encodeText(restMark))], reopen(status.value.gt(encodeText(restMark + rank))))
+  const hasTicket = [status.value.gt(encodeText(ticketPrefix)), status.value.lt(encodeText(`${rank}~`))]
+  return when(hasTicket, [], reopen(status.absent()))
 }
 
-/** Makes workers read a group again after its settings have changed. A turn that began before that fails. */
+/** Makes workers read a group again after its settings have changed. A visit that began before that fails. */
 export function reviewStep(group: string, stamp: Stamp): Step {
   const obsolete = [op.delete(restKey(group)), op.delete(timedTicketKey(group, pausedTicketTime(stamp.time)))]
-  return when([], [when([cmp(turnKey(group)).exists()], issueTicket(group, frontPriority, stamp)), ...obsolete])
+  return when([], [when([cmp(statusKey(group)).exists()], issueTicket(group, frontPriority, stamp)), ...obsolete])
 }
 
 export function ticketKey(group: string, priority: number, { revision = 0, order }: Stamp): string {
@@ -95,12 +95,12 @@ export function ticketKey(group: string, priority: number, { revision = 0, order
 
 export function issueTicket(group: string, priority: number, stamp: Stamp): Operation[] {
   const ticket = ticketKey(group, priority, stamp)
-  return [op.put(ticket, emptyValue), op.put(turnKey(group), encodeText(ticket))]
+  return [op.put(ticket, emptyValue), op.put(statusKey(group), encodeText(ticket))]
 }
 
 export function issueTimedTicket(group: string, priority: number, time: number): Operation[] {
   const ticket = timedTicketKey(group, time)
-  return [op.put(ticket, encodeTerms({ priority })), op.put(turnKey(group), encodeText(ticket))]
+  return [op.put(ticket, encodeTerms({ priority })), op.put(statusKey(group), encodeText(ticket))]
 }
 
 /** The next full hour, so that a paused group which is woken many times gets the same key each time. */
@@ -109,5 +109,5 @@ export function pausedTicketTime(now: number): number {
 }
 
 function timedTicketKey(group: string, time: number): string {
-  return lanes.timedTicket.from + dueTimeOf({ time, order: 0 }) + group
+  return sections.timedTicket.from + dueTimeOf({ time, order: 0 }) + group
 }

@@ -10,13 +10,13 @@ import {
   groupOfLine,
   heldKey,
   jobKey,
-  lanes,
   linePrefix,
   parseWaiting,
   rankOf,
   resultKey,
   type Stamp,
   schedulesGroup,
+  sections,
   timeMax
 } from './queue-keys.ts'
 import { isRun, nextRunTime } from './schedule-times.ts'
@@ -60,7 +60,7 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   const holds = holdsGroup ? group : undefined
   const due = { ...stamp, time: Math.min(time, timeMax) }
   // A timed job needs no promotion, but has neither a priority nor a line.
-  const position = (group === undefined && !priority ? 'due/' : lanes.scheduled.from) + dueTimeOf(due) + id
+  const position = (group === undefined && !priority ? 'due/' : sections.scheduled.from) + dueTimeOf(due) + id
   const record = { ...job, position, time: due.time, isHolder: holdsGroup || undefined }
   const writes = writesOf(id, record, { ...termsOf(job), holds, group, priority })
   if (holds !== undefined) writes.push({ key: heldKey(holds), value: encodeText(position) })
@@ -143,7 +143,7 @@ export function writeOperationsOf(writes: readonly KeyWrite[]): Operation[] {
 function readyMove(id: string, job: JobRecord, { stamp, holdsGroup, wasDelayed }: Place): Move {
   const { group, priority = 0, everyMs, plannedAt = stamp.time } = job
   if (group === undefined) {
-    const position = lanes.ready.from + rankOf(priority, stamp) + id
+    const position = sections.ready.from + rankOf(priority, stamp) + id
     return { writes: writesOf(id, { ...job, position }, { ...termsOf(job), wasDelayed }) }
   }
   const place = group === schedulesGroup && !everyMs ? { ...stamp, time: retriedRunsFrom + plannedAt } : stamp

@@ -8,14 +8,14 @@
 //   due/<rank><id>                   ready: every worker may claim the job
 //   due/<time><id>                   timed: every worker may claim it from that time on
 //   due+<time><id>                   scheduled: at that time a worker promotes it to ready, or to the line of its group
-//   line/<group>\0<rank><id>         it waits for a turn of its group
+//   line/<group>\0<rank><id>         it waits for a visit of its group
 //   active/<worker>/<id>             a worker has claimed it
 //   running/<group>\0<worker>/<id>   the same for a job of a group
 //   dead/<id>                        it has used up its attempts
 //
 // A group has these keys only while jobs are in its line (`group-tickets.ts`):
 //
-//   due.<rank><group>                a ticket: a worker should give the group a turn
+//   due.<rank><group>                a ticket: a worker should give the group a visit
 //   due,<time><group>                a ticket that a worker promotes at that time, when the rate limit allows a job
 //   turn/<group>                     the key of its valid ticket; with `~` before it if it rests until a job of it ends
 //   held/<group>                     the position of a delayed retry for which an ordered group waits
@@ -39,7 +39,7 @@
 // of 0.2.1 write a time that ends with `!` for a job that is due immediately.
 
 /** The parts of the index of due work, in the order of their keys. Each is sorted by urgency. */
-export const lanes = {
+export const sections = {
   scheduled: { from: 'due+', to: 'due,' },
   timedTicket: { from: 'due,', to: 'due-' },
   // These are read apart from the other tickets, so that many of them cannot hide those.
@@ -49,7 +49,7 @@ export const lanes = {
   timed: { from: 'due/0', to: 'due0' }
 } as const
 
-export type QueueLane = keyof typeof lanes
+export type QueueSection = keyof typeof sections
 
 export const lines = { from: 'line/', to: 'line0' }
 export const ticketPrefix = 'due.'
@@ -93,7 +93,7 @@ export interface Waiting {
 export const jobKey = (id: string): string => `job/${id}`
 export const deadKey = (id: string): string => `dead/${id}`
 export const resultKey = (id: string): string => `result/${id}`
-export const turnKey = (group: string): string => `turn/${group}`
+export const statusKey = (group: string): string => `turn/${group}`
 export const restKey = (group: string): string => `rest/${group}`
 export const heldKey = (group: string): string => `held/${group}`
 export const limitsKey = (group: string): string => `limits/${group}`
@@ -152,20 +152,22 @@ export function dueTimeOf({ time, order, serial = order }: Stamp): string {
   return `${hex(time, 12)}${hex(serial % 16 ** 5, 5)}@`
 }
 
-export function laneOf(key: string): QueueLane | undefined {
-  return (Object.keys(lanes) as QueueLane[]).find(lane => key >= lanes[lane].from && key < lanes[lane].to)
+export function sectionOf(key: string): QueueSection | undefined {
+  return (Object.keys(sections) as QueueSection[]).find(
+    section => key >= sections[section].from && key < sections[section].to
+  )
 }
 
-export function isTicketLane(lane: QueueLane | undefined): boolean {
-  return lane === 'ticket' || lane === 'unrankedTicket'
+export function isTicketSection(section: QueueSection | undefined): boolean {
+  return section === 'ticket' || section === 'unrankedTicket'
 }
 
-/** Where the rank or time begins in a key of a lane or a line. */
+/** Where the rank or time begins in a key of a section or a line. */
 export function sortOffsetOf(key: string): number {
   return key.startsWith('line/') ? key.indexOf('\0') + 1 : 'due/'.length
 }
 
-/** Parses a key of a lane or a line. A malformed one is due, so that a worker removes it. */
+/** Parses a key of a section or a line. A malformed one is due, so that a worker removes it. */
 export function parseWaiting(key: string): Waiting {
   const at = sortOffsetOf(key)
   const numberAt = (from: number, to: number): number => Number.parseInt(key.slice(at + from, at + to), 16) || 0
@@ -205,3 +207,5 @@ function hex(number: number, digits: number): string {
     .toString(16)
     .padStart(digits, '0')
 }
+
+export { isTicketSection as isTicketLane, sectionOf as laneOf, sections as lanes }

@@ -6,7 +6,7 @@
 import { Cron } from 'croner'
 import { compareBytes } from '../../base/bytes.ts'
 import type { JobHeader, JobRecord } from './job-record.ts'
-import { lanes, schedulesGroup, timeMax } from './queue-keys.ts'
+import { schedulesGroup, sections, timeMax } from './queue-keys.ts'
 
 /** The fields of a record that the user has declared, as opposed to those of the current run. */
 const definitionFields = [
@@ -22,7 +22,7 @@ const definitionFields = [
 ] as const
 
 /** The positions of the schedules that a worker of 0.3.0 has parked begin with it. */
-export const parkedPrefix = lanes.scheduled.from + timeMax.toString(16)
+export const parkedPrefix = sections.scheduled.from + timeMax.toString(16)
 
 /** The first time after `after` that fits the expression. @throws if the expression or the time zone is invalid */
 export function nextCronTime(cron: string, timeZone: string, after: number): number {

@@ -13,8 +13,6 @@ import {
   isClaimKey,
   isDue,
   jobKey,
-  laneOf,
-  lanes,
   linePrefix,
   lines,
   parseClaimKey,
@@ -22,6 +20,8 @@ import {
   pausedKey,
   rankPrefix,
   runningPrefix,
+  sectionOf,
+  sections,
   sortOffsetOf
 } from '../format/queue-keys.ts'
 import type { JobPageOptions } from '../queue-options.ts'
@@ -71,7 +71,7 @@ const searchPage = 500
  */
 function rangesOf(state: JobState, now: number, group?: string, isGrouped = false): KeyRange[] {
   const later = dueTimeOf({ time: now + 1, order: 0 })
-  const [scheduled, timed] = [lanes.scheduled.from + later, `due/${later}`]
+  const [scheduled, timed] = [sections.scheduled.from + later, `due/${later}`]
   const below = (prefix: string): KeyRange => ({
     from: prefix,
     to: prefix.slice(0, -1) + (prefix.endsWith('/') ? '0' : '\u0001')
@@ -81,9 +81,9 @@ function rangesOf(state: JobState, now: number, group?: string, isGrouped = fals
   if (state === 'active')
     return [...ungrouped(below('active/')), below(group === undefined ? 'running/' : runningPrefix(group))]
   if (state === 'delayed')
-    return [{ ...lanes.scheduled, from: scheduled }, ...ungrouped({ ...lanes.timed, from: timed })]
+    return [{ ...sections.scheduled, from: scheduled }, ...ungrouped({ ...sections.timed, from: timed })]
   const line = group === undefined ? lines : below(linePrefix(group))
-  return [{ ...lanes.scheduled, to: scheduled }, ...ungrouped({ ...lanes.ready, to: timed }), line]
+  return [{ ...sections.scheduled, to: scheduled }, ...ungrouped({ ...sections.ready, to: timed }), line]
 }
 
 /** @param now - Unix milliseconds. */
@@ -135,7 +135,7 @@ export async function groupOf(
   options: Snapshot
 ): Promise<string | undefined> {
   if (isClaimKey(key)) return parseClaimKey(key).group
-  if (key.startsWith(lines.from) || key.startsWith(lanes.ready.from)) return groupOfLine(key)
+  if (key.startsWith(lines.from) || key.startsWith(sections.ready.from)) return groupOfLine(key)
   const { group, priority } = decodeTerms(value)
   if (group !== undefined || priority !== undefined) return group
   return recordOf(await jobs.store.get(jobKey(idOfPosition(key)), options))?.group
@@ -205,7 +205,7 @@ export async function listSchedules<V>(
  * @internal
  */
 export function mayBeSchedule({ key, value }: Entry<Uint8Array>): boolean {
-  if (laneOf(key) !== 'scheduled') return key.startsWith(lines.from) || key.startsWith('running/')
+  if (sectionOf(key) !== 'scheduled') return key.startsWith(lines.from) || key.startsWith('running/')
   const { group, priority, ...terms } = decodeTerms(value)
   return terms.isRun === true || (group === undefined && priority === undefined)
 }
@@ -235,7 +235,7 @@ export async function countJobs(jobs: JobTable, snapshot: Snapshot): Promise<Job
 }
 
 /**
- * The oldest job is the first of its lane, or of its priority in a lane or line, so the search skips the others.
+ * The oldest job is the first of its section, or of its priority in a section or line, so the search skips the others.
  * @internal
  */
 export async function oldestWaitingMs(jobs: JobTable, snapshot: Snapshot): Promise<number> {

@@ -33,19 +33,19 @@ import { decodeTerms, emptyValue, type JobRecord, recordOf, type Terms } from '.
 import {
   claimKey,
   jobKey,
-  lanes,
   lines,
   parseClaimKey,
   parseWaiting,
   pausedKey,
   reservePrefix,
   type Stamp,
+  sections,
   type Waiting
 } from '../format/queue-keys.ts'
 import { type Operation, type Step, when } from '../format/steps.ts'
 import { NodeClock } from './node-clock.ts'
 
-/** A key of a lane or a line, as a worker has read it. */
+/** A key of a section or a line, as a worker has read it. */
 export interface Candidate extends Waiting {
   readonly key: string
   readonly modRevision: number
@@ -95,7 +95,7 @@ export interface StepSize {
   readonly bytes?: number
 }
 
-/** A completion that waits for the end of this turn of the event loop. */
+/** A completion that waits for the end of this tick of the event loop. */
 interface Completion {
   readonly claim: JobClaim
   readonly move: Move
@@ -256,7 +256,7 @@ export class JobTable {
     return active === null ? null : claimOf(key, active.createRevision, job)
   }
 
-  /** False if the claim has ended before. Completions of one turn of the event loop share a transaction. */
+  /** False if the claim has ended before. Completions of one tick of the event loop share a transaction. */
   complete(claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
     const move = withWrites(completingMove(claim.id, claim.record, this.stamp()), result)
     // A quota may refuse a value, which must not hold up the other completions.
@@ -297,7 +297,7 @@ export class JobTable {
 
   /** Deletes the room that 0.3.0 has kept within a quota, unless its workers may still need it for a group. */
   async dropOldReserve(options: CallOptions = {}): Promise<void> {
-    const isUnused = [cmp(lines).absent(), cmp(lanes.scheduled).absent()]
+    const isUnused = [cmp(lines).absent(), cmp(sections.scheduled).absent()]
     await this.commit([when(isUnused, [op.deleteRange({ prefix: reservePrefix })])], options)
   }
 

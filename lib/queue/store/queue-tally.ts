@@ -1,5 +1,5 @@
 // Counts the jobs of one queue from the keys that are created and deleted. Nodes use it for their metrics.
-import { isClaimKey, isDue, laneOf, parseWaiting, pausedKey } from '../format/queue-keys.ts'
+import { isClaimKey, isDue, parseWaiting, pausedKey, sectionOf } from '../format/queue-keys.ts'
 import type { QueueStats } from './job-listing.ts'
 
 /** The counts of one queue. Its methods take keys without the prefix of the queue. */
@@ -24,8 +24,8 @@ export class QueueTally {
 
   count(key: string, change: 1 | -1): void {
     this.keys += change
-    const lane = key.startsWith('due') ? laneOf(key) : undefined
-    if (lane === 'scheduled' || lane === 'ready' || lane === 'timed' || key.startsWith('line/')) {
+    const section = key.startsWith('due') ? sectionOf(key) : undefined
+    if (section === 'scheduled' || section === 'ready' || section === 'timed' || key.startsWith('line/')) {
       const job = parseWaiting(key)
       if (isDue(job, this.horizon)) this.#waiting.add(job.time, change)
       else this.#delayed.add(job.time, change)

@@ -43,7 +43,7 @@ import {
   parseWaiting,
   resultKey,
   type Stamp,
-  turnKey
+  statusKey
 } from '../format/queue-keys.ts'
 import {
   hasSameDefinition,
@@ -282,7 +282,7 @@ export class StagedJobs {
     const value = encodeTerms({ ...decodeTerms(entry?.value ?? emptyValue), ...changes })
     if (compareBytes(value, entry?.value ?? emptyValue) === 0) return
     this.apply({ writes: [{ key: limitsKey(group), value: value.length === 0 ? null : value }] })
-    this.#attempt.include(this.#jobs.namespace, turnKey(group), reviewStep(group, this.#jobs.stamp()))
+    this.#attempt.include(this.#jobs.namespace, statusKey(group), reviewStep(group, this.#jobs.stamp()))
   }
 
   /** Moves a schedule that is not active to the position for its new definition, `job`. */
@@ -314,7 +314,7 @@ export class StagedJobs {
     }
     await this.#declareAll()
     for (const [group, step] of wakes.steps(() => this.#jobs.stamp()))
-      this.#attempt.include(this.#jobs.namespace, turnKey(group), step)
+      this.#attempt.include(this.#jobs.namespace, statusKey(group), step)
     return true
   }
 }

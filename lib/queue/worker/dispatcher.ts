@@ -1,20 +1,20 @@
 // Finds and claims due jobs for one worker. `next-jobs.ts` decides which, and this module decides when to look.
 //
-// A worker with a free slot reads the head of the queue. If nothing is due, it sleeps until its `Lookout` reports a new
+// A worker with a free slot reads the front of the queue. If nothing is due, it sleeps until its `Lookout` reports a new
 // job or the first delayed one is due. A worker that has taken all due jobs keeps the lookout even if its slots are
 // full, until another job comes. So a single job costs one read, and three log entries: add, claim and completion.
 //
 // Busy workers need no lookout. They would all pick the same first jobs, so after a collision a worker picks at
-// random from a wider part of the head. A worker without collisions takes jobs in order, and reads ahead.
+// random from a wider part of the front. A worker without collisions takes jobs in order, and reads ahead.
 import { letExpire } from '../../client/lock/lease.ts'
 import { hasCode } from '../format/error-text.ts'
-import { isDue, isTicketLane, lanes, orderOf, ranksPerMs } from '../format/queue-keys.ts'
+import { isDue, isTicketSection, orderOf, ranksPerMs, sections } from '../format/queue-keys.ts'
 import type { Candidate, Claim, Registration, StepSize } from '../store/job-table.ts'
 import { DueBacklog } from './due-backlog.ts'
 import { Isolation, isSuspect } from './isolation.ts'
-import { clockCheckMs, type HeadReader, Lookout } from './lookout.ts'
+import { clockCheckMs, type FrontReader, Lookout } from './lookout.ts'
 import { noJob } from './next-jobs.ts'
-import { type HeadEntry, type QueueHead, readQueueHead } from './queue-front.ts'
+import { type FrontEntry, type QueueFront, readQueueFront } from './queue-front.ts'
 import { registeredWorkers } from './registration.ts'
 import { type ClaimPlan, planRound } from './round.ts'
 import { Wakeup } from './wakeup.ts'
@@ -38,8 +38,8 @@ const spreadMax = 64
 const candidatesMax = 2000
 
 /** The loop that fills the free slots of one worker with due jobs. */
-export class Dispatcher implements HeadReader {
-  idleHead: QueueHead = { revision: 0, entries: [] }
+export class Dispatcher implements FrontReader {
+  idleFront: QueueFront = { revision: 0, entries: [] }
   nextAt = Infinity
   readonly #context: WorkerContext
   readonly #slots: Slots
@@ -50,14 +50,14 @@ export class Dispatcher implements HeadReader {
   /** Candidates that are read for each free slot. Doubles after a collision, and shrinks slowly without one. */
   #spread = 1
   /** Jobs without a group that were read ahead. They may have been claimed by others since. */
-  #ahead: HeadEntry[] = []
+  #ahead: FrontEntry[] = []
   #aheadUntil = 0
   /** Counts the reports of the lookout. */
   #changes = 0
-  /** `#changes` before the last read of the head, if the worker has left no due job of it behind; otherwise -1. */
+  /** `#changes` before the last read of the front, if the worker has left no due job of it behind; otherwise -1. */
   #drainedAt = -1
-  /** The due entries of the head that this worker leaves to others. It reads past them, and looks again unasked. */
-  #leftInHead = 0
+  /** The due entries of the front that this worker leaves to others. It reads past them, and looks again unasked. */
+  #leftInFront = 0
   /** The last step was a promotion, so the next one claims, however much has become due since. */
   #hasPromoted = false
   #hasSeenGroups = false
@@ -73,7 +73,7 @@ export class Dispatcher implements HeadReader {
     context.left.onLeave = () => this.#lookout.stepBack()
   }
 
-  headChanged(): void {
+  frontChanged(): void {
     this.#changes++
     this.#wakeup.set()
   }
@@ -114,42 +114,42 @@ export class Dispatcher implements HeadReader {
     this.nextAt = Infinity
     const inOrder = Math.max(candidatesMin, this.#hasSeenGroups ? 2 * free : settings.concurrency * roundsAhead)
     const wanted = this.#spread === 1 ? inOrder : Math.ceil(free * this.#spread)
-    const limit = Math.min(candidatesMax, wanted + 2 * this.#leftInHead)
+    const limit = Math.min(candidatesMax, wanted + 2 * this.#leftInFront)
     const changes = this.#changes
-    const head = await readQueueHead(jobs, limit, { signal })
+    const front = await readQueueFront(jobs, limit, { signal })
     const now = jobs.now()
-    const allDue = head.entries.filter(entry => isDue(entry, now))
+    const allDue = front.entries.filter(entry => isDue(entry, now))
     const due = allDue.filter(entry => !this.#isLeft(entry))
-    this.#leftInHead = allDue.length - due.length
-    const leftDue = this.#leftInHead > 0 && this.#lookout.isWatching ? allDue.filter(this.#isLeft) : []
+    this.#leftInFront = allDue.length - due.length
+    const leftDue = this.#leftInFront > 0 && this.#lookout.isWatching ? allDue.filter(this.#isLeft) : []
     if (leftDue.filter(entry => left.announce(entry)).length > 0) this.#lookout.stepBack()
     if (due.length === 0) {
       if (allDue.length >= limit && limit < candidatesMax) return
       if (this.#slots.isEmpty && this.#isolation.endOrdinaryTime()) return left.forgetTickets()
       this.#hasPromoted = false
-      this.idleHead = head
+      this.idleFront = front
       this.#lookout.enter()
     } else {
-      await this.#backlog.update(head, limit, this.#isLeft, signal)
+      await this.#backlog.update(front, limit, this.#isLeft, signal)
       this.#hasPromoted = !this.#hasPromoted && !this.#backlog.isEmpty
       if (this.#hasPromoted) return await this.#backlog.promote(free)
-      // A group whose job has ended meanwhile is not in this head, and competes for its slot in the next round.
+      // A group whose job has ended meanwhile is not in this front, and competes for its slot in the next round.
       const slots = this.#aheadUntil === 0 ? free : this.#slots.free
       const takesAll = allDue.length < limit && due.length <= slots && due.every(isJob)
-      const tickets = allDue.filter(({ lane }) => lane === 'ticket')
-      const isCut = tickets.length >= limit && due.some(({ lane }) => lane === 'ticket')
+      const tickets = allDue.filter(({ section }) => section === 'ticket')
+      const isCut = tickets.length >= limit && due.some(({ section }) => section === 'ticket')
       const hasAll = await this.#startFrom(due, slots, isCut ? tickets.at(-1)!.priority : noJob, registration, signal)
       if (!hasAll || !takesAll) return
     }
     this.#drainedAt = changes
-    const times = head.entries.filter(entry => !isDue(entry, now)).map(({ time }) => time)
-    this.nextAt = Math.min(this.#leftInHead > 0 ? now + pauseMs : Infinity, ...times)
-    if (head === this.idleHead) await this.#sleep(signal)
+    const times = front.entries.filter(entry => !isDue(entry, now)).map(({ time }) => time)
+    this.nextAt = Math.min(this.#leftInFront > 0 ? now + pauseMs : Infinity, ...times)
+    if (front === this.idleFront) await this.#sleep(signal)
   }
 
   async #sleep(signal: AbortSignal): Promise<void> {
     for (;;) {
-      const ms = this.#lookout.isWatching || this.#leftInHead > 0 ? this.nextAt - this.#context.jobs.now() : Infinity
+      const ms = this.#lookout.isWatching || this.#leftInFront > 0 ? this.nextAt - this.#context.jobs.now() : Infinity
       if (ms <= 0 || (await this.#wakeup.wait(signal, ms === Infinity ? ms : Math.min(ms, clockCheckMs)))) return
     }
   }
@@ -162,13 +162,13 @@ export class Dispatcher implements HeadReader {
 
   readonly #isLeft = (job: Candidate): boolean => {
     const { jobs, left } = this.#context
-    const isScheduled = job.key.startsWith(lanes.scheduled.from)
+    const isScheduled = job.key.startsWith(sections.scheduled.from)
     return left.has(job, jobs.now()) || (isSuspect(job) && !isScheduled && this.#isolation.defersSuspects)
   }
 
   /** False unless it has claimed all that it chose. */
   async #startFrom(
-    due: readonly HeadEntry[],
+    due: readonly FrontEntry[],
     slots: number,
     unreadPriority: number,
     registration: Registration,
@@ -178,7 +178,7 @@ export class Dispatcher implements HeadReader {
     const { jobs } = context
     const isInOrder = this.#spread === 1 || this.#isolation.isDraining
     const now = jobs.now()
-    const sorted = (entries: readonly HeadEntry[], placeOf: (entry: HeadEntry) => number): HeadEntry[] =>
+    const sorted = (entries: readonly FrontEntry[], placeOf: (entry: FrontEntry) => number): FrontEntry[] =>
       entries
         .map(entry => ({ entry, place: isInOrder ? placeOf(entry) : jobs.env.random(2 ** 30) }))
         .toSorted((a, b) => a.place - b.place)
@@ -187,7 +187,7 @@ export class Dispatcher implements HeadReader {
       (a, b) => b.priority - a.priority
     )
     const tickets = sorted(
-      due.filter(({ lane }) => isTicketLane(lane)),
+      due.filter(({ section }) => isTicketSection(section)),
       ({ time, key }) => time * ranksPerMs + orderOf(key)
     )
     this.#hasSeenGroups = tickets.length > 0
@@ -212,7 +212,7 @@ export class Dispatcher implements HeadReader {
       selection.jobs.length === 0 && selection.group === undefined
     if (plans.some(({ selection }) => selection.jobs.length > 0)) this.#isolation.stopDraining()
     const sizeOf = ({ selection }: ClaimPlan): StepSize => ({ keys: 4 * selection.jobs.length + (selection.keys ?? 0) })
-    // A turn may issue a ticket with the key of one that is removed, and a transaction may write a key only once.
+    // A visit may issue a ticket with the key of one that is removed, and a transaction may write a key only once.
     const batches = [plans.filter(plan => !isRemoval(plan)), plans.filter(isRemoval)].flatMap(each =>
       jobs.inTransactions(each, sizeOf)
     )
@@ -258,6 +258,6 @@ export class Dispatcher implements HeadReader {
   }
 }
 
-function isJob({ lane }: HeadEntry): boolean {
-  return lane === 'ready' || lane === 'timed'
+function isJob({ section }: FrontEntry): boolean {
+  return section === 'ready' || section === 'timed'
 }

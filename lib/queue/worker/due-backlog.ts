@@ -16,17 +16,17 @@ import {
   dueTimeOf,
   frontPriority,
   jobKey,
-  lanes,
-  type QueueLane,
+  type QueueSection,
   ranksPerMs,
   type Stamp,
-  turnKey
+  sections,
+  statusKey
 } from '../format/queue-keys.ts'
 import { type Step, when } from '../format/steps.ts'
 import { type Candidate, candidateOf } from '../store/job-table.ts'
 import { priorityOf } from './group-visit.ts'
 import { noJob } from './next-jobs.ts'
-import type { QueueHead } from './queue-front.ts'
+import type { QueueFront } from './queue-front.ts'
 import type { WorkerContext } from './worker-context.ts'
 
 /** The name of a group; null for the jobs without one; undefined for those of 0.3.0, whose keys do not say. */
@@ -94,28 +94,28 @@ export class DueBacklog {
     this.#supplied.delete(line)
   }
 
-  /** Takes the due entries from the head, or reads them if the head, with `limit` entries of a lane, lacks some. */
+  /** Takes the due entries from the front, or reads them if the front, with `limit` entries of a section, lacks some. */
   async update(
-    head: QueueHead,
+    front: QueueFront,
     limit: number,
     isLeft: (entry: Candidate) => boolean,
     signal: AbortSignal
   ): Promise<void> {
     const { jobs } = this.#context
-    const dueIn = (lane: QueueLane): Candidate[] =>
-      head.entries.filter(each => each.lane === lane && each.time <= jobs.now())
+    const dueIn = (section: QueueSection): Candidate[] =>
+      front.entries.filter(each => each.section === section && each.time <= jobs.now())
     let [scheduled, tickets] = [dueIn('scheduled'), dueIn('timedTicket')]
     const isCut = scheduled.length >= limit || tickets.length >= limit
     if (isCut && !this.isEmpty && jobs.env.now() < this.#freshUntil) return
     if (isCut)
       [scheduled, tickets] = await Promise.all([
-        this.#readLane('scheduled', signal),
-        this.#readLane('timedTicket', signal)
+        this.#readSection('scheduled', signal),
+        this.#readSection('timedTicket', signal)
       ])
     this.#freshUntil = isCut ? jobs.env.now() + freshMs : 0
     const time = jobs.now()
     const isReady = (entry: Candidate): boolean => entry.time <= time && !isLeft(entry)
-    this.#read = { revision: head.revision, time, knownUntil: scheduled[readMax - 1]?.time ?? Infinity }
+    this.#read = { revision: front.revision, time, knownUntil: scheduled[readMax - 1]?.time ?? Infinity }
     this.#lines = linesOf(scheduled.filter(isReady))
     this.#tickets = tickets.filter(isReady).toSorted((a, b) => priorityOf(b) - priorityOf(a))
     if (this.isEmpty) this.#supplied.clear()
@@ -139,9 +139,9 @@ export class DueBacklog {
     }
   }
 
-  async #readLane(lane: 'scheduled' | 'timedTicket', signal: AbortSignal): Promise<Candidate[]> {
+  async #readSection(section: 'scheduled' | 'timedTicket', signal: AbortSignal): Promise<Candidate[]> {
     const { jobs } = this.#context
-    const { from } = lanes[lane]
+    const { from } = sections[section]
     const to = from + dueTimeOf({ time: jobs.now() + readAheadMs, order: 0 })
     return (await jobs.store.range({ from, to, limit: readMax, signal }).toArray()).map(candidateOf)
   }
@@ -232,7 +232,7 @@ function jobPromotion({ id, key, time, terms, tiesBehind }: DueJob, record: JobR
 
 /** Makes a timed ticket an ordinary one, unless another worker or a wake was faster. */
 function ticketPromotion({ id: group, key, modRevision, terms }: Candidate, stamp: Stamp): Step {
-  const isValid = cmp(turnKey(group)).value.eq(encodeText(key))
+  const isValid = cmp(statusKey(group)).value.eq(encodeText(key))
   const operations = [op.delete(key), when([isValid], issueTicket(group, terms.priority ?? 0, stamp))]
   return when([cmp(key).modRevision.eq(modRevision)], operations)
 }

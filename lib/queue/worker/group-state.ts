@@ -1,4 +1,4 @@
-// Reads what the turns of groups depend on.
+// Reads what the visits of groups depend on.
 //
 // A transaction reads many groups with one request, but it is an entry of the log, so it waits for the disks. That
 // would slow down a worker with one slot, which reads one group for each job. A single group is therefore read with
@@ -7,7 +7,7 @@ import type { Entry } from '../../client/results.ts'
 import { op } from '../../client/txn/operations.ts'
 import { hasCode } from '../format/error-text.ts'
 import { decodeTerms, emptyValue, type GroupSettings } from '../format/job-record.ts'
-import { heldKey, limitsKey, linePrefix, rateKey, runningPrefix, turnKey } from '../format/queue-keys.ts'
+import { heldKey, limitsKey, linePrefix, rateKey, runningPrefix, statusKey } from '../format/queue-keys.ts'
 import { concurrencyMax } from '../queue-options.ts'
 import { type Candidate, candidateOf, type JobTable } from '../store/job-table.ts'
 
@@ -16,7 +16,7 @@ export interface GroupState {
   readonly group: string
   readonly revision: number
   /** Null if the group is closed. Its value is the key of the valid ticket, unless the group rests. */
-  readonly turn: Entry<Uint8Array> | null
+  readonly status: Entry<Uint8Array> | null
   /** The first jobs of its line, in the order in which they start. Their terms have the limits that are in effect. */
   readonly line: readonly Candidate[]
   /** The line goes on behind these jobs. */
@@ -39,7 +39,7 @@ type Answer = readonly [
   running: { readonly entries: readonly Entry<null>[] },
   ...keys: (Entry<Uint8Array> | null)[]
 ]
-const keysOfGroup = [turnKey, heldKey, rateKey, limitsKey]
+const keysOfGroup = [statusKey, heldKey, rateKey, limitsKey]
 const readsPerGroup = 6
 
 /**
@@ -98,10 +98,10 @@ async function readAlone(jobs: JobTable, group: string, depth: number): Promise<
 }
 
 async function stateOf({ store }: JobTable, group: string, revision: number, answer: Answer): Promise<GroupState[]> {
-  const [waiting, { entries: running }, turn = null, held, rate, limits] = answer
+  const [waiting, { entries: running }, status = null, held, rate, limits] = answer
   const settings = decodeTerms(limits?.value ?? emptyValue)
   const line = inLineOrder(waiting.entries.map(entry => underSettings(candidateOf(entry), settings)))
-  const state = { group, revision, turn, line, isCut: waiting.more, running, rate: rate?.value, settings }
+  const state = { group, revision, status, line, isCut: waiting.more, running, rate: rate?.value, settings }
   try {
     // A client of 0.2.1 removes a job without its `held/` key.
     return [{ ...state, holder: held ? await store.get(held.value, { atRevision: revision }) : null }]

@@ -1,10 +1,10 @@
-// The turn of a group: which of its jobs may start, and the writes that claim them and decide when the group is next.
+// The visit of a group: which of its jobs may start, and the writes that claim them and decide when the group is next.
 // `group-tickets.ts` has the states of a group.
 //
 // Invariants:
-// - Only turns start jobs of a group. Each requires and changes the `turn/` key, so its counts are never too low.
-// - A turn closes a group, lets it rest or lowers its ticket only under a condition that is checked at its commit. So
-//   turns do not conflict with producers or completions, and lose no wake.
+// - Only visits start jobs of a group. Each requires and changes the `turn/` key, so its counts are never too low.
+// - A visit closes a group, lets it rest or lowers its ticket only under a condition that is checked at its commit. So
+//   visits do not conflict with producers or completions, and lose no wake.
 import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
@@ -12,8 +12,7 @@ import { op } from '../../client/txn/operations.ts'
 import { issueTicket, issueTimedTicket, pausedTicketTime, restMark, ticketKey } from '../format/group-tickets.ts'
 import {
   frontPriority,
-  isTicketLane,
-  laneOf,
+  isTicketSection,
   linePrefix,
   orderOf,
   parseClaimKey,
@@ -21,7 +20,8 @@ import {
   rankPrefix,
   rateKey,
   type Stamp,
-  turnKey,
+  sectionOf,
+  statusKey,
   type Waiting
 } from '../format/queue-keys.ts'
 import { RecentStarts } from '../format/recent-starts.ts'
@@ -42,7 +42,7 @@ export interface GroupOffer extends Offer {
 }
 
 /** What a worker knows beyond the keys of a group. */
-export interface TurnView {
+export interface VisitView {
   /** Unix milliseconds. */
   readonly now: number
   /** The first job of the group that is due and not promoted yet. */
@@ -53,8 +53,8 @@ export interface TurnView {
 }
 
 /** This many claims fit into one command even with the longest keys. */
-export const jobsPerTurnMax = 32
-/** The keys that the decision of a turn names, besides those of the active jobs. */
+export const jobsPerVisitMax = 32
+/** The keys that the decision of a visit names, besides those of the active jobs. */
 const decisionKeys = 18
 
 /** The retry of an ordered group stands at the front of its line, but competes with its own priority. */
@@ -62,8 +62,8 @@ export function priorityOf({ terms, priority }: Candidate): number {
   return terms.priority ?? priority
 }
 
-export function offerOf(state: GroupState, view: TurnView): GroupOffer {
-  const { turn, line, isCut, running, settings } = state
+export function offerOf(state: GroupState, view: VisitView): GroupOffer {
+  const { status, line, isCut, running, settings } = state
   const limits = new GroupLimiter(state, view.now)
   const unpromoted = view.unpromoted && underSettings(view.unpromoted, settings)
   // A claim does not say whether its job is a schedule or a dead run, so it counts as both.
@@ -84,7 +84,7 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
     if (!limits.mayStart(job)) break
     if (job === unpromoted) return offer(job, true)
     // A group without a valid ticket gets one when its timed ticket or its delayed job is promoted.
-    if (ticketOf(turn) === null) return offer(unpromoted, unpromoted !== undefined)
+    if (ticketOf(status) === null) return offer(unpromoted, unpromoted !== undefined)
     const isOrdered = job.terms.concurrency === 1
     if (isOrdered && job.priority !== frontPriority && view.mayFollowUnseen(job)) break
     if (view.isLeft(job) || (job.terms.isRun === true && runs.has(scheduleOf(job)))) {
@@ -92,9 +92,9 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
       if (isOrdered) break
       continue
     }
-    // A job that must run alone gets a turn of its own, and the last job that was read must stay to decide the ticket.
+    // A job that must run alone gets a visit of its own, and the last job that was read must stay to decide the ticket.
     const isCrowded = jobs.length > 0 && (isSuspect(job) || isSuspect(jobs[0]!))
-    if (isCrowded || jobs.length === jobsPerTurnMax || (isCut && jobs.length === line.length - 1)) return offer(job)
+    if (isCrowded || jobs.length === jobsPerVisitMax || (isCut && jobs.length === line.length - 1)) return offer(job)
     jobs.push(job)
     limits.start(job)
     if (job.terms.isRun === true) runs.add(scheduleOf(job))
@@ -103,9 +103,9 @@ export function offerOf(state: GroupState, view: TurnView): GroupOffer {
 }
 
 /** Claims these jobs, and decides when the group is next. Null if there is nothing to write. */
-export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: Stamp): Selection | null {
-  const { group, revision, turn, line, running, holder } = state
-  const ticket = ticketOf(turn)
+export function planVisit(state: GroupState, jobs: readonly Candidate[], stamp: Stamp): Selection | null {
+  const { group, revision, status, line, running, holder } = state
+  const ticket = ticketOf(status)
   if (ticket === null) return null
   const limits = new GroupLimiter(state, stamp.time)
   for (const job of jobs) limits.start(job)
@@ -115,7 +115,7 @@ export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: S
   const keepsPlace = jobs.length === 0 && next !== undefined && limits.mayStart(next)
   if (keepsPlace && priority === ticket.priority) return null
 
-  // The new ticket must not be the old one, which this turn deletes.
+  // The new ticket must not be the old one, which this visit deletes.
   const later = { ...stamp, revision: Math.max(stamp.revision ?? 0, ticket.time + 1) }
   const again = issueTicket(
     group,
@@ -126,12 +126,12 @@ export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: S
     cmp({ from: linePrefix(group), to: linePrefix(group) + rank }).modRevision.lt(revision + 1)
   const hasShortened = next !== undefined && limits.starts.shortenFor(next.terms, stamp.time)
   let decision = again
-  if (next === undefined) decision = [when([isAsRead('~')], [op.delete(turnKey(group))], again)]
+  if (next === undefined) decision = [when([isAsRead('~')], [op.delete(statusKey(group))], again)]
   else if (state.settings.isPaused === true) decision = issueTimedTicket(group, priority, pausedTicketTime(stamp.time))
   else if (limits.isFull(next)) {
     const stillFull = (limits.isHeld ? [holder!] : running).map(each => cmp(each.key).modRevision.eq(each.modRevision))
     decision = [
-      when(stillFull, [op.put(turnKey(group), encodeText(restMark + ticketKey(group, priority, later)))], again)
+      when(stillFull, [op.put(statusKey(group), encodeText(restMark + ticketKey(group, priority, later)))], again)
     ]
   } else if (!limits.mayStart(next))
     decision = issueTimedTicket(group, priority, limits.starts.allowedAt(next.terms, stamp.time))
@@ -143,7 +143,7 @@ export function planTurn(state: GroupState, jobs: readonly Candidate[], stamp: S
     const { value, ttl } = limits.starts.encode(stamp.time)
     operations.push(op.put(rateKey(group), value, { ttl }))
   }
-  const conditions = [cmp(turnKey(group)).modRevision.eq(turn!.modRevision)]
+  const conditions = [cmp(statusKey(group)).modRevision.eq(status!.modRevision)]
   return { jobs, group, conditions, operations, keys: decisionKeys + running.length }
 }
 
@@ -152,9 +152,11 @@ function scheduleOf({ id, terms }: Candidate): string {
 }
 
 /** The valid ticket of a group; null if it is closed, rests, or waits for a time. */
-function ticketOf(turn: Entry<Uint8Array> | null): (Waiting & { readonly key: string; readonly order: number }) | null {
-  const key = turn === null ? '' : decodeText(turn.value)
-  return isTicketLane(laneOf(key)) ? { key, order: orderOf(key), ...parseWaiting(key) } : null
+function ticketOf(
+  status: Entry<Uint8Array> | null
+): (Waiting & { readonly key: string; readonly order: number }) | null {
+  const key = status === null ? '' : decodeText(status.value)
+  return isTicketSection(sectionOf(key)) ? { key, order: orderOf(key), ...parseWaiting(key) } : null
 }
 
 /** Puts a delayed job where its promotion would put it, unless that is behind the part of the line that was read. */
@@ -165,7 +167,7 @@ function withJob(line: readonly Candidate[], job: Candidate | undefined, isCut: 
   return at >= 0 ? line.toSpliced(at, 0, job) : isCut ? line : [...line, job]
 }
 
-/** The limits of a group, while a turn starts its jobs. */
+/** The limits of a group, while a visit starts its jobs. */
 class GroupLimiter {
   readonly starts: RecentStarts
   /** The group waits for a delayed retry. It does not once an operator has allowed it more than one job. */

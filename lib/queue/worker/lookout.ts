@@ -1,4 +1,4 @@
-// Tells an idle worker when to read the head of its queue, without polling and without waking all workers for one job.
+// Tells an idle worker when to read the front of its queue, without polling and without waking all workers for one job.
 //
 // Idle workers line up for the lock `lookout`. Its holder watches for new jobs and takes them. When it has no slot for
 // one, it leaves the line, which wakes the next worker.
@@ -13,18 +13,18 @@ import { letExpire } from '../../client/lock/lease.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { hasCode } from '../format/error-text.ts'
 import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from '../format/queue-keys.ts'
-import { type QueueHead, readQueueHead } from './queue-front.ts'
+import { type QueueFront, readQueueFront } from './queue-front.ts'
 import { Wakeup } from './wakeup.ts'
 import type { WorkerContext } from './worker-context.ts'
 
 /** The part of the dispatcher that the lookout informs. */
-export interface HeadReader {
-  /** The last read of the head that found no due job. */
-  readonly idleHead: QueueHead
-  /** When the first job is due; Infinity if there is none, or while the head is being read. */
+export interface FrontReader {
+  /** The last read of the front that found no due job. */
+  readonly idleFront: QueueFront
+  /** When the first job is due; Infinity if there is none, or while the front is being read. */
   readonly nextAt: number
-  /** The head may have changed since it was read. */
-  headChanged(): void
+  /** The front may have changed since it was read. */
+  frontChanged(): void
 }
 
 const lockName = 'lookout'
@@ -42,11 +42,11 @@ export class Lookout {
   /** Resolves when the lock is neither held nor awaited. */
   ended: Promise<unknown> = Promise.resolve()
   readonly #context: WorkerContext
-  readonly #reader: HeadReader
+  readonly #reader: FrontReader
   /** Ends the wait for the lock, or releases it; null unless the worker is in the line. */
   #inLine: AbortController | null = null
 
-  constructor(context: WorkerContext, reader: HeadReader) {
+  constructor(context: WorkerContext, reader: FrontReader) {
     this.#context = context
     this.#reader = reader
   }
@@ -85,13 +85,13 @@ export class Lookout {
       for await (const keys of this.#context.jobs.changes(duePrefix, 'put', lock.signal)) {
         this.isWatching = true
         const isEarlier = keys.map(parseWaiting).some(job => isDue(job, this.#reader.nextAt - 1))
-        if (keys.length === 0 || isEarlier) this.#reader.headChanged()
+        if (keys.length === 0 || isEarlier) this.#reader.frontChanged()
       }
     } catch (error) {
       if (!lock.signal.aborted) throw error
     } finally {
       this.isWatching = false
-      this.#reader.headChanged()
+      this.#reader.frontChanged()
       inLine.removeEventListener('abort', release)
       if (!lock.signal.aborted) release()
     }
@@ -101,9 +101,9 @@ export class Lookout {
   async #awaitLock(inLine: AbortSignal): Promise<Lock | null> {
     const { jobs, settings } = this.#context
     const waiting = new AbortController()
-    let head = this.#reader.idleHead
+    let front = this.#reader.idleFront
     const supervise = async (): Promise<void> => {
-      head = await this.#checkHolder(head, waiting.signal)
+      front = await this.#checkHolder(front, waiting.signal)
     }
     void this.#repeat(supervise, waiting.signal)
     try {
@@ -117,30 +117,30 @@ export class Lookout {
   }
 
   /**
-   * Waits until a job is due, gives the holder time to take it, and returns the head after that. The watch is closed
+   * Waits until a job is due, gives the holder time to take it, and returns the front after that. The watch is closed
    * meanwhile, so a waiting worker costs at most one watch and one read a second, however many jobs there are.
    */
-  async #checkHolder(head: QueueHead, signal: AbortSignal): Promise<QueueHead> {
+  async #checkHolder(front: QueueFront, signal: AbortSignal): Promise<QueueFront> {
     const { jobs } = this.#context
-    const known = await this.#awaitJobs(head, signal)
+    const known = await this.#awaitJobs(front, signal)
     const expected = new Set(known.filter(job => isDue(job, jobs.now())).map(attemptName))
     await new Wakeup(jobs.env).wait(signal, patienceMs + jobs.env.random(patienceMs))
-    const next = await readQueueHead(jobs, checkedJobs, { signal })
+    const next = await readQueueFront(jobs, checkedJobs, { signal })
     if (next.entries.some(job => expected.has(attemptName(job)))) {
-      this.#reader.headChanged()
+      this.#reader.frontChanged()
       await this.#removeHolder(signal)
     }
     return next
   }
 
-  /** Returns the jobs of `head` when one of them is due, or else the first jobs that are added after it. */
-  async #awaitJobs(head: QueueHead, signal: AbortSignal): Promise<readonly Waiting[]> {
+  /** Returns the jobs of `front` when one of them is due, or else the first jobs that are added after it. */
+  async #awaitJobs(front: QueueFront, signal: AbortSignal): Promise<readonly Waiting[]> {
     const { jobs } = this.#context
-    const waitMs = (): number => Math.min(...head.entries.map(job => (job.isImmediate ? 0 : job.time - jobs.now())))
-    if (waitMs() <= 0) return head.entries
+    const waitMs = (): number => Math.min(...front.entries.map(job => (job.isImmediate ? 0 : job.time - jobs.now())))
+    if (waitMs() <= 0) return front.entries
     const changed = new Wakeup(jobs.env)
     const watching = new AbortController()
-    const added = this.#firstAdded(head.revision, watching.signal).finally(changed.set)
+    const added = this.#firstAdded(front.revision, watching.signal).finally(changed.set)
     // The error of the watch matters only if the watch is what ends the wait.
     added.catch(() => {})
     try {
@@ -149,13 +149,13 @@ export class Lookout {
         signal.throwIfAborted()
         return await added
       }
-      return head.entries
+      return front.entries
     } finally {
       watching.abort()
     }
   }
 
-  /** Waits for the first keys that enter the lanes after a revision. None if the history no longer has them. */
+  /** Waits for the first keys that enter the sections after a revision. None if the history no longer has them. */
   async #firstAdded(revision: number, signal: AbortSignal): Promise<Waiting[]> {
     for await (const keys of this.#context.jobs.changesAfter(revision, duePrefix, 'put', signal))
       return keys.map(parseWaiting)

@@ -4,7 +4,7 @@
 //
 // 1. the highest priority;
 // 2. within that, a group and a job without a group alternately;
-// 3. among groups, the one whose last turn is the longest ago;
+// 3. among groups, the one whose last visit is the longest ago;
 // 4. within a group, or without one, the first job of the line.
 //
 // A worker knows only a part of the queue. When a slot belongs to a job that the worker has not read, or cannot claim
@@ -31,7 +31,7 @@ export interface Contender {
 export interface Situation {
   readonly slots: number
   readonly ungrouped: Offer
-  /** The groups of one priority are in the order of their turns. */
+  /** The groups of one priority are in the order of their visits. */
   readonly contenders: readonly Contender[]
   /** The last job that the worker has started had no group. */
   readonly isGroupNext: boolean
@@ -41,7 +41,7 @@ export interface Choice {
   /** How many jobs without a group start. */
   readonly ungrouped: number
   /** How many jobs of each group start, in the order of the last slot that each has got. */
-  readonly turns: ReadonlyMap<string, number>
+  readonly jobsByGroup: ReadonlyMap<string, number>
   readonly isGroupNext: boolean
   /**
    * Absent unless the choice has stopped early. `slots` counts the unfilled slots, and `at` is the group that owns the
@@ -53,7 +53,7 @@ export interface Choice {
 export const noJob = -1
 
 export function chooseNextJobs({ slots, ungrouped, contenders, isGroupNext: beginsWithGroup }: Situation): Choice {
-  const turns = new Map<string, number>()
+  const jobsByGroup = new Map<string, number>()
   const waiting = contenders.map(contender => ({ contender, taken: 0, priority: priorityAt(contender, 0) }))
   let [taken, isGroupNext] = [0, beginsWithGroup]
   for (let left = slots; left > 0; left--) {
@@ -62,21 +62,21 @@ export function chooseNextJobs({ slots, ungrouped, contenders, isGroupNext: begi
     if (ofGroup === noJob && ofJob === noJob) break
     if (ofJob > ofGroup || (ofJob === ofGroup && !isGroupNext)) {
       if (taken === ungrouped.priorities.length)
-        return { ungrouped: taken, turns, isGroupNext, stop: { slots: left, at: null } }
+        return { ungrouped: taken, jobsByGroup, isGroupNext, stop: { slots: left, at: null } }
       taken++
       isGroupNext = true
       continue
     }
     const { contender } = best!
     if (best!.taken >= (contender.offer?.priorities.length ?? 0))
-      return { ungrouped: taken, turns, isGroupNext, stop: { slots: left, at: contender } }
+      return { ungrouped: taken, jobsByGroup, isGroupNext, stop: { slots: left, at: contender } }
     best!.priority = priorityAt(contender, ++best!.taken)
     waiting.push(...waiting.splice(waiting.indexOf(best!), 1))
-    turns.delete(contender.group!)
-    turns.set(contender.group!, best!.taken)
+    jobsByGroup.delete(contender.group!)
+    jobsByGroup.set(contender.group!, best!.taken)
     isGroupNext = false
   }
-  return { ungrouped: taken, turns, isGroupNext }
+  return { ungrouped: taken, jobsByGroup, isGroupNext }
 }
 
 function priorityAt({ bound, offer }: Contender, at: number): number {

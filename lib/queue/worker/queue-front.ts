@@ -1,37 +1,37 @@
-// Reads the first entries of each lane of a queue.
+// Reads the first entries of each section of a queue.
 import type { CallOptions } from '../../client/options.ts'
-import { duePrefix, laneOf, lanes, pausedKey, type QueueLane } from '../format/queue-keys.ts'
+import { duePrefix, pausedKey, type QueueSection, sectionOf, sections } from '../format/queue-keys.ts'
 import { type Candidate, candidateOf, type JobTable } from '../store/job-table.ts'
 
-export interface HeadEntry extends Candidate {
-  readonly lane: QueueLane
+export interface FrontEntry extends Candidate {
+  readonly section: QueueSection
 }
 
-export interface QueueHead {
+export interface QueueFront {
   /** No entry was read before this revision. */
   readonly revision: number
   /** Due or not. None while the queue is paused. */
-  readonly entries: readonly HeadEntry[]
+  readonly entries: readonly FrontEntry[]
 }
 
-/** Reads at least the first `limit` entries of each lane. That takes one read unless the queue has so many in all. */
-export async function readQueueHead({ store }: JobTable, limit: number, options: CallOptions): Promise<QueueHead> {
+/** Reads at least the first `limit` entries of each section. That takes one read unless the queue has so many in all. */
+export async function readQueueFront({ store }: JobTable, limit: number, options: CallOptions): Promise<QueueFront> {
   const read = async (bounds: { from: string; to: string }, most: number) => {
     const range = store.range({ ...bounds, limit: most, ...options })
     const found = await range.toArray()
     const revision = range.revision!
     const entries = found.flatMap(entry => {
-      const lane = laneOf(entry.key)
-      return lane === undefined ? [] : { ...candidateOf(entry), lane }
+      const section = sectionOf(entry.key)
+      return section === undefined ? [] : { ...candidateOf(entry), section }
     })
     return { found, revision, entries }
   }
-  const { found, revision, entries } = await read({ from: duePrefix, to: lanes.timed.to }, limit)
+  const { found, revision, entries } = await read({ from: duePrefix, to: sections.timed.to }, limit)
   if (found.some(({ key }) => key === pausedKey)) return { revision, entries: [] }
   if (found.length < limit) return { revision, entries }
   const last = found.at(-1)!.key
-  const rest = Object.entries(lanes).flatMap(([name, { from, to }]) => {
-    const missing = limit - entries.filter(({ lane }) => lane === name).length
+  const rest = Object.entries(sections).flatMap(([name, { from, to }]) => {
+    const missing = limit - entries.filter(({ section }) => section === name).length
     return to <= last || missing === 0 ? [] : read({ from: from > last ? from : `${last}\0`, to }, missing)
   })
   return { revision, entries: [...entries, ...(await Promise.all(rest)).flatMap(each => each.entries)] }

@@ -10,11 +10,11 @@ import { frontPriority } from '../format/queue-keys.ts'
 import { type Candidate, type Selection, stepsPerTransaction } from '../store/job-table.ts'
 import type { DueBacklog } from './due-backlog.ts'
 import { type GroupState, lineWindow, readGroups } from './group-state.ts'
-import { type GroupOffer, jobsPerTurnMax, offerOf, planTurn, priorityOf } from './group-visit.ts'
+import { type GroupOffer, jobsPerVisitMax, offerOf, planVisit, priorityOf } from './group-visit.ts'
 import { type Choice, type Contender, chooseNextJobs, noJob, type Offer } from './next-jobs.ts'
 import { pauseMs, type WorkerContext } from './worker-context.ts'
 
-/** What the worker claims or writes, and the entries of the head that it stands for. */
+/** What the worker claims or writes, and the entries of the front that it stands for. */
 export interface ClaimPlan {
   readonly entries: readonly Candidate[]
   readonly selection: Selection
@@ -26,9 +26,9 @@ export interface RoundParts {
   readonly slots: number
   /** The jobs without a group that are due: by priority, and then in the order in which they start. */
   readonly ungrouped: readonly Candidate[]
-  /** In the order of their turns. */
+  /** In the order of their visits. */
   readonly tickets: readonly Candidate[]
-  /** The highest priority of the tickets that the head does not have; `noJob` if it has all. */
+  /** The highest priority of the tickets that the front does not have; `noJob` if it has all. */
   readonly unreadPriority: number
   readonly isGroupNext: boolean
   readonly isLeft: (job: Candidate) => boolean
@@ -76,18 +76,18 @@ export async function planRound(parts: RoundParts): Promise<Round> {
   }
   if (choice.stop?.at === null) backlog.noteAwaited(null)
   const stamp = jobs.stamp()
-  const places = new Map([...choice.turns.keys()].map((group, at) => [group, at + 1]))
+  const places = new Map([...choice.jobsByGroup.keys()].map((group, at) => [group, at + 1]))
   const plans = parts.ungrouped
     .slice(0, choice.ungrouped)
     .map((job): ClaimPlan => ({ entries: [job], selection: { jobs: [job] } }))
   for (const [group, state] of states) {
     const [offer, entries] = [offers.get(group)!, ticketsOf.get(group) ?? []]
-    const taken = offer.jobs.slice(0, choice.turns.get(group) ?? 0)
+    const taken = offer.jobs.slice(0, choice.jobsByGroup.get(group) ?? 0)
     if (offer.awaitsPromotion) backlog.noteAwaited(group)
     if (offer.isLeft) for (const ticket of entries) left.leaveTicket(ticket, stamp.time + pauseMs)
-    const selection = planTurn(state, taken, { ...stamp, order: places.get(group) ?? 0 })
+    const selection = planVisit(state, taken, { ...stamp, order: places.get(group) ?? 0 })
     if (selection !== null) plans.push({ entries, selection })
-    plans.push(...entries.filter(({ key }) => key !== decodeText(state.turn?.value ?? emptyValue)).map(removalOf))
+    plans.push(...entries.filter(({ key }) => key !== decodeText(state.status?.value ?? emptyValue)).map(removalOf))
   }
   return { plans, ungrouped: choice.ungrouped, isGroupNext: choice.isGroupNext }
 }
@@ -100,7 +100,7 @@ function ungroupedOffer({ ungrouped, backlog }: RoundParts): Offer {
   return { priorities: before.map(({ priority }) => priority), beyond }
 }
 
-/** A group that has no ticket yet gets its turn after those that have one. */
+/** A group that has no ticket yet gets its visit after those that have one. */
 function boundsOf(
   { backlog, unreadPriority }: RoundParts,
   ticketsOf: ReadonlyMap<string, readonly Candidate[]>
@@ -148,7 +148,7 @@ async function readOffers(
   const first = await readGroups(
     jobs,
     groups,
-    context.hasOrderedGroups ? lineWindow : Math.min(share, jobsPerTurnMax) + 1
+    context.hasOrderedGroups ? lineWindow : Math.min(share, jobsPerVisitMax) + 1
   )
   const again = await readGroups(
     jobs,

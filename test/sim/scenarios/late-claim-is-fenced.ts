@@ -2,7 +2,7 @@
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
 import { JobTable } from '../../../lib/queue/store/job-table.ts'
-import { readQueueHead } from '../../../lib/queue/worker/queue-front.ts'
+import { readQueueFront } from '../../../lib/queue/worker/queue-front.ts'
 import { register } from '../../../lib/queue/worker/registration.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimClients } from '../../helpers/sim/sim-clients.ts'
@@ -14,7 +14,7 @@ export async function scenario(): Promise<void> {
   const jobs = new JobTable(db.namespace('\0jobqueue\0jobs\0').internals.raw)
   const registration = await sim.end(register(jobs, 'late', 1, { ttl: 5000, signal: new AbortController().signal }))
   await sim.end(queue.add('x', { delay: 2000 }))
-  const { entries } = await sim.end(readQueueHead(jobs, 1, {}))
+  const { entries } = await sim.end(readQueueFront(jobs, 1, {}))
   let runs = 0
   queue.work(() => runs++)
   await sim.end(registration.release())
