@@ -120,7 +120,7 @@ export interface QueueTransaction<In> {
   remove(id: string, options?: RemoveOptions): Promise<boolean>
 }
 
-/** A job with its place. `time` is null if it is due at once. */
+/** A job that is about to be added. `time` is when it is due, or null for immediately. */
 interface Addition {
   readonly id: string
   readonly job: JobRecord
@@ -132,7 +132,8 @@ interface Addition {
 export type ScheduleOutcome = 'added' | 'updated' | 'unchanged'
 
 /**
- * Workers watch only for new keys. No group can have the name in this ticket, so the first one that sees it deletes it.
+ * `resume` writes this ticket to wake the workers. They watch only for new keys, so they would not notice that the key
+ * of the pause is deleted. The ticket names a group that cannot exist, so the first worker that reads it deletes it.
  */
 const resumeNotice = ticketKey('\0', 0, { time: 0, order: 0 })
 
@@ -494,7 +495,10 @@ export class JobQueue<V = unknown, In = V> {
   readonly #decode = (data: Uint8Array): V => this.#values.codec.decode(data) as V
 }
 
-/** Any other job is sent at once, in the order of the client's calls. A wrong clock only misplaces it for a moment. */
+/**
+ * Whether `add` must wait for the time of the nodes. A job that is due immediately need not: a wrong clock affects only
+ * its place in the queue, and `#send` corrects that afterwards.
+ */
 function dependsOnClock({ delay, at, every }: AddOptions): boolean {
   return Boolean(delay) || at !== undefined || every !== undefined
 }

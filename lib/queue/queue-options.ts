@@ -80,10 +80,10 @@ export interface JobScheduleOptions extends Pick<AddOptions, 'priority' | 'group
    */
   readonly timeZone?: string | undefined
   /**
-   * No run of a new schedule is due before this time has passed. For one that exists, it matters only to a new timing.
+   * Delays the first run of a new schedule. An existing schedule ignores it, unless `every` or `cron` changes too.
    */
   readonly delay?: AddOptions['delay']
-  /** No run of a new schedule is due before this date. For one that exists, it matters only to a new timing. */
+  /** The earliest time of the first run. An existing schedule ignores it, unless `every` or `cron` changes too. */
   readonly at?: AddOptions['at']
 }
 
@@ -205,9 +205,11 @@ export const scheduleOptionNames = ['every', 'cron', 'timeZone', 'delay', 'at', 
 export const concurrencyMax = 1000
 const priorityMax = 100
 const groupLengthMax = 128
-/** The id of a dead run has an `@` and a revision more. */
+/** Leaves room for the `@` and the revision that are appended to the id of a dead run. */
 const repeatingIdLengthMax = idLengthMax - 17
-/** As seconds since 1970, these numbers are the years 2001 to 5138. As milliseconds they end in 1973. */
+/**
+ * An `at` in this range was probably given in seconds: it then means 2001 to 5138, and otherwise 1973 at the latest.
+ */
 const secondsRange = { from: 1e9, to: 1e11 }
 const cronLengthMax = 200
 const rememberMsDefault = 86_400_000
@@ -219,7 +221,10 @@ export function checkJobId(id: string): void {
   refuseInput(`the id of a job must be a string of 1 to ${idLengthMax} characters`)
 }
 
-/** A computed delay may have just passed, which means now. @throws StrettoError BAD_REQUEST */
+/**
+ * A negative delay counts as 0, because the caller may have computed it from a time that has just passed.
+ * @throws StrettoError BAD_REQUEST
+ */
 export function parseDelay(delay: Duration, name: string): number {
   const ms = typeof delay === 'string' ? millisecondsOf(delay) : delay
   if (typeof ms === 'number' && !Number.isNaN(ms)) return Math.ceil(Math.min(Math.max(ms, 0), timeMax))
@@ -372,8 +377,9 @@ export function parseWorkerOptions(
     timeoutMs: timeout === undefined ? null : parseMs(timeout, 'timeout'),
     onDead,
     retryDelayMs(failures, losses, error) {
-      // One loss may be the fault of another job, so it does not end the last attempt. The second bound ends
-      // a job that blocks each of its workers for too long: those come back, so their losses do not add up.
+      // A job that has lost its worker is retried even after its last attempt, because another job may have caused the
+      // crash. But a job that blocks the event loop beyond the ttl never reaches `lossesMax`, because its workers come
+      // back and are not counted. The limit of `attempts + lossesMax` failures ends such a job.
       const mayRetry = losses === 0 ? failures < attempts : losses < lossesMax && failures < attempts + lossesMax
       const delay = mayRetry ? delayOf(failures, error) : null
       catchRejection(delay, printFailureOf(`\`backoff\` of the ${name}`))

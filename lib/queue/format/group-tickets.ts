@@ -1,4 +1,9 @@
-// The tickets by which groups ask for a visit, and the writes that wake a group.
+// Computes the tickets of groups, and the writes that wake a group.
+//
+// The due jobs of a group wait in its line. A ticket is one key that stands for the whole line, and asks a worker to
+// visit the group and claim jobs from it. The status key of the group names its valid ticket; any other ticket of the
+// group is obsolete. A group that is at its concurrency, or is held up by the retry of a job, rests: it has no ticket.
+// A wake is a conditional write that gives a group a ticket if it needs one.
 //
 //            add                     full or held
 //   closed ───────► has a ticket ───────────────────► rests
@@ -7,10 +12,12 @@
 //                        └── has a timed ticket, while its rate is used up or it is paused
 //
 // Workers read tickets and never search the lines. So a job costs the same however many jobs and groups wait, and a
-// group that may start nothing is in nobody's way. A new ticket goes to the end of its priority, so groups take turns.
+// group that may start nothing costs nothing. A new ticket sorts behind the others of its priority, so the groups are
+// served in rotation.
 //
 // Invariants:
-// - A group whose line has a job has a valid ticket, or rests while a claim or a delayed retry of it exists.
+// - A group with a job in its line either has a valid ticket or rests. It rests only while it has an active job or
+//   waits for a retry, and the end of either wakes it.
 // - No job that the group can start has a higher priority than its ticket. A wake reads nothing, so it often does not
 //   know the priority of the next job. It then writes an unranked ticket, which stands before all others until a
 //   worker has read the group and corrected it. Version 0.3.0 does not keep this invariant.
@@ -40,11 +47,14 @@ export interface Wake {
   readonly priority: number
 }
 
-/** The value of the `turn/` key of a resting group begins with it. It sorts behind every ticket. */
+/** The status of a resting group begins with this mark, which sorts behind the key of every ticket. */
 export const restMark = '~'
 /** The most keys that the step of a wake names. */
 export const wakeKeys = 10
-/** A paused group keeps a timed ticket, so that workers of 0.3.0 resume it after a rollback instead of stranding it. */
+/**
+ * A paused group keeps a timed ticket that is due within this time. Workers of 0.3.0 cannot resume a group, so after a
+ * rollback they would never run its jobs if it had no ticket.
+ */
 const pausedTicketMs = 3_600_000
 
 /** The wakes of one transaction, which may write the ticket of a group only once. */
@@ -69,14 +79,15 @@ export class Wakes {
 export function wakeStep({ group, reason, priority }: Wake, stamp: Stamp): Step {
   const status = cmp(statusKey(group))
   const ticket = issueTicket(group, priority, stamp)
-  // A job of the lowest priority stands behind all others of its line, so it matters only if there is no other.
+  // A new job of the lowest priority goes to the end of the line. It needs a ticket only if the line was empty.
   if (reason === 'added' && priority === 0) return when([status.absent()], ticket)
   const rank = ticketPrefix + rankPrefix(priority)
   const reopen = (isMostUrgent: Comparison<Uint8Array>): Operation[] => [
     when([isMostUrgent], ticket, issueTicket(group, frontPriority, stamp)),
     op.delete(restKey(group))
   ]
-  // A resting group remembers the priority of its next job.
+  // The status of a resting group contains the priority of its next job. If that is not above the priority of the job
+  // that has ended, the latter is a valid upper bound for the ticket. Otherwise the ticket is unranked.
   if (reason === 'ended')
     return when([status.value.gt(encodeText(restMark))], reopen(status.value.gt(encodeText(restMark + rank))))
   const hasTicket = [status.value.gt(encodeText(ticketPrefix)), status.value.lt(encodeText(`${rank}~`))]

@@ -43,8 +43,9 @@ interface Place {
 }
 
 /**
- * Added to the rank of a dead run that is retried. Only one of them can run at a time, so a thousand of them would
- * otherwise hide the runs of all other schedules, which share their group.
+ * This offset sorts the retried dead runs of schedules behind all regular runs. Schedules without a group share one
+ * line, of which a worker reads only the beginning. The dead runs of one schedule start one at a time, so a thousand of
+ * them at the beginning would hold up all other schedules.
  */
 const retriedRunsFrom = 8 * 16 ** 10
 
@@ -59,7 +60,7 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   const { group, priority } = job
   const holds = holdsGroup ? group : undefined
   const due = { ...stamp, time: Math.min(time, timeMax) }
-  // A timed job needs no promotion, but has neither a priority nor a line.
+  // A delayed job without a priority or a group can be claimed directly at its time. Any other must be promoted first.
   const position = (group === undefined && !priority ? 'due/' : sections.scheduled.from) + dueTimeOf(due) + id
   const record = { ...job, position, time: due.time, isHolder: holdsGroup || undefined }
   const writes = writesOf(id, record, { ...termsOf(job), holds, group, priority })
@@ -74,7 +75,7 @@ export function addingMove(id: string, job: JobRecord, stamp: Stamp, time: numbe
   return isNewId ? move : withWrites(move, [{ key: resultKey(id), value: null }])
 }
 
-/** The writes that take a job from a position other than a claim. Its group may have been waiting for this job. */
+/** Deletes the position of a job that is not active. It also wakes the group, which may have waited for this job. */
 export function leaving(position: string, { holds }: Terms): Move {
   const writes = [{ key: position, value: null }]
   if (holds !== undefined) writes.push({ key: heldKey(holds), value: null })
@@ -95,7 +96,10 @@ export function completingMove(id: string, job: JobRecord, stamp: Stamp): Move {
   return { writes: [ttl === 0 ? { key: jobKey(id), value: null } : { key: jobKey(id), value: emptyValue, ttl }] }
 }
 
-/** A schedule goes on, and its run becomes a dead job of its own. `token` makes the id of that job unique. */
+/**
+ * The id that a job has once it is dead. A schedule keeps its id for the next run, so its dead run gets a new one,
+ * which `token` makes unique.
+ */
 export function deadIdOf(id: string, job: JobRecord, token: number): string {
   return job.everyMs ? `${id}@${token}` : id
 }

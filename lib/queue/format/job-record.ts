@@ -1,7 +1,8 @@
 // The values in which a queue stores its jobs. `queue-keys.ts` has the keys.
 //
-// A record is a header in JSON, a line feed, and the encoded data. The value of a position is empty, or its `Terms` in
-// JSON. Optional fields are absent unless a job uses their feature, and workers of 0.2.1 drop them from a record.
+// A job has two keys. Its record is a header in JSON, a line feed, and the encoded data. Its position is the key that
+// sorts it among the other jobs, and has as its value the job's `Terms` in JSON, or nothing. Optional fields are absent
+// unless a job uses their feature. Workers of 0.2.1 drop them when they write a record again.
 import { concatBytes } from '../../base/bytes.ts'
 import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
@@ -78,7 +79,7 @@ export interface JobHeader extends GroupLimits {
   readonly timeZone?: string | undefined
   /** The time for which the current run was planned. A dead run keeps it. */
   readonly plannedAt?: number | undefined
-  /** The time of the next regular run, while an extra one takes place before it. */
+  /** The time of the next regular run, if `runNow` has inserted an extra run before it. */
   readonly regularAt?: number | undefined
   /** The schedule was removed during this run, and ends with it. */
   readonly isLast?: boolean | undefined
@@ -90,7 +91,8 @@ export interface JobRecord extends JobHeader {
 }
 
 /**
- * What a worker must know of a job or ticket before it claims or promotes it.
+ * The value of a position or a ticket. It repeats the fields that a worker needs to choose among jobs, so that the
+ * worker does not have to read their records.
  * @internal
  */
 export interface Terms extends GroupLimits {
@@ -144,7 +146,8 @@ export function encodeJob(record: JobRecord): Uint8Array {
 }
 
 /**
- * Null for a completed job. Bytes that are no record become the data of a malformed one.
+ * Returns null for the empty value that remembers the id of a completed job. If the bytes cannot be parsed, it returns
+ * a record that is marked as malformed and has these bytes as its data.
  * @internal
  */
 export function decodeJob(bytes: Uint8Array): JobRecord | null {
@@ -177,7 +180,7 @@ export function infoOf<V>(id: string, record: JobRecord, state: JobState, decode
   try {
     return { ...info, data: decode(record.data) }
   } catch {
-    // Such data are a common reason for a dead job, so they must not hide the list.
+    // Data that cannot be decoded is a common reason for a dead job, so it must not make the list of dead jobs fail.
     return { ...info, data: undefined }
   }
 }
@@ -193,7 +196,7 @@ export function decodeTerms(bytes: Uint8Array): Terms & GroupSettings {
   return bytes.length === 0 ? {} : parseFields(bytes)
 }
 
-/** The fields of an object in JSON, also those of later releases. None if a known one has the wrong type. */
+/** Parses a JSON object, and keeps the fields of later releases. Returns {} if a known field has the wrong type. */
 function parseFields(bytes: Uint8Array): object {
   try {
     const fields = JSON.parse(decodeText(bytes)) as object

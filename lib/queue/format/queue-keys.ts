@@ -8,16 +8,16 @@
 //   due/<rank><id>                   ready: every worker may claim the job
 //   due/<time><id>                   timed: every worker may claim it from that time on
 //   due+<time><id>                   scheduled: at that time a worker promotes it to ready, or to the line of its group
-//   line/<group>\0<rank><id>         it waits for a visit of its group
+//   line/<group>\0<rank><id>         it is due, and waits in the line of its group
 //   active/<worker>/<id>             a worker has claimed it
 //   running/<group>\0<worker>/<id>   the same for a job of a group
 //   dead/<id>                        it has used up its attempts
 //
 // A group has these keys only while jobs are in its line (`group-tickets.ts`):
 //
-//   due.<rank><group>                a ticket: a worker should give the group a visit
+//   due.<rank><group>                a ticket: a worker should visit the group and claim its jobs
 //   due,<time><group>                a ticket that a worker promotes at that time, when the rate limit allows a job
-//   turn/<group>                     the key of its valid ticket; with `~` before it if it rests until a job of it ends
+//   turn/<group>                     its status: the key of its valid ticket, with `~` before it while the group rests
 //   held/<group>                     the position of a delayed retry for which an ordered group waits
 //   rate/<group>                     its recent starts, with a ttl
 //
@@ -29,20 +29,24 @@
 //   cancel/<worker>/<token>/<id>     tells a worker that one of its claims is gone, with a ttl
 //   reserve/<number>, rest/<group>   only 0.3.0 writes these, to keep room within a quota. Later releases delete them
 //
-// A rank is `#`, 255 minus the priority, the Unix milliseconds, an order within them, and `!`. A time is the Unix
-// milliseconds, an order, and `@`. All numbers are hexadecimal, and both have 18 characters. So ready jobs never stand
-// behind delayed ones, whatever the clock of their producer says. The rank of a ticket has a revision in place of the
-// milliseconds, because it stands for the jobs of all producers.
+// `<rank>` and `<time>` sort the keys. Both have 18 characters, and their numbers are hexadecimal:
+//
+// - A rank consists of `#`, 255 minus the priority, the Unix milliseconds, a counter within that millisecond, and `!`.
+// - A time consists of the Unix milliseconds, a counter, and `@`.
+//
+// `#` sorts before all digits, so ready jobs stand before timed ones even if the clock of their producer is wrong. The
+// rank of a ticket has a revision instead of the milliseconds, so that the order of the groups depends on no clock.
 //
 // All that a worker may act on begins with `due`, so one read and one watch cover it. Workers of 0.2.1 know only
 // `due/`, `active/` and `dead/`: they run ready and timed jobs in the right order, and never touch a group. Producers
 // of 0.2.1 write a time that ends with `!` for a job that is due immediately.
 
-/** The parts of the index of due work, in the order of their keys. Each is sorted by urgency. */
+/** The ranges into which the keys that begin with `due` are divided. In each, the most urgent entry comes first. */
 export const sections = {
   scheduled: { from: 'due+', to: 'due,' },
   timedTicket: { from: 'due,', to: 'due-' },
-  // These are read apart from the other tickets, so that many of them cannot hide those.
+  // Tickets whose priority is not known yet sort first. They have a section of their own, because many of them would
+  // otherwise fill a worker's read, and it would see no other ticket.
   unrankedTicket: { from: 'due.', to: 'due.#01' },
   ticket: { from: 'due.#01', to: 'due/' },
   ready: { from: 'due/', to: 'due/0' },
@@ -66,11 +70,12 @@ const sortLength = 18
 /** How many jobs a rank can order within one millisecond. */
 export const ranksPerMs = 16 ** 3
 /**
- * The group of the schedules that have no other one. Workers of 0.2.1 would end a schedule, but never touch a group.
+ * A schedule without a group is stored in this one. That hides it from workers of 0.2.1, which do not read groups, and
+ * would delete a schedule after its first run.
  */
 export const schedulesGroup = ''
 
-/** A moment, and the number of positions that a process has made in the same millisecond before. */
+/** The time of a write. `order` counts the earlier stamps of the process within the same millisecond. */
 export interface Stamp {
   readonly time: number
   readonly order: number
@@ -80,7 +85,7 @@ export interface Stamp {
   readonly serial?: number
 }
 
-/** What a key with a rank or a time says. */
+/** The parsed key of a ticket, or of a job that is waiting or delayed. */
 export interface Waiting {
   /** The id of the job, or the group of a ticket. */
   readonly id: string
@@ -93,6 +98,7 @@ export interface Waiting {
 export const jobKey = (id: string): string => `job/${id}`
 export const deadKey = (id: string): string => `dead/${id}`
 export const resultKey = (id: string): string => `result/${id}`
+/** The status of a group names its valid ticket, or marks the group as resting. */
 export const statusKey = (group: string): string => `turn/${group}`
 export const restKey = (group: string): string => `rest/${group}`
 export const heldKey = (group: string): string => `held/${group}`
@@ -107,7 +113,7 @@ export const cancelKey = (worker: string, id: string, token: number): string => 
 export interface JobQueueKey {
   readonly namespace: string
   readonly name: string
-  /** That of all keys of the queue. */
+  /** The prefix that all keys of the queue share. */
   readonly prefix: string
   /** What follows the prefix. */
   readonly rest: string
@@ -197,7 +203,9 @@ export function isDue({ time, isImmediate }: Waiting, now: number): boolean {
   return isImmediate || time <= now
 }
 
-/** Stays the same while a job is promoted or handed back, and changes with each retry. */
+/**
+ * Identifies the next attempt at a job. It changes with each retry, but not when the job is promoted or handed back.
+ */
 export function attemptName({ time, id }: Waiting): string {
   return `${time} ${id}`
 }

@@ -3,10 +3,13 @@ import { decodeText, encodeText } from '../../client/encoding.ts'
 import { ttlMsMin } from '../../protocol/kv/commands.ts'
 import type { GroupLimits } from './job-record.ts'
 
-/** Starts are counted in this many steps of the window, and rounded up: the value stays small at any rate. */
+/**
+ * The window is divided into this many steps, and the starts of one step share a counter. That keeps the stored value
+ * small at any rate. Times are rounded up to the end of a step, so rounding never lets a group exceed its rate.
+ */
 const stepsPerWindow = 32
 
-/** How many starts count until a time, in Unix milliseconds. */
+/** A number of starts, and the time at which they leave the window, in Unix milliseconds. */
 type Count = [until: number, count: number]
 
 /** The starts of a group that count towards its rate. */
@@ -36,8 +39,9 @@ export class RecentStarts {
   }
 
   /**
-   * A start counts for the window of the rate under which it took place. If such starts would keep a job with these
-   * limits waiting for more than its own window, they count as if they had taken place now. True if that is so.
+   * Adapts the counters to a rate with a shorter window. After a change from 100 an hour to 5 a second, the earlier
+   * starts would block the group for up to an hour. In such a case they are made to expire one new window from now.
+   * Returns whether anything has changed.
    */
   shortenFor(limits: GroupLimits, now: number): boolean {
     const end = limits.ratePerMs ? endOfWindow(limits.ratePerMs, now) : Infinity

@@ -1,8 +1,10 @@
 // Computes when the runs of a schedule are due, and names them.
 //
-// A schedule is stored as one job whose record is written again for each run, so its runs cannot overlap. Version 0.3.0
-// knows only `everyMs`. A schedule with `cron` therefore has the longest possible interval in that field: an old worker
-// then parks it at the end of time instead of ending it, and a current worker gives it its right time again.
+// A schedule is stored as one job whose record is written again for each run, so its runs cannot overlap.
+//
+// Workers of 0.3.0 do not know `cron`, and would delete a job without `everyMs` after its first run. A schedule with
+// `cron` therefore also has the longest possible `everyMs`. An old worker then plans the next run for the latest time
+// that a key can hold. Such a schedule is called parked, and a current worker gives it its right time again.
 import { Cron } from 'croner'
 import { compareBytes } from '../../base/bytes.ts'
 import type { JobHeader, JobRecord } from './job-record.ts'
@@ -26,7 +28,8 @@ export const parkedPrefix = sections.scheduled.from + timeMax.toString(16)
 
 /** The first time after `after` that fits the expression. @throws if the expression or the time zone is invalid */
 export function nextCronTime(cron: string, timeZone: string, after: number): number {
-  // The library would take a text with a colon for a single date, and its message for other numbers allows seven.
+  // Croner would read a string with a colon as a single date. And its error for a wrong number of fields says that
+  // seven are allowed, which is not true here.
   if (cron.includes(':') || !/^(?:@\w+|\S+(?:\s+\S+){4,5})$/.test(cron.trim()))
     throw new Error('it needs five fields, or six with the seconds first')
   const options = { timezone: timeZone, mode: '5-or-6-parts', fixedTimeRule: 'no-wildcard' } as const

@@ -29,7 +29,9 @@ export async function retryDeadJobs(scope: JobScope, options: CallOptions): Prom
   return count
 }
 
-/** Schedules stay: whoever drops a backlog does not mean to end them. */
+/**
+ * Removes the jobs in these states. It keeps schedules, because a user who drops a backlog does not mean to end them.
+ */
 export async function removeJobs(scope: JobScope, states: readonly JobState[], options: CallOptions): Promise<number> {
   checkList(states, 'states')
   for (const state of states) checkJobState(state, ['waiting', 'delayed', 'dead'])
@@ -40,7 +42,8 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
     const record = jobKey(idOfPosition(key))
     if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, options))?.everyMs) return false
     const move = withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
-    // A transaction may delete only a few large records, and commits of one tick share a log entry anyway.
+    // Each job gets its own transaction, because one transaction may delete only a few large records. That costs
+    // little, since the transactions of one tick share a log entry.
     const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, jobs.stamp()))
     return (await jobs.commit([step], options))[0]!.succeeded
   }
@@ -61,7 +64,8 @@ async function* presentPositions(
 ): AsyncGenerator<Position[]> {
   const { revision } = await readPauseState(scope.jobs, options)
   const now = scope.jobs.now()
-  // A worker may promote a job meanwhile. It has not changed its state by that, and must not be overlooked.
+  // Positions that are written after the call began are skipped. The exception is a due job that a worker has promoted
+  // meanwhile: it has a new key, but it was already waiting.
   const isPresent = ({ key, value, modRevision }: Position): boolean =>
     modRevision <= revision || (decodeTerms(value).wasDelayed === true && parseWaiting(key).time <= now)
   for (const state of states) {

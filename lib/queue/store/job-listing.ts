@@ -65,8 +65,9 @@ const scanPage = 64
 const searchPage = 500
 
 /**
- * The positions of the jobs in a state, in the order of their keys. With `group`, they are the ones that its jobs can
- * have, and with `isGrouped` those that the jobs of any group can have. Other jobs may share them.
+ * Returns the key ranges that hold the jobs in a state, in key order. `isGrouped` omits the ranges that have only jobs
+ * without a group, and `group` narrows the ranges to that group where the keys allow it. The result can still cover
+ * other jobs, so the caller must filter them.
  * @param now - Unix milliseconds.
  */
 function rangesOf(state: JobState, now: number, group?: string, isGrouped = false): KeyRange[] {
@@ -201,7 +202,8 @@ export async function listSchedules<V>(
 }
 
 /**
- * False if the position shows that its job is no schedule. Version 0.3.0 leaves no mark on a position in a line.
+ * Returns false if the position alone proves that its job is not a schedule, which saves a read of the record. Any job
+ * in the line of a group may be one, because 0.3.0 does not mark schedules there.
  * @internal
  */
 export function mayBeSchedule({ key, value }: Entry<Uint8Array>): boolean {
@@ -235,7 +237,8 @@ export async function countJobs(jobs: JobTable, snapshot: Snapshot): Promise<Job
 }
 
 /**
- * The oldest job is the first of its section, or of its priority in a section or line, so the search skips the others.
+ * Returns for how long the oldest waiting job has been due. Within a section or a line, the jobs of one priority are
+ * sorted by time. So the search reads only the first page of each priority, and skips the rest.
  * @internal
  */
 export async function oldestWaitingMs(jobs: JobTable, snapshot: Snapshot): Promise<number> {

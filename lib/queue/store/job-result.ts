@@ -19,7 +19,10 @@ export type JobEnd =
   | { readonly state: 'completed'; readonly value: unknown; readonly error?: string }
   | { readonly state: 'dead'; readonly error: string }
 
-/** A value that begins with it says why there is no result. No JSON does, so an earlier release fails to read it. */
+/**
+ * A stored result that begins with this mark is an error message. No JSON begins with it, so an earlier release fails
+ * to parse the message instead of returning it as the result.
+ */
 const errorMark = '!'
 /** A result outlives its id by this time, so that it is still there for a caller whose `add` was just refused. */
 const resultGraceMs = 1_000

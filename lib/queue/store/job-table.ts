@@ -11,8 +11,8 @@
 //   deletes the record. So an unchanged record and position mean that nothing has happened to the job.
 // - A claim is identified by the revision that created its key. Each step that ends it requires that key at that
 //   revision and deletes it. So at most one of them is applied for a claim, and all can be repeated safely.
-// - A worker can claim only while it is registered (`registration.ts`). Names of workers are never used again. So once
-//   a registration is gone, the claims under its name are final, and any worker may release them.
+// - A worker can claim only while it is registered (`registration.ts`), and no name is registered twice. So once a
+//   registration is gone, no further claim can appear under its name, and any worker may release the existing ones.
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -52,7 +52,7 @@ export interface Candidate extends Waiting {
   readonly terms: Terms
 }
 
-/** A worker, for as long as its claims last. */
+/** The lock that shows that a worker is alive. When it ends, other workers release the claims of that worker. */
 export interface Registration {
   readonly name: string
   /** Aborts before the registration can expire. */
@@ -62,6 +62,7 @@ export interface Registration {
   release(): Promise<void>
 }
 
+/** The key by which one worker owns an active job. */
 export interface Claim {
   readonly id: string
   readonly key: string
@@ -102,7 +103,7 @@ interface Completion {
   readonly settle: (isApplied: Promise<boolean>) => void
 }
 
-/** Each part of a transaction may name two ranges. */
+/** A transaction may name only a limited number of key ranges, and each step needs up to two. */
 export const stepsPerTransaction = txnRangesMax / 2
 const transactionBytesMax = 1_048_576
 /** The longest id and the longest name of a group, in UTF-8, with a rank. */
@@ -271,8 +272,8 @@ export class JobTable {
   }
 
   /**
-   * Makes each move whose condition holds. A group is woken even if it does not, which only costs a
-   * worker a read.
+   * Commits each move whose condition holds. The groups of all moves are woken, even where the condition fails. A
+   * needless wake is harmless: it only makes a worker read the group.
    */
   commitMoves(
     moves: readonly { readonly condition: Comparison<Uint8Array>; readonly move: Move }[],
@@ -295,7 +296,10 @@ export class JobTable {
     ).responses
   }
 
-  /** Deletes the room that 0.3.0 has kept within a quota, unless its workers may still need it for a group. */
+  /**
+   * Deletes the placeholder keys with which 0.3.0 reserved space in a quota. They stay while jobs wait in groups or for
+   * a promotion, because a worker of 0.3.0 may need that space to start them.
+   */
   async dropOldReserve(options: CallOptions = {}): Promise<void> {
     const isUnused = [cmp(lines).absent(), cmp(sections.scheduled).absent()]
     await this.commit([when(isUnused, [op.deleteRange({ prefix: reservePrefix })])], options)
@@ -353,7 +357,7 @@ export class JobTable {
   }
 }
 
-/** Each end of a claim in a group includes this wake. */
+/** The wake that must be committed with the end of a claim, because the group may then be below its concurrency. */
 export function wakeAfter({ group, record }: Pick<Claim, 'group' | 'record'>): Wake | undefined {
   return group === undefined ? undefined : { group, reason: 'ended', priority: record?.priority ?? 0 }
 }

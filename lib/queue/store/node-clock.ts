@@ -4,7 +4,7 @@ import type { Connection } from '../../client/connection/connection.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { readWallTime } from '../../protocol/client.ts'
 
-/** An idle connection pings by itself, but a busy one has to be asked to. */
+/** How often the clock is refreshed with a ping. Only idle connections send pings automatically. */
 const refreshMs = 10_000
 /** The number of a ping is the time of its sending, modulo this. */
 const pingTimes = 2 ** 32

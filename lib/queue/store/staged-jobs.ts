@@ -67,16 +67,20 @@ interface Staged {
   readonly freedIds: Map<string, boolean>
   readonly wakes: Wakes
   /**
-   * The declarations of schedules, whose calls return before they could read. They run before the commit at the latest.
+   * Declaring a schedule needs a read, but `schedule` in a transaction is synchronous. So the declarations are
+   * collected here, and run before the commit at the latest.
    */
   readonly declarations: (() => Promise<unknown>)[]
-  /** What the transaction has taken for `JobTable.clockOrigin` before the nodes had reported their time. */
+  /**
+   * The `JobTable.clockOrigin` with which the transaction has computed times, if the nodes had not reported their time
+   * yet. If it turns out to be wrong, the transaction runs again.
+   */
   assumedOrigin?: number
 }
 
 /** By attempt and by the prefix of the queue, because each call of `tx.in` makes a new view. */
 const stagedByAttempt = new WeakMap<TransactionAttempt, Map<string, Staged>>()
-/** A worker reads its notice within moments or not at all. */
+/** The lifetime of the key that notifies a worker of the removal of its job. A live worker sees it much sooner. */
 const noticeTtlMs = 10_000
 
 /** The jobs of one queue in one attempt of a transaction. */
@@ -177,8 +181,10 @@ export class StagedJobs {
 
   /**
    * Adds a schedule, or gives the one with this id the data and options of `declared`.
-   * @param time - When the first run of a new schedule is due; null for immediately. A new timing begins no earlier.
-   * @param stamp - That of the call, so that the schedule keeps its place among the jobs that are added with it.
+   * @param time - When the first run of a new schedule is due; null for immediately. If the interval or the cron
+   * expression of an existing schedule changes, its next run is not moved to before this time.
+   * @param stamp - Taken when the user made the call, so that the schedule keeps its order among the jobs of the same
+   * transaction.
    */
   async declare(id: string, declared: JobRecord, time: number | null, stamp: Stamp): Promise<Declaration> {
     const entry = await this.#tx.get(jobKey(id))
@@ -227,7 +233,8 @@ export class StagedJobs {
     }
     const known = isMalformed(record) ? null : await this.#tx.get(record.position)
     if (known === null && !isMalformed(record) && !force) return false
-    // The search is no part of the snapshot. If the job has moved since then, its record or its position conflicts.
+    // The search reads outside the transaction. That is safe: if the job moves afterwards, its record or its position
+    // changes, and the transaction runs again.
     const position = known ?? (await findPosition(this.#jobs, id, isMalformed(record)))
     if (position === null) this.apply({ writes: deletion })
     else if (!isClaimKey(position.key)) {

@@ -1,11 +1,14 @@
 // Finds and claims due jobs for one worker. `next-jobs.ts` decides which, and this module decides when to look.
 //
-// A worker with a free slot reads the front of the queue. If nothing is due, it sleeps until its `Lookout` reports a new
-// job or the first delayed one is due. A worker that has taken all due jobs keeps the lookout even if its slots are
-// full, until another job comes. So a single job costs one read, and three log entries: add, claim and completion.
+// A worker with a free slot reads the front of the queue, which consists of the first jobs and group tickets
+// (`queue-front.ts`). If nothing is due, it sleeps until its `Lookout` reports a new job or the first delayed one is
+// due. A worker that has taken all due jobs keeps watching even if its slots are full, until another job comes, because
+// handing that task to another worker costs writes. So a single job costs one read, and three log entries: add, claim
+// and completion.
 //
-// Busy workers need no lookout. They would all pick the same first jobs, so after a collision a worker picks at
-// random from a wider part of the front. A worker without collisions takes jobs in order, and reads ahead.
+// While jobs are waiting, no worker needs to watch. But all workers would try to claim the same first jobs, and only
+// one would succeed. After such a collision, a worker therefore reads more jobs than it needs and picks among them at
+// random. A worker without collisions takes jobs in order, and reads ahead for its next rounds.
 import { letExpire } from '../../client/lock/lease.ts'
 import { hasCode } from '../format/error-text.ts'
 import { isDue, isTicketSection, orderOf, ranksPerMs, sections } from '../format/queue-keys.ts'
@@ -47,18 +50,29 @@ export class Dispatcher implements FrontReader {
   readonly #lookout: Lookout
   readonly #backlog: DueBacklog
   readonly #isolation: Isolation
-  /** Candidates that are read for each free slot. Doubles after a collision, and shrinks slowly without one. */
+  /**
+   * How many entries the worker reads for each free slot. It doubles after a collision, and shrinks slowly without one.
+   */
   #spread = 1
   /** Jobs without a group that were read ahead. They may have been claimed by others since. */
   #ahead: FrontEntry[] = []
   #aheadUntil = 0
   /** Counts the reports of the lookout. */
   #changes = 0
-  /** `#changes` before the last read of the front, if the worker has left no due job of it behind; otherwise -1. */
+  /**
+   * The value that `#changes` had before the last read, if the worker has claimed every due job of that read; otherwise
+   * -1. While the two are equal, no job has been added, and the worker need not read again.
+   */
   #drainedAt = -1
-  /** The due entries of the front that this worker leaves to others. It reads past them, and looks again unasked. */
+  /**
+   * How many due entries of the last read this worker leaves to other workers. The next read is longer, so that it
+   * reaches the jobs behind them. While there are any, the worker polls, because no event says when it may take them.
+   */
   #leftInFront = 0
-  /** The last step was a promotion, so the next one claims, however much has become due since. */
+  /**
+   * Whether the last step has promoted delayed jobs. The next one then claims jobs, so that a steady stream of delayed
+   * jobs cannot keep the worker from starting any.
+   */
   #hasPromoted = false
   #hasSeenGroups = false
   #isGroupNext = false
@@ -78,7 +92,10 @@ export class Dispatcher implements FrontReader {
     this.#wakeup.set()
   }
 
-  /** @param isOfGroup - The group may now have a job that is more urgent than those that were read ahead. */
+  /**
+   * @param isOfGroup - The job that has ended belongs to a group. That group may now be able to start a job that is
+   * more urgent than those that were read ahead.
+   */
   slotFreed(isOfGroup: boolean): void {
     if (isOfGroup) {
       this.#aheadUntil = 0
@@ -88,7 +105,7 @@ export class Dispatcher implements FrontReader {
     this.#wakeup.set()
   }
 
-  /** Claims jobs until `signal` aborts, which it must when the registration ends. Never rejects. */
+  /** Claims jobs until `signal` aborts. The caller must abort it when the registration ends. Never rejects. */
   async run(registration: Registration, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) await this.#context.persist(() => this.#step(registration, signal), signal)
     this.#lookout.leave()
@@ -133,7 +150,8 @@ export class Dispatcher implements FrontReader {
       await this.#backlog.update(front, limit, this.#isLeft, signal)
       this.#hasPromoted = !this.#hasPromoted && !this.#backlog.isEmpty
       if (this.#hasPromoted) return await this.#backlog.promote(free)
-      // A group whose job has ended meanwhile is not in this front, and competes for its slot in the next round.
+      // If a job of a group has ended during the read, the read may lack the ticket of that group. The freed slot then
+      // stays empty until the next round, in which the group can compete for it.
       const slots = this.#aheadUntil === 0 ? free : this.#slots.free
       const takesAll = allDue.length < limit && due.length <= slots && due.every(isJob)
       const tickets = allDue.filter(({ section }) => section === 'ticket')
@@ -166,7 +184,7 @@ export class Dispatcher implements FrontReader {
     return left.has(job, jobs.now()) || (isSuspect(job) && !isScheduled && this.#isolation.defersSuspects)
   }
 
-  /** False unless it has claimed all that it chose. */
+  /** Chooses among the due entries, and starts the chosen jobs. Returns whether all claims have succeeded. */
   async #startFrom(
     due: readonly FrontEntry[],
     slots: number,
@@ -196,14 +214,14 @@ export class Dispatcher implements FrontReader {
     this.#isGroupNext = round.isGroupNext
     const hasAll = await this.#start(round.plans, registration, signal)
     if (isInOrder && hasAll && due.every(isJob)) this.#ahead = ungrouped.slice(round.ungrouped)
-    // A claim also fails if a producer or an operator was faster, which is no reason for a lone worker to leave the
-    // order.
+    // A claim also fails if a producer or an operator has changed the job or its group since the read. That is no
+    // collision between workers, so the only worker of a queue keeps taking jobs in order.
     const isContended = !hasAll && (this.#spread > 1 || (await registeredWorkers(jobs, { signal })).length > 1)
     this.#spread = isContended ? Math.min(spreadMax, this.#spread * 2) : Math.max(1, this.#spread * 0.95)
     return hasAll
   }
 
-  /** False unless it has claimed the jobs of all plans. */
+  /** Claims and starts the jobs of these plans. Returns whether all claims have succeeded. */
   async #start(plans: readonly ClaimPlan[], registration: Registration, signal: AbortSignal): Promise<boolean> {
     const suspect = plans.find(({ selection }) => selection.jobs.some(isSuspect))
     if (suspect !== undefined) return (await this.#startAlone(suspect, registration, signal)) && plans.length === 1
@@ -212,7 +230,8 @@ export class Dispatcher implements FrontReader {
       selection.jobs.length === 0 && selection.group === undefined
     if (plans.some(({ selection }) => selection.jobs.length > 0)) this.#isolation.stopDraining()
     const sizeOf = ({ selection }: ClaimPlan): StepSize => ({ keys: 4 * selection.jobs.length + (selection.keys ?? 0) })
-    // A visit may issue a ticket with the key of one that is removed, and a transaction may write a key only once.
+    // Obsolete tickets are deleted in separate transactions. The new ticket of a group may have the same key as an
+    // obsolete one, and a transaction may write each key only once.
     const batches = [plans.filter(plan => !isRemoval(plan)), plans.filter(isRemoval)].flatMap(each =>
       jobs.inTransactions(each, sizeOf)
     )
@@ -220,7 +239,7 @@ export class Dispatcher implements FrontReader {
     return claimed.every(({ hasAll }, at) => hasAll || isRemoval(batches[at]![0]!))
   }
 
-  /** False unless it has claimed the suspect. */
+  /** Starts a job that must run alone (see `isolation.ts`), unless it has to wait. Returns whether it has started. */
   async #startAlone(suspect: ClaimPlan, registration: Registration, signal: AbortSignal): Promise<boolean> {
     const isolation = this.#isolation
     if (isolation.defersSuspects) return false
@@ -237,7 +256,10 @@ export class Dispatcher implements FrontReader {
     return hasAll
   }
 
-  /** A claim whose outcome is unknown is repeated until it is known: no other worker would release it. */
+  /**
+   * Repeats a claim until its outcome is known. If the worker gave up on a claim that was applied, the job would stay
+   * active without running, because other workers release only the claims of lost workers.
+   */
   async #claim(plans: readonly ClaimPlan[], registration: Registration) {
     const selections = plans.map(({ selection }) => selection)
     const claims = await this.#context.persist(async isRetry => {
@@ -245,7 +267,8 @@ export class Dispatcher implements FrontReader {
         return await this.#context.jobs.claim(selections, registration, isRetry)
       } catch (error) {
         if (hasCode(error, 'FENCED')) void letExpire(registration.release())
-        // Only a claim whose conditions hold is refused, so no earlier call was applied.
+        // These two errors occur only if the conditions of the claim hold. The jobs are therefore still unclaimed, no
+        // earlier try was applied, and it is safe to give up.
         if (!hasCode(error, 'QUOTA_EXCEEDED', 'TOO_LARGE')) throw error
         return this.#context.skip(
           plans.flatMap(({ entries }) => entries),

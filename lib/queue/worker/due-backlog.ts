@@ -1,10 +1,14 @@
-// The delayed jobs that have become due, and their promotion to the ready jobs or to the lines of their groups.
+// Keeps track of the delayed jobs that have become due, and promotes them.
 //
-// A job competes with the others only once it is promoted, which writes its record again. Usually few are due, and the
-// worker promotes them all before it chooses. But thousands may become due together, and other jobs must not wait
-// until all of those are moved. Reading a key costs far less than moving a job, and the key says the group and the
-// priority. So the worker reads all due keys, and promotes one batch in each round, beginning with the jobs that are
-// needed first. The choice of jobs knows of the rest, and lets nothing overtake them.
+// Delayed jobs are sorted by their due time alone. To promote one means to move it to where it is sorted by priority:
+// into the line of its group, or among the ready jobs if it has no group. In this file, the jobs without a group count
+// as one more line.
+//
+// A worker can claim such a job only after its promotion, which writes its record again. Usually few are due, and the
+// worker promotes them all before it chooses. But thousands may become due together, and other jobs must not wait until
+// all of those are moved. Reading a job's position costs far less than moving the job, and shows its group and
+// priority. So the worker reads all due positions, and promotes one batch in each round, beginning with the jobs that
+// are needed first. `round.ts` takes the remaining ones into account, so that no less urgent job overtakes them.
 import { encodeText } from '../../client/encoding.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
@@ -29,7 +33,10 @@ import { noJob } from './next-jobs.ts'
 import type { QueueFront } from './queue-front.ts'
 import type { WorkerContext } from './worker-context.ts'
 
-/** The name of a group; null for the jobs without one; undefined for those of 0.3.0, whose keys do not say. */
+/**
+ * The name of a group, or null for the jobs without one. It is undefined for jobs that 0.3.0 has written, because their
+ * positions do not name the group.
+ */
 type LineName = string | null | undefined
 
 interface DueJob extends Candidate {
@@ -40,22 +47,23 @@ interface DueJob extends Candidate {
 /** A worker considers this many jobs that are due together. Later ones wait until these are promoted. */
 const readMax = 10_000
 const batchMin = 128
-/** A read of many due keys serves for this long. */
+/** After a read of many due keys, the worker uses the result for this long before it reads them again. */
 const freshMs = 250
-/** That read also takes the jobs that become due while it is on its way. */
+/** That read extends this far into the future, to include the jobs that become due before its answer arrives. */
 const readAheadMs = 1_000
 
 /** What one worker knows of the due jobs that are not promoted yet. */
 export class DueBacklog {
   readonly #context: WorkerContext
-  /** In the order in which their jobs start. No line is empty. */
+  /** The due jobs of each line, in the order in which they start. A line without any has no entry. */
   #lines = new Map<LineName, DueJob[]>()
   /** The timed tickets that are due, the most urgent one first. */
   #tickets: Candidate[] = []
-  /** The lines that have had a promotion, and have not run out of promoted jobs since. */
+  /** The lines that still have promoted jobs from an earlier batch. The next batch prefers the other lines. */
   readonly #supplied = new Set<LineName>()
   /**
-   * The backlog has all jobs that were stored at `revision` and due at `time`, unless they are due after `knownUntil`.
+   * Describes the last read. It has found every job that was stored at `revision` and due at `time`. If it stopped at
+   * `readMax` jobs, those that are due after `knownUntil` are missing.
    */
   #read = { revision: 0, time: 0, knownUntil: Infinity }
   #freshUntil = 0
@@ -89,12 +97,15 @@ export class DueBacklog {
     return (!this.isEmpty && time > unknownFrom) || (modRevision > read.revision && time > read.time)
   }
 
-  /** Call it when the next job of a line is one of this backlog. */
+  /** Notes that a line has run out of promoted jobs, so that the next batch prefers it. */
   noteAwaited(line: string | null): void {
     this.#supplied.delete(line)
   }
 
-  /** Takes the due entries from the front, or reads them if the front, with `limit` entries of a section, lacks some. */
+  /**
+   * Updates the backlog from the front of the queue, which was read with `limit` entries for each section. If all those
+   * entries are due, there may be more, and this method reads them.
+   */
   async update(
     front: QueueFront,
     limit: number,
@@ -146,7 +157,10 @@ export class DueBacklog {
     return (await jobs.store.range({ from, to, limit: readMax, signal }).toArray()).map(candidateOf)
   }
 
-  /** First the jobs that may be needed for the free slots, by priority. Lines of one priority get a job in turn. */
+  /**
+   * Removes the next batch from the backlog. Jobs that could fill one of the free slots come first, by priority. At
+   * equal priority, the batch takes the first job of every line, then the second one, and so on.
+   */
   #takeBatch(size: number, slots: number): DueJob[] {
     const all = [...this.#lines].flatMap(([name, line]) => {
       const needed = this.#supplied.has(name) ? 0 : slots
@@ -217,8 +231,10 @@ function linesOf(due: readonly Candidate[]): Map<LineName, DueJob[]> {
 }
 
 /**
- * Jobs with the same due time are ranked backwards from the last one, so that any worker gives the rest of them higher
- * ranks in a later round. If one millisecond has too few ranks, the first ones borrow from those before it.
+ * Computes the writes that promote a job. Jobs with the same due time must keep their order, even if different workers
+ * promote them in different batches. A worker cannot see how many of them were promoted before, but it sees how many
+ * follow. So it counts backwards: the last job gets the last rank of that millisecond. If there are more jobs than a
+ * millisecond has ranks, the first ones get ranks of earlier milliseconds.
  */
 function jobPromotion({ id, key, time, terms, tiesBehind }: DueJob, record: JobRecord | null, stamp: Stamp): Move {
   if (record === null) return leaving(key, terms)
@@ -230,7 +246,7 @@ function jobPromotion({ id, key, time, terms, tiesBehind }: DueJob, record: JobR
   return promotingMove(id, { ...record, position: key, time }, terms, { stamp: place, wasDelayed: true })
 }
 
-/** Makes a timed ticket an ordinary one, unless another worker or a wake was faster. */
+/** Replaces a timed ticket by an ordinary one. If the group has got another ticket meanwhile, it only deletes it. */
 function ticketPromotion({ id: group, key, modRevision, terms }: Candidate, stamp: Stamp): Step {
   const isValid = cmp(statusKey(group)).value.eq(encodeText(key))
   const operations = [op.delete(key), when([isValid], issueTicket(group, terms.priority ?? 0, stamp))]

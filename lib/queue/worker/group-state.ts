@@ -1,4 +1,4 @@
-// Reads what the visits of groups depend on.
+// Reads the state of groups, from which `group-visit.ts` decides which of their jobs may start.
 //
 // A transaction reads many groups with one request, but it is an entry of the log, so it waits for the disks. That
 // would slow down a worker with one slot, which reads one group for each job. A single group is therefore read with
@@ -15,22 +15,26 @@ import { type Candidate, candidateOf, type JobTable } from '../store/job-table.t
 export interface GroupState {
   readonly group: string
   readonly revision: number
-  /** Null if the group is closed. Its value is the key of the valid ticket, unless the group rests. */
+  /**
+   * The status key of the group, which names its valid ticket or marks it as resting (see `group-tickets.ts`). It is
+   * null if no job is in the group's line.
+   */
   readonly status: Entry<Uint8Array> | null
   /** The first jobs of its line, in the order in which they start. Their terms have the limits that are in effect. */
   readonly line: readonly Candidate[]
-  /** The line goes on behind these jobs. */
+  /** Whether the line has more jobs than were read. */
   readonly isCut: boolean
   readonly running: readonly Entry<null>[]
-  /** The delayed retry that it waits for. */
+  /** The position of the failed job for whose retry this ordered group waits; null if there is none. */
   readonly holder: Entry<Uint8Array> | null
   readonly rate: Uint8Array | undefined
   readonly settings: GroupSettings
 }
 
 /**
- * The keys of a line are sorted by the clocks of the producers, which agree only roughly. An ordered group must not
- * depend on that, so this many of its first jobs are sorted again by their commits.
+ * The keys of a line contain the time at which each job was added, and two producers can disagree slightly about the
+ * time. A job could therefore stand before one that was added earlier. To keep the order of an ordered group, the
+ * worker reads this many of its first jobs, and sorts them by the revisions at which they were committed.
  */
 export const lineWindow = 64
 
@@ -43,7 +47,7 @@ const keysOfGroup = [statusKey, heldKey, rateKey, limitsKey]
 const readsPerGroup = 6
 
 /**
- * A group is left out if the history no longer has its revision.
+ * Reads these groups. The result omits a group if the history was compacted while the group was being read.
  * @param depth - How many jobs of each line are read.
  */
 export async function readGroups(jobs: JobTable, groups: readonly string[], depth: number): Promise<GroupState[]> {
@@ -112,7 +116,8 @@ async function stateOf({ store }: JobTable, group: string, revision: number, ans
 }
 
 /**
- * A job that was delayed keeps the place of its due time. The others share their places in the order of their commits.
+ * Sorts the jobs of an ordered group by priority, and then by the revision of their commit. A job that was delayed
+ * stays where it is, because its place depends on its due time, and its revision is only that of its promotion.
  */
 function inLineOrder(line: readonly Candidate[]): readonly Candidate[] {
   const isByCommit = ({ terms }: Candidate): boolean => terms.concurrency === 1 && terms.wasDelayed !== true

@@ -1,10 +1,14 @@
-// The visit of a group: which of its jobs may start, and the writes that claim them and decide when the group is next.
-// `group-tickets.ts` has the states of a group.
+// Plans a worker's visit to a group, which is one transaction that claims jobs of the group and replaces its ticket.
+//
+// `offerOf` computes which jobs the group's limits allow to start. When the worker has chosen among them, `planVisit`
+// computes the writes. `group-tickets.ts` explains tickets and the states of a group.
 //
 // Invariants:
-// - Only visits start jobs of a group. Each requires and changes the `turn/` key, so its counts are never too low.
-// - A visit closes a group, lets it rest or lowers its ticket only under a condition that is checked at its commit. So
-//   visits do not conflict with producers or completions, and lose no wake.
+// - Only a visit starts jobs of a group. It requires that the group's status key is unchanged since the read, and it
+//   changes that key. Of two concurrent visits only one succeeds, so together they cannot exceed a limit.
+// - A job may be added or end between the read and the commit. That does not make the visit fail. Instead, the
+//   transaction checks for such a change before it leaves the group without a ticket or lowers the ticket's priority,
+//   and issues a ticket if it finds one. So a group that can start a job is never forgotten.
 import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
@@ -37,7 +41,7 @@ export interface GroupOffer extends Offer {
   readonly jobs: readonly Candidate[]
   /** The worker leaves the next jobs of the group to other workers, or to a later time. */
   readonly isLeft: boolean
-  /** Only a promotion can give the group its next job. */
+  /** The next job of the group is a delayed one that is due, and the worker must promote it first. */
   readonly awaitsPromotion: boolean
 }
 
@@ -54,19 +58,24 @@ export interface VisitView {
 
 /** This many claims fit into one command even with the longest keys. */
 export const jobsPerVisitMax = 32
-/** The keys that the decision of a visit names, besides those of the active jobs. */
+/** The most keys that a visit needs to replace the ticket, not counting those of the active jobs. */
 const decisionKeys = 18
 
-/** The retry of an ordered group stands at the front of its line, but competes with its own priority. */
+/**
+ * The priority with which a job competes for a slot. The key of a retry in an ordered group has `frontPriority`, to
+ * keep it first in its line, so its real priority is stored in its terms.
+ */
 export function priorityOf({ terms, priority }: Candidate): number {
   return terms.priority ?? priority
 }
 
+/** Walks along the line of a group, and collects the jobs that its limits allow to start now. */
 export function offerOf(state: GroupState, view: VisitView): GroupOffer {
   const { status, line, isCut, running, settings } = state
   const limits = new GroupLimiter(state, view.now)
   const unpromoted = view.unpromoted && underSettings(view.unpromoted, settings)
-  // A claim does not say whether its job is a schedule or a dead run, so it counts as both.
+  // The schedules that are running. A claim's key does not show whether an id such as `sync@7` is that of a schedule or
+  // of a dead run of `sync`, so the set gets both names.
   const runs = new Set(running.map(({ key }) => parseClaimKey(key).id).flatMap(id => [id, scheduleOfDeadRun(id)]))
   const jobs: Candidate[] = []
   let isLeft = false
@@ -92,7 +101,8 @@ export function offerOf(state: GroupState, view: VisitView): GroupOffer {
       if (isOrdered) break
       continue
     }
-    // A job that must run alone gets a visit of its own, and the last job that was read must stay to decide the ticket.
+    // A job that must run alone is not claimed together with others. And if only a part of the line was read, one job
+    // of that part must remain, because `planVisit` would otherwise conclude that the line is empty.
     const isCrowded = jobs.length > 0 && (isSuspect(job) || isSuspect(jobs[0]!))
     if (isCrowded || jobs.length === jobsPerVisitMax || (isCut && jobs.length === line.length - 1)) return offer(job)
     jobs.push(job)
@@ -102,7 +112,7 @@ export function offerOf(state: GroupState, view: VisitView): GroupOffer {
   return offer()
 }
 
-/** Claims these jobs, and decides when the group is next. Null if there is nothing to write. */
+/** Computes the transaction that claims these jobs and replaces the group's ticket. Null if nothing would change. */
 export function planVisit(state: GroupState, jobs: readonly Candidate[], stamp: Stamp): Selection | null {
   const { group, revision, status, line, running, holder } = state
   const ticket = ticketOf(status)
@@ -135,7 +145,8 @@ export function planVisit(state: GroupState, jobs: readonly Candidate[], stamp: 
     ]
   } else if (!limits.mayStart(next))
     decision = issueTimedTicket(group, priority, limits.starts.allowedAt(next.terms, stamp.time))
-  // A producer may have relied on the old ticket for a job that is more urgent than the new one.
+  // A producer writes no ticket if the existing one is urgent enough for its job. So the priority of the ticket may be
+  // lowered only if no more urgent job has been added since the read.
   if (priority < ticket.priority)
     decision = [when([isAsRead(rankPrefix(priority))], decision, issueTicket(group, ticket.priority, later))]
   const operations = [op.delete(ticket.key), ...decision]
@@ -170,7 +181,7 @@ function withJob(line: readonly Candidate[], job: Candidate | undefined, isCut: 
 /** The limits of a group, while a visit starts its jobs. */
 class GroupLimiter {
   readonly starts: RecentStarts
-  /** The group waits for a delayed retry. It does not once an operator has allowed it more than one job. */
+  /** Whether the group waits for the retry of a failed job. A `concurrency` above 1 from `setLimits` ends that wait. */
   readonly isHeld: boolean
   readonly #state: GroupState
   readonly #now: number

@@ -1,18 +1,21 @@
 // Decides when a worker runs a suspect: a job that has lost its worker, and may have crashed it.
 //
-// A worker claims a suspect when its other jobs have ended, and nothing else until the suspect has. So if the suspect
-// crashes this worker too, it harms no other job. But a lost worker can leave many suspects, and nearly all of them are
-// sound. After each one, the worker therefore runs ordinary jobs for as long as the suspect has kept it from them. If
-// there is no ordinary job, the next suspect starts at once.
+// A worker claims a suspect only when its other jobs have ended, and claims nothing else while the suspect runs. So if
+// the suspect crashes this worker too, it harms no other job. But a lost worker can leave many suspects, and running
+// them one by one would hold up the queue. After each suspect, the worker therefore runs ordinary jobs for as long as
+// it has spent on that suspect. If there is no ordinary job, the next suspect starts immediately.
 import type { SessionClient } from '../../client/session-client.ts'
 import type { Candidate } from '../store/job-table.ts'
 import type { WorkerContext } from './worker-context.ts'
 
 /** A suspect waits at most so long for the other jobs of the worker, which may never end. Nothing starts meanwhile. */
 const drainMsMax = 5_000
-/** Enough for a round of ordinary jobs to begin, however short the suspect was. */
+/** The minimum time for ordinary jobs between two suspects. It is long enough to claim one round of them. */
 const ordinaryMsMin = 250
-/** The clients that are running a suspect: two suspects of different queues must not share a crash either. */
+/**
+ * The clients that are running a suspect. Their workers for other queues must not start a second one, because a crash
+ * would then count against both.
+ */
 const clientsWithSuspect = new WeakSet<SessionClient>()
 
 export function isSuspect({ terms }: Candidate): boolean {
@@ -23,7 +26,7 @@ export function isSuspect({ terms }: Candidate): boolean {
 export class Isolation {
   isRunning = false
   readonly #context: WorkerContext
-  /** Since when the worker has started no ordinary job because of a suspect; null if it has. */
+  /** When the worker stopped taking ordinary jobs to make way for a suspect; null while it takes them. */
   #since: number | null = null
   #ordinaryUntil = 0
 
@@ -68,7 +71,7 @@ export class Isolation {
     this.#since = null
   }
 
-  /** Call it when the worker is idle and finds no ordinary job. True if that ends its time for such jobs. */
+  /** Ends the time that is reserved for ordinary jobs, because there are none. Returns whether any of it was left. */
   endOrdinaryTime(): boolean {
     const wasOrdinary = this.#context.jobs.env.now() < this.#ordinaryUntil
     this.#ordinaryUntil = 0

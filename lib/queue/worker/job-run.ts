@@ -84,7 +84,10 @@ export class JobRun {
   #completion: Promise<unknown> | null = null
   /** The claim is known to have ended. */
   #isSettled = false
-  /** `job.complete` waits for the cluster. That does not count towards `timeout`, which would repeat the handler. */
+  /**
+   * Whether `job.complete` is waiting for the cluster. The attempt does not time out meanwhile, because that would
+   * repeat a handler that has already done its work.
+   */
   #waitsForCluster = false
   #cancelTimeout: (() => void) | null = null
   /** The time that `job.postpone` has asked for. */
@@ -183,7 +186,7 @@ export class JobRun {
       },
       complete: (body, options = {}) => {
         const completion = this.#complete(body, options)
-        // The worker awaits it, so a handler that does not causes no unhandled rejection.
+        // The worker handles a rejection below, so it must not count as unhandled if the handler omits `await`.
         completion.catch(() => {})
         this.#completion = completion
         return completion
@@ -193,7 +196,8 @@ export class JobRun {
         this.#postponedTo = this.#context.jobs.now() + parseDelay(delay, 'delay')
       }
     })
-    // Completing the job after this has failed would lose the writes of the handler.
+    // If `job.complete` has failed, the attempt must fail even if the handler has caught the error. Otherwise the job
+    // would be completed without the handler's writes.
     await this.#completion
     if (this.#postponedTo !== null) return { kind: 'postponed', time: this.#postponedTo }
     return { kind: 'completed', result: this.#isSettled ? [] : resultWrites(this.claim, result, this.#report) }
@@ -225,7 +229,7 @@ export class JobRun {
         this.#waitsForCluster = false
         return result
       } catch (error) {
-        // `body` may be fenced out of a lock of its own, which says nothing about the job.
+        // FENCED concerns the claim only if it comes from the commit. `body` can also throw it for a lock of its own.
         const isFenced = returned !== null && hasCode(error, 'FENCED')
         if (isFenced && uncertain !== null && !this.#signal.signal.aborted && (await this.#hasEndedClaim())) continue
         this.#waitsForCluster = isPassingFault(error) && jobs.env.now() + pauseMs < deadline && !jobs.session.isClosing
@@ -245,7 +249,10 @@ export class JobRun {
     }
   }
 
-  /** Whether this run has ended its claim itself. Others end it only after its registration, or with a notice. */
+  /**
+   * Finds out whether a commit with an unknown outcome has completed the job. If the claim is gone, there are only two
+   * other explanations: the worker has lost its registration, or `remove` has deleted the job and left a notice.
+   */
   async #hasEndedClaim(): Promise<boolean> {
     const { claim, registration } = this
     const keys = [claim.key, cancelKey(registration.name, claim.id, claim.token)]
@@ -253,7 +260,7 @@ export class JobRun {
     return active?.createRevision !== claim.token && notice === null && !registration.signal.aborted
   }
 
-  /** If this fails until the registration ends, another worker releases the claim. */
+  /** Stores the outcome, and retries until the registration ends. After that, another worker releases the claim. */
   async #settle(outcome: AttemptOutcome | Success): Promise<void> {
     const context = this.#context
     const { claim, registration } = this

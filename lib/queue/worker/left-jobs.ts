@@ -13,12 +13,14 @@ const entriesMax = 10_000
 interface Left {
   /** Unix milliseconds. */
   readonly until: number
-  /** Replaces `until` for as long as the worker has no more `successes` than at the failure. */
+  /** A later time that applies instead of `until`, as long as the worker has completed no job since the failure. */
   readonly whileFailing?: { readonly until: number; readonly successes: number } | undefined
   isAnnounced: boolean
 }
 
-/** What one worker does not claim yet. It is only advice: without it, jobs would run earlier and nothing else. */
+/**
+ * The jobs that one worker does not claim yet. Forgetting an entry is safe: the worker only retries that job sooner.
+ */
 export class LeftJobs {
   /** Called when the next idle worker should look at the queue instead of this one. */
   onLeave: () => void = () => {}
@@ -37,7 +39,8 @@ export class LeftJobs {
    * Leaves the next attempt at a job to others.
    *
    * @param now - Unix milliseconds.
-   * @param mayRecover - False if the worker cannot decode the job, which no success with another one changes.
+   * @param mayRecover - Whether a success with another job shortens the wait. It is false if the worker cannot decode
+   * this job, because it would fail at that again.
    */
   leaveAfterFailure(job: Waiting, now: number, mayRecover: boolean): void {
     const patienceMs = Math.min(patienceMsMin * 2 ** this.#failuresInRow++, patienceMsMax)
@@ -53,7 +56,7 @@ export class LeftJobs {
     this.#left.set(attemptName(job), { until, whileFailing, isAnnounced })
   }
 
-  /** Leaves a group whose next jobs are left. */
+  /** Ignores the ticket of a group for a while, because the worker leaves the next jobs of that group to others. */
   leaveTicket(ticket: Waiting, until: number): void {
     if (this.#tickets.size === entriesMax) this.#tickets.clear()
     this.#tickets.add(attemptName(ticket))
@@ -73,7 +76,10 @@ export class LeftJobs {
     return (left.whileFailing?.successes === this.#successes ? left.whileFailing : left).until > now
   }
 
-  /** True the first time for each job, so that workers which all leave it do not wake each other forever. */
+  /**
+   * Returns whether to wake another worker for a job that this one leaves. It is true only once for each job, because
+   * workers that all leave the job would otherwise wake each other forever.
+   */
   announce(job: Waiting): boolean {
     const left = this.#left.get(attemptName(job))
     if (left === undefined || left.isAnnounced) return false

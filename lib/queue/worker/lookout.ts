@@ -1,4 +1,4 @@
-// Tells an idle worker when to read the front of its queue, without polling and without waking all workers for one job.
+// Wakes an idle worker when its queue has a new job, without polling and without waking all workers for one job.
 //
 // Idle workers line up for the lock `lookout`. Its holder watches for new jobs and takes them. When it has no slot for
 // one, it leaves the line, which wakes the next worker.
@@ -30,14 +30,17 @@ export interface FrontReader {
 const lockName = 'lookout'
 /** The holder has between one and two times this long to take a job. The random part spreads the other workers. */
 const patienceMs = 1000
-/** Immediate jobs of 0.2.1 can stand behind delayed ones, if the clock of their producer is ahead. */
+/**
+ * How many jobs a waiting worker reads to check on the holder. One would not be enough: a due job of 0.2.1 can stand
+ * behind delayed ones if the clock of its producer is ahead.
+ */
 const checkedJobs = 8
 /** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
 export const clockCheckMs = 10_000
 
 /** The place of one worker in the line of idle workers. */
 export class Lookout {
-  /** The worker holds the lock, and hears of every new job. */
+  /** Whether the worker holds the lock, and its watch reports every new job. */
   isWatching = false
   /** Resolves when the lock is neither held nor awaited. */
   ended: Promise<unknown> = Promise.resolve()
@@ -162,7 +165,7 @@ export class Lookout {
     return []
   }
 
-  /** A holder that is alive notices at its next renewal, and lines up again. */
+  /** Takes the lock from its holder. If that worker is alive, it notices at its next renewal and lines up again. */
   async #removeHolder(signal: AbortSignal): Promise<void> {
     const { store } = this.#context.jobs
     const [holder] = await store.holders('lock', lockName, { signal })

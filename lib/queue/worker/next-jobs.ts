@@ -4,13 +4,14 @@
 //
 // 1. the highest priority;
 // 2. within that, a group and a job without a group alternately;
-// 3. among groups, the one whose last visit is the longest ago;
+// 3. among groups, the one that has waited longest since it got a slot;
 // 4. within a group, or without one, the first job of the line.
 //
-// A worker knows only a part of the queue. When a slot belongs to a job that the worker has not read, or cannot claim
-// yet, the function stops there. It never gives that slot to a lesser job, and the next round goes on from that point.
+// A worker knows only a part of the queue. If the next slot should go to a job that the worker has not read, or cannot
+// claim yet, the function stops and leaves the remaining slots empty. A less urgent job never gets that slot. The
+// worker fills it in its next round.
 
-/** The jobs that one line can start now, in their order. */
+/** The jobs that can start now, in their order: either those of one group, or those without a group. */
 export interface Offer {
   /** The priorities of those that the worker can claim in this round. */
   readonly priorities: readonly number[]
@@ -31,16 +32,16 @@ export interface Contender {
 export interface Situation {
   readonly slots: number
   readonly ungrouped: Offer
-  /** The groups of one priority are in the order of their visits. */
+  /** Among the groups of one priority, the one that has waited longest comes first. */
   readonly contenders: readonly Contender[]
-  /** The last job that the worker has started had no group. */
+  /** Whether a group gets the next slot at equal priority, because the last job that started had no group. */
   readonly isGroupNext: boolean
 }
 
 export interface Choice {
   /** How many jobs without a group start. */
   readonly ungrouped: number
-  /** How many jobs of each group start, in the order of the last slot that each has got. */
+  /** How many jobs of each group start. The group that was served last comes last, and so will its new ticket. */
   readonly jobsByGroup: ReadonlyMap<string, number>
   readonly isGroupNext: boolean
   /**

@@ -1,4 +1,4 @@
-// Reads the first entries of each section of a queue.
+// Reads the front of a queue: the first jobs or tickets of each section of its `due` keys (see `queue-keys.ts`).
 import type { CallOptions } from '../../client/options.ts'
 import { duePrefix, pausedKey, type QueueSection, sectionOf, sections } from '../format/queue-keys.ts'
 import { type Candidate, candidateOf, type JobTable } from '../store/job-table.ts'
@@ -8,13 +8,13 @@ export interface FrontEntry extends Candidate {
 }
 
 export interface QueueFront {
-  /** No entry was read before this revision. */
+  /** The revision of the first read. A watch that begins after it misses no later entry. */
   readonly revision: number
-  /** Due or not. None while the queue is paused. */
+  /** Includes entries that are not due yet. It is empty while the queue is paused. */
   readonly entries: readonly FrontEntry[]
 }
 
-/** Reads at least the first `limit` entries of each section. That takes one read unless the queue has so many in all. */
+/** Reads the first `limit` entries of each section. One read is enough if all sections together have fewer. */
 export async function readQueueFront({ store }: JobTable, limit: number, options: CallOptions): Promise<QueueFront> {
   const read = async (bounds: { from: string; to: string }, most: number) => {
     const range = store.range({ ...bounds, limit: most, ...options })

@@ -1,10 +1,10 @@
 // The registration of a worker, which keeps its claims alive, and the search for claims that have lost theirs.
 //
-// A registration is a lock with the name of the worker. It fences the claims, and its end tells all other workers to
-// release them.
+// A registration is a lock with the name of the worker. The cluster accepts a claim only while the worker holds that
+// lock. All workers watch these locks, and when one ends, they return the jobs of its worker to the queue.
 //
-// A worker that has lost its registration takes the next one under the same stem with a new number. That shows the
-// other workers that its process has survived, so that none of its jobs can have crashed it.
+// The name of a worker is `<stem>.<number>`. A worker that has lost its registration registers again with the same stem
+// and the next number. That shows the other workers that its process has survived, so none of its jobs has crashed it.
 import type { CallOptions } from '../../client/options.ts'
 import { reservedPrefix } from '../../client/reserved-keys.ts'
 import { claimPrefixes, parseClaimKey } from '../format/queue-keys.ts'
@@ -13,7 +13,10 @@ import type { Claim, JobTable, Registration } from '../store/job-table.ts'
 /** The claims of a queue whose workers are gone. */
 interface AbandonedClaims {
   readonly claims: readonly Claim[]
-  /** Other claims belong to a worker of 0.3.0 that had no room for a lock. Nothing reports the end of such a worker. */
+  /**
+   * Whether the caller must poll. In a full quota, a worker of 0.3.0 registers with a lease instead of a lock, and no
+   * watch reports the end of that lease. This is true while such a worker has claims.
+   */
   readonly mustLookAgain: boolean
 }
 
@@ -24,7 +27,8 @@ const provisionalMark = '~'
 const stemLength = 12
 
 export function newWorkerStem(jobs: JobTable): string {
-  // It has a part of the time, since processes that are restored from one snapshot share their random numbers.
+  // The stem includes digits of the time, because processes that are restored from one memory snapshot draw the same
+  // random numbers.
   return jobs.newId().slice(-stemLength - 4, -4)
 }
 
@@ -57,7 +61,7 @@ export async function claimKeys({ store }: JobTable, options: CallOptions = {}):
 }
 
 export async function findAbandoned(jobs: JobTable, options: CallOptions): Promise<AbandonedClaims> {
-  // In this order: a worker that registers in between must not count as gone.
+  // The claims are read first. Otherwise a worker that registers and claims between the two reads would seem lost.
   const keys = await claimKeys(jobs, options)
   const workers = await registeredWorkers(jobs, options)
   const living = new Set(workers)

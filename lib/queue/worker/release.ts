@@ -24,10 +24,10 @@ export interface Release {
 
 /** Where a quota has no room for the text of an error, this much of it is stored. */
 const shortErrorLength = 60
-/** Beyond this many workers that cannot decode a job, it costs an attempt. */
+/** If more workers than this cannot decode a job, the attempt fails without waiting for the remaining workers. */
 const refusalsMax = 64
 
-/** Reads the other workers if the outcome depends on them. `worker` is the name of this one. */
+/** Decides whether the job is retried, and when. `worker` is the name of the worker that makes the decision. */
 export async function decideRelease(
   context: WorkerContext,
   claim: JobClaim,
@@ -51,13 +51,14 @@ export async function decideRelease(
   return { ...afterFailure(context, claim, outcome.error, null), isLeft: others.length > 0 }
 }
 
-/** False if the claim has ended before. */
+/** Returns the job to the queue, or makes it dead. Returns false if the claim had already ended. */
 export async function storeRelease(context: WorkerContext, claim: JobClaim, release: Release): Promise<boolean> {
   try {
     return await (release.next === 'dead' ? bury(context, claim, release.record) : requeue(context, claim, release))
   } catch (error) {
     if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
-    // A long text counts as an addition, and a full queue must drain without it.
+    // A full quota refuses a record that grows by a long error. The job must not stay active for that reason, so it is
+    // stored with only the beginning of the error.
     const record = {
       ...release.record,
       error: release.record.error?.slice(0, shortErrorLength) ?? null,
@@ -70,8 +71,9 @@ export async function storeRelease(context: WorkerContext, claim: JobClaim, rele
 }
 
 /**
- * The workers whose loss counts against a job that has just lost another one. A worker that is registered again was
- * only paused or cut off, and a process that has had the job several times can have died of it only once.
+ * Returns the workers that this job may have crashed, including the one that it has just lost. A worker that has
+ * registered again is omitted, because it was only paused or cut off. Each worker appears once, even if it has lost the
+ * job several times, because a process can crash only once.
  */
 function lostWorkersOf({ key, record }: JobClaim, registered: readonly string[]): string[] {
   const earlier = record.losses ? (record.lostBy?.split(' ') ?? ['unknown']) : []

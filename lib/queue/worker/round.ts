@@ -1,7 +1,8 @@
 // One round of a worker: it gathers what `chooseNextJobs` needs to know, and turns the choice into claims.
 //
-// The priority of a ticket is only an upper bound, so the worker reads a group when its ticket would get a slot, and
-// then asks for the choice again.
+// A ticket shows only the highest priority that a job of its group may have, and the group may be unable to start any.
+// So when the choice would give a slot to a ticket, the worker reads that group and repeats the choice with its real
+// jobs.
 import { decodeText } from '../../client/encoding.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
@@ -14,7 +15,7 @@ import { type GroupOffer, jobsPerVisitMax, offerOf, planVisit, priorityOf } from
 import { type Choice, type Contender, chooseNextJobs, noJob, type Offer } from './next-jobs.ts'
 import { pauseMs, type WorkerContext } from './worker-context.ts'
 
-/** What the worker claims or writes, and the entries of the front that it stands for. */
+/** One step of a claim transaction. `entries` are the jobs or tickets that the worker skips if it is refused. */
 export interface ClaimPlan {
   readonly entries: readonly Candidate[]
   readonly selection: Selection
@@ -26,7 +27,7 @@ export interface RoundParts {
   readonly slots: number
   /** The jobs without a group that are due: by priority, and then in the order in which they start. */
   readonly ungrouped: readonly Candidate[]
-  /** In the order of their visits. */
+  /** The tickets of the groups, with the one that has waited longest first. */
   readonly tickets: readonly Candidate[]
   /** The highest priority of the tickets that the front does not have; `noJob` if it has all. */
   readonly unreadPriority: number
@@ -41,7 +42,10 @@ export interface Round {
   readonly isGroupNext: boolean
 }
 
-/** Groups that turn out to have nothing to start can need one read after the other. The next round goes on then. */
+/**
+ * If the groups that were read can start nothing, the worker reads further ones. After this many reads it claims what
+ * it has found, and continues in the next round.
+ */
 const readsMax = 4
 
 export async function planRound(parts: RoundParts): Promise<Round> {
@@ -92,7 +96,10 @@ export async function planRound(parts: RoundParts): Promise<Round> {
   return { plans, ungrouped: choice.ungrouped, isGroupNext: choice.isGroupNext }
 }
 
-/** The jobs without a group, up to the first one that a due job precedes which is not promoted yet. */
+/**
+ * Offers the jobs without a group. If a delayed job is due but not promoted yet, the offer ends where that job belongs,
+ * so that no other job overtakes it.
+ */
 function ungroupedOffer({ ungrouped, backlog }: RoundParts): Offer {
   const first = backlog.firstOf(null)
   const beyond = first === undefined ? noJob : priorityOf(first)
@@ -100,7 +107,10 @@ function ungroupedOffer({ ungrouped, backlog }: RoundParts): Offer {
   return { priorities: before.map(({ priority }) => priority), beyond }
 }
 
-/** A group that has no ticket yet gets its visit after those that have one. */
+/**
+ * Lists the groups, each with the highest priority that its jobs may have. Groups that have only unpromoted jobs have
+ * no ticket yet, and come last.
+ */
 function boundsOf(
   { backlog, unreadPriority }: RoundParts,
   ticketsOf: ReadonlyMap<string, readonly Candidate[]>
@@ -120,7 +130,10 @@ function boundsOf(
   ]
 }
 
-/** The groups that would get the next `count` slots. The priority of any unranked ticket may be the highest. */
+/**
+ * Returns the groups that would get the next `count` slots. It includes all groups with an unranked ticket, because
+ * their priority is unknown and could be the highest.
+ */
 function groupsToRead(contenders: readonly Contender[], next: Contender, count: number, isNarrow: boolean): string[] {
   const unread = contenders.filter(
     ({ group, bound, offer }) => group !== null && offer === undefined && (!isNarrow || bound === next.bound)
@@ -132,7 +145,10 @@ function groupsToRead(contenders: readonly Contender[], next: Contender, count: 
     .map(({ group }) => group!)
 }
 
-/** Reads only the jobs that each group may get slots for, and a whole window where that is not enough. */
+/**
+ * Reads groups and computes their offers. It is usually enough to read `share` jobs of a group, which is the number of
+ * slots that it may get. If its jobs must be sorted again, or some may be skipped, `lineWindow` jobs are read.
+ */
 async function readOffers(
   parts: RoundParts,
   groups: readonly string[],

@@ -6,7 +6,10 @@ import type { JobClaim, JobTable } from '../store/job-table.ts'
 import { LeftJobs } from './left-jobs.ts'
 import { Wakeup } from './wakeup.ts'
 
-/** The client retries automatically until a timeout, so this pause matters only for refusals, such as a full disk. */
+/**
+ * The pause before a worker repeats a failed request. It matters mainly for immediate refusals, such as that of a full
+ * disk, because the client has already retried other failures until their timeout.
+ */
 export const pauseMs = 1000
 
 /** The queue and the settings of one worker, and its retry loop. */
@@ -16,9 +19,12 @@ export class WorkerContext {
   /** Throws for data that the queue of this worker does not accept. */
   readonly decode: (data: Uint8Array) => unknown
   readonly left = new LeftJobs()
-  /** The groups that the worker has read last were all ordered, so it reads a whole window of the next ones at once. */
+  /**
+   * Whether the groups of the last read were all ordered. The next ones probably are too, so the worker saves a read by
+   * asking for `lineWindow` jobs of each from the start.
+   */
   hasOrderedGroups = false
-  /** An operator has set the concurrency of a group, so the record of a job may not have the one that is in effect. */
+  /** Whether the worker has seen a `concurrency` from `setLimits`. It then cannot rely on the one in a job's record. */
   hasSeenSettings = false
 
   constructor(jobs: JobTable, settings: WorkerSettings, decode: (data: Uint8Array) => unknown) {
@@ -44,7 +50,9 @@ export class WorkerContext {
     }
   }
 
-  /** What cannot be written must not hold up the other jobs, whose completion may make room for it. */
+  /**
+   * Ignores entries for a while after a write for them was refused. Completing other jobs may free the space they need.
+   */
   skip(entries: readonly Waiting[], error: unknown): void {
     this.settings.report(error, null)
     for (const entry of entries) this.left.leave(entry, this.jobs.now() + pauseMs)

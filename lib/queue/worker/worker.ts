@@ -32,7 +32,10 @@ export interface QueueWorker extends AsyncDisposable {
 const stopMsDefault = 30_000
 /** How often `awaitOthers` looks at the claims of the other workers. */
 const othersPollMs = 100
-/** If this many jobs wait for room, the next ones probably would too. Their handlers had better not run yet. */
+/**
+ * At most this many jobs give up their slots while a full quota refuses their outcomes. Without a limit, the worker
+ * could run the handlers of the whole queue and complete none of the jobs.
+ */
 const waitingForRoomMax = 100
 
 /**
@@ -52,7 +55,7 @@ export class RunningWorker implements QueueWorker, Slots {
   #registrations = 0
   /** The runs that occupy a slot. */
   readonly #handling = new Set<JobRun>()
-  /** The runs whose outcome a quota refuses. They occupy no slot, because the jobs behind them can make that room. */
+  /** The runs whose outcome a full quota refuses. They occupy no slot, because completing other jobs frees space. */
   readonly #waitingForRoom = new Set<JobRun>()
   #hasGivenUp = false
 
@@ -67,9 +70,11 @@ export class RunningWorker implements QueueWorker, Slots {
   }
 
   /**
-   * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. Only
-   * one outcome for each slot may be pending. A job whose end may let its group start another one keeps its slot until
-   * its outcome is stored, because the group can compete for the slot only then.
+   * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. At
+   * most one outcome for each slot may be on its way to the store.
+   *
+   * A job whose group may be at its limit keeps its slot until its outcome is stored. The group cannot start its next
+   * job before that, so a less urgent job would otherwise take the slot.
    */
   get free(): number {
     const { concurrency } = this.#context.settings
@@ -132,7 +137,7 @@ export class RunningWorker implements QueueWorker, Slots {
     this.#dispatcher.slotFreed(false)
   }
 
-  /** Whether the jobs of this worker alone can keep the group of this one from starting another. */
+  /** Whether the group may be unable to start another job until this one has ended. Other workers are not counted. */
   #mayBeBlocked({ group, record }: JobClaim): boolean {
     if (isRun(record) || this.#context.hasSeenSettings) return true
     let left = record.concurrency ?? Infinity
@@ -159,7 +164,8 @@ export class RunningWorker implements QueueWorker, Slots {
         left = left.filter(key => current.has(key))
       }
     } catch {
-      // The other instances have seen the end first and have stopped, or the cluster cannot complete a job anyway.
+      // The cluster does not answer. Either the other instances have finished their jobs and stopped, or they cannot
+      // complete them anyway. In both cases there is nothing to wait for.
     }
   }
 
@@ -176,7 +182,7 @@ export class RunningWorker implements QueueWorker, Slots {
 
   async #register(signal: AbortSignal): Promise<Registration> {
     const { jobs, settings } = this.#context
-    // The first thing that a worker does may be to plan the retries of a lost worker's jobs.
+    // The worker needs the time of the nodes from the start, because it may have to plan retries for a lost worker.
     await jobs.awaitClock({ signal })
     const registration = await register(jobs, this.#stem, ++this.#registrations, { ttl: settings.ttlMs, signal })
     this.#registration = registration
