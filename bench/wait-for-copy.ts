@@ -1,4 +1,4 @@
-// Measures what `waitForCopy` costs: puts of a single ephemeral instance with and without the option, in turn.
+// Measures what `waitForBackup` costs: puts of a single ephemeral instance with and without the option, in turn.
 //
 //   npx tsx bench/wait-for-copy.ts s3://BUCKET/PREFIX [turns, default 5] [seconds for each figure, default 4]
 //
@@ -44,16 +44,16 @@ for (const inFlight of [1, 16, 256]) {
   console.log(JSON.stringify({ inFlight, without: rangesOf(without), with: rangesOf(withOption) }))
 }
 
-async function measure(waitForCopy: boolean, inFlight: number): Promise<Figures> {
+async function measure(waitForBackup: boolean, inFlight: number): Promise<Figures> {
   const dataDir = mkdtempSync(join(tmpdir(), 'stretto-bench-'))
-  const copyTo = `${url}/${randomUUID()}`
+  const backupTo = `${url}/${randomUUID()}`
   // The requests of a worker thread would not be counted.
   const store = await startStore({
     dataDir,
     listen: '127.0.0.1:0',
     ephemeral: true,
-    copyTo,
-    waitForCopy,
+    backupTo,
+    waitForBackup,
     thread: false
   })
   const putFor = async (ms: number): Promise<number[]> => {

@@ -48,7 +48,7 @@ const standardStream = '-'
 export function snapshot(command: Command): void {
   command
     .addArgument(new Argument('<action>', 'what to do').choices(Object.keys(actions)))
-    .argument('<place>', "the backup file, '-' for standard output or input, or the URL of --copy-to")
+    .argument('<place>', "the backup file, '-' for standard output or input, or the URL of --backup-to")
     .option('--endpoints <list>', `save: nodes to connect to, host:port,... (default: ${defaultEndpoints})`)
     .option('--timeout <duration>', 'save: longest time without data from a node', '60s')
     .option('--id <id>', 'restore: id of this member (default: n1)')

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Logger } from 'pino'
 import { finalUploadMs } from '../lib/backup/pace.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
@@ -30,8 +30,10 @@ const waitReadyMsMax = 60_000
 const terminalCheckMs = 1_000
 
 export function start(command: Command): void {
-  for (const { name, placeholder, summary } of serverOptionTexts) {
-    command.option(placeholder === null ? `--${name}` : `--${name} <${placeholder.toLowerCase()}>`, summary)
+  for (const { name, formerName, placeholder, summary } of serverOptionTexts) {
+    const value = placeholder === null ? '' : ` <${placeholder.toLowerCase()}>`
+    command.option(`--${name}${value}`, summary)
+    if (formerName !== undefined) command.addOption(new Option(`--${formerName}${value}`).hideHelp())
   }
   command.option(waitReadyOption, 'tell systemd that the node has started once it is ready, or after a minute')
   command.action(() => runStart(command))
@@ -93,7 +95,7 @@ async function beginProcess(
     throw new UsageError(`cannot write the log to ${logFile}: ${errorText(error)}`)
   })
   // The last ephemeral voter holds the only replica of its writes until it has uploaded them.
-  const uploadMs = options.ephemeral && options.copyTo !== null ? finalUploadMs : 0
+  const uploadMs = options.ephemeral && options.backupTo !== null ? finalUploadMs : 0
   stop.signal.addEventListener('abort', () => exitIfStopHangs(log.logger, deadline, stopMsMax + uploadMs))
   abortOnStopRequest(stop, log.logger, hangups)
   exitOnUncaughtException(log.logger)

@@ -1,4 +1,4 @@
-// Assembles the continuous backup that the options of a node ask for (`--copy-to`): its uploader, and the start of a
+// Assembles the continuous backup that the options of a node ask for (`--backup-to`): its uploader, and the start of a
 // new cluster from it.
 import { sleep } from '../base/process/sleep.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
@@ -60,12 +60,12 @@ interface ServerAccess extends NodeAccess {
 
 /** Null without the option. */
 export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | null {
-  const { copyTo, backupKeys } = parts.options
-  if (copyTo === null) return null
+  const { backupTo, backupKeys } = parts.options
+  if (backupTo === null) return null
   if (backupKeys.includes(null) && backupKeys.some(key => key !== null))
-    parts.warn(`${copyTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
+    parts.warn(`${backupTo} is not protected while 'none' is among the backup keys: remove it after snapshot reencrypt`)
   const open = (signal: AbortSignal): ObjectStore =>
-    parts.backupRequests.watch(openBackupStore(copyTo, backupKeys, signal))
+    parts.backupRequests.watch(openBackupStore(backupTo, backupKeys, signal))
   return assembleContinuousBackup({ ...parts, open, wallTime: Date.now, completed: () => parts.lastBackup.completed() })
 }
 

@@ -24,8 +24,8 @@ export function createMachineServer(
   log: NodeLog
 ): { readonly server: NodeServer; readonly running: RunningMachine } {
   checkMachine(machine)
-  if (typeof machine === 'function' && options.copyTo !== null)
-    throw new UsageError('`copyTo` needs a machine in memory or with tables: only this one can read its own files')
+  if (typeof machine === 'function' && options.backupTo !== null)
+    throw new UsageError('`backupTo` needs a machine in memory or with tables: only this one can read its own files')
   if (token !== undefined && !/^[\x21-\x7e]+$/.test(token))
     throw new UsageError('`token` must be a string of ASCII characters without spaces')
   const users = token === undefined ? null : usersWithToken(token)

@@ -29,11 +29,11 @@ export interface EmbeddedOptions {
   readonly cluster?: Readonly<Record<string, string>> | string | undefined
   /** `host:port` of nodes of a running cluster, which this node joins if `dataDir` is empty. */
   readonly join?: readonly string[] | undefined
-  /** Creates a new cluster only after `stretto init`. Use it for ephemeral disks without `copyTo`. */
+  /** Creates a new cluster only after `stretto init`. Use it for ephemeral disks without `backupTo`. */
   readonly waitForInit?: boolean | undefined
   /**
    * `dataDir` ends with the process, as in a container without a volume. The cluster may then shrink to one instance.
-   * With `copyTo` it may also shrink to none, and the next instance restores the backup. Set it on all nodes.
+   * With `backupTo` it may also shrink to none, and the next instance restores the backup. Set it on all nodes.
    */
   readonly ephemeral?: boolean | undefined
   /** The failure domain of this node, such as `eu-west-1a`. The cluster spreads its votes over the zones. */
@@ -70,7 +70,7 @@ export interface EmbeddedOptions {
    * `file:///mnt/backup/stretto`. Set it on all nodes. The credentials come from the usual variables, such as
    * `AWS_ACCESS_KEY_ID`.
    */
-  readonly copyTo?: string | undefined
+  readonly backupTo?: string | undefined
   /**
    * Encrypts the continuous backup with this key, which `openssl rand -hex 32` makes. With a list, the backup is
    * written with the first key and read with all; `none` stands for no encryption.
@@ -79,17 +79,17 @@ export interface EmbeddedOptions {
   /** A file with the keys, instead of `backupKey`. */
   readonly backupKeyFile?: string | undefined
   /**
-   * With `copyTo`, how far back the cluster can be restored, such as `30d`.
+   * With `backupTo`, how far back the cluster can be restored, such as `30d`.
    * @defaultValue 7 days
    */
   readonly keep?: string | undefined
-  /** With `copyTo`, a new cluster begins by restoring the continuous backup. */
-  readonly restoreFromCopy?: boolean | undefined
+  /** With `backupTo`, a new cluster begins by restoring the continuous backup. */
+  readonly restoreFromBackup?: boolean | undefined
   /**
-   * With `ephemeral` and `copyTo`: below three voters, a write is applied and answered only when it is in the backup,
+   * With `ephemeral` and `backupTo`: below three voters, a write is applied and answered only when it is in the backup,
    * so that a killed instance loses nothing.
    */
-  readonly waitForCopy?: boolean | undefined
+  readonly waitForBackup?: boolean | undefined
   /**
    * The size of the file that is deleted when the disk is full, such as `16MiB`; `0` disables it.
    * @defaultValue up to 64 MiB, or 0 with `ephemeral`
@@ -136,4 +136,19 @@ export interface EmbeddedOptions {
    * @defaultValue no log
    */
   readonly log?: NodeLog | undefined
+  /**
+   * The former name of `backupTo`.
+   * @hidden
+   */
+  readonly copyTo?: string | undefined
+  /**
+   * The former name of `restoreFromBackup`.
+   * @hidden
+   */
+  readonly restoreFromCopy?: boolean | undefined
+  /**
+   * The former name of `waitForBackup`.
+   * @hidden
+   */
+  readonly waitForCopy?: boolean | undefined
 }

@@ -9,6 +9,7 @@ import { embeddedLog, type NodeLog, silentLog } from '../node/run/log.ts'
 import { closestName } from '../options/closest-name.ts'
 import { isInDns } from '../options/dns-cluster.ts'
 import { ownVariables } from '../options/environment.ts'
+import { currentName, formerNames } from '../options/former-names.ts'
 import { secretOptions, serverOptionTexts } from '../options/option-texts.ts'
 import { type ServerOptions } from '../options/options.ts'
 import { locateNode } from '../server/locate-node.ts'
@@ -21,7 +22,7 @@ const processOptions: ReadonlySet<string> = new Set(['config', 'log-level', 'log
 /** Such as `process.env.DATA_DIR` without that variable: the default would be another node with an empty state. */
 const required: ReadonlySet<string> = new Set(['id', 'dataDir'])
 
-const optionNames = [...serverOptionTexts.map(({ name }) => name), ...secretOptions]
+const optionNames = [...serverOptionTexts.map(({ name }) => name), ...formerNames, ...secretOptions]
 
 /** Option as in JavaScript -> as on the command line. */
 const names: ReadonlyMap<string, string> = new Map(
@@ -50,12 +51,16 @@ export async function readEmbeddedOptions(
     if (name !== undefined) flags[name] = textOf(value)
     else if (value !== undefined && !others.includes(key)) unknown(unknownOption(key, others))
   }
-  warnOfVariables(flags, options, others)
-  warnOfUnsetBackupKey(flags)
+  const given = new Map(
+    Object.entries(flags).flatMap(([name, text]) => (text === undefined ? [] : [[currentName(name), text]]))
+  )
+  warnOfVariables(given, options, others)
+  if (given.has('backup-to')) warnOfUnsetBackupKey(flags)
   warnOfClientVariables(options, others)
   // Before the options are read, which looks into the data directory.
-  const { cluster, 'data-dir': dataDir, 'copy-to': copyTo } = flags
-  const backupDirectory = copyTo?.startsWith('file:///') === true ? unescape(copyTo.slice('file://'.length)) : undefined
+  const { cluster, 'data-dir': dataDir, 'backup-to': backupTo } = Object.fromEntries(given)
+  const backupDirectory =
+    backupTo?.startsWith('file:///') === true ? unescape(backupTo.slice('file://'.length)) : undefined
   requirePermissions([dataDir, backupDirectory].filter(path => path !== undefined))
   try {
     if (cluster !== undefined && isInDns(cluster)) wait.waitsFor(`waiting for DNS to answer for ${cluster}`)
@@ -67,24 +72,20 @@ export async function readEmbeddedOptions(
 }
 
 /** An option that is given may well come from its variable, and would override it anyway. */
-function warnOfVariables(
-  flags: Readonly<Record<string, string | undefined>>,
-  options: object,
-  others: readonly string[]
-): void {
+function warnOfVariables(given: ReadonlyMap<string, string>, options: object, others: readonly string[]): void {
   const logins = ['user', 'password', 'token', 'tokenFile'].filter(name => others.includes(name))
   const hasLogin = logins.some(name => name in options)
   const known = [...optionNames, ...(hasLogin ? [] : logins.filter(name => name !== 'tokenFile'))]
   for (const { label, option, isEmpty } of ownVariables(process.env, known)) {
-    if (option === null || isEmpty || flags[option] !== undefined) continue
-    warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(option))
+    if (option === null || isEmpty || given.has(currentName(option))) continue
+    warnOfUnreadVariable(label, processOptions.has(option) ? null : camelCase(currentName(option)))
   }
 }
 
 /** `backupKey: process.env.BACKUP_KEY` without that variable: nothing else would show that the backup is plain. */
 function warnOfUnsetBackupKey(flags: Readonly<Record<string, string | undefined>>): void {
   const named = ['backup-key', 'backup-key-file'].filter(name => name in flags)
-  if (flags['copy-to'] === undefined || named.length === 0 || named.some(name => flags[name] !== undefined)) return
+  if (named.length === 0 || named.some(name => flags[name] !== undefined)) return
   process.emitWarning(
     `${asProperty(named[0]!)} is undefined, so the backup is not encrypted: give it a value, or omit the option`
   )
@@ -117,7 +118,8 @@ export function asProperty(name: string): string {
 }
 
 function unknownOption(key: string, others: readonly string[]): UsageError {
-  const known = [...names.keys(), ...others]
+  const current = [...names].filter(([, name]) => !formerNames.includes(name))
+  const known = [...current.map(([property]) => property), ...others]
   const near = closestName(key, known)
   return new UsageError(
     `unknown option '${key}': ${near === null ? `valid: ${known.join(', ')}` : `did you mean '${near}'?`}`

@@ -28,10 +28,10 @@ interface StoreServer extends LinkedServer {
 export async function createStoreServer(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
   const createServer = (): Promise<StoreServer> => createNode(thread, options, log)
   const first = await createServer()
-  const { ephemeral, copyTo } = options
-  if (!ephemeral || copyTo === null || namesOthers(options)) return first
+  const { ephemeral, backupTo } = options
+  if (!ephemeral || backupTo === null || namesOthers(options)) return first
   const { withHandover } = await import('./handover/with-handover.ts')
-  const handover = withHandover(first, createServer, { ...options, copyTo }, log)
+  const handover = withHandover(first, createServer, { ...options, backupTo }, log)
   return { ...first, server: handover, links: handover, handover }
 }
 

@@ -82,7 +82,7 @@ export interface NodeStatus {
   readonly openToNetwork: boolean
   /** When the first token that clients use at this node expires, in milliseconds since 1970; null if they use none. */
   readonly tokenExpiresAt: number | null
-  /** The continuous backup; null without `--copy-to`. */
+  /** The continuous backup; null without `--backup-to`. */
   readonly backup: BackupStatus | null
 }
 

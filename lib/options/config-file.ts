@@ -4,6 +4,7 @@ import type { Document } from 'yaml'
 import { textOf } from '../base/text.ts'
 import { errorText, UsageError } from '../base/usage-error.ts'
 import { closestName } from './closest-name.ts'
+import { currentName } from './former-names.ts'
 import { serverOptionTexts } from './option-texts.ts'
 
 const configBytesMax = 1_048_576
@@ -39,7 +40,7 @@ export async function readConfig(file: string): Promise<Map<string, string> | nu
   const values = new Map<string, string>()
   for (const { key, value } of contents.items) {
     const name = isScalar(key) ? String(key.value) : String(key)
-    if (!known.includes(name)) {
+    if (!known.includes(currentName(name))) {
       const near = closestName(name, known)
       const hint = near === null ? `valid options: ${known.join(', ')}` : `did you mean '${near}'?`
       throw new UsageError(`unknown option '${name}' in the config file ${file}: ${hint}`)

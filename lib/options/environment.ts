@@ -3,6 +3,7 @@
 import { formatText } from '../base/pasted-value.ts'
 import { UsageError } from '../base/usage-error.ts'
 import { closestName } from './closest-name.ts'
+import { currentName } from './former-names.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 
@@ -23,7 +24,8 @@ export function refuseMisspeltVariables(env: Variables, options: readonly string
   for (const [variable, value] of Object.entries(env)) {
     if (!variable.startsWith(prefix) || known.has(variable) || value === '') continue
     const meant = misspeltOption(variable.slice(prefix.length).replaceAll('_', '-').toLowerCase(), options)
-    if (meant !== null) throw new UsageError(`unknown variable ${variable}: did you mean ${environmentNameOf(meant)}?`)
+    if (meant !== null)
+      throw new UsageError(`unknown variable ${variable}: did you mean ${environmentNameOf(currentName(meant))}?`)
   }
 }
 
@@ -54,7 +56,8 @@ export function ownVariables(env: Variables, options: readonly string[]): OwnVar
     const name = nameAfterPrefix(variable)
     if (name === null || value === undefined || isOfPlatform(variable, value)) return []
     const exact = options.find(option => environmentNameOf(option) === variable)
-    const option = exact ?? (options.includes(name) ? name : misspeltOption(name, options))
+    const meant = options.includes(name) ? name : misspeltOption(name, options)
+    const option = exact ?? (meant === null ? null : currentName(meant))
     // STRETCH_LIMIT, say, is only similar.
     if (option === null && !variable.startsWith(prefix)) return []
     const label = /^[\w.-]+$/.test(variable) ? variable : `'${formatText(variable).replaceAll('\ufeff', '\\ufeff')}'`

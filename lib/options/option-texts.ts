@@ -3,6 +3,8 @@ import { tlsOptionTexts } from './tls-options.ts'
 
 interface ServerOptionText {
   readonly name: string
+  /** The name in earlier releases, which still works: see `former-names.ts`. */
+  readonly formerName?: string
   /** Name of the value in the help; null for a switch. */
   readonly placeholder: string | null
   readonly summary: string
@@ -42,7 +44,7 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
   {
     name: 'ephemeral',
     placeholder: null,
-    summary: 'the disk ends with the process: the cluster may shrink to one node, and with --copy-to to none'
+    summary: 'the disk ends with the process: the cluster may shrink to one node, or to none with --backup-to'
   },
   { name: 'zone', placeholder: 'NAME', summary: 'failure domain of this node; the votes are spread over the zones' },
   { name: 'learner', placeholder: null, summary: 'with --join or --cluster dns:NAME: replicate without voting' },
@@ -67,7 +69,8 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
       'log size that starts compaction; a node with --ephemeral and no --history chooses 8 to 64MiB (default: 1GiB)'
   },
   {
-    name: 'copy-to',
+    name: 'backup-to',
+    formerName: 'copy-to',
     placeholder: 'URL',
     summary: 'target of the continuous backup: s3://BUCKET/PREFIX or file:///mnt/backup/stretto; set it on all nodes'
   },
@@ -76,16 +79,18 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
     placeholder: 'FILE',
     summary: 'file with the keys that encrypt the continuous backup; or set STRETTO_BACKUP_KEY'
   },
-  { name: 'keep', placeholder: 'DURATION', summary: 'with --copy-to: how long to keep restore points (default: 7d)' },
+  { name: 'keep', placeholder: 'DURATION', summary: 'with --backup-to: how long to keep restore points (default: 7d)' },
   {
-    name: 'wait-for-copy',
+    name: 'wait-for-backup',
+    formerName: 'wait-for-copy',
     placeholder: null,
     summary: 'with --ephemeral: below three voters, answer a write only when it is in the backup'
   },
   {
-    name: 'restore-from-copy',
+    name: 'restore-from-backup',
+    formerName: 'restore-from-copy',
     placeholder: null,
-    summary: 'with --copy-to: restore a new cluster from the continuous backup'
+    summary: 'with --backup-to: restore a new cluster from the continuous backup'
   },
   {
     name: 'history',

@@ -26,6 +26,7 @@ import {
 import { readConfig } from './config-file.ts'
 import { type DnsCluster, takeDnsCluster } from './dns-cluster.ts'
 import { environmentNameOf } from './environment.ts'
+import { formerNames, replaceFormerNames } from './former-names.ts'
 import { secretOptions, serverOptionTexts } from './option-texts.ts'
 import { listOf, parseOption, readSwitch } from './option-value.ts'
 import { readOptionPath } from './paths.ts'
@@ -69,15 +70,15 @@ export interface ServerOptions {
   /** Size of the log on disk that starts its compaction. */
   readonly logBytesMax: number
   /** The URL of the continuous backup; null for none. */
-  readonly copyTo: string | null
+  readonly backupTo: string | null
   /** The continuous backup is written with the first key, and read with all. Null stands for no encryption. */
   readonly backupKeys: readonly (Uint8Array | null)[]
   /** Any time since then can be restored from the continuous backup. */
   readonly keepMs: number
   /** A new cluster begins by restoring the continuous backup. */
-  readonly restoreFromCopy: boolean
+  readonly restoreFromBackup: boolean
   /** Below three voters, a write is applied only when it is in the continuous backup. */
-  readonly waitForCopy: boolean
+  readonly waitForBackup: boolean
   /** Null: history goes back as far as the log. */
   readonly history: HistoryRetention | null
   /** Size of the ballast file, which is deleted when the disk is full; 0 disables it, null derives it from the disk. */
@@ -240,13 +241,14 @@ async function gatherValues({ flags, env, directory, isReload = false }: OptionS
   const file = given('config')
   const config = file === undefined ? undefined : await readConfig(resolve(directory, file))
   for (const [name, value] of config ?? []) values.set(name, check(`'${name}' in the config file ${file}`, name, value))
-  for (const name of [...serverOptionTexts.map(option => option.name), ...secretOptions]) {
+  for (const name of [...serverOptionTexts.map(option => option.name), ...formerNames, ...secretOptions]) {
     const value = given(name)
     if (value !== undefined) values.set(name, value)
     // An empty path would be the current directory.
     if (paths.has(name) && values.get(name) === '')
       throw usageError`${optionNamed(name)} is empty: write a path, or omit the option`
   }
+  replaceFormerNames(values)
   // An empty file is more likely a lost one than the wish for a new cluster of one node, or for the defaults.
   if (config === null && (isReload || [...values.keys()].every(name => ownOptions.has(name)))) {
     throw usageError`the config file ${file!} is empty: write options, such as 'id: n1', or omit --config`
@@ -295,21 +297,21 @@ function readLogMax(values: ReadonlyMap<string, string>): number {
 
 function readBackupOptions(
   values: ReadonlyMap<string, string>
-): Pick<ServerOptions, 'copyTo' | 'keepMs' | 'restoreFromCopy' | 'waitForCopy'> {
-  const copyTo = values.get('copy-to') ?? null
-  const restoreFromCopy = isOn('restore-from-copy', values)
-  if (copyTo !== null) readBackupUrl(copyTo, process.env)
-  else if (restoreFromCopy || values.has('keep'))
-    throw usageError`${optionNamed(restoreFromCopy ? 'restore-from-copy' : 'keep')} requires --copy-to`
+): Pick<ServerOptions, 'backupTo' | 'keepMs' | 'restoreFromBackup' | 'waitForBackup'> {
+  const backupTo = values.get('backup-to') ?? null
+  const restoreFromBackup = isOn('restore-from-backup', values)
+  if (backupTo !== null) readBackupUrl(backupTo, process.env)
+  else if (restoreFromBackup || values.has('keep'))
+    throw usageError`${optionNamed(restoreFromBackup ? 'restore-from-backup' : 'keep')} requires --backup-to`
   const keep = values.get('keep')
   const keepMs =
     keep === undefined ? keepMsDefault : parseOption('keep', keep, text => parseDuration(text, Number.MAX_SAFE_INTEGER))
   // Where disks do not stay, the backup is all that a new cluster can begin with.
-  const isImplied = copyTo !== null && isOn('ephemeral', values) && !values.has('restore-from-copy')
-  const waitForCopy = isOn('wait-for-copy', values)
-  if (waitForCopy && (copyTo === null || !isOn('ephemeral', values)))
-    throw usageError`--wait-for-copy requires --ephemeral and --copy-to`
-  return { copyTo, keepMs, restoreFromCopy: restoreFromCopy || isImplied, waitForCopy }
+  const isImplied = backupTo !== null && isOn('ephemeral', values) && !values.has('restore-from-backup')
+  const waitForBackup = isOn('wait-for-backup', values)
+  if (waitForBackup && (backupTo === null || !isOn('ephemeral', values)))
+    throw usageError`--wait-for-backup requires --ephemeral and --backup-to`
+  return { backupTo, keepMs, restoreFromBackup: restoreFromBackup || isImplied, waitForBackup }
 }
 
 function readHistory(text: string | undefined): HistoryRetention | null {

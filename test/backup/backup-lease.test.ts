@@ -10,7 +10,7 @@ import {
 import type { Generation } from '../../lib/backup/objects/lineage.ts'
 import { intervals, usualPace } from '../../lib/backup/pace.ts'
 
-const terms = { url: 's3://test', pace: usualPace, waitForCopy: false }
+const terms = { url: 's3://test', pace: usualPace, waitForBackup: false }
 const generation: Generation = {
   cluster: 'a'.repeat(32),
   number: 2,
@@ -50,8 +50,8 @@ t.test('a cluster that was replaced commits nothing at any size, whatever arrive
   t.equal(commitLimit(terms, after(replaced, owned, renewed(0)), 5, at(0)), null)
 })
 
-t.test('with waitForCopy, fewer than three voters commit only what is uploaded', async t => {
-  const waiting = { ...terms, waitForCopy: true }
+t.test('with waitForBackup, fewer than three voters commit only what is uploaded', async t => {
+  const waiting = { ...terms, waitForBackup: true }
   t.equal(commitLimit(waiting, after(owned, renewed(0)), 2, at(0)), 7)
   t.equal(commitLimit(waiting, after(owned, renewed(0), { kind: 'kept', index: 9 }), 1, at(0)), 9)
   t.equal(commitLimit(waiting, after(owned), 3, at(0)), all)

@@ -45,25 +45,25 @@ async function restored(t: Test, url: string, ...args: string[]): Promise<Embedd
 
 t.test('each moment of a store can be restored from its backup', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
-  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
+  const backupTo = `file://${directory}/backup`
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), backupTo })
   t.teardown(() => store.stop())
   await store.db.put('a', 'first')
-  await uploaded(copyTo, store)
+  await uploaded(backupTo, store)
   const { revision } = await store.db.put('a', 'second')
-  const between = await uploaded(copyTo, store)
+  const between = await uploaded(backupTo, store)
   for (let number = 0; number < 200; number++) await store.db.put('a', `bad ${number}`)
   const [together] = await Promise.all([store.db.put('b', '1'), store.db.delete('b')])
   // An orderly stop sends the last records.
   await store.stop()
 
-  t.match(await listed(copyTo), [{ backups: 1 }])
-  t.equal((await (await restored(t, copyTo)).db.get('a'))?.value, 'bad 199')
-  t.equal((await (await restored(t, copyTo, '--at', new Date(between).toISOString())).db.get('a'))?.value, 'second')
-  t.equal((await (await restored(t, copyTo, '--at', `${revision}`)).db.get('a'))?.value, 'second')
-  t.equal((await (await restored(t, copyTo, '--at', `${revision + 100}`)).db.get('a'))?.value, 'bad 99')
+  t.match(await listed(backupTo), [{ backups: 1 }])
+  t.equal((await (await restored(t, backupTo)).db.get('a'))?.value, 'bad 199')
+  t.equal((await (await restored(t, backupTo, '--at', new Date(between).toISOString())).db.get('a'))?.value, 'second')
+  t.equal((await (await restored(t, backupTo, '--at', `${revision}`)).db.get('a'))?.value, 'second')
+  t.equal((await (await restored(t, backupTo, '--at', `${revision + 100}`)).db.get('a'))?.value, 'bad 99')
   const restore = (at: string) =>
-    runCommand(['snapshot', 'restore', copyTo, '--at', at, '--data-dir', join(directory, 'new'), '-o', 'table'])
+    runCommand(['snapshot', 'restore', backupTo, '--at', at, '--data-dir', join(directory, 'new'), '-o', 'table'])
   const nearest = `the nearest revisions are ${together.revision - 1} and ${together.revision + 1}`
   t.match(await restore(`${together.revision}`), { code: 2, err: nearest })
   t.match(await restore('2100-01-01T00:00Z'), { code: 2, err: /cannot restore 2100-\S+: the nearest moment is \d{4}-/ })
@@ -76,7 +76,7 @@ t.test('each moment of a store can be restored from its backup', async t => {
 for (const kind of ['memory', 'tables'] as const) {
   t.test(`the backup of a state machine of an application is restored: ${kind}`, async t => {
     const directory = t.testdir({ backup: {} })
-    const copyTo = `file://${directory}/backup`
+    const backupTo = `file://${directory}/backup`
     const machine = () => (kind === 'tables' ? new Notes() : new List())
     const text = async (node: EmbeddedNode): Promise<string> => Buffer.from(await node.query('')).toString('latin1')
     const start = (name: string, more: object): Promise<EmbeddedNode> =>
@@ -84,27 +84,27 @@ for (const kind of ['memory', 'tables'] as const) {
         t.teardown(() => node.stop())
         return node
       })
-    const node = await start('n1', { copyTo })
+    const node = await start('n1', { backupTo })
     await node.propose(command('put', 'a', '1'))
-    await uploaded(copyTo, node)
+    await uploaded(backupTo, node)
     await node.propose(command('put', 'b', '2'))
-    await uploaded(copyTo, node)
+    await uploaded(backupTo, node)
     const before = await text(node)
     await node.stop()
 
-    await t.rejects(start('n2', { copyTo }), {
-      message: /contains a backup of .*: add `restoreFromCopy` to begin with it/
+    await t.rejects(start('n2', { backupTo }), {
+      message: /contains a backup of .*: add `restoreFromBackup` to begin with it/
     })
-    const next = await start('n2', { copyTo, restoreFromCopy: true })
+    const next = await start('n2', { backupTo, restoreFromBackup: true })
     t.equal(await text(next), before)
     await next.propose(command('put', 'c', '3'))
-    await until('the new cluster writes into the backup', async () => (await listed(copyTo)).length === 2)
+    await until('the new cluster writes into the backup', async () => (await listed(backupTo)).length === 2)
     await next.stop()
 
-    const said = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(directory, 'n3')])
+    const said = await runCommand(['snapshot', 'restore', backupTo, '--data-dir', join(directory, 'n3')])
     t.match(said, { code: 0, err: '' })
     t.match(await text(await start('n3', {})), before, 'what the new cluster has written comes after')
-    t.match(await runCommand(['snapshot', 'restore', copyTo, '--at', '3', '--data-dir', join(directory, 'n4')]), {
+    t.match(await runCommand(['snapshot', 'restore', backupTo, '--at', '3', '--data-dir', join(directory, 'n4')]), {
       code: 2
     })
   })
@@ -133,13 +133,13 @@ class List {
 
 t.test('a second cluster does not write into the backup, and says so', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
+  const backupTo = `file://${directory}/backup`
   const start = (name: string, more: object) => startStore({ ...options, dataDir: join(directory, name), ...more })
   await (await start('second', {})).stop()
-  const first = await start('first', { copyTo })
+  const first = await start('first', { backupTo })
   t.teardown(() => first.stop())
-  await uploaded(copyTo, first)
-  const second = await start('second', { copyTo })
+  await uploaded(backupTo, first)
+  const second = await start('second', { backupTo })
   t.teardown(() => second.stop())
   await until('the second cluster is refused', () => second.status().backup!.refused)
   t.match(second.status().backup, {
@@ -150,42 +150,42 @@ t.test('a second cluster does not write into the backup, and says so', async t =
   await until('the first one reports its backup', () => first.status().backup!.restorableUpTo !== null)
   const { out } = await runCommand(['status', '--endpoints', first.address, '-o', 'table'])
   t.match(out, /^backup: restorable up to \d{4}-/m)
-  t.match(await listed(copyTo), [{ clusterId: first.status().clusterId }])
+  t.match(await listed(backupTo), [{ clusterId: first.status().clusterId }])
 })
 
 t.test('a backup that was away goes on, and nothing waits for it', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
-  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo, logMax: '1MiB' })
+  const backupTo = `file://${directory}/backup`
+  const store = await startStore({ ...options, dataDir: join(directory, 'n1'), backupTo, logMax: '1MiB' })
   t.teardown(() => store.stop())
   const lag = async (): Promise<number> => {
     const text = await (await fetch(`http://${store.address}/metrics`)).text()
     return Number(/^stretto_copy_lag_seconds (.+)$/m.exec(text)![1])
   }
   await store.db.put('a', '1')
-  await uploaded(copyTo, store)
+  await uploaded(backupTo, store)
   renameSync(join(directory, 'backup'), join(directory, 'away'))
   const value = 'x'.repeat(100_000)
   for (let number = 0; number < 60; number++) await store.db.put(`large/${number % 5}`, `${number}${value}`)
   await until('the log is compacted beyond the backup', () => store.status().firstIndex > 20)
   t.ok((await lag()) > 0)
   renameSync(join(directory, 'away'), join(directory, 'backup'))
-  await uploaded(copyTo, store)
-  t.match(await listed(copyTo), [{ backups: 1 }, { backups: 1 }], 'a new full backup begins a new range')
+  await uploaded(backupTo, store)
+  t.match(await listed(backupTo), [{ backups: 1 }, { backups: 1 }], 'a new full backup begins a new range')
   await until('the backup has caught up', async () => (await lag()) === 0)
   await store.stop()
-  t.equal((await (await restored(t, copyTo)).db.get('large/4'))?.value, `59${value}`)
+  t.equal((await (await restored(t, backupTo)).db.get('large/4'))?.value, `59${value}`)
 })
 
 t.test('a backup with a missing object is refused, with the moment that it can restore', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
+  const backupTo = `file://${directory}/backup`
   for (const step of ['1', '2', '3']) {
-    const store = await startStore({ ...options, dataDir: join(directory, 'n1'), copyTo })
+    const store = await startStore({ ...options, dataDir: join(directory, 'n1'), backupTo })
     await store.db.put('step', step)
     await store.stop()
   }
-  const verify = () => runCommand(['snapshot', 'verify', copyTo, '-o', 'table'])
+  const verify = () => runCommand(['snapshot', 'verify', backupTo, '-o', 'table'])
   t.match(await verify(), {
     code: 0,
     out: /^valid backup: it restores the data of cluster \w+ at \S+, record \d+, revision 4: 1 keys/
@@ -196,17 +196,17 @@ t.test('a backup with a missing object is refused, with the moment that it can r
   t.match(await verify(), { code: 1, err: /is corrupt: .*\/log\// })
   rmSync(last)
   t.match(await verify(), { code: 1, err: /is incomplete/ })
-  const refused = await runCommand(['snapshot', 'restore', copyTo, '--data-dir', join(directory, 'n2')])
+  const refused = await runCommand(['snapshot', 'restore', backupTo, '--data-dir', join(directory, 'n2')])
   t.match(refused, { code: 1, err: /is incomplete: the log of cluster \w+ has a gap after record/ })
-  const accepted = await restored(t, copyTo, '--at', /--at (\S+)/.exec(refused.err)![1]!)
+  const accepted = await restored(t, backupTo, '--at', /--at (\S+)/.exec(refused.err)![1]!)
   t.equal((await accepted.db.get('step'))?.value, '2')
 })
 
 t.test('a recovered cluster continues the backup, and no restore repeats its revisions', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
+  const backupTo = `file://${directory}/backup`
   const write = async (name: string, value: string): Promise<number> => {
-    const store = await startStore({ ...options, dataDir: join(directory, name), copyTo, restoreFromCopy: true })
+    const store = await startStore({ ...options, dataDir: join(directory, name), backupTo, restoreFromBackup: true })
     const { revision } = await store.db.put('written', value)
     await store.stop()
     return revision
@@ -223,22 +223,22 @@ t.test('a recovered cluster continues the backup, and no restore repeats its rev
   ])
   t.match(recovered, { code: 0, out: /startStore\(\{ id: 'n1', dataDir: / })
   const second = await write('m1', 'after')
-  const newest = await restored(t, copyTo)
+  const newest = await restored(t, backupTo)
   t.equal((await newest.db.get('written'))?.value, 'after')
-  const earlier = await restored(t, copyTo, '--at', String(first))
+  const earlier = await restored(t, backupTo, '--at', String(first))
   t.equal((await earlier.db.get('written'))?.value, 'before')
   t.ok((await earlier.db.put('a', '1')).revision > second + 2 ** 30)
 })
 
 t.test("an application's backup is restored when a new term begins right after the full backup", async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
+  const backupTo = `file://${directory}/backup`
   const start = (name: string) =>
-    startNode({ ...options, dataDir: join(directory, name), machine: new List(), copyTo, restoreFromCopy: true })
+    startNode({ ...options, dataDir: join(directory, name), machine: new List(), backupTo, restoreFromBackup: true })
   for (const word of ['a', 'b']) {
     const node = await start('first')
     await node.propose(word)
-    await uploaded(copyTo, node)
+    await uploaded(backupTo, node)
     await node.stop()
   }
   const next = await start('second')
@@ -258,24 +258,24 @@ t.test('generations without a full backup are restored from their logs', async t
   const terms = (backup: string, name: string) => ({
     ...options,
     dataDir: join(directory, name),
-    copyTo: `file://${directory}/${backup}`,
+    backupTo: `file://${directory}/${backup}`,
     ephemeral: true
   })
 
   t.test('by the key-value store, which then has the state that the cluster had', async t => {
     let revision = 0
     for (const word of ['a', 'b', 'c']) {
-      const store = await startStore({ ...terms('store', word), waitForCopy: true })
+      const store = await startStore({ ...terms('store', word), waitForBackup: true })
       await store.db.put(word, 'old')
       await store.db.delete(word === 'c' ? 'a' : 'none')
       await store.db.increment('count')
       revision = (await store.db.put(word, 'new')).revision
       await (word === 'a' ? store.stop() : stopWithoutState(join(directory, 'store'), store))
     }
-    const { copyTo } = terms('store', '')
-    const verified = await runCommand(['snapshot', 'verify', copyTo, '-o', 'json'])
+    const { backupTo } = terms('store', '')
+    const verified = await runCommand(['snapshot', 'verify', backupTo, '-o', 'json'])
     t.match(JSON.parse(verified.out), { keys: 3, restored: { revision } })
-    const entries = await (await restored(t, copyTo)).db.getMany(['a', 'b', 'c', 'count'])
+    const entries = await (await restored(t, backupTo)).db.getMany(['a', 'b', 'c', 'count'])
     t.same(
       entries.map(entry => entry?.value),
       [undefined, 'new', 'new', '3']
@@ -297,7 +297,7 @@ t.test('generations without a full backup are restored from their logs', async t
 t.test('a node that starts before its backup is mounted writes nothing into the mount point', async t => {
   const directory = t.testdir({ backup: {} })
   const backup = join(directory, 'backup')
-  const start = () => startStore({ ...options, dataDir: join(directory, 'n1'), copyTo: `file://${backup}` })
+  const start = () => startStore({ ...options, dataDir: join(directory, 'n1'), backupTo: `file://${backup}` })
   const first = await start()
   await uploaded(`file://${backup}`, first)
   await first.stop()

@@ -1,4 +1,4 @@
-// A node whose `--copy-to` differs from that of its leader may move the backup on purpose, or may have a typing error.
+// A node whose `--backup-to` differs from its leader's may move the backup on purpose, or may have a typing error.
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
@@ -17,11 +17,11 @@ void t.test('only a node with another location than its leader warns of it', asy
       dataDir: join(directory, id),
       listen: `127.0.0.1:${port++}`,
       ephemeral: true,
-      copyTo: pathToFileURL(join(directory, location)).href,
+      backupTo: pathToFileURL(join(directory, location)).href,
       ...(leader !== undefined && { join: [leader] }),
       log: {
         ...silentLog,
-        warn: (_: unknown, line: string) => void (line.includes('another --copy-to') && warned.push(id))
+        warn: (_: unknown, line: string) => void (line.includes('another --backup-to') && warned.push(id))
       }
     })
   const first = await start('first', 'shop')

@@ -9,13 +9,13 @@ import { until } from '../helpers/time/awaited.ts'
 
 t.test('the time until the next generation is restored only if the owner has closed the backup', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
-  const node = await startStore({ listen: '127.0.0.1:0', ballast: '0', dataDir: join(directory, 'n1'), copyTo })
+  const backupTo = `file://${directory}/backup`
+  const node = await startStore({ listen: '127.0.0.1:0', ballast: '0', dataDir: join(directory, 'n1'), backupTo })
   await node.db.put('a', '1')
   await until('the backup is restorable', () => node.status().backup!.restorableUpTo !== null)
   await node.stop()
 
-  const store = new DirectoryStore(copyTo, join(directory, 'backup'))
+  const store = new DirectoryStore(backupTo, join(directory, 'backup'))
   const [owner] = await readLineage(store)
   const head = (await readBackupHead(store, owner!))!
   const { index } = await planRestore(store, [owner!], {})

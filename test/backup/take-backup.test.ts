@@ -130,7 +130,7 @@ t.test('a cluster that restores the backup claims nothing if the owner returns w
     const coldStart = new ColdStart({
       env: hurried(new VirtualTime(), 'n1'),
       store,
-      options: { id: 'n1', restoreFromCopy: true },
+      options: { id: 'n1', restoreFromBackup: true },
       pace: usualPace,
       wallTime: () => 2,
       warn: () => {},

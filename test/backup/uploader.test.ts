@@ -30,7 +30,7 @@ async function backedUp(count: number, ephemeral: boolean) {
   const backup: SimNodeParts['backup'] = (node, env) => {
     const { uploader, ...parts } = assembleContinuousBackup({
       env,
-      options: { id: node.id, keepMs, restoreFromCopy: ephemeral, ephemeral },
+      options: { id: node.id, keepMs, restoreFromBackup: ephemeral, ephemeral },
       open: signal => bucket.connect(env, signal, node.host),
       wallTime: () => clock.offset + Math.floor(world.now),
       runtime: () => node.runtime,
@@ -55,7 +55,7 @@ async function backedUp(count: number, ephemeral: boolean) {
     }
   }
   const addresses = new Map(Array.from({ length: count }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]))
-  const options = { ephemeral, copyTo: 's3://simulated' }
+  const options = { ephemeral, backupTo: 's3://simulated' }
   for (const [id, address] of addresses) cluster.add(id, address, { cluster: addresses, options, backup }).start()
   const until = async (isMet: () => boolean): Promise<void> => {
     if (!(await cluster.runAsync(180_000, isMet))) throw new Error(`never: ${isMet.toString()}`)

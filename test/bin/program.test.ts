@@ -294,9 +294,9 @@ async function warningsOf(line: string, variables: Readonly<Record<string, strin
 
 t.test('a variable that was nearly set gets a warning', async t => {
   const names = ['stretto_copy_to', 'Stretto_CopyTo', 'STRETO_COPY_TO', 'SRTETTO_COPY_TO', 'STRETTO-COPY-TO']
-  for (const name of [...names, 'STRETTOCOPY_TO', '_STRETTO_COPY_TO', 'stretto.copy.too'])
+  for (const name of [...names, 'STRETTOCOPY_TO', '_STRETTO_COPY_TO', 'stretto.copy.too', 'stretto_backup_to'])
     t.same(await warningsOf('start', { [name]: 'x' }), [
-      `the unknown variable ${name} is ignored: did you mean STRETTO_COPY_TO?`
+      `the unknown variable ${name} is ignored: did you mean STRETTO_BACKUP_TO?`
     ])
   const rows: [line: string, name: string, value: string, warning: RegExp][] = [
     ['start', ' STRETTO_ID', 'n1', /' STRETTO_ID' is ignored: did you mean STRETTO_ID/],

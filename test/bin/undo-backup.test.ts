@@ -15,7 +15,7 @@ const store = await startStore({
   listen: '127.0.0.1:0',
   ballast: '0',
   dataDir,
-  copyTo: backupTo,
+  backupTo: backupTo,
   timeout: '1m'
 })
 const { db } = store

@@ -185,7 +185,8 @@ t.test('documented commands, options and exit codes match the program', async t 
   const inCode: Record<string, string[]> = {}
   for (const command of program.commands) {
     if (commands.some(({ name, hidden }) => name === command.name() && hidden !== true)) {
-      inCode[command.name()] = [command.description(), ...command.options.map(option => option.long!).toSorted()]
+      const inHelp = command.options.filter(option => !option.hidden)
+      inCode[command.name()] = [command.description(), ...inHelp.map(option => option.long!).toSorted()]
     }
   }
   const page = 'docs/reference/commands.md'

@@ -233,8 +233,9 @@ t.test('the type of the options has all that a node takes', async t => {
     StoreOptions,
     'log' | 'thread' | 'valueEncoding' | 'timeout' | 'user' | 'password' | 'passwordFile' | 'token' | 'tokenFile'
   >
+  type FormerName = 'copyTo' | 'waitForCopy' | 'restoreFromCopy'
   // Does not compile if it differs from the type.
-  const inType: Readonly<Record<keyof NodeOptions, true>> = {
+  const inType: Readonly<Record<Exclude<keyof NodeOptions, FormerName>, true>> = {
     id: true,
     listen: true,
     advertise: true,
@@ -254,12 +255,12 @@ t.test('the type of the options has all that a node takes', async t => {
     insecure: true,
     memory: true,
     logMax: true,
-    copyTo: true,
+    backupTo: true,
     backupKey: true,
     backupKeyFile: true,
     keep: true,
-    restoreFromCopy: true,
-    waitForCopy: true,
+    restoreFromBackup: true,
+    waitForBackup: true,
     history: true,
     ballast: true,
     priority: true,

@@ -18,8 +18,8 @@ async function startInstance(t: Test, directory: string, name: string) {
     dataDir: join(directory, name),
     listen: '127.0.0.1:0',
     ephemeral: true,
-    copyTo: pathToFileURL(join(directory, 'bucket')).href,
-    waitForCopy: true,
+    backupTo: pathToFileURL(join(directory, 'bucket')).href,
+    waitForBackup: true,
     timeout: '4m',
     log: silentLog
   })

@@ -101,7 +101,7 @@ t.test('a start that waits for a silent bucket names it, and so does a misspelt 
   const bucket = await LoopbackBucket.start(t)
   bucket.intercept = () => new Promise(() => {})
   const variables = { ...bucket.variables, STRETTO_TOKN: 'secret' }
-  const child = runProgram(t, { copyTo: 's3://bucket/shop' }, 'await startStore(options)', variables)
+  const child = runProgram(t, { backupTo: 's3://bucket/shop' }, 'await startStore(options)', variables)
   let printed = ''
   child.stderr.on('data', text => (printed += String(text)))
   await until('the bucket', () => printed.includes('not ready yet: waiting for an answer from s3://bucket/shop\n'))

@@ -37,11 +37,11 @@ function file(name: string, text: string): string {
 t.test('zone and ephemeral', async t => {
   t.match(await read({ zone: 'eu-west-1a', ephemeral: true }), { zone: 'eu-west-1a', ephemeral: true })
   t.equal((await read({ zone: '' })).zone, null, 'a platform may not know the zone')
-  const backedUp = { ephemeral: true, 'copy-to': 'file:///mnt/backup' }
-  t.equal((await read(backedUp)).restoreFromCopy, true)
-  t.equal((await read({ ...backedUp, 'wait-for-copy': 'true' })).waitForCopy, true)
-  await t.rejects(async () => read({ 'wait-for-copy': 'true' }), /requires --ephemeral and --copy-to/)
-  t.equal((await read({ ...backedUp, 'restore-from-copy': 'false' })).restoreFromCopy, false)
+  const backedUp = { ephemeral: true, 'backup-to': 'file:///mnt/backup' }
+  t.equal((await read(backedUp)).restoreFromBackup, true)
+  t.equal((await read({ ...backedUp, 'wait-for-backup': 'true' })).waitForBackup, true)
+  await t.rejects(async () => read({ 'wait-for-backup': 'true' }), /requires --ephemeral and --backup-to/)
+  t.equal((await read({ ...backedUp, 'restore-from-backup': 'false' })).restoreFromBackup, false)
 })
 
 t.test('defaults: a single node on loopback, with its data in the working directory', async t => {
@@ -65,11 +65,11 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     requireAuth: false,
     memoryBytes: 268_435_456,
     logBytesMax: 1_073_741_824,
-    copyTo: null,
+    backupTo: null,
     backupKeys: [null],
     keepMs: 604_800_000,
-    restoreFromCopy: false,
-    waitForCopy: false,
+    restoreFromBackup: false,
+    waitForBackup: false,
     history: null,
     ballastBytes: null,
     priority: 100,

@@ -19,7 +19,7 @@ const ignored = (variable: string, option: string): string =>
 
 t.test('an embedded node warns once of each variable whose option it lacks', async t => {
   const warnings = withVariables(t, {
-    STRETTO_COPY_TO: 's3://bucket',
+    STRETTO_BACKUP_TO: 's3://bucket',
     stretto_ephemral: 'true',
     STRETTO_ZONE: 'a',
     STRETTO_ENDPOINTS: '127.0.0.1:1',
@@ -27,15 +27,15 @@ t.test('an embedded node warns once of each variable whose option it lacks', asy
     STRETTO_SHOP: 'x'
   })
   const options = { dataDir: t.testdir({}), zone: 'a' }
-  t.match(await readEmbeddedOptions(options, []), { copyTo: null, ephemeral: false })
+  t.match(await readEmbeddedOptions(options, []), { backupTo: null, ephemeral: false })
   await readEmbeddedOptions(options, [])
-  t.same(warnings(), [ignored('STRETTO_COPY_TO', 'copyTo'), ignored('stretto_ephemral', 'ephemeral')])
+  t.same(warnings(), [ignored('STRETTO_BACKUP_TO', 'backupTo'), ignored('stretto_ephemral', 'ephemeral')])
 })
 
 t.test('an embedded node warns if its backup is plain because the key is undefined', async t => {
   const warnings = withVariables(t, {})
   const dataDir = t.testdir({})
-  const options = { dataDir, copyTo: `file://${dataDir}` }
+  const options = { dataDir, backupTo: `file://${dataDir}` }
   await readEmbeddedOptions(options, [])
   await readEmbeddedOptions({ dataDir, backupKey: undefined }, [])
   await readEmbeddedOptions({ ...options, backupKey: 'none', backupKeyFile: undefined }, [])

@@ -179,7 +179,7 @@ t.test('a survivor names the listed address that it waits for, and an instance t
   )
 )
 
-t.test('with waitForCopy, a cold start is no slower, and writes that arrive together share an upload', async t => {
+t.test('with waitForBackup, a cold start is no slower, and writes that arrive together share an upload', async t => {
   const measure = (waitsForCopy: boolean) =>
     checkSite(
       async site => {

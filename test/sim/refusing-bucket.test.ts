@@ -51,7 +51,7 @@ function unexplained(errors: readonly StrettoError[], reason: RegExp): string[] 
 
 for (const [name, { begin, reason }] of Object.entries<Fault>(faults)) {
   for (const waitsForCopy of [false, true]) {
-    t.test(`each call names the ${name} of the bucket, ${waitsForCopy ? 'with' : 'without'} waitForCopy`, async t => {
+    t.test(`each call names the ${name} of the bucket, ${waitsForCopy ? 'with' : 'without'} waitForBackup`, async t => {
       const { fleet, bucket, instances, clients, errorsOf } = await smallCluster(waitsForCopy)
       begin(bucket, instances)
       await fleet.cluster.runAsync(12_000)

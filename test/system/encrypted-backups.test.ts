@@ -52,14 +52,14 @@ async function write(store: EmbeddedStore, value: string): Promise<number> {
 }
 
 t.test('a continuous backup is read only with its key, and only unaltered', async t => {
-  const { url: copyTo, path, start, run, restoredValue, objects } = openSite(t)
-  const first = await start({ copyTo, backupKey: key })
+  const { url: backupTo, path, start, run, restoredValue, objects } = openSite(t)
+  const first = await start({ backupTo, backupKey: key })
   const revision = await write(first, secret)
   await first.db.delete('session')
   await first.stop()
-  t.equal(await restoredValue(key, copyTo, '--at', String(revision)), secret)
-  t.match(await run(key, 'snapshot', 'verify', copyTo), { code: 0 })
-  t.match(JSON.parse((await run(key, 'snapshot', 'list', copyTo)).out), [{ backups: 1 }])
+  t.equal(await restoredValue(key, backupTo, '--at', String(revision)), secret)
+  t.match(await run(key, 'snapshot', 'verify', backupTo), { code: 0 })
+  t.match(JSON.parse((await run(key, 'snapshot', 'list', backupTo)).out), [{ backups: 1 }])
   const stored = objects()
   t.ok([...stored.values()].every(bytes => bytes.includes('STRETTOB\0\x02') && !bytes.includes(secret)))
 
@@ -68,9 +68,9 @@ t.test('a continuous backup is read only with its key, and only unaltered', asyn
     [nextKey, /is encrypted with the key whose id/]
   ] as const) {
     for (const args of [['verify'], ['list'], ['restore', '--data-dir', path()]])
-      t.match(await run(keys, 'snapshot', args[0]!, copyTo, ...args.slice(1)), { code: 2, out: '', err: text })
-    await t.rejects(start({ copyTo, restoreFromCopy: true, backupKey: keys ?? undefined }), { message: text })
-    const waiting = await start({ copyTo, ephemeral: true, backupKey: keys ?? undefined })
+      t.match(await run(keys, 'snapshot', args[0]!, backupTo, ...args.slice(1)), { code: 2, out: '', err: text })
+    await t.rejects(start({ backupTo, restoreFromBackup: true, backupKey: keys ?? undefined }), { message: text })
+    const waiting = await start({ backupTo, ephemeral: true, backupKey: keys ?? undefined })
     await until('an ephemeral node says why it waits', () => text.test(waiting.status().reasons.join()))
     await waiting.stop()
   }
@@ -82,44 +82,47 @@ t.test('a continuous backup is read only with its key, and only unaltered', asyn
     const files = [...stored].filter(([file]) => kind.test(file))
     for (const alter of [flip, () => record, () => '{}']) {
       for (const [file, bytes] of files) writeFileSync(file, alter(bytes))
-      const { code, err } = await run(key, 'snapshot', 'restore', copyTo, '--data-dir', path())
+      const { code, err } = await run(key, 'snapshot', 'restore', backupTo, '--data-dir', path())
       t.ok(code !== 0 && /is corrupt|is not encrypted/.test(err), err)
     }
     for (const [file, bytes] of files) writeFileSync(file, bytes)
   }
 
-  const next = await start({ copyTo, restoreFromCopy: true, backupKey: key })
+  const next = await start({ backupTo, restoreFromBackup: true, backupKey: key })
   const endpoints = ['--endpoints', next.address]
-  const undo = ['undo', 'session', '--from', copyTo, '--at', String(revision), '--yes', ...endpoints]
+  const undo = ['undo', 'session', '--from', backupTo, '--at', String(revision), '--yes', ...endpoints]
   t.match(await run(null, ...undo), { code: 2, err: /is encrypted/ })
   t.match(await run(key, ...undo), { code: 0 })
   t.equal((await next.db.get('session'))?.value, secret)
 })
 
 t.test('a plain backup is continued encrypted, and its key is changed, without a gap', async t => {
-  const { url: copyTo, path, start, run, restoredValue, objects } = openSite(t)
+  const { url: backupTo, path, start, run, restoredValue, objects } = openSite(t)
   const dataDir = path()
   const revisions: number[] = []
   const serve = async (backupKey: Options['backupKey']): Promise<void> => {
-    const store = await start({ dataDir, copyTo, backupKey })
+    const store = await start({ dataDir, backupTo, backupKey })
     revisions.push(await write(store, `${secret} ${revisions.length}`))
     await store.stop()
   }
   await serve(undefined)
   const plain = objects()
-  t.match(await run(`${key},none`, 'snapshot', 'reencrypt', copyTo), { code: 2, err: /start all nodes with it first/ })
+  t.match(await run(`${key},none`, 'snapshot', 'reencrypt', backupTo), {
+    code: 2,
+    err: /start all nodes with it first/
+  })
   await serve([key, 'none'])
-  t.match(await run(key, 'snapshot', 'verify', copyTo), { code: 2, err: /is not encrypted/ })
-  t.match(await run(`${key},none`, 'snapshot', 'reencrypt', copyTo), { code: 0 })
+  t.match(await run(key, 'snapshot', 'verify', backupTo), { code: 2, err: /is not encrypted/ })
+  t.match(await run(`${key},none`, 'snapshot', 'reencrypt', backupTo), { code: 0 })
   t.notOk([...objects().values()].some(bytes => bytes.includes(secret)))
   await serve(`${nextKey}, ${key}`)
-  t.match(await run(`${nextKey},${key}`, 'snapshot', 'reencrypt', copyTo), { code: 0 })
+  t.match(await run(`${nextKey},${key}`, 'snapshot', 'reencrypt', backupTo), { code: 0 })
   for (const [at, revision] of revisions.entries())
-    t.equal(await restoredValue(nextKey, copyTo, '--at', String(revision)), `${secret} ${at}`)
-  t.equal((JSON.parse((await run(nextKey, 'snapshot', 'list', copyTo)).out) as unknown[]).length, 1)
+    t.equal(await restoredValue(nextKey, backupTo, '--at', String(revision)), `${secret} ${at}`)
+  t.equal((JSON.parse((await run(nextKey, 'snapshot', 'list', backupTo)).out) as unknown[]).length, 1)
 
   for (const [file, bytes] of plain) writeFileSync(file, bytes)
-  const downgraded = start({ copyTo, restoreFromCopy: true, backupKey: nextKey })
+  const downgraded = start({ backupTo, restoreFromBackup: true, backupKey: nextKey })
   await t.rejects(downgraded, { message: /is not encrypted/ }, 'the plain objects cannot be put back')
 })
 
@@ -148,16 +151,16 @@ t.test('a backup file is read only with its key, and only unaltered', async t =>
 })
 
 t.test('an invalid key is refused in one line that does not repeat it', async t => {
-  const { url: copyTo, start, run } = openSite(t)
+  const { url: backupTo, start, run } = openSite(t)
   const part = key.slice(0, 32)
   for (const backupKey of [part, `${key}0`, `"${key}"`, `${key},`, `,${key}`, `${key},${part}`, '']) {
-    const error = (await start({ copyTo, backupKey }).catch((reason: unknown) => reason)) as Error
+    const error = (await start({ backupTo, backupKey }).catch((reason: unknown) => reason)) as Error
     t.match(error, { name: 'UsageError', message: /^the backup key must .* 'openssl rand -hex 32'$/ })
     t.notMatch(error.message, part)
   }
-  await t.rejects(start({ copyTo, backupKey: key, backupKeyFile: 'key' }), { message: /use one$/ })
-  const { code, err } = await run(part, 'snapshot', 'list', copyTo)
+  await t.rejects(start({ backupTo, backupKey: key, backupKeyFile: 'key' }), { message: /use one$/ })
+  const { code, err } = await run(part, 'snapshot', 'list', backupTo)
   t.ok(code === 2 && /^[^\n]*openssl[^\n]*\n$/.test(err) && !err.includes(part), err)
-  const asFile = await runCommand(['snapshot', 'list', copyTo, '--backup-key-file', key])
+  const asFile = await runCommand(['snapshot', 'list', backupTo, '--backup-key-file', key])
   t.ok(asFile.code === 2 && !asFile.err.includes(part), 'a key that is given as the name of its file')
 })

@@ -1,11 +1,11 @@
-// `--ephemeral --copy-to` with real processes and MinIO: each cluster ends with its disks, and the next has its writes.
+// `--ephemeral --backup-to` with real processes and MinIO: a cluster ends with its disks, and the next has its writes.
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
 
-const args = ['--ephemeral', '--copy-to', `s3://${bucket}/shop`]
+const args = ['--ephemeral', '--backup-to', `s3://${bucket}/shop`]
 
 t.test('writes outlive a stop of all instances, and a kill of the only one', { skip: withoutS3 }, async t => {
   const server = await S3Server.start(directoryOf(t))

@@ -35,7 +35,7 @@ t.test(
     t.teardown(() => {
       process.env = before
     })
-    const args = ['--copy-to', `s3://${bucket}/shop`]
+    const args = ['--backup-to', `s3://${bucket}/shop`]
     const cluster = await RealCluster.start(t, { args })
     const acknowledged: Written[] = []
     let isOver = false
@@ -63,10 +63,10 @@ t.test(
     t.ok(refused.some(({ code }) => code !== 0 && code !== null))
     t.match(
       cluster.ids.map(id => cluster.node(id).err).join(''),
-      /^stretto start: s3:\/\/copies\/shop contains a backup of \S+ of cluster \w+: add --restore-from-copy to begin with it.*$/m
+      /^stretto start: s3:\/\/copies\/shop contains a backup of \S+ of cluster \w+: add --restore-from-backup to begin with it.*$/m
     )
 
-    for (const id of cluster.ids) cluster.start(id, { args: [...args, '--restore-from-copy'] })
+    for (const id of cluster.ids) cluster.start(id, { args: [...args, '--restore-from-backup'] })
     const client = cluster.client()
     await client.put('new', 'cluster', { timeout: '60s' })
     const found = new Set<string>()
@@ -87,7 +87,7 @@ t.test(
     await cluster.node('n3').kill()
     await client.put('while', 'n3 is away')
     rmSync(cluster.dataDir('n3'), { recursive: true })
-    await cluster.start('n3', { args: [...args, '--restore-from-copy'] }).ready()
+    await cluster.start('n3', { args: [...args, '--restore-from-backup'] }).ready()
     const own = cluster.clientOf('n3')
     t.equal((await own.get('while'))?.value, 'n3 is away', 'a single lost disk is filled by the other nodes')
     t.equal((await cluster.status('n3')).clusterId, (await cluster.status('n1')).clusterId)

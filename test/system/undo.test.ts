@@ -7,13 +7,13 @@ import { until } from '../helpers/time/awaited.ts'
 
 t.test('the keys of a wrong deletion come back, with their leases and ttls', async t => {
   const directory = t.testdir({ backup: {} })
-  const copyTo = `file://${directory}/backup`
+  const backupTo = `file://${directory}/backup`
   const store = await startStore({
     id: 'n1',
     listen: '127.0.0.1:0',
     ballast: '0',
     dataDir: join(directory, 'n1'),
-    copyTo
+    backupTo
   })
   t.teardown(() => store.stop())
   const { db } = store
@@ -54,7 +54,7 @@ t.test('the keys of a wrong deletion come back, with their leases and ttls', asy
   await runCommand(['compact', String((await db.put('last', '1')).revision), '--endpoints', store.address])
   t.match(await undo(...at), { code: 1, err: /add --from/ })
   await backedUp()
-  const fromBackup = await undo(...at, '--from', copyTo, '--yes')
+  const fromBackup = await undo(...at, '--from', backupTo, '--yes')
   t.match(fromBackup, { code: 0, err: '' })
   t.match(JSON.parse(fromBackup.out), { restored: 1, kept: 602, unknownTtl: 0 })
   const { ttl } = (await db.leases.ttl((await db.get('tmp/session'))!.leaseId))!

@@ -58,7 +58,7 @@ export interface LeaseTerms {
   readonly url: string
   readonly pace: BackupPace
   /** Below three voters, a record is committed only when it is in the backup. */
-  readonly waitForCopy: boolean
+  readonly waitForBackup: boolean
 }
 
 const votersWithoutLease = 3
@@ -111,8 +111,8 @@ export function needsLease(voters: number): boolean {
 }
 
 /** Whether the backup stands in for the missing majority of a leader of so many voters. */
-export function waitsForUploads({ waitForCopy }: LeaseTerms, voters: number): boolean {
-  return waitForCopy && needsLease(voters)
+export function waitsForUploads({ waitForBackup }: LeaseTerms, voters: number): boolean {
+  return waitForBackup && needsLease(voters)
 }
 
 /** How far a leader of so many voters may commit; null if it may not confirm reads either. */
@@ -122,12 +122,12 @@ export function commitLimit(terms: LeaseTerms, lease: BackupLease, voters: numbe
   if (!needsLease(voters) || tenure.name === 'unclaimed') return Number.POSITIVE_INFINITY
   if (!isRecent(terms.pace, lease.renewedAt, at)) return null
   // The first full backup needs a committed record. Writes are refused until it is complete.
-  return terms.waitForCopy && keptIndex !== null ? keptIndex : Number.POSITIVE_INFINITY
+  return terms.waitForBackup && keptIndex !== null ? keptIndex : Number.POSITIVE_INFINITY
 }
 
 /** Why a leader of so many voters must refuse writes, which it could not keep; null if it need not. */
 export function writeRefusal(
-  { url, pace, waitForCopy }: LeaseTerms,
+  { url, pace, waitForBackup }: LeaseTerms,
   lease: BackupLease,
   voters: number,
   now: number
@@ -143,7 +143,7 @@ export function writeRefusal(
   if (tenure.name === 'unknown') return `this node has not reached ${url} yet`
   // A cluster that brings its data along may need a long time for its first full backup.
   const beganEmpty = 'generation' in tenure && tenure.generation.isEphemeral === true
-  return beganEmpty || waitForCopy ? `the cluster accepts writes when its first full backup is in ${url}` : null
+  return beganEmpty || waitForBackup ? `the cluster accepts writes when its first full backup is in ${url}` : null
 }
 
 /**

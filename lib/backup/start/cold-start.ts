@@ -1,4 +1,4 @@
-// Begins a new cluster that has a continuous backup: empty, or with what the backup has (`--restore-from-copy`).
+// Begins a new cluster that has a continuous backup: empty, or with what the backup has (`--restore-from-backup`).
 //
 // All members have agreed on the cluster before they get here. The first of them claims a generation, and its record
 // tells all of them what to begin with, also after an interruption. A cluster begins empty only if a complete listing
@@ -50,7 +50,7 @@ export interface ColdStartParts {
   readonly env: Env
   /** Its requests end when `halt` aborts. */
   readonly store: ObjectStore
-  readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromCopy: boolean }
+  readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromBackup: boolean }
   /** Absent unless the node begins alone. */
   readonly alone?: LoneStart | undefined
   readonly pace: BackupPace
@@ -135,7 +135,7 @@ export class ColdStart {
     const parts = this.#parts
     const { store, options, warn } = parts
     if (parent === null) {
-      if (options.restoreFromCopy) warn(`${store.url} has no backup, so the new cluster begins empty`)
+      if (options.restoreFromBackup) warn(`${store.url} has no backup, so the new cluster begins empty`)
       return null
     }
     const turn = { ...parts, store: withRetriedReads(parts) }
@@ -219,7 +219,7 @@ async function claimAlone(
   { watch, claimStore: store }: LoneStart,
   { clusterId: cluster, membership }: BootstrappedCluster
 ): Promise<Generation> {
-  if (!options.restoreFromCopy) {
+  if (!options.restoreFromBackup) {
     const lineage = await readLineage(store)
     if (lineage.some(each => each.cluster !== cluster)) throw await foreignBackupError(store, lineage, lineage.at(-1)!)
   }
@@ -248,7 +248,7 @@ async function findOwnGeneration(
       await claimGeneration(store, 1, { cluster, parent: null, revision: 0, time: wallTime() }, secrets)
       continue
     }
-    if (!options.restoreFromCopy) throw await foreignBackupError(store, lineage, owner)
+    if (!options.restoreFromBackup) throw await foreignBackupError(store, lineage, owner)
     if (!(await awaitOwnerStopped(parts, watch, owner))) continue
     const { generation, index } = await planNewest(store, lineage, owner)
     if (generation.number !== owner.number)
@@ -267,7 +267,7 @@ async function findOwnGeneration(
 async function foreignBackupError(store: ObjectStore, lineage: Lineage, owner: Generation): Promise<UsageError> {
   const end = (await listGeneration(store, lineage, owner)).ranges.at(-1)
   const time = end === undefined ? '' : ` of ${formatMoment(end.to)}`
-  return usageError`${store.url} contains a backup${time} of cluster ${owner.cluster}: add --restore-from-copy to begin with it, or choose another --copy-to`
+  return usageError`${store.url} contains a backup${time} of cluster ${owner.cluster}: add --restore-from-backup to begin with it, or choose another --backup-to`
 }
 
 /** Resolves with false if a newer generation appears first. */

@@ -207,7 +207,7 @@ export class HeadKeeper {
     const { store, warn } = this.#parts
     if (this.#hasWarnedOfMove) return
     this.#hasWarnedOfMove = true
-    warn(`the leader has another --copy-to than ${store.url}: the backup moves here when this node leads`)
+    warn(`the leader has another --backup-to than ${store.url}: the backup moves here when this node leads`)
   }
 
   async #readHead(runtime: NodeRuntime): Promise<void> {

@@ -196,7 +196,7 @@ export class LeaderUploads {
 
   get #claimParts(): GenerationClaimParts {
     const { runtime } = this
-    // With `waitForCopy`, an earlier leader may have uploaded records that this one has not committed yet.
+    // With `waitForBackup`, an earlier leader may have uploaded records that this one has not committed yet.
     const commitLimit = (): Promise<Index> =>
       this.#commitsAfterUpload ? Promise.resolve(Number.POSITIVE_INFINITY) : appliedAfterReadIndex(runtime)
     return { ...this.#parts, runtime, commitLimit }

@@ -1,4 +1,4 @@
-// Keeps the continuous backup of a cluster up to date (`--copy-to`), and knows how far it can be restored.
+// Keeps the continuous backup of a cluster up to date (`--backup-to`), and knows how far it can be restored.
 //
 // It lives as long as the process, and connects the three kinds of work: the uploads of a leader
 // (`leader-uploads.ts`), the head and the lease (`head-keeper.ts`), and the upload at the end (`last-upload.ts`).
@@ -24,7 +24,7 @@ import { type Activity, LeaderUploads } from './leader-uploads.ts'
 import { RecordTimes } from './record-times.ts'
 
 export interface BackupUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
-  readonly options: HeadKeeperParts['options'] & { readonly keepMs: number; readonly waitForCopy?: boolean }
+  readonly options: HeadKeeperParts['options'] & { readonly keepMs: number; readonly waitForBackup?: boolean }
   readonly access: Pick<BackupAccess, 'reading' | 'probe'>
   readonly warn: (line: string) => void
   /** Aborts the requests of `store`. The uploader does that when it has stopped. */
@@ -60,7 +60,7 @@ export class BackupUploader implements BackupGate {
     })
     this.#shared = {
       ...parts,
-      terms: { url: store.url, pace, waitForCopy: options.waitForCopy === true },
+      terms: { url: store.url, pace, waitForBackup: options.waitForBackup === true },
       heads: this.#heads,
       watch: new OwnerWatch(store, env, pace),
       times: new RecordTimes(),

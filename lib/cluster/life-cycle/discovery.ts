@@ -12,7 +12,7 @@ import { beginCurrency, currencyAfter, type DnsAnswer, type DnsCurrency, type Fo
 /** The options that say where a node belongs. */
 export type DiscoveryOptions = Pick<
   ServerOptions,
-  'id' | 'advertise' | 'cluster' | 'join' | 'dnsCluster' | 'waitForInit' | 'learner' | 'ephemeral' | 'copyTo'
+  'id' | 'advertise' | 'cluster' | 'join' | 'dnsCluster' | 'waitForInit' | 'learner' | 'ephemeral' | 'backupTo'
 > & {
   readonly peerSecret?: ServerOptions['peerSecret']
   readonly tls?: ServerOptions['tls']
@@ -21,8 +21,8 @@ export type DiscoveryOptions = Pick<
 }
 
 /** One such node creates the cluster, and the others join it: the backup ensures that there is only one. */
-export function beginsAlone({ ephemeral, copyTo }: Pick<DiscoveryOptions, 'ephemeral' | 'copyTo'>): boolean {
-  return ephemeral && copyTo !== null
+export function beginsAlone({ ephemeral, backupTo }: Pick<DiscoveryOptions, 'ephemeral' | 'backupTo'>): boolean {
+  return ephemeral && backupTo !== null
 }
 
 /** What the node has found out so far. */

@@ -11,10 +11,10 @@ import { watchHttpServers } from './visits.ts'
 export function withHandover(
   first: LinkedServer,
   createServer: () => Promise<LinkedServer>,
-  options: ServerOptions & { readonly copyTo: string },
+  options: ServerOptions & { readonly backupTo: string },
   log: NodeLog
 ): HandoverServer {
-  const open = (signal: AbortSignal) => openBackupStore(options.copyTo, options.backupKeys, signal)
+  const open = (signal: AbortSignal) => openBackupStore(options.backupTo, options.backupKeys, signal)
   const parts = { env: realEnv(), log, secrets: options, open, createServer, watchVisitors: watchHttpServers }
   return new HandoverServer(parts, first)
 }

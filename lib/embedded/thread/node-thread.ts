@@ -73,7 +73,7 @@ export class NodeThread {
   constructor({ code, options, log, notify }: NodeThreadParts) {
     const { port1, port2: statusPort } = new MessageChannel()
     const unreadLines = createSharedCounter()
-    const hasBucket = options.copyTo?.startsWith('s3:') === true
+    const hasBucket = options.backupTo?.startsWith('s3:') === true
     const data: NodeWorkerData = {
       version: packageVersion,
       options,

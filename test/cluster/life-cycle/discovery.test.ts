@@ -25,7 +25,7 @@ const listed: DiscoveryOptions = {
   waitForInit: false,
   learner: false,
   ephemeral: false,
-  copyTo: null
+  backupTo: null
 }
 const dnsCluster = { host: 'db', port: 7001, statedPort: null, members: 3, hasGivenId: false }
 const inDns = { ...listed, cluster: first(1), dnsCluster }
@@ -50,7 +50,7 @@ t.test('a node listens for an earlier cluster unless no other machine can have j
   t.ok(awaits({ cluster: first(1), peerSecret: Buffer.from('secret') }))
   t.notOk(awaits({ cluster: first(1) }))
   t.notOk(awaits({ isFirstCluster: true }))
-  t.notOk(awaits({ ephemeral: true, copyTo: 's3://b' }))
+  t.notOk(awaits({ ephemeral: true, backupTo: 's3://b' }))
   t.notOk(awaits(inDns))
 })
 

@@ -25,7 +25,7 @@ const listed: LifeOptions = {
   waitForInit: false,
   learner: false,
   ephemeral: false,
-  copyTo: null,
+  backupTo: null,
   dataDir: '/data'
 }
 const inDns = {
@@ -133,7 +133,7 @@ t.test('one ephemeral node begins the cluster, if the backup has no owner', asyn
     advertise: address,
     cluster: new Map([[id, address]]),
     ephemeral: true,
-    copyTo: 's3://b'
+    backupTo: 's3://b'
   }
   const read = (vacancy: Vacancy): LifeEvent<number> => ({ kind: 'backup-read', vacancy })
   const play = new Play(options, { kind: 'no-cluster' })
@@ -344,7 +344,7 @@ t.test('a deferred node stands by and stays with its cluster, also when no leade
   for (const event of [{ kind: 'id-taken', suffix: '7f3a' }, { kind: 'closed' }] as const) play.step(event)
   t.match(play.step({ kind: 'no-cluster' }), [{ kind: 'join', clusterId: 'c' }], 'it does not search with its new id')
 
-  const ephemeral = new Play({ ...joining, ephemeral: true, copyTo: 's3://b' }, { kind: 'no-cluster' }, deferred)
+  const ephemeral = new Play({ ...joining, ephemeral: true, backupTo: 's3://b' }, { kind: 'no-cluster' }, deferred)
   t.same(ephemeral.step(refused), [{ kind: 'check-end', clusterId: 'c' }])
   t.match(ephemeral.step({ kind: 'end-checked', hasEnded: false }), [{ kind: 'join' }])
   ephemeral.step({ kind: 'end-checked', hasEnded: true })
@@ -373,7 +373,7 @@ t.test('a restart is logged with its cause', async t => {
 })
 
 t.test('there is no plan before DNS has answered, whatever the backup shows', async t => {
-  const play = new Play({ ...inDns, ephemeral: true, copyTo: 's3://b' }, { kind: 'no-cluster' })
+  const play = new Play({ ...inDns, ephemeral: true, backupTo: 's3://b' }, { kind: 'no-cluster' })
   t.strictSame(play.step({ kind: 'backup-read', vacancy: { state: 'closed' } }), [
     { kind: 'read-backup', afterMs: 1_000 }
   ])

@@ -53,7 +53,7 @@ function startUpkeep(
     waitForInit: false,
     learner: false,
     ephemeral: false,
-    copyTo: null
+    backupTo: null
   }
   const options = { ...usual, peerSecret: null, oldPeerSecret: null, tls: null, ...given }
   const standing: Standing = {

@@ -78,7 +78,7 @@ t.test('a node in a thread reaches its bucket through a dispatcher of the applic
     Object.assign(process.env, before)
   })
   const options = { id: 'n1', listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0', startTimeout: 0 }
-  const store = await startStore({ ...options, thread: true, copyTo: 's3://bucket/shop' })
+  const store = await startStore({ ...options, thread: true, backupTo: 's3://bucket/shop' })
   t.teardown(() => store.stop())
   await until('a request to the bucket', () => bucket.requests.length > 0)
   t.ok(dispatched > 0)

@@ -1,4 +1,4 @@
-// With `--wait-for-copy`, the only instance loses the bucket for a moment, and is killed as soon as it has answered a
+// With `--wait-for-backup`, the only instance loses the bucket for a moment, and is killed as soon as it has answered a
 // write.
 import { checkSite } from '../../helpers/sim/platform/site.ts'
 

@@ -1,4 +1,4 @@
-// Each write of an instance with `waitForCopy` is an object. The bucket lists few names in a page, and slowly, so that
+// Each write of an instance with `waitForBackup` is an object. The bucket lists few names per page, and slowly, so that
 // a listing of a hundred objects takes as long as one of many thousands. Neither a write nor the stop may wait for it.
 import { usualPace } from '../../../lib/backup/pace.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'

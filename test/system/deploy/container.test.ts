@@ -62,7 +62,7 @@ t.test('the image uses the role of its task for the backup', options, async t =>
     AWS_ENDPOINT_URL: 'http://127.0.0.1:8000',
     AWS_EC2_METADATA_DISABLED: 'true'
   }
-  const command = ['start', '--ephemeral', '--copy-to', 's3://bucket/shop']
+  const command = ['start', '--ephemeral', '--backup-to', 's3://bucket/shop']
   const node = await network.start({ name: 'task', command, environment })
   const first = Promise.race([request, node.ended().then(() => node.out)])
   t.match(String(await awaited('a request to the bucket', first)), /Credential=TASK\//)

@@ -57,7 +57,7 @@ t.test(
     const backups = setting('ReadWritePaths')[0]!.replace(/^-/, '')
     const state = `/var/lib/${setting('StateDirectory')[0]!.replace('%i', 'db')}`
     const directory = t.testdir({
-      'db.yaml': `cluster: n1=127.0.0.1:7001\nballast: 0\ncopy-to: file://${backups}\n`,
+      'db.yaml': `cluster: n1=127.0.0.1:7001\nballast: 0\nbackup-to: file://${backups}\n`,
       state: {},
       backups: {}
     })

@@ -26,7 +26,7 @@ const program = project.write(
     const say = text => console.log('thread ' + thread + ': ' + text)
     const log = { info() {}, warn: (_, text) => /thread of (its own|the application)/.test(text) && say('fallback'), error: (_, text) => say(text) }
     const dataDir = directory + '/' + thread
-    const options = { dataDir, listen: '127.0.0.1:0', ballast: '0', memory: '16MiB', timeout: '3m', copyTo: 's3://bucket/' + prefix + thread }
+    const options = { dataDir, listen: '127.0.0.1:0', ballast: '0', memory: '16MiB', timeout: '3m', backupTo: 's3://bucket/' + prefix + thread }
     const store = await startStore({ ...options, thread, log }).catch(error => say(error.message))
     if (store === undefined) return
     await store.ready()

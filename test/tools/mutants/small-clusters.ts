@@ -151,7 +151,7 @@ export const smallClusters: readonly Mutant[] = [
   foundBy('killed-instance-loses-no-write', 'ID9', 'IB3')(
     'answers-a-write-before-its-upload',
     lease,
-    'terms.waitForCopy && keptIndex !== null',
+    'terms.waitForBackup && keptIndex !== null',
     'false'
   ),
   foundBy('learners-send-no-requests', 'IL11')(

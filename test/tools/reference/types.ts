@@ -85,7 +85,7 @@ export class ExportedTypes {
   }
 
   #isInternal(member: TypeSymbol): boolean {
-    if (member.getJsDocTags(this.#checker).some(({ name }) => name === 'internal')) return true
+    if (member.getJsDocTags(this.#checker).some(({ name }) => name === 'internal' || name === 'hidden')) return true
     return /^(Sent|Called) by /.test(member.getDocumentationComment(this.#checker))
   }
 

@@ -42,7 +42,7 @@ export interface BackupWorld {
   readonly log: (line: string) => void
 }
 
-/** Creates the data directory as an operator would, in place of `restoreFromCopy`. */
+/** Creates the data directory as an operator would, in place of `restoreFromBackup`. */
 export type ManualStart = (disk: StateDisk) => BeginLog
 
 export interface BackedUpNodeParts {
@@ -174,7 +174,7 @@ export class BackedUpNode {
     const origin: ColdStart = new ColdStart({
       env,
       store: withEncryption(bucket.connect(env, halt), keys, fillRandom),
-      options: { id, restoreFromCopy: true },
+      options: { id, restoreFromBackup: true },
       pace,
       wallTime,
       halt,

@@ -34,7 +34,7 @@ export interface Traits {
   readonly bucket: SimBucket | null
   /** Its disk stays although it has a backup. */
   readonly keepsDisk?: boolean
-  readonly waitForCopy?: boolean
+  readonly waitForBackup?: boolean
   readonly isEncrypted?: boolean
   /** Absent: the node is the whole process, as with `stretto start`. */
   readonly program?: Pick<ApplicationParts, 'recordWrite'> & { readonly log: (line: string) => void }
@@ -238,9 +238,9 @@ export class Instance {
   }
 
   get #backupTerms(): BackupTerms | null {
-    const { bucket, keepsDisk = false, waitForCopy = false, isEncrypted = false } = this.traits
+    const { bucket, keepsDisk = false, waitForBackup = false, isEncrypted = false } = this.traits
     const key = isEncrypted ? new Uint8Array(32).fill(this.release.defect === 'key' ? 2 : 1) : null
-    return bucket && { bucket, waitForCopy, isEphemeral: !keepsDisk, key }
+    return bucket && { bucket, waitForBackup, isEphemeral: !keepsDisk, key }
   }
 
   #partsAt(id: string, advertise: string): Partial<SimNodeParts> {
@@ -258,7 +258,7 @@ export class Instance {
       zone,
       learner,
       ephemeral: backup?.isEphemeral === true,
-      copyTo: backup && 's3://simulated',
+      backupTo: backup && 's3://simulated',
       peerSecret: bytesOf(secret),
       oldPeerSecret: oldSecret === null ? null : bytesOf(oldSecret),
       tls: null,

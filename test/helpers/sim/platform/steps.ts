@@ -93,7 +93,7 @@ export interface PlatformCase {
   readonly isListed?: boolean
   /** The instances have no `--cluster`, so they know of each other only through the bucket. */
   readonly isIsolated?: boolean
-  /** The instances have `--wait-for-copy`. */
+  /** The instances have `--wait-for-backup`. */
   readonly waitsForCopy?: boolean
   readonly steps: readonly Step[]
   /** Takes the place of the steps. */

@@ -79,7 +79,7 @@ export class Witnesses {
     const { lastSentAt } = this.#clusters.get(cluster)!
     if (this.#fleet.bucket === null) return 'although a majority has kept its disks'
     if ((this.#fleet.disorderAt.get(cluster) ?? -1) < at - timeout) return 'although every member has ended with code 0'
-    if (isSmall && this.#waitsForCopy) return 'in spite of --wait-for-copy'
+    if (isSmall && this.#waitsForCopy) return 'in spite of --wait-for-backup'
     return isSmall && lastSentAt - at > lossMsMax
       ? `although the cluster has served until ${Math.round(lastSentAt)}`
       : null
