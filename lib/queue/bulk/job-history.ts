@@ -6,10 +6,10 @@ import type { ReplayedChange } from '../../client/watch/key-changes.ts'
 import {
   idOfPosition,
   isClaimKey,
-  isTicketLane,
+  isTicketSection,
   jobKey,
-  laneOf,
   parseClaimKey,
+  sectionOf,
   splitQueueKey
 } from '../format/queue-keys.ts'
 import { registrationsPrefix } from '../worker/registration.ts'
@@ -97,9 +97,9 @@ export function isRecordKey(rest: string): boolean {
 }
 
 function isPositionKey(rest: string): boolean {
-  const lane = laneOf(rest)
-  const isTicket = isTicketLane(lane) || lane === 'timedTicket'
-  return lane === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket
+  const section = sectionOf(rest)
+  const isTicket = isTicketSection(section) || section === 'timedTicket'
+  return section === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket
 }
 
 function workerOf(registration: string): string {

@@ -215,5 +215,3 @@ function hex(number: number, digits: number): string {
     .toString(16)
     .padStart(digits, '0')
 }
-
-export { isTicketSection as isTicketLane, sectionOf as laneOf, sections as lanes }

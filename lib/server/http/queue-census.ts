@@ -14,7 +14,7 @@ import type { ObservableKeys } from '../../node/server-machine.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { nodeCaller } from '../../protocol/record.ts'
-import { dueTimeOf, lanes, splitQueueKey } from '../../queue/format/queue-keys.ts'
+import { dueTimeOf, sections, splitQueueKey } from '../../queue/format/queue-keys.ts'
 import type { QueueStats } from '../../queue/store/job-listing.ts'
 import { QueueTally } from '../../queue/store/queue-tally.ts'
 import type { ScanPage } from '../../state/state-machine.ts'
@@ -113,8 +113,8 @@ export class QueueCensus {
     if (tally.horizon === before || tally.nextDue > tally.horizon) return
     const from = dueTimeOf({ time: before + 1, order: 0 })
     const to = dueTimeOf({ time: tally.horizon + 1, order: 0 })
-    const scans = [lanes.scheduled.from, lanes.ready.from].map(lane =>
-      this.#scan(prefix + lane + from, prefix + lane + to, key => tally.becameDue(key.slice(prefix.length)))
+    const scans = [sections.scheduled.from, sections.ready.from].map(section =>
+      this.#scan(prefix + section + from, prefix + section + to, key => tally.becameDue(key.slice(prefix.length)))
     )
     // After a failure, no scan may still count.
     await Promise.allSettled(scans)
