@@ -16,7 +16,7 @@ const pieceBytes = 1_048_576
  */
 export async function replayLog(
   { rows, env }: StateLocation,
-  forEachBatch: (take: TakeBlocks, revision: () => number) => Promise<void>
+  forEachBatch: (take: TakeBlocks, revision: () => number, store: KvMachine) => Promise<void>
 ): Promise<ReplicatedMachine> {
   const store = new KvMachine(rows(), env)
   const machine = new ReplicatedMachine(store)
@@ -33,7 +33,7 @@ export async function replayLog(
   }
   try {
     await toPromise(done => machine.open(error => done(error)))
-    await forEachBatch(take, () => store.revision)
+    await forEachBatch(take, () => store.revision, store)
     if (machine.applied.index > 0) await flush()
     return machine
   } catch (error) {

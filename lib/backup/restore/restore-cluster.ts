@@ -31,6 +31,7 @@ import { readMembership } from '../../protocol/membership.ts'
 import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../protocol/record.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../raft/types.ts'
 import type { ClusterOrigin } from '../../state/cluster-origin.ts'
+import type { KvMachine } from '../../state/kv/kv-machine.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { BackupHeader } from '../../storage/backup/backup-format.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
@@ -53,6 +54,12 @@ export interface RestoredMoment {
 
 /** Called with the share of the objects that has been read, from 0 to 1. */
 export type RestoreProgress = (share: number) => void
+
+/**
+ * Gets each machine of a replay before it executes the log. The returned function is called after each batch of blocks,
+ * with the number that turns their cluster time into the time of the wall clock.
+ */
+export type ReplayObserver = (machine: KvMachine) => (timeOffset: number) => void
 
 interface RestoredContent extends Pick<InitialContent, 'snapshot' | 'earlier'> {
   readonly moment: RestoredMoment
@@ -95,18 +102,21 @@ export async function replayPlan(
   store: ObjectStore,
   plan: RestorePlan,
   location: StateLocation,
-  objectRead: ObjectRead
+  objectRead: ObjectRead,
+  observer?: ReplayObserver
 ): Promise<{ readonly machine: ReplicatedMachine; readonly moment: RestoredMoment }> {
   const { generation, state, revision: wanted } = plan
-  if (plan.earlier !== undefined) await replayBeginning(store, plan.earlier, generation, location, objectRead)
+  if (plan.earlier !== undefined) await replayBeginning(store, plan.earlier, generation, location, objectRead, observer)
   let [time, revision] = [state.time, 0]
-  const machine = await replayLog(location, async (take, revisionNow) => {
+  const machine = await replayLog(location, async (take, revisionNow, opened) => {
+    const executed = observer?.(opened)
     let before = revisionNow()
     const isReached = (): boolean => wanted !== undefined && revisionNow() >= wanted
     for await (const { blocks, timeOffset } of isReached() ? [] : blocksOfGeneration(store, plan, objectRead)) {
       for (const batch of wanted === undefined ? [blocks] : blocks.map(block => [block])) {
         if (wanted === undefined) await take(batch)
         else before = await takeUntil(wanted, batch[0]!, take, revisionNow)
+        executed?.(timeOffset)
         time = Math.max(time, timeOffset + clusterTimeOf(batch.at(-1)!))
         if (isReached()) break
       }
@@ -129,9 +139,10 @@ async function replayBeginning(
   earlier: RestorePlan,
   { founders = '', revision, isEnd }: Generation,
   location: StateLocation,
-  objectRead: ObjectRead
+  objectRead: ObjectRead,
+  observer?: ReplayObserver
 ): Promise<void> {
-  const { machine, moment } = await replayPlan(store, earlier, location, objectRead)
+  const { machine, moment } = await replayPlan(store, earlier, location, objectRead, observer)
   const last = machine.applied
   await toPromise(done => machine.close(done))
   if (isEnd === true) return

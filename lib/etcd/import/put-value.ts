@@ -8,6 +8,22 @@ import type { Store } from '../../client/store.ts'
 import { Op } from '../../client/txn/operations.ts'
 import { putValueBytesMax } from '../store/store-operations.ts'
 
+/** Creates a put like `op.put`, which refuses values above 1 MiB. */
+export function putOfAnySize(
+  key: Key,
+  value: Uint8Array,
+  { lease, ttl }: Pick<PutOptions, 'lease' | 'ttl'>
+): Op<'put', never> {
+  return new Op<'put', never>(
+    'put',
+    namespace => {
+      const stored = namespace.toStoredKey(key)
+      return { op: 'put', key: stored, value, ifRevision: null, previous: false, ...leaseOf({ lease, ttl }) }
+    },
+    () => ({})
+  )
+}
+
 /** Returns false if the key exists and `ifAbsent` is set. */
 export async function putValue(
   db: Store<Uint8Array>,
@@ -16,14 +32,7 @@ export async function putValue(
   { ifAbsent = false, lease, ttl }: Pick<PutOptions, 'ifAbsent' | 'lease' | 'ttl'> = {}
 ): Promise<boolean> {
   if (value.length > putValueBytesMax) {
-    const put = new Op<'put', never>(
-      'put',
-      namespace => {
-        const stored = namespace.toStoredKey(key)
-        return { op: 'put', key: stored, value, ifRevision: null, previous: false, ...leaseOf({ lease, ttl }) }
-      },
-      () => ({})
-    )
+    const put = putOfAnySize(key, value, { lease, ttl })
     const txn = ifAbsent ? db.txn().if(cmp(key).absent()) : db.txn()
     return (await txn.then(put).commit()).succeeded
   }

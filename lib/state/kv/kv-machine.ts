@@ -46,7 +46,7 @@ import { openScan, openScanFor, restartingError, type ScanParts } from './querie
 import { type HasHistorySpace, MemtableFlush } from './table/flush.ts'
 import { loadState } from './table/load-state.ts'
 import { answerReplica, RowRepair } from './table/row-repair.ts'
-import { type KeyObserver, StateTable } from './table/state-table.ts'
+import { type ChangeListener, type KeyObserver, StateTable } from './table/state-table.ts'
 import { WatchHub } from './watch/hub.ts'
 
 /** How often waiting scans are suspended while space is reclaimed, since more of them may begin to wait. */
@@ -314,6 +314,11 @@ export class KvMachine implements StateMachine {
   /** Replaces the observer of created and deleted keys. */
   observe(observer: KeyObserver | null): void {
     this.#table.keyObserver = observer
+  }
+
+  /** Reports every change to a listener. It takes the place of the watches, so a running node must not call this. */
+  listen<Listener extends ChangeListener>(create: (table: StateTable) => Listener): Listener {
+    return (this.#table.listener = create(this.#table))
   }
 
   /** The lowest readable revision; 0 before the first compaction. */
