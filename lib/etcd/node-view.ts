@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Env } from '../base/env.ts'
 import type { Client } from '../client/client.ts'
 import type { Entry } from '../client/results.ts'
-import { type Header, header, type KeyValue } from './wire/messages.ts'
+import { type Event, type Header, header, type KeyValue } from './wire/messages.ts'
 
 /** The version of etcd whose behaviour clients can rely on: they choose their features by it. */
 export const etcdVersion = '3.5.30'
@@ -24,6 +24,8 @@ export interface NodeFacts {
   readonly compactedRevision: number
   /** The revision of the last compact command. The history of this node may begin later. */
   readonly requestedCompaction: number
+  /** The log of this node still has the changes of `compactedRevision` itself. */
+  readonly hasCompactedChanges: boolean
   /** A text that changes whenever a member joins, leaves or changes its role; null while the node is starting. */
   readonly membership: string | null
   readonly commitIndex: number
@@ -34,6 +36,12 @@ export interface NodeFacts {
   /** The disk is so full that writes are refused. */
   readonly isFull: boolean
   readonly members: readonly { readonly id: string; readonly address: string; readonly role: string }[]
+}
+
+/** The keys from `from` up to but not including `to`. Without `to`, the range has no end. */
+export interface KeyBounds {
+  readonly from: Uint8Array
+  readonly to?: Uint8Array
 }
 
 /** The node as one caller may use it. */
@@ -50,6 +58,11 @@ export interface NodeView {
    * Rejects if a quorum does not answer in time.
    */
   readonly catchUp: (timeout: number) => Promise<void>
+  /**
+   * Reads the events of the compaction revision for a range of keys. Rejects with COMPACTED if the log of this node no
+   * longer has them, and with PERMISSION_DENIED if the caller may not read the range.
+   */
+  readonly compactedEvents: (revision: number, bounds: KeyBounds) => Promise<Partial<Event>[]>
   /** Begins a backup. Rejects if the caller may not have one. */
   readonly backup: () => Promise<BackupStream>
 }
@@ -73,10 +86,10 @@ export interface RequestOrigin {
   readonly socket: Socket
 }
 
-/** The server around this API: it knows the users of the cluster. */
 /** What a call needs: only that the node admits its caller, a login if users are enabled, or a role besides. */
 export type CallNeed = 'admission' | 'login' | 'administration'
 
+/** The server around this API: it knows the users of the cluster. */
 export interface EtcdHost {
   /** The node as anybody sees it while no logins are needed. */
   readonly node: NodeView

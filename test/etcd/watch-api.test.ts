@@ -3,12 +3,13 @@ import { type Test, t } from 'tap'
 import { op } from '../../lib/client/client.ts'
 import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 import {
+  eventType,
   type WatchCreateRequest,
   type WatchResponse,
   watchRequest,
   watchResponse
 } from '../../lib/etcd/wire/messages.ts'
-import { bytes, startEtcdNode } from './etcd-node.ts'
+import { bytes, startEtcdNode, textOf } from './etcd-node.ts'
 
 const { store, client } = await startEtcdNode(t)
 const { db } = store
@@ -62,8 +63,7 @@ t.test('the id of a watch is free again as soon as that is cancelled', async t =
 
 t.test('the revision in a refusal is the first that can be watched', async t => {
   await db.put('c/1', 'old')
-  const { revision } = await db.put('c/2', 'kept')
-  await db.put('c/3', 'new')
+  const [{ revision }] = await Promise.all([db.put('c/2', 'kept'), db.put('c/3', 'new')])
   await db.cluster.compact(revision)
   const watches = open(t, { ...below('c'), startRevision: revision - 1 })
   t.match(await watches.next(), { created: true, canceled: false })
@@ -75,6 +75,29 @@ t.test('the revision in a refusal is the first that can be watched', async t => 
   t.strictSame(seen, ['kept', 'new'])
   watches.send({ create: { ...below('c'), startRevision: -1 } })
   t.match(await watches.next(), { watchId: -1, created: true, canceled: true, cancelReason: /compacted/ })
+})
+
+t.test('a watch from the compaction revision gets its deletions too, in the order of the transaction', async t => {
+  const { store, client } = await startEtcdNode(t)
+  for (const key of ['d', 'd/gone', 'd0']) await store.db.put(key, 'old')
+  const changes = [op.put('d/z', '1'), op.delete('d'), op.delete('d/gone'), op.delete('d0'), op.put('d/a', '2')]
+  const txn = store.db.txn().then(...changes)
+  // The put shares the record of the transaction, so no flush can end at the revision and release its part of the log.
+  const [{ revision }] = await Promise.all([txn.commit(), store.db.put('later', '3')])
+  await store.db.cluster.compact(revision)
+  const eventsOf = async (request: Partial<WatchCreateRequest>): Promise<string[]> => {
+    const watches = client.stream('Watch/Watch', [watchRequest, watchResponse])
+    watches.send({ create: { ...request, startRevision: revision } })
+    await watches.next()
+    const { events } = await watches.next()
+    watches.cancel()
+    for (const { kv } of events) t.equal(kv!.modRevision, revision)
+    return events.map(({ type, kv }) => `${type === eventType.delete ? 'delete' : 'put'} ${textOf(kv!.key)}`)
+  }
+  t.strictSame(await eventsOf({ ...below('d'), prevKv: true }), ['put d/z', 'delete d/gone', 'put d/a'])
+  t.strictSame(await eventsOf({ key: bytes('d') }), ['delete d'])
+  t.strictSame(await eventsOf({ ...below('d'), filters: [0] }), ['delete d/gone'])
+  t.strictSame(await eventsOf({ ...below('d'), filters: [1] }), ['put d/z', 'put d/a'])
 })
 
 t.test('a watch that catches up gets many revisions in one response', async t => {

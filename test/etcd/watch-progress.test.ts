@@ -363,3 +363,15 @@ t.test(
     t.strictSame(compactRevisions, [51])
   }
 )
+
+t.test('a watch from a requested compaction is refused once the log has lost the changes of that revision', async t => {
+  const { node, watches, status, compactRevisions, create, advance } = await open([90])
+  const compacted = new StrettoError('COMPACTED', 'compacted')
+  Object.assign(status, { compactedRevision: 50, requestedCompaction: 50, hasCompactedChanges: false })
+  Object.assign(node, { compactedEvents: () => Promise.reject(compacted) })
+  create(49)
+  await advance(1)
+  watches[1]!.push(compacted)
+  await advance(1)
+  t.strictSame(compactRevisions, [51])
+})

@@ -59,12 +59,13 @@ export class WatchResumption {
 }
 
 /**
- * Returns the lowest start revision that this node accepts for a watch. The deletions of the compaction revision itself
- * are lost. Clients of etcd count on a watch from the revision that they have compacted at, but a revision that the
- * node has chosen is refused, since the watch would miss these deletions without notice.
+ * Returns the lowest start revision that this node accepts for a watch. As in etcd, that is the revision of the last
+ * compact command, provided that the log still has its changes. Otherwise it is the revision after the compaction,
+ * because the remaining entries do not show which keys the compaction revision has deleted.
  */
-export function firstWatchableRevision(status: HistoryFacts): number {
-  return hasDroppedHistory(status) ? status.compactedRevision + 1 : status.compactedRevision
+export function firstWatchableRevision(status: HistoryFacts & Pick<NodeFacts, 'hasCompactedChanges'>): number {
+  const isComplete = !hasDroppedHistory(status) && status.hasCompactedChanges
+  return isComplete ? status.compactedRevision : status.compactedRevision + 1
 }
 
 /** The history of the node begins later than any compact command has asked for. */

@@ -6,7 +6,7 @@ import { encodeBound } from '../../client/encoding.ts'
 import type { Watch } from '../../client/watch/watch.ts'
 import { type EtcdMethods, type Send, streaming } from '../endpoint.ts'
 import { EtcdError, grpcCode, knownError, toEtcdError } from '../errors.ts'
-import { headerOf, keyValueOf, type NodeView } from '../node-view.ts'
+import { headerOf, type NodeView } from '../node-view.ts'
 import { type EtcdKeyRange, keyRangeOf } from '../store/key-range.ts'
 import type { SharedEvents } from '../store/shared-events.ts'
 import {
@@ -280,18 +280,22 @@ class WatchStreams {
     this.#fail(knownError('unavailable', 'server stopped'))
   }
 
-  /** The changes of the revision up to which the history is compacted are gone, but not what they have left. */
+  /**
+   * Serves a watch that starts at the compaction revision, which etcd allows. Watches of the store can start only after
+   * that revision, so its own events come from the log of this node. They have no previous values, which are compacted.
+   */
   async #forwardFromCompacted(entry: OpenWatch): Promise<void> {
-    // Cancelled meanwhile.
-    if (this.#open.get(entry.id) !== entry) return
     const { key, rangeEnd, filters, startRevision } = entry.request
     const bounds = boundsOf(watchedRange(key, rangeEnd))
+    if ('isEmpty' in bounds) return
+    const changes = await this.#node.compactedEvents(startRevision, bounds)
+    // The client has cancelled the watch meanwhile.
+    if (this.#open.get(entry.id) !== entry) return
     entry.watch = this.#start(entry.request, startRevision + 1)
-    const events: Partial<Event>[] = []
-    for await (const found of this.#node.db().range({ ...bounds, atRevision: startRevision })) {
-      if (found.modRevision === startRevision) events.push({ type: eventType.put, kv: keyValueOf(found) })
-    }
-    if (events.length > 0 && !filters.includes(filterOf.noPut)) await this.#sendEvents(entry, events, startRevision)
+    const events = changes.filter(
+      ({ type }) => !filters.includes(type === eventType.put ? filterOf.noPut : filterOf.noDelete)
+    )
+    if (events.length > 0) await this.#sendEvents(entry, events, startRevision)
     await this.#forward(entry)
   }
 

@@ -20,7 +20,9 @@ import { acceptTexts } from '../../network/ws-net.ts'
 import { isNearlyFull } from '../../node/health/disk-space.ts'
 import type { NodeStatus } from '../../node/status.ts'
 import type { Caller } from '../../protocol/record.ts'
+import { KvMachine } from '../../state/kv/kv-machine.ts'
 import type { BackupOpener } from './backup-http.ts'
+import { readCompactedEvents } from './etcd-compacted-events.ts'
 import { credentialsOf, type HttpAccess } from './http-access.ts'
 import type { ClusterLogin } from './http-clients.ts'
 import { type CallerRules, checkCaller, isOfProgram } from './origin-check.ts'
@@ -86,6 +88,8 @@ export function createEtcdApi(
         const conditions = { consistency: 'linearizable', leastIndex: 0, timeoutMs, until: null } as const
         return toPromise(done => node.read(conditions, error => done(error)))
       },
+      compactedEvents: (revision, bounds) =>
+        readCompactedEvents(kvMachineOf(parts()) ?? refuse(), view.db(), revision, bounds),
       backup: async () => {
         const opened = (await backup()) ?? refuse()
         try {
@@ -147,6 +151,10 @@ function clusterLoginOf(request: RequestOrigin): ClusterLogin | null {
   return user === null || password === null ? null : { user, password }
 }
 
+function kvMachineOf({ runtime }: StatusParts): KvMachine | null {
+  return runtime?.machine instanceof KvMachine ? runtime.machine : null
+}
+
 function refuse(): never {
   throw knownError('unavailable', 'no leader')
 }
@@ -194,6 +202,10 @@ class ServedFacts implements NodeFacts {
 
   get requestedCompaction() {
     return this.#parts.requestedCompaction ?? 0
+  }
+
+  get hasCompactedChanges() {
+    return kvMachineOf(this.#parts)?.hasCompactedChanges ?? false
   }
 
   get membership() {

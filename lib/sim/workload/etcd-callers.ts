@@ -57,9 +57,9 @@ class EtcdStore implements RegisterStore {
       const versions = cluster.running.map(({ replicated }) => replicated?.version ?? 1)
       return { clusterId: '', id: '', term: 0, revision: 0, machineVersion: Math.min(...versions) } as NodeFacts
     }
-    const unused = (): Promise<never> => Promise.reject(new Error('the calls of the workload need neither'))
+    const unused = (): Promise<never> => Promise.reject(new Error('the calls of the workload do not need this'))
     const node = { env, db: () => this.#db, cluster: async () => this.#db.cluster, status }
-    this.#service = kvService({ ...node, catchUp: unused, backup: unused })
+    this.#service = kvService({ ...node, catchUp: unused, compactedEvents: unused, backup: unused })
   }
 
   async put(key: string, value: string, { ifRevision }: { ifRevision?: number } = {}): Promise<{ revision: number }> {

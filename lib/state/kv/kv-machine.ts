@@ -34,7 +34,7 @@ import type { AuthTable } from './auth/auth-table.ts'
 import { guardRange } from './auth/read-guard.ts'
 import { ApplyCall } from './commands/apply.ts'
 import { mayGrow, readCommands } from './commands/command-table.ts'
-import { ChangeScan } from './history/change-scan.ts'
+import { ChangeScan, hasCompactedChanges } from './history/change-scan.ts'
 import type { ChangeCursor, ChangesQuery } from './history/changes.ts'
 import { HistoryCompaction } from './history/compaction.ts'
 import { collectRecentHistory } from './history/recent-history.ts'
@@ -324,6 +324,11 @@ export class KvMachine implements StateMachine {
   /** The lowest readable revision; 0 before the first compaction. */
   get compactedRevision(): number {
     return this.#table.compacted
+  }
+
+  /** Whether `changes` can still return the changes of the compaction revision itself. */
+  get hasCompactedChanges(): boolean {
+    return hasCompactedChanges(this.#parts)
   }
 
   /** The revision of the last compact command, which is the same on all replicas; 0 before the first. */

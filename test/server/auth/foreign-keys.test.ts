@@ -1,5 +1,6 @@
 // A user with a role on `a/` tries every call, command, HTTP path and etcd call on `b/`. The lists come from the
 // program, so that new calls fail here until they have an example.
+import { fail } from 'node:assert'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
 import { commands } from '../../../bin/commands.ts'
@@ -7,6 +8,7 @@ import { runProgram } from '../../../bin/program.ts'
 import { type Client, cmp, op } from '../../../lib/client/client.ts'
 import { callOfPath } from '../../../lib/etcd/ports/json-paths.ts'
 import { createQueue } from '../../../lib/queue/queue.ts'
+import { readCompactedEvents } from '../../../lib/server/http/etcd-compacted-events.ts'
 import { httpPaths } from '../../../lib/server/http/http-access.ts'
 import { kvPath } from '../../../lib/server/http/kv-http.ts'
 import { NodeWithUsers } from '../../helpers/cluster/node-with-users.ts'
@@ -313,4 +315,10 @@ t.test("calls of etcd's API", async t => {
     if (body != null) t.match(await etcd(path, body), /permission denied/, path)
   }
   await leavesAll(t)
+})
+
+t.test('the events of the compaction revision, which are read without the client, need the permission too', async t => {
+  const machine = { changes: () => fail('the changes were read') }
+  const bounds = { from: Buffer.from('a/'), to: Buffer.from('b0') }
+  await t.rejects(readCompactedEvents(machine, eve, revision, bounds), { code: 'PERMISSION_DENIED' })
 })

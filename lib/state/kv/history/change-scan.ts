@@ -83,7 +83,7 @@ export class ChangeScan implements ChangeCursor {
   }
 
   #advance(bytesMax: number, done: Done<ChangesPage>): void {
-    const fault = this.#fault ?? compactedSince(this.#parts.table, this.#returned)
+    const fault = this.#fault ?? this.#compactedError()
     if (fault !== null) return done(fault, nothing)
     const go = (error: Error | null): void => (error === null ? this.#advance(bytesMax, done) : done(error, nothing))
     if (this.#query.upTo <= this.#query.after) return done(null, { each: [], upTo: this.#query.upTo, last: true })
@@ -97,24 +97,19 @@ export class ChangeScan implements ChangeCursor {
     else this.#readOn(go)
   }
 
+  #compactedError(): StrettoError | null {
+    const { table } = this.#parts
+    const isAtCompaction = this.#query.includesCompacted === true && this.#returned === table.compacted - 1
+    return isAtCompaction && hasCompactedChanges(this.#parts) ? null : compactedSince(table, this.#returned)
+  }
+
   /** Starts after the last record of the last flush at or before the revision. */
   #findStart(): StrettoError | null {
     const { store, records, checkedLogBase } = this.#parts
     const { base } = records
-    let index: Index = 0
-    // Before the first flush that changed an entry the store was empty.
-    let revision = 1
-    const rows = store.rows(flushRowsUpTo(this.#returned), true)
-    try {
-      if (rows.next()) {
-        index = readFlushRow(rows.key, rows.value).last.index
-        revision = revisionOfFlushRow(rows.key)
-      }
-    } catch (error) {
-      return asStrettoError(error)
-    } finally {
-      rows.close()
-    }
+    const flush = lastFlushUpTo(store, this.#returned)
+    if (flush instanceof StrettoError) return flush
+    const { index, revision } = flush
     // If the log begins later, nothing may have changed in between: that has to be verified first.
     if (index < base && checkedLogBase() < base) return notReadyError()
     this.#next = Math.max(index, base) + 1
@@ -159,7 +154,7 @@ export class ChangeScan implements ChangeCursor {
   #restart(done: Done): void {
     this.#next = 0
     this.#found = []
-    done(compactedSince(this.#parts.table, this.#returned))
+    done(this.#compactedError())
   }
 
   #scanBlocks(blocks: readonly Block[], done: Done): void {
@@ -239,7 +234,7 @@ export class ChangeScan implements ChangeCursor {
       if (previous === 'wanted') queries.push({ key, revision: revision - 1 })
       bytesMax += value?.length ?? 0
     }
-    const { lookup, table } = this.#parts
+    const { lookup } = this.#parts
     const finish = (error: Error | null, versions: readonly (Version | null)[]): void => {
       if (previous === 'wanted' && isTooLarge(error)) {
         const fewer = firstHalf(changes)
@@ -248,7 +243,7 @@ export class ChangeScan implements ChangeCursor {
           : this.#returnChanges(changes, 'too large', done)
       }
       // A version that was compacted in the meantime may be missing.
-      const fault = error ?? compactedSince(table, this.#returned)
+      const fault = error ?? this.#compactedError()
       if (fault !== null) return done(fault, nothing)
       let each: Revision[]
       try {
@@ -261,6 +256,29 @@ export class ChangeScan implements ChangeCursor {
     }
     if (previous === 'wanted') lookup.find(queries, bytesMax, finish)
     else lookup.findWithoutValues(queries, Number.POSITIVE_INFINITY, finish)
+  }
+}
+
+/**
+ * Whether a scan can still find the changes of the compaction revision itself. It counts revisions from an earlier
+ * flush, so the log must have all records since that flush.
+ */
+export function hasCompactedChanges(parts: Pick<ChangeScanParts, 'store' | 'table' | 'records'>): boolean {
+  const flush = lastFlushUpTo(parts.store, Math.max(0, parts.table.compacted - 1))
+  return !(flush instanceof StrettoError) && flush.index >= parts.records.base
+}
+
+/** Returns the last record and the revision of the last flush at or before `revision`, or the error of that read. */
+function lastFlushUpTo(store: RowStore, revision: number): { index: Index; revision: number } | StrettoError {
+  const rows = store.rows(flushRowsUpTo(revision), true)
+  try {
+    // Before the first flush that changed an entry the store was empty.
+    if (!rows.next()) return { index: 0, revision: 1 }
+    return { index: readFlushRow(rows.key, rows.value).last.index, revision: revisionOfFlushRow(rows.key) }
+  } catch (error) {
+    return asStrettoError(error)
+  } finally {
+    rows.close()
   }
 }
 

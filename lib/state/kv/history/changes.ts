@@ -41,6 +41,11 @@ export interface Revision {
 export interface ChangesQuery {
   /** Changes after this revision. COMPACTED if it is below the compaction revision. */
   readonly after: number
+  /**
+   * Allows an `after` of one less than the compaction revision, as long as the log has the changes of that revision.
+   * Use it without `previous` and `onlyKey`, which need versions that are compacted.
+   */
+  readonly includesCompacted?: boolean
   /** Up to this revision, inclusive: at most the current one. */
   readonly upTo: number
   readonly wants: (key: string) => boolean
