@@ -66,3 +66,31 @@ export const finalUploadMs = 120_000
 export function pauseAfterFaults({ uploadMs }: BackupPace, faults: number): number {
   return uploadMs * 2 ** Math.min(faults - 2, 3)
 }
+
+/** Returns the waits that are fractions of the main intervals. The comments give their lengths at the usual pace. */
+export function shortWaits({ headMs, uploadMs }: BackupPace) {
+  return {
+    /** How often an ephemeral node checks whether its run has begun, so that it gets its lease early: 63 ms. */
+    runPollMs: headMs / 64,
+    /** The pause after a failed renewal of the lease: 0.5 s. */
+    renewalRetryMs: headMs / 8,
+    /** How long a stopping ephemeral node waits for the answer to its previous write of the head: 1 s. */
+    pendingHeadMs: headMs / 4,
+    /** How often a leader tries to claim a generation while it waits for the previous owner to stop: 0.5 s. */
+    claimRetryMs: headMs / 8,
+    /** How often an embedded store that owns the backup looks for a request to hand it over: 2 s. */
+    handoverPollMs: headMs / 2,
+    /** How often a node checks whether it has won or lost the leadership: 0.25 s. */
+    rolePollMs: uploadMs / 8,
+    /** How often the leader of an empty cluster checks whether it has a first record to upload: 31 ms. */
+    firstRecordPollMs: uploadMs / 64,
+    /** The pause between a full backup and the next upload, unless the node is ephemeral: 0.25 s. */
+    afterFullBackupMs: uploadMs / 8,
+    /** The pause after a failed upload of an ephemeral leader: 1 s. */
+    ephemeralRetryMs: uploadMs / 2,
+    /** The pause between two attempts of an ephemeral voter at its last upload: 0.5 s. */
+    lastUploadRetryMs: uploadMs / 4,
+    /** How long the last voter may list the log in search of lost objects before it closes the backup: 0.5 s. */
+    lastListingMs: uploadMs / 4
+  }
+}

@@ -1,10 +1,10 @@
 // What the lease of an ephemeral node allows, by its two clocks and the number of voters.
 import { t } from 'tap'
 import {
-  advanceLease,
+  advanceBackupLease,
+  type BackupLeaseEvent,
   commitLimit,
-  type LeaseEvent,
-  noLease,
+  noBackupLease,
   writeRefusal
 } from '../../lib/backup/lease/backup-lease.ts'
 import type { Generation } from '../../lib/backup/objects/lineage.ts'
@@ -23,9 +23,9 @@ const generation: Generation = {
 }
 const all = Number.POSITIVE_INFINITY
 const at = (now: number, wall = now) => ({ now, wall })
-const owned: LeaseEvent = { kind: 'found', tenure: { name: 'owner', generation } }
-const renewed = (ms: number): LeaseEvent => ({ kind: 'looked', at: at(ms), hasRenewed: true })
-const after = (...events: readonly LeaseEvent[]) => events.reduce(advanceLease, noLease)
+const owned: BackupLeaseEvent = { kind: 'found', tenure: { name: 'owner', generation } }
+const renewed = (ms: number): BackupLeaseEvent => ({ kind: 'looked', at: at(ms), hasRenewed: true })
+const after = (...events: readonly BackupLeaseEvent[]) => events.reduce(advanceBackupLease, noBackupLease)
 
 t.test('a lease outlasts one missed renewal, and ends before a taker may claim', async t => {
   t.ok(intervals.lease > 2 && intervals.lease < intervals.silence)
@@ -36,7 +36,7 @@ t.test('the lease ends by either clock, and binds only fewer than three voters',
   t.equal(commitLimit(terms, lease, 1, at(10_999)), all)
   t.equal(commitLimit(terms, lease, 2, at(11_000, 0)), null, 'the wall clock was set back')
   t.equal(commitLimit(terms, lease, 1, at(1_001, 11_000)), null, 'the computer was suspended')
-  t.equal(commitLimit(terms, noLease, 3, at(0)), all)
+  t.equal(commitLimit(terms, noBackupLease, 3, at(0)), all)
 })
 
 t.test('a look without a head, and an answer that is late, extend nothing', async t => {
@@ -46,7 +46,7 @@ t.test('a look without a head, and an answer that is late, extend nothing', asyn
 })
 
 t.test('a cluster that was replaced commits nothing at any size, whatever arrives later', async t => {
-  const replaced: LeaseEvent = { kind: 'found', tenure: { name: 'replaced', generation, successor: 'c' } }
+  const replaced: BackupLeaseEvent = { kind: 'found', tenure: { name: 'replaced', generation, successor: 'c' } }
   t.equal(commitLimit(terms, after(replaced, owned, renewed(0)), 5, at(0)), null)
 })
 
@@ -58,7 +58,10 @@ t.test('with waitForBackup, fewer than three voters commit only what is uploaded
 })
 
 t.test('a cluster that has begun empty refuses writes until it can be restored', async t => {
-  const empty: LeaseEvent = { kind: 'found', tenure: { name: 'owner', generation: { ...generation, parent: null } } }
+  const empty: BackupLeaseEvent = {
+    kind: 'found',
+    tenure: { name: 'owner', generation: { ...generation, parent: null } }
+  }
   t.match(writeRefusal(terms, after(empty), 1, 0), /first full backup/)
   t.equal(writeRefusal(terms, after(empty, { kind: 'kept', index: 1 }), 1, 0), null)
   t.equal(writeRefusal(terms, after(owned), 1, 0), null)

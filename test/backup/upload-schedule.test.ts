@@ -49,17 +49,17 @@ const failed = { kind: 'failed' } as const
 const urged = { kind: 'urged' } as const
 
 t.test(
-  'an inventory runs beside the turns: after a quick check, and after an interval for each of its pages',
+  'an inventory runs beside the rounds: after a quick check, and after an interval for each of its pages',
   async t => {
     const leader = new Leader()
     t.equal(leader.after(due), 'confirm')
-    t.equal(leader.after(due), '', 'one turn at a time')
+    t.equal(leader.after(due), '', 'one round at a time')
     t.equal(leader.after(confirmed), 'check')
     t.equal(leader.after(grantedQuickly), 'remove-old, take-inventory, send-log')
     leader.now += 500
     t.equal(leader.after(sent), `wait ${pace.uploadMs - 500}`)
     leader.now += 2 * pace.checkMs
-    t.equal(leader.after(due, confirmed), 'send-log', 'no turn waits for it')
+    t.equal(leader.after(due, confirmed), 'send-log', 'no round waits for it')
     t.equal(leader.after(sent, { ...intact, pages: 3 }), '')
     leader.now += 3 * pace.checkMs - 1
     t.equal(leader.after(due, confirmed), 'send-log')
@@ -124,7 +124,7 @@ t.test('the pause grows with each fault in a row, unless the node is ephemeral',
   t.strictSame(pauses(new Leader(true)), waits(1, 1, 1, 1, 1, 1))
 })
 
-t.test('a waiting commit begins a turn at once, but not after a fault or a denial', async t => {
+t.test('a waiting commit begins a round at once, but not after a fault or a denial', async t => {
   const leader = new Leader()
   t.equal(leader.after(due, confirmed, granted, sent, urged), 'confirm')
   t.equal(leader.after(urged, confirmed, sent), 'wait 0')
@@ -149,7 +149,7 @@ t.test('a complete full backup is checked soon, and the next one may follow; a f
   t.equal(leader.after(...stateIsDue), 'send-log')
   leader.now += pace.uploadMs
   t.equal(leader.after(sent, due, { ...confirmed, isStateDue: true }), 'send-state, send-log')
-  t.equal(leader.after(ended(false)), '', 'a turn in progress sets the next wait itself')
+  t.equal(leader.after(ended(false)), '', 'a round in progress sets the next wait itself')
   t.equal(new Leader(true).after(...stateIsDue, sent, ended(false)), 'wait 0')
   t.equal(new Leader().after(...stateIsDue, sent, ended(true)), '')
 })

@@ -45,7 +45,7 @@ export interface BackupLease {
   readonly keptAt: number | null
 }
 
-export type LeaseEvent =
+export type BackupLeaseEvent =
   | { readonly kind: 'found'; readonly tenure: Tenure }
   /** There was no later generation. `hasRenewed`: a new head was stored between `at` and the look. */
   | { readonly kind: 'looked'; readonly at: Instant; readonly hasRenewed: boolean }
@@ -54,7 +54,7 @@ export type LeaseEvent =
   | { readonly kind: 'current'; readonly at: number | null }
   | { readonly kind: 'released' }
 
-export interface LeaseTerms {
+export interface BackupLeaseTerms {
   readonly url: string
   readonly pace: BackupPace
   /** Below three voters, a record is committed only when it is in the backup. */
@@ -65,7 +65,7 @@ const votersWithoutLease = 3
 /** In intervals of the uploads. The usual 4 s are less than the default timeout of a write. */
 const uploadsUntilLate = 2
 
-export const noLease: BackupLease = {
+export const noBackupLease: BackupLease = {
   tenure: { name: 'unknown' },
   lookedAt: null,
   renewedAt: null,
@@ -75,7 +75,7 @@ export const noLease: BackupLease = {
 }
 
 /** Requests overlap, so an event may be older than what the lease knows already. */
-export function advanceLease(lease: BackupLease, event: LeaseEvent): BackupLease {
+export function advanceBackupLease(lease: BackupLease, event: BackupLeaseEvent): BackupLease {
   switch (event.kind) {
     case 'found': {
       const { tenure } = event
@@ -106,20 +106,20 @@ export function isRecent({ headMs }: BackupPace, since: Instant | null, at: Inst
 }
 
 /** Whether a leader of so many voters serves only while it has the lease. */
-export function needsLease(voters: number): boolean {
+export function needsBackupLease(voters: number): boolean {
   return voters < votersWithoutLease
 }
 
 /** Whether the backup stands in for the missing majority of a leader of so many voters. */
-export function waitsForUploads({ waitForBackup }: LeaseTerms, voters: number): boolean {
-  return waitForBackup && needsLease(voters)
+export function waitsForUploads({ waitForBackup }: BackupLeaseTerms, voters: number): boolean {
+  return waitForBackup && needsBackupLease(voters)
 }
 
 /** How far a leader of so many voters may commit; null if it may not confirm reads either. */
-export function commitLimit(terms: LeaseTerms, lease: BackupLease, voters: number, at: Instant): Index | null {
+export function commitLimit(terms: BackupLeaseTerms, lease: BackupLease, voters: number, at: Instant): Index | null {
   const { tenure, keptIndex } = lease
   if (tenure.name === 'replaced' || lease.isReleased) return null
-  if (!needsLease(voters) || tenure.name === 'unclaimed') return Number.POSITIVE_INFINITY
+  if (!needsBackupLease(voters) || tenure.name === 'unclaimed') return Number.POSITIVE_INFINITY
   if (!isRecent(terms.pace, lease.renewedAt, at)) return null
   // The first full backup needs a committed record. Writes are refused until it is complete.
   return terms.waitForBackup && keptIndex !== null ? keptIndex : Number.POSITIVE_INFINITY
@@ -127,13 +127,13 @@ export function commitLimit(terms: LeaseTerms, lease: BackupLease, voters: numbe
 
 /** Why a leader of so many voters must refuse writes, which it could not keep; null if it need not. */
 export function writeRefusal(
-  { url, pace, waitForBackup }: LeaseTerms,
+  { url, pace, waitForBackup }: BackupLeaseTerms,
   lease: BackupLease,
   voters: number,
   now: number
 ): string | null {
   const { tenure, keptIndex, keptAt } = lease
-  if (!needsLease(voters)) return null
+  if (!needsBackupLease(voters)) return null
   if (keptIndex !== null) {
     const isBehind = keptAt !== null && now - keptAt > intervals.lease * pace.headMs
     return isBehind
@@ -152,14 +152,14 @@ export function writeRefusal(
  * @param isFailing - A request to the store has failed. Uploads that are merely slow are no obstacle.
  */
 export function servingObstacle(
-  terms: LeaseTerms,
+  terms: BackupLeaseTerms,
   lease: BackupLease,
   voters: number,
   at: Instant,
   isFailing: boolean
 ): string | null {
   if (commitLimit(terms, lease, voters, at) === null || writeRefusal(terms, lease, voters, at.now) !== null)
-    return leaseReason(terms, lease, voters, at)
+    return backupLeaseReason(terms, lease, voters, at)
   // Writes stop as soon as the uploads do, which is long before the lease ends.
   const isLate = lease.keptAt !== null && at.now - lease.keptAt > uploadsUntilLate * terms.pace.uploadMs
   return isLate && isFailing && waitsForUploads(terms, voters)
@@ -168,7 +168,12 @@ export function servingObstacle(
 }
 
 /** Why the backup keeps a node from being ready; null if it does not. `leads`: the voters of a leader, else null. */
-export function leaseReason(terms: LeaseTerms, lease: BackupLease, leads: number | null, at: Instant): string | null {
+export function backupLeaseReason(
+  terms: BackupLeaseTerms,
+  lease: BackupLease,
+  leads: number | null,
+  at: Instant
+): string | null {
   const { tenure } = lease
   if (tenure.name === 'unknown') return `this node has not reached ${terms.url} yet`
   if (tenure.name === 'barred') return tenure.reason

@@ -5,7 +5,13 @@
 // silences the owner as well.
 import type { Env } from '../../base/env.ts'
 import { listStates } from '../objects/catalog.ts'
-import { type Generation, type Head, isGenerationClosed, readBackupHead, readRestoreMark } from '../objects/lineage.ts'
+import {
+  type BackupHead,
+  type Generation,
+  isGenerationClosed,
+  readBackupHead,
+  readRestoreMark
+} from '../objects/lineage.ts'
 import { firstLayoutOf, generationPrefix } from '../objects/object-names.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { type BackupPace, intervals } from '../pace.ts'
@@ -28,7 +34,7 @@ interface WatchTerms {
 }
 
 interface Sighting {
-  readonly head: Head | null
+  readonly head: BackupHead | null
   /** Changes whenever the owner writes. */
   readonly sign: string
   readonly isClosed: boolean

@@ -5,7 +5,13 @@
 // void generation is taken over like any other silent one, and its successor begins with all that the owner has
 // uploaded.
 import { revisionOffset } from '../../offline/adopt-state.ts'
-import { claimGeneration, type Generation, type Head, readLineageEnd, writeBackupHead } from '../objects/lineage.ts'
+import {
+  type BackupHead,
+  claimGeneration,
+  type Generation,
+  readLineageEnd,
+  writeBackupHead
+} from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { highestRevision, planTakeover } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -64,7 +70,7 @@ export function closeUnused(store: ObjectStore, claimed: Generation, secrets: Pe
 async function writeUnusedHead(
   store: ObjectStore,
   claimed: Generation,
-  secrets: Head['secrets'],
+  secrets: BackupHead['secrets'],
   isClosed: boolean
 ): Promise<void> {
   const head = { isClosed, revision: claimed.revision, promised: 0, restorable: null, secrets }

@@ -73,7 +73,7 @@ export interface Restorable extends ObjectPosition {
   readonly stateIndex: Index
 }
 
-export interface Head {
+export interface BackupHead {
   /** Differs in each write. */
   readonly nonce: number
   /** The whole cluster has stopped in order. */
@@ -282,7 +282,7 @@ export async function claimGeneration(
   store: ObjectStore,
   number: number,
   record: GenerationRecord,
-  secrets?: Head['secrets']
+  secrets?: BackupHead['secrets']
 ): Promise<Generation> {
   const name = headName({ cluster: record.cluster, number })
   const head = encode({ nonce: 0, isClosed: false, revision: record.revision, promised: 0, restorable: null, secrets })
@@ -300,7 +300,7 @@ export async function claimGeneration(
 }
 
 /** Reads the head of a generation; null if it has none. */
-export async function readBackupHead(store: ObjectStore, generation: GenerationId): Promise<Head | null> {
+export async function readBackupHead(store: ObjectStore, generation: GenerationId): Promise<BackupHead | null> {
   const name = headName(generation)
   const bytes = await store.get(name)
   return bytes === null ? null : decode(store, name, bytes, isHead)
@@ -313,7 +313,7 @@ export async function readBackupHead(store: ObjectStore, generation: GenerationI
 export async function writeBackupHead(
   store: ObjectStore,
   generation: GenerationId,
-  head: Head,
+  head: BackupHead,
   isOnce = false
 ): Promise<void> {
   await store.put(headName(generation), encode(head), isOnce)
@@ -324,7 +324,7 @@ export async function writeBackupHead(
 export async function isGenerationClosed(
   store: ObjectStore,
   generation: GenerationId,
-  head: Head | null
+  head: BackupHead | null
 ): Promise<boolean> {
   if (head === null || head.isClosed) return head !== null
   const name = lastHeadName(generation)
@@ -354,7 +354,7 @@ export function corruptObjectError({ url }: ObjectStore, name: string): StrettoE
 
 type Fields = Readonly<Record<string, unknown>>
 
-function encode(content: GenerationRecord | Head | RestoreMark): Uint8Array {
+function encode(content: GenerationRecord | BackupHead | RestoreMark): Uint8Array {
   return Buffer.from(JSON.stringify({ format, ...content }))
 }
 
@@ -400,7 +400,7 @@ function isRestoreMark(fields: Fields): fields is Fields & RestoreMark {
   return isClusterId(cluster) && typeof node === 'string' && hasNumbers && typeof isComplete === 'boolean'
 }
 
-function isHead(fields: Fields): fields is Fields & Head {
+function isHead(fields: Fields): fields is Fields & BackupHead {
   const { nonce, isClosed, revision, promised, restorable, secrets = [] } = fields
   if (!Array.isArray(secrets)) return false
   const { index, chain, time, stateIndex } = Object(restorable) as Fields

@@ -2,7 +2,7 @@
 // cluster takes the backup over only if it shares one of them. That guards against a mistake, such as a staging system
 // with the location of production. It is no access control: whoever can write the bucket can remove the fingerprints.
 import { createHmac } from 'node:crypto'
-import type { Head } from './lineage.ts'
+import type { BackupHead } from './lineage.ts'
 
 export interface PeerSecrets {
   readonly peerSecret?: Uint8Array | null
@@ -11,7 +11,7 @@ export interface PeerSecrets {
 }
 
 /** The id of the cluster is the salt. Undefined without a secret. */
-export function fingerprintsOf({ peerSecret, oldPeerSecret }: PeerSecrets, cluster: string): Head['secrets'] {
+export function fingerprintsOf({ peerSecret, oldPeerSecret }: PeerSecrets, cluster: string): BackupHead['secrets'] {
   const fingerprints = [peerSecret, oldPeerSecret].flatMap(secret =>
     secret == null || secret.length === 0
       ? []
@@ -21,7 +21,7 @@ export function fingerprintsOf({ peerSecret, oldPeerSecret }: PeerSecrets, clust
 }
 
 /** Whether the head of this cluster names secrets, and none of them is among the given ones. */
-export function hasOtherSecret(head: Head | null, cluster: string, secrets: PeerSecrets): boolean {
+export function hasOtherSecret(head: BackupHead | null, cluster: string, secrets: PeerSecrets): boolean {
   const own = fingerprintsOf(secrets, cluster) ?? []
   return head?.secrets !== undefined && !head.secrets.some(fingerprint => own.includes(fingerprint))
 }

@@ -2,9 +2,9 @@
 import type { Index } from '../../raft/types.ts'
 import { followLog, listLogs, listStates } from '../objects/catalog.ts'
 import {
+  type BackupHead,
   type Generation,
   generationOf,
-  type Head,
   type Lineage,
   readBackupHead,
   unlessCorrupt
@@ -27,7 +27,7 @@ export interface RestorableRange {
 /** All that one generation has. */
 export interface GenerationContent {
   readonly generation: Generation
-  readonly head: Head | null
+  readonly head: BackupHead | null
   readonly states: readonly StateObject[]
   /** The log after the first of `states`. */
   readonly logs: readonly LogObject[]

@@ -10,11 +10,11 @@ import { type Index, lastIndexOf } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
 import { findNewestState, followLog, listLogs, listStates, readLogObject, readObject } from '../objects/catalog.ts'
 import {
+  type BackupHead,
   type Branch,
   findParent,
   findPrevious,
   type Generation,
-  type Head,
   type Lineage,
   readBackupHead,
   readLineage,
@@ -95,7 +95,7 @@ export async function planTakeover(
 
 interface LastOwner {
   readonly generation: Generation
-  readonly head: Head | null
+  readonly head: BackupHead | null
   /** The newest full backup. */
   readonly state: StateObject | undefined
 }

@@ -3,26 +3,27 @@
 // The leader writes the head, and the other voters read it, so that all report the same figure. A learner asks the
 // leader instead, so the requests to the store do not grow with the cluster. On an ephemeral node, the same requests
 // renew the lease (`backup-lease.ts`).
+
 import type { Cancel } from '../../base/env.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { fewestVoters, isOnlyVoter, isVoter } from '../../raft/membership.ts'
 import {
-  advanceLease,
+  advanceBackupLease,
   type BackupLease,
+  type BackupLeaseEvent,
   type Instant,
   isRecent,
-  type LeaseEvent,
-  needsLease,
-  noLease,
+  needsBackupLease,
+  noBackupLease,
   type Tenure
 } from '../lease/backup-lease.ts'
 import { locationMark, refusalOfLocation, setMark } from '../lease/directory-marks.ts'
 import {
+  type BackupHead,
   findGenerationOf,
   type Generation,
-  type Head,
   hasLaterRecord,
   type Restorable,
   readBackupHead,
@@ -35,6 +36,7 @@ import {
   writeNewest
 } from '../objects/lineage.ts'
 import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
+import { shortWaits } from '../pace.ts'
 import { type GenerationWriter, type GenerationWriterParts, newNonce } from './generation-writer.ts'
 
 export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace' | 'wallTime'> {
@@ -79,7 +81,7 @@ export class HeadKeeper {
 
   constructor(parts: HeadKeeperParts) {
     this.#parts = parts
-    this.lease = parts.options.ephemeral === true ? noLease : null
+    this.lease = parts.options.ephemeral === true ? noBackupLease : null
   }
 
   get instant(): Instant {
@@ -91,9 +93,9 @@ export class HeadKeeper {
   }
 
   /** Passes the event to the lease, and lets the node commit what it may now. */
-  note(event: LeaseEvent): void {
+  note(event: BackupLeaseEvent): void {
     if (this.lease === null) return
-    this.lease = advanceLease(this.lease, event)
+    this.lease = advanceBackupLease(this.lease, event)
     this.#parts.runtime()?.node.resume()
   }
 
@@ -126,10 +128,10 @@ export class HeadKeeper {
         return
       }
       // The next renewal does not wait for this one, so that one hanging request does not cost the lease.
-      this.schedule(runtime() === null ? pace.headMs / 64 : pace.headMs)
+      this.schedule(runtime() === null ? shortWaits(pace).runPollMs : pace.headMs)
       this.#exchange = this.#exchangeOnce().then(hasSucceeded => {
         if (!hasSucceeded || (runtime() !== null && this.lease!.tenure.name === 'unknown'))
-          this.schedule(pace.headMs / 8)
+          this.schedule(shortWaits(pace).renewalRetryMs)
       })
     })
   }
@@ -140,7 +142,8 @@ export class HeadKeeper {
     this.#hasEnded = true
     this.#cancel?.()
     const waited = new AbortController()
-    const patience = this.lease === null ? [] : [sleep(env, pace.headMs / 4, waited.signal).catch(() => {})]
+    const patience =
+      this.lease === null ? [] : [sleep(env, shortWaits(pace).pendingHeadMs, waited.signal).catch(() => {})]
     return Promise.race([this.#exchange, ...patience]).finally(() => waited.abort())
   }
 
@@ -247,7 +250,7 @@ export class HeadKeeper {
 
   #lacksLease({ node }: NodeRuntime): boolean {
     const hasLease = isRecent(this.#parts.pace, this.lease!.renewedAt, this.instant)
-    return !hasLease && needsLease(fewestVoters(node.raft.status.membership))
+    return !hasLease && needsBackupLease(fewestVoters(node.raft.status.membership))
   }
 
   /** The cluster that has taken the place of this one; null if none has. */
@@ -288,7 +291,7 @@ export class HeadKeeper {
     return record == null || record.cluster === cluster ? null : record.cluster
   }
 
-  async #repeatHead(generation: Generation, head: Head | null): Promise<Restorable | null> {
+  async #repeatHead(generation: Generation, head: BackupHead | null): Promise<Restorable | null> {
     const { store, env, options } = this.#parts
     const { revision = generation.revision, promised = 0, restorable = null } = head ?? {}
     const secrets = fingerprintsOf(options, generation.cluster)

@@ -1,5 +1,6 @@
 // The upload of a node that stops, or whose cluster may have ended. It uploads what it has, whatever its role: its disk
 // may be gone afterwards.
+
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -8,6 +9,7 @@ import type { Index } from '../../raft/types.ts'
 import { endMark, setMark } from '../lease/directory-marks.ts'
 import { followLog, listLogs } from '../objects/catalog.ts'
 import { type Generation, readGeneration, unlessCorrupt } from '../objects/lineage.ts'
+import { shortWaits } from '../pace.ts'
 import { claimBackup, type GenerationClaim, isOtherHistory } from './generation-claim.ts'
 import { chainAt, GenerationWriter } from './generation-writer.ts'
 import { type LeaderUploads, replicatedIndex, type UploadParts } from './leader-uploads.ts'
@@ -151,7 +153,10 @@ export class LastUpload {
     const { env, store, pace, signal } = this.#parts
     const { index, stateIndex } = restorable!
     const base = { index: stateIndex, chain: null, time: 0 }
-    const logs = await Promise.race([listLogs(store, generation, stateIndex), sleep(env, pace.uploadMs / 4, signal)])
+    const logs = await Promise.race([
+      listLogs(store, generation, stateIndex),
+      sleep(env, shortWaits(pace).lastListingMs, signal)
+    ])
     return logs !== undefined && (followLog(logs, base).at(-1) ?? base).index !== index
   }
 
@@ -166,7 +171,7 @@ export class LastUpload {
         signal.throwIfAborted()
         warn(`the last node stays until its writes are in the backup: ${errorText(error)}`)
       }
-      await sleep(env, pace.uploadMs / 4, signal)
+      await sleep(env, shortWaits(pace).lastUploadRetryMs, signal)
     }
   }
 

@@ -1,5 +1,6 @@
 // The uploads of a leader in one term. It carries out the actions of `upload-schedule.ts`, and decides nothing about
 // their order.
+
 import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -8,7 +9,8 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { fewestVoters, quorumValue } from '../../raft/membership.ts'
 import type { Index, Term } from '../../raft/types.ts'
 import { awaitReadIndex } from '../full/create-backup.ts'
-import { type LeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
+import { type BackupLeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
+import { shortWaits } from '../pace.ts'
 import { claimBackup, type GenerationClaimParts, surveyClaimed } from './generation-claim.ts'
 import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
 import type { HeadKeeper } from './head-keeper.ts'
@@ -22,7 +24,7 @@ export type Activity = 'log' | 'head' | 'full backup' | 'removal of old objects'
 /** What the uploads of one process share. */
 export interface UploadParts extends GenerationWriterParts, Pick<GenerationClaimParts, 'watch' | 'warn'> {
   readonly options: GenerationWriterParts['options'] & { readonly keepMs: number }
-  readonly terms: LeaseTerms
+  readonly terms: BackupLeaseTerms
   readonly heads: HeadKeeper
   readonly times: RecordTimes
   /** When the process began, in milliseconds since 1970. */
@@ -169,7 +171,7 @@ export class LeaderUploads {
   async #awaitUploadable(): Promise<Index> {
     const { env, pace, heads } = this.#parts
     while (heads.lease!.keptIndex === null && this.runtime.node.applied === 0 && this.isCurrent && !this.#isPaused)
-      await sleep(env, pace.uploadMs / 64)
+      await sleep(env, shortWaits(pace).firstRecordPollMs)
     return replicatedIndex(this.runtime)
   }
 

@@ -10,7 +10,7 @@
 // - Only a check gives the right to upload. A check follows each fault and each full backup, which counts only then.
 // - Commits may wait for a turn, so a check is quick (`survey.ts`), and an inventory follows it. A check is complete
 //   only after an inventory has found damage, when no upload can be restored before the repair anyway.
-import { type BackupPace, pauseAfterFaults } from '../pace.ts'
+import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
 
 interface UploadTerms {
   readonly pace: BackupPace
@@ -20,7 +20,7 @@ interface UploadTerms {
 
 interface UploadSchedule {
   /** When the turn in progress began; null between two turns. */
-  readonly turnAt: number | null
+  readonly roundAt: number | null
   /** The next turn follows without a pause. */
   readonly isUrgent: boolean
   readonly needsCheck: boolean
@@ -78,7 +78,7 @@ export type UploadAction =
 type UploadTransition = readonly [UploadSchedule, ...UploadAction[]]
 
 export const firstSchedule: UploadSchedule = {
-  turnAt: null,
+  roundAt: null,
   isUrgent: false,
   needsCheck: true,
   isDamaged: false,
@@ -100,13 +100,13 @@ export function advanceUploads(
   now: number
 ): UploadTransition {
   const { pace } = terms
-  const isIdle = schedule.turnAt === null
+  const isIdle = schedule.roundAt === null
   switch (event.kind) {
     case 'due':
-      return isIdle ? beginTurn(schedule, now) : [schedule]
+      return isIdle ? beginRound(schedule, now) : [schedule]
     case 'urged':
       if (schedule.faults > 0 || (isIdle && schedule.needsCheck)) return [schedule]
-      return isIdle ? beginTurn(schedule, now) : [{ ...schedule, isUrgent: true }]
+      return isIdle ? beginRound(schedule, now) : [{ ...schedule, isUrgent: true }]
     case 'confirmed':
       if (!schedule.needsCheck) return upload(pace, schedule, event.isStateDue, now)
       // A full backup that completes during the check asks for another one.
@@ -121,12 +121,16 @@ export function advanceUploads(
       return upload(pace, { ...schedule, ...changes }, isStateDue, now)
     }
     case 'denied':
-      return endTurn({ ...schedule, needsCheck: true }, event.isFinal ? pace.checkMs : pace.headMs / 8, now)
+      return endRound(
+        { ...schedule, needsCheck: true },
+        event.isFinal ? pace.checkMs : shortWaits(pace).claimRetryMs,
+        now
+      )
     case 'log-sent':
-      return endTurn(schedule, schedule.needsCheck || schedule.isUrgent ? 0 : pace.uploadMs, now)
+      return endRound(schedule, schedule.needsCheck || schedule.isUrgent ? 0 : pace.uploadMs, now)
     case 'failed': {
       const faults = schedule.faults + 1
-      const next = { ...schedule, turnAt: null, needsCheck: true, retentionAt: 0, faults }
+      const next = { ...schedule, roundAt: null, needsCheck: true, retentionAt: 0, faults }
       return [next, { kind: 'wait', ms: pauseAfter(terms, faults) }]
     }
     case 'state-ended': {
@@ -137,7 +141,7 @@ export function advanceUploads(
       const retentionAt = terms.isEphemeral && !event.hasFailed ? schedule.retentionAt : 0
       const next = { ...schedule, isSendingState: false, stateFaults, stateAt, needsCheck: true, retentionAt }
       return isIdle && !event.hasFailed
-        ? [next, { kind: 'wait', ms: terms.isEphemeral ? 0 : pace.uploadMs / 8 }]
+        ? [next, { kind: 'wait', ms: terms.isEphemeral ? 0 : shortWaits(pace).afterFullBackupMs }]
         : [next]
     }
     case 'removal-ended':
@@ -147,7 +151,7 @@ export function advanceUploads(
       const next = { ...schedule, isTakingInventory: false, inventoryFaults: 0, inventoryAt }
       if (!event.isDamaged) return [next]
       const damaged = { ...next, needsCheck: true, isDamaged: true }
-      return isIdle && !schedule.needsCheck ? beginTurn(damaged, now) : [damaged]
+      return isIdle && !schedule.needsCheck ? beginRound(damaged, now) : [damaged]
     }
     case 'inventory-failed': {
       const inventoryFaults = schedule.inventoryFaults + 1
@@ -161,15 +165,15 @@ export function advanceUploads(
   }
 }
 
-function beginTurn(schedule: UploadSchedule, now: number): UploadTransition {
-  return [{ ...schedule, turnAt: now, isUrgent: false }, { kind: 'confirm' }]
+function beginRound(schedule: UploadSchedule, now: number): UploadTransition {
+  return [{ ...schedule, roundAt: now, isUrgent: false }, { kind: 'confirm' }]
 }
 
 /** `intervalMs`: from the start of this turn to the next one. */
-function endTurn(schedule: UploadSchedule, intervalMs: number, now: number): UploadTransition {
+function endRound(schedule: UploadSchedule, intervalMs: number, now: number): UploadTransition {
   return [
-    { ...schedule, turnAt: null, faults: 0 },
-    { kind: 'wait', ms: Math.max(0, schedule.turnAt! + intervalMs - now) }
+    { ...schedule, roundAt: null, faults: 0 },
+    { kind: 'wait', ms: Math.max(0, schedule.roundAt! + intervalMs - now) }
   ]
 }
 
@@ -194,5 +198,5 @@ function upload(pace: BackupPace, schedule: UploadSchedule, isStateDue: boolean,
 }
 
 function pauseAfter({ pace, isEphemeral }: UploadTerms, faults: number): number {
-  return isEphemeral ? pace.uploadMs / 2 : pauseAfterFaults(pace, faults)
+  return isEphemeral ? shortWaits(pace).ephemeralRetryMs : pauseAfterFaults(pace, faults)
 }

@@ -13,10 +13,10 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { BackupStatus } from '../../node/status.ts'
 import type { Index } from '../../raft/types.ts'
 import type { BackupAccess } from '../access/backup-access.ts'
-import { commitLimit, leaseReason, servingObstacle, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
+import { backupLeaseReason, commitLimit, servingObstacle, type Tenure, writeRefusal } from '../lease/backup-lease.ts'
 import { OwnerWatch } from '../lease/owner-watch.ts'
 import type { Generation } from '../objects/lineage.ts'
-import { finalUploadMs } from '../pace.ts'
+import { finalUploadMs, shortWaits } from '../pace.ts'
 import type { GenerationWriterParts } from './generation-writer.ts'
 import { HeadKeeper, type HeadKeeperParts } from './head-keeper.ts'
 import { isSoleVoter, LastUpload, type LastUploadParts } from './last-upload.ts'
@@ -140,7 +140,7 @@ export class BackupUploader implements BackupGate {
   /** Why the backup keeps this node from being ready. A follower cannot serve while its leader does not. */
   reasonsOf({ node }: NodeRuntime): string[] {
     const { lease, instant } = this.#heads
-    const own = this.#withProblem(lease && leaseReason(this.#shared.terms, lease, null, instant))
+    const own = this.#withProblem(lease && backupLeaseReason(this.#shared.terms, lease, null, instant))
     const reason = own ?? node.backupHealth.obstacle
     return reason === null ? [] : [reason]
   }
@@ -239,7 +239,7 @@ export class BackupUploader implements BackupGate {
         this.#leadership = new LeaderUploads(this.#shared, current!)
         this.#leadership.start()
       }
-      this.#lookAfter(pace.uploadMs / 8)
+      this.#lookAfter(shortWaits(pace).rolePollMs)
     })
   }
 

@@ -7,7 +7,7 @@
 import { EventEmitter } from 'node:events'
 import { type HandoverRequest, readHandoverRequest, requestHandover } from '../../backup/lease/handover-request.ts'
 import type { PeerSecrets } from '../../backup/objects/secret-fingerprints.ts'
-import { intervals, usualPace } from '../../backup/pace.ts'
+import { intervals, shortWaits, usualPace } from '../../backup/pace.ts'
 import type { ObjectStore } from '../../backup/stores/object-store.ts'
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -40,7 +40,7 @@ export interface HandoverClient {
   leaveCluster(): void
 }
 
-const readEveryMs = usualPace.headMs / 2
+const readEveryMs = shortWaits(usualPace).handoverPollMs
 /**
  * Some services accept only one write a second to an object. All instances write the same one, so background work asks
  * more seldom, and does not hide the request of an instance that has visitors.

@@ -43,7 +43,7 @@ export const listings: readonly Mutant[] = [
     "scope.kind === 'quick' ? 'logsBeginningAfter' : 'logsAfter'",
     "'logsAfter'"
   ),
-  waits('stop-waits-for-a-listing', lastUpload, 'stateIndex), sleep(env, pace.uploadMs / 4, signal)]', 'stateIndex)]'),
+  waits('stop-waits-for-a-listing', lastUpload, 'sleep(env, shortWaits(pace).lastListingMs, signal)', ''),
   longLog(
     'restores-the-log-of-a-whole-day',
     writer,
