@@ -120,7 +120,7 @@ export interface ReadIndexReply {
   readonly index: Index | null
 }
 
-/** Announces a snapshot; its chunks travel in the bulk lane. */
+/** Announces a snapshot; its chunks travel separately. */
 export interface InstallSnapshot {
   readonly kind: 'snapshot'
   readonly meta: SnapshotMeta

@@ -42,13 +42,13 @@ export class ReadRounds {
   readonly #answered = new Map<MemberKey, number>()
   #begunAt = Number.NEGATIVE_INFINITY
   #leaseEndsAt = Number.NEGATIVE_INFINITY
-  #usesLeases: boolean
+  #usesReadLeases: boolean
   /** Voters in the order of their replies to the last rounds. */
   #order: MemberKey[] = []
 
   constructor(times: RoundTimes) {
     this.#times = times
-    this.#usesLeases = times.leaseMs > 0
+    this.#usesReadLeases = times.leaseMs > 0
   }
 
   get count(): number {
@@ -61,7 +61,7 @@ export class ReadRounds {
 
   /** True if no round is running, and reads are waiting or the lease needs renewal. */
   isDue(now: number): boolean {
-    const isRenewalDue = this.#usesLeases && now >= this.#begunAt + this.#times.heartbeatMs
+    const isRenewalDue = this.#usesReadLeases && now >= this.#begunAt + this.#times.heartbeatMs
     return !this.#underWay && (this.#waiting.length > 0 || isRenewalDue)
   }
 
@@ -116,7 +116,7 @@ export class ReadRounds {
     if (hasQuorum(membership, key => !this.#answered.has(key) || isOutdated(key))) return null
     this.#underWay = false
     this.spreadAt = Number.POSITIVE_INFINITY
-    if (this.#usesLeases) {
+    if (this.#usesReadLeases) {
       const promisedMs = quorumValue(membership, key => this.#answered.get(key) ?? 0)
       this.#leaseEndsAt = Math.max(this.#leaseEndsAt, this.#begunAt + promisedMs * usableLeasePart)
     }
@@ -126,12 +126,12 @@ export class ReadRounds {
   }
 
   /** True while a quorum is bound to elect no other leader. */
-  hasLease(now: number): boolean {
+  hasReadLease(now: number): boolean {
     return now < this.#leaseEndsAt
   }
 
   /** Ends the lease. The current round cannot renew it; only the next one can. */
-  endLease(): void {
+  endReadLease(): void {
     this.#leaseEndsAt = Number.NEGATIVE_INFINITY
     this.#begunAt = Number.NEGATIVE_INFINITY
   }
@@ -139,9 +139,9 @@ export class ReadRounds {
   /**
    * Gives up leases for the rest of the term, because a leadership transfer releases the voters from their promises.
    */
-  giveUpLeases(): void {
-    this.#usesLeases = false
-    this.endLease()
+  giveUpReadLeases(): void {
+    this.#usesReadLeases = false
+    this.endReadLease()
   }
 
   /** Returns all unanswered reads when leadership is lost. */

@@ -201,7 +201,7 @@ export class TransactionAttempt {
     checkTxnSize((this.#bytes += leastBytesOf(packed)))
   }
 
-  /** False if the function must run again. The transaction has waited for its turn then. */
+  /** False if the function must run again. The transaction has then waited behind conflicting ones. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
     if (this.finish && !(await this.finish(this.#attempts.options))) return false
     this.over = true
@@ -209,9 +209,9 @@ export class TransactionAttempt {
     const client = this.#client
     const attempts = this.#attempts
     const written = [...this.#written]
-    // A commit out of turn would make the transaction fail whose turn it is. After the wait, what was read is outdated.
-    const turn = attempts.queueBehindOthers([...this.#written.keys()].filter(name => this.#read.has(name)))
-    if (turn !== null) return turn.then(() => false)
+    // Committing now would make the admitted transaction fail. After the wait, what this one has read is outdated.
+    const admission = attempts.queueBehindOthers([...this.#written.keys()].filter(name => this.#read.has(name)))
+    if (admission !== null) return admission.then(() => false)
     const onTrue = [
       ...[...this.#included.values()].map(packed => ({ pack: () => packed, read: () => null })),
       ...written.map(([name, change]) => operationOf(fromBinaryString(name), change))

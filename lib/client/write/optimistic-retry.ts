@@ -1,7 +1,7 @@
 // Retries an optimistic change after a conflict, with a growing delay and until its deadline.
 //
-// Conflicting changes of one client take turns, because concurrently they would only make each other fail. Turns follow
-// the order of the calls, so that a stream of new calls cannot starve an old one.
+// Conflicting changes of one client wait for each other, because concurrently they would only make each other fail.
+// They are admitted in the order of the calls, so that a stream of new calls cannot starve an old one.
 import type { StrettoError } from '../../base/errors.ts'
 import { CallRequest, type ClientContext } from '../connection/requests.ts'
 import { timeoutError } from '../connection/retry-policy.ts'
@@ -29,7 +29,7 @@ export class OptimisticRetry {
   #rests = 0
   #hasEnded = false
   #hasQueued = false
-  /** The key that this change has a turn for, see `Contention`; null before the first conflict. */
+  /** The key that this change has been admitted for, see `Contention`; null before the first conflict. */
   #contendedKey: string | null = null
 
   /** @throws StrettoError BAD_REQUEST */
@@ -49,7 +49,7 @@ export class OptimisticRetry {
 
   /**
    * Waits behind other changes of this client that compete for one of the keys. It waits only once, and for at most
-   * half of the remaining time, because this change may be nested in the one whose turn it is.
+   * half of the remaining time, because this change may be nested in the one that it waits for.
    *
    * @param keys - Stored keys, with one character for each byte.
    */
@@ -59,9 +59,9 @@ export class OptimisticRetry {
     if (this.#hasQueued || this.#contendedKey !== null || key === undefined) return null
     this.#hasQueued = true
     const halfway = (context.env.now() + this.#deadline) / 2
-    const turn = contention.enter(key, this.#ticket, halfway, () => this.#late(), this.#signal)
+    const admission = contention.enter(key, this.#ticket, halfway, () => this.#late(), this.#signal)
     contention.admit(key)
-    return turn.then(
+    return admission.then(
       () => {
         this.#contendedKey = key
         // The function of a transaction may have returned without awaiting its read.
@@ -73,7 +73,7 @@ export class OptimisticRetry {
   }
 
   /**
-   * Waits after an attempt that failed because of a key: until other changes of this client have had their turn, and
+   * Waits after an attempt that failed because of a key: until other changes of this client have run, and
    * after conflicts with other clients longer each time, with a random part.
    * @param isConflict - False if the attempt has failed for another reason than a write.
    * @throws StrettoError TIMED_OUT if the deadline would pass during the wait; the reason of the signal
@@ -85,10 +85,10 @@ export class OptimisticRetry {
     this.#contendedKey = null
     this.#attempt++
     if (isConflict) this.#conflicts++
-    const turn = contention.enter(key, this.#ticket, this.#deadline, () => this.#late(), this.#signal)
+    const admission = contention.enter(key, this.#ticket, this.#deadline, () => this.#late(), this.#signal)
     const wasAlone = former !== null && contention.leave(former, false) === 0
     if (former !== key) contention.admit(key)
-    await turn
+    await admission
     this.#contendedKey = key
     if (!wasAlone) return
     // Every change behind this one waits as long, so they share the longest delay.
@@ -100,7 +100,7 @@ export class OptimisticRetry {
     this.#signal?.throwIfAborted()
   }
 
-  /** Ends the turn after the last attempt. */
+  /** Admits the next change. Call it after the last attempt. */
   end(): void {
     this.#hasEnded = true
     if (this.#contendedKey !== null) this.#client.contention.leave(this.#contendedKey, true)
@@ -115,33 +115,33 @@ export class OptimisticRetry {
 }
 
 /** The changes that compete for one key. */
-interface Lane {
+interface Contenders {
   running: number
-  /** Doubled after a success, 1 after a conflict: changes that only read the key need no turns. */
+  /** Doubled after a success, 1 after a conflict: changes that only read the key can run together. */
   runningMax: number
   /** In the order of their tickets. */
-  readonly waiting: Turn[]
+  readonly waiting: Admission[]
 }
 
 const togetherMax = 64
 
-/** The queues in which the conflicting changes of one client wait for their turn. */
+/** The queues in which the conflicting changes of one client wait to be admitted. */
 export class Contention {
   nextTicket = 0
   readonly #context: ClientContext
-  readonly #lanes = new Map<string, Lane>()
+  readonly #byKey = new Map<string, Contenders>()
 
   constructor(context: ClientContext) {
     this.#context = context
   }
 
   has(key: string): boolean {
-    return this.#lanes.has(key)
+    return this.#byKey.has(key)
   }
 
-  /** How many changes wait for their turn. */
+  /** How many changes wait to be admitted. */
   waitingFor(key: string): number {
-    return this.#lanes.get(key)!.waiting.length
+    return this.#byKey.get(key)!.waiting.length
   }
 
   /** Resolves when a change that competes for `key` may run, after `admit` or `leave`. `late` is for the deadline. */
@@ -152,42 +152,48 @@ export class Contention {
     late: () => StrettoError,
     signal: AbortSignal | undefined
   ): Promise<void> {
-    let lane = this.#lanes.get(key)
-    if (lane === undefined) {
-      lane = { running: 0, runningMax: 1, waiting: [] }
-      this.#lanes.set(key, lane)
+    let contenders = this.#byKey.get(key)
+    if (contenders === undefined) {
+      contenders = { running: 0, runningMax: 1, waiting: [] }
+      this.#byKey.set(key, contenders)
     }
-    return new Turn(this.#context, deadline, ticket, lane.waiting, late).begin(signal)
+    return new Admission(this.#context, deadline, ticket, contenders.waiting, late).begin(signal)
   }
 
   /** A change has run. Returns how many others of this client run. */
   leave(key: string, hasSucceeded: boolean): number {
-    const lane = this.#lanes.get(key)!
-    const others = --lane.running
-    lane.runningMax = hasSucceeded ? Math.min(togetherMax, lane.runningMax * 2) : 1
+    const contenders = this.#byKey.get(key)!
+    const others = --contenders.running
+    contenders.runningMax = hasSucceeded ? Math.min(togetherMax, contenders.runningMax * 2) : 1
     this.admit(key)
     return others
   }
 
-  /** Lets the oldest changes run, as many as the lane allows. */
+  /** Lets the oldest changes run, as many as `runningMax` allows. */
   admit(key: string): void {
-    const lane = this.#lanes.get(key)!
-    while (lane.running < lane.runningMax && lane.waiting.length > 0) {
-      lane.running++
-      lane.waiting[0]!.admit()
+    const contenders = this.#byKey.get(key)!
+    while (contenders.running < contenders.runningMax && contenders.waiting.length > 0) {
+      contenders.running++
+      contenders.waiting[0]!.admit()
     }
-    if (lane.running === 0) this.#lanes.delete(key)
+    if (contenders.running === 0) this.#byKey.delete(key)
   }
 }
 
-/** Waits for its turn, and sends nothing. */
-class Turn extends CallRequest {
+/** A request that only waits until its change is admitted, and sends nothing. */
+class Admission extends CallRequest {
   override readonly endsOnClose = true
   readonly #ticket: number
-  readonly #waiting: Turn[]
+  readonly #waiting: Admission[]
   readonly #late: () => StrettoError
 
-  constructor(context: ClientContext, deadline: number, ticket: number, waiting: Turn[], late: () => StrettoError) {
+  constructor(
+    context: ClientContext,
+    deadline: number,
+    ticket: number,
+    waiting: Admission[],
+    late: () => StrettoError
+  ) {
     super(context, deadline)
     this.#ticket = ticket
     this.#waiting = waiting

@@ -71,8 +71,8 @@ export async function update<V, In>(
   const storedKey = toBinaryString(namespace.toWrittenKey(key))
   const attempts = new OptimisticRetry(session, options)
   try {
-    const turn = attempts.queueBehindOthers([storedKey])
-    if (turn !== null) await turn
+    const admission = attempts.queueBehindOthers([storedKey])
+    if (admission !== null) await admission
     for (;;) {
       const stored = await store.getBytes(key, attempts.options)
       const [entry, before] = stored === null ? [null] : (decode(stored) as readonly [Entry<V>, Uint8Array])

@@ -16,7 +16,7 @@ export class JoinRequests {
   readonly #env: Env
   readonly #requests = new Map<NodeId, ReceivedJoinRequest>()
   /** Members that joined by their own request, and that no operator has added yet. */
-  readonly #unclaimed = new Set<MemberKey>()
+  readonly #selfJoined = new Set<MemberKey>()
   /** The addresses that members have reported, with a proof where one is needed. */
   readonly #moves = new Map<MemberKey, { readonly address: string; readonly at: number }>()
 
@@ -59,19 +59,19 @@ export class JoinRequests {
   }
 
   /** True the first time that an operator adds a member that joined by its own request. */
-  claim(key: MemberKey): boolean {
-    return this.#unclaimed.delete(key)
+  noteAdded(key: MemberKey): boolean {
+    return this.#selfJoined.delete(key)
   }
 
   changed(before: Membership, after: Membership): void {
     for (const { key, id } of after.members) {
       if (before.members.some(member => member.key === key)) continue
       this.#requests.delete(id)
-      if (this.#unclaimed.size < joinRequestsMax) this.#unclaimed.add(key)
+      if (this.#selfJoined.size < joinRequestsMax) this.#selfJoined.add(key)
     }
     for (const { key } of before.members) {
       if (after.members.some(member => member.key === key)) continue
-      this.#unclaimed.delete(key)
+      this.#selfJoined.delete(key)
     }
   }
 }

@@ -297,7 +297,7 @@ export class MembershipService {
       return request.op === 'remove' && again && member === undefined ? null : conditionFailed(wanted.text)
     }
     if (request.op !== 'add' || member === undefined) return null
-    const isFirst = this.#joinRequests.claim(member.key)
+    const isFirst = this.#joinRequests.noteAdded(member.key)
     if (!isFirst && !waited && !again) return conditionFailed(`${member.id} is already a member`)
     const isVoter = membership.voters.includes(member.key)
     return request.learner && isVoter ? conditionFailed(`${member.id} is already a voter`) : null
@@ -325,7 +325,7 @@ export class MembershipService {
     const { node } = pending
     const { membership } = node.raft.status
     const member = latestMember(membership, request.id)
-    if (request.op === 'add' && member !== undefined) this.#joinRequests.claim(member.key)
+    if (request.op === 'add' && member !== undefined) this.#joinRequests.noteAdded(member.key)
     if (request.op !== 'join') return this.#end(pending, null, this.#members(node))
     const key = memberKey(request.id, request.incarnation)
     const voter = membership.voters.includes(key)

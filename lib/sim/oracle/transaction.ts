@@ -115,13 +115,13 @@ function orderHolds(relation: Relation, order: number): boolean {
   return { eq: order === 0, ne: order !== 0, lt: order < 0, gt: order > 0 }[relation]
 }
 
-interface ClaimedRange {
+interface WrittenRange {
   readonly from: string
   readonly to: string | null
   readonly mayRepeat: boolean
 }
 
-function isWithin(key: string, { from, to }: ClaimedRange): boolean {
+function isWithin(key: string, { from, to }: WrittenRange): boolean {
   return key >= from && (to === null || key < to)
 }
 
@@ -132,8 +132,8 @@ class StagedState {
   readonly #before: OracleState
   readonly #newLeaseId: LeaseId
   /** The changed keys and ranges, and whether these were deletions with `mayRepeat`. */
-  readonly #claimedKeys = new Map<string, boolean>()
-  readonly #claimedRanges: ClaimedRange[] = []
+  readonly #markedKeys = new Map<string, boolean>()
+  readonly #markedRanges: WrittenRange[] = []
 
   constructor(before: OracleState, newLeaseId: LeaseId) {
     this.#before = before
@@ -148,7 +148,7 @@ class StagedState {
     if (step.op === 'range') return this.#read(step)
     if (step.op === 'deleteRange') return { deleted: this.#deleteAll(step) }
     const key = latinTextOf(step.key)
-    if (step.op !== 'get') this.#claimKey(key, 'mayRepeat' in step ? step.mayRepeat : false)
+    if (step.op !== 'get') this.#markWritten(key, 'mayRepeat' in step ? step.mayRepeat : false)
     const entry = this.#get(key)
     switch (step.op) {
       case 'get':
@@ -174,18 +174,18 @@ class StagedState {
   }
 
   /** A key may be changed only once, except by deletions with `mayRepeat`. */
-  #claimKey(key: string, mayRepeat: boolean): void {
+  #markWritten(key: string, mayRepeat: boolean): void {
     const isTaken = (other: boolean | undefined): boolean => other !== undefined && !(mayRepeat && other)
-    const isInRange = this.#claimedRanges.some(range => isWithin(key, range) && isTaken(range.mayRepeat))
-    if (isInRange || isTaken(this.#claimedKeys.get(key))) throw new OracleRefusal('BAD_REQUEST')
-    this.#claimedKeys.set(key, mayRepeat)
+    const isInRange = this.#markedRanges.some(range => isWithin(key, range) && isTaken(range.mayRepeat))
+    if (isInRange || isTaken(this.#markedKeys.get(key))) throw new OracleRefusal('BAD_REQUEST')
+    this.#markedKeys.set(key, mayRepeat)
   }
 
   /** Ranges may overlap each other, but not keys that were changed. */
-  #claimRange(range: ClaimedRange): void {
-    for (const [key, mayRepeat] of this.#claimedKeys)
+  #markRangeWritten(range: WrittenRange): void {
+    for (const [key, mayRepeat] of this.#markedKeys)
       if (isWithin(key, range) && !(mayRepeat && range.mayRepeat)) throw new OracleRefusal('BAD_REQUEST')
-    this.#claimedRanges.push(range)
+    this.#markedRanges.push(range)
   }
 
   #put(step: PutCommand, entry: OracleEntry | null): void {
@@ -213,7 +213,7 @@ class StagedState {
 
   #deleteAll({ from, to, mayRepeat = false }: DeleteRangeCommand): number {
     const [first, end] = [latinTextOf(from), to === null ? null : latinTextOf(to)]
-    this.#claimRange({ from: first, to: end, mayRepeat })
+    this.#markRangeWritten({ from: first, to: end, mayRepeat })
     const entries = this.#range(first, end)
     for (const { key } of entries) this.#write(key, null, 0)
     return entries.length

@@ -774,7 +774,7 @@ let storedHardState: HardState = { term: 0, vote: null }`
     name: 'keeps-its-lease-after-a-transfer',
     invariant: 'IK2',
     also: ['IK1'],
-    patches: [without('lib/raft/leader.ts', 'lead.readRounds.giveUpLeases()')],
+    patches: [without('lib/raft/leader.ts', 'lead.readRounds.giveUpReadLeases()')],
     by: { scenario: 'lease-given-up-by-transfer' }
   },
   {

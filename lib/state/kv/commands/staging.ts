@@ -89,8 +89,8 @@ export class Staging {
   readonly #number: number
   readonly #loaded = new Map<string, Version | null>()
   /** Keys that operations have named to change or delete. True: only by deletions that may be repeated. */
-  readonly #claimedKeys = new Map<string, boolean>()
-  readonly #claimedRanges: { readonly from: string; readonly to: string | null; readonly mayRepeat: boolean }[] = []
+  readonly #markedKeys = new Map<string, boolean>()
+  readonly #markedRanges: { readonly from: string; readonly to: string | null; readonly mayRepeat: boolean }[] = []
   #entriesLeft = touchedKeysMax
   #bytesLeft = touchedBytesMax
   #answersLeft: number
@@ -252,26 +252,26 @@ export class Staging {
   }
 
   /**
-   * Claims the key for a change and returns its version before the command. A second change of the same key is
+   * Marks the key as written and returns its version before the command. A second change of the same key is
    * BAD_REQUEST, except among deletions that may be repeated.
    */
-  claimKey(key: string, mayRepeat = false): Version | null {
+  markWritten(key: string, mayRepeat = false): Version | null {
     const isTaken = (repeatable: boolean | undefined): boolean => repeatable !== undefined && !(mayRepeat && repeatable)
-    const isCleared = this.#claimedRanges.some(range => isTaken(range.mayRepeat) && isWithin(key, range))
-    if (isCleared || isTaken(this.#claimedKeys.get(key))) throw changedTwice(key)
-    this.#claimedKeys.set(key, mayRepeat)
+    const isCleared = this.#markedRanges.some(range => isTaken(range.mayRepeat) && isWithin(key, range))
+    if (isCleared || isTaken(this.#markedKeys.get(key))) throw changedTwice(key)
+    this.#markedKeys.set(key, mayRepeat)
     return this.before(key)
   }
 
-  /** Claims a range: none of its keys may also be changed by name. */
-  claimRange(range: KeyRange, mayRepeat = false): void {
-    const claimed = { from: keyText(range.from), to: range.to === null ? null : keyText(range.to), mayRepeat }
-    for (const [key, repeatable] of this.#claimedKeys)
-      if (!(mayRepeat && repeatable) && isWithin(key, claimed)) throw changedTwice(key)
-    this.#claimedRanges.push(claimed)
+  /** Marks a range as written: none of its keys may also be changed by name. */
+  markRangeWritten(range: KeyRange, mayRepeat = false): void {
+    const marked = { from: keyText(range.from), to: range.to === null ? null : keyText(range.to), mayRepeat }
+    for (const [key, repeatable] of this.#markedKeys)
+      if (!(mayRepeat && repeatable) && isWithin(key, marked)) throw changedTwice(key)
+    this.#markedRanges.push(marked)
   }
 
-  /** Stages a value for a claimed key. */
+  /** Stages a value for a marked key. */
   put(
     key: string,
     known: Version | null,

@@ -92,7 +92,7 @@ export function putInTxn(command: PutCommand, staging: Staging): MsgpackValue {
   const lease = keepsLease ? kept!.leaseId : staging.leases.leaseForPut(command)
   if (lease === null) throw new CommandRefused(leaseId === 0 ? 'TOO_LARGE' : 'LEASE_NOT_FOUND')
   const answer = previous ? packVersion(staging.readForResult(text), key) : null
-  const known = staging.claimKey(text)
+  const known = staging.markWritten(text)
   const value = keepsValue ? new Uint8Array(staging.loadValue(kept!).value) : command.value
   staging.put(text, known, value, { valueInRecord: !keepsValue, leaseId: lease })
   return answer
@@ -101,7 +101,7 @@ export function putInTxn(command: PutCommand, staging: Staging): MsgpackValue {
 export function deleteInTxn({ key, previous, mayRepeat }: DeleteCommand, staging: Staging): MsgpackValue {
   const text = keyText(key)
   const answer = previous ? packVersion(staging.readForResult(text), key) : null
-  staging.claimKey(text, mayRepeat)
+  staging.markWritten(text, mayRepeat)
   const entry = staging.entry(text)
   if (entry === null) return [0, null]
   staging.delete(text, entry)

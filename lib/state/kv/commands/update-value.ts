@@ -9,7 +9,7 @@ import { CommandRefused, formatStoredKey, type Staging } from './staging.ts'
 /** Returns the new number. */
 export function applyNumberCommand(command: NumberCommand, staging: Staging): number {
   const text = keyText(command.key)
-  const known = staging.claimKey(text)
+  const known = staging.markWritten(text)
   const entry = unlessDeleted(known)
   const after = nextNumber(command, entry)
   if (after === null) {
@@ -23,7 +23,7 @@ export function applyNumberCommand(command: NumberCommand, staging: Staging): nu
 /** Returns the new length of the value. */
 export function append({ key, value }: AppendCommand, staging: Staging): number {
   const text = keyText(key)
-  const known = staging.claimKey(text)
+  const known = staging.markWritten(text)
   const entry = unlessDeleted(known)
   const length = (entry?.length ?? 0) + value.length
   if (length > valueBytesMax) {
@@ -40,7 +40,7 @@ export function append({ key, value }: AppendCommand, staging: Staging): number 
 /** Returns the number of deleted keys. */
 export function deleteStoredRange(range: DeleteRangeCommand, staging: Staging): number {
   let deleted = 0
-  staging.claimRange(range, range.mayRepeat)
+  staging.markRangeWritten(range, range.mayRepeat)
   staging.range(range, {}, (key, version) => {
     staging.delete(key, version!)
     deleted++
