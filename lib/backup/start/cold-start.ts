@@ -2,7 +2,7 @@
 //
 // All members have agreed on the cluster before they get here. The first of them claims a generation, and its record
 // tells all of them what to begin with, also after an interruption. A cluster begins empty only if a complete listing
-// shows no generation. One member restores, and the others receive its snapshot (`restore-turn.ts`). After any fault or
+// shows no generation. One member restores, and the others receive its snapshot (`restorer-choice.ts`). After any fault or
 // doubt the node waits and says why.
 import { AssertionError } from '../../base/assert.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
@@ -36,7 +36,7 @@ import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
-import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restore-turn.ts'
+import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restorer-choice.ts'
 
 /** What a node needs that creates its cluster alone. */
 interface LoneStart {

@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import { type RestoreMark, writeRestoreMark } from '../../lib/backup/objects/lineage.ts'
 import { usualPace as pace } from '../../lib/backup/pace.ts'
-import { awaitTurn, isStranded, withSignsOfLife } from '../../lib/backup/start/restore-turn.ts'
+import { awaitTurn, isStranded, withSignsOfLife } from '../../lib/backup/start/restorer-choice.ts'
 import { sleep } from '../../lib/base/process/sleep.ts'
 import type { NodeRuntime } from '../../lib/node/run/node-runtime.ts'
 import { MemoryBucket } from '../helpers/sim/object-store.ts'
