@@ -36,7 +36,7 @@ import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
-import { awaitTurn, isStranded, silentIntervals, withSignsOfLife } from './restorer-choice.ts'
+import { awaitRestorer, isStranded, silentIntervals, withRestoreMarks } from './restorer-choice.ts'
 
 /** What a node needs that creates its cluster alone. */
 interface LoneStart {
@@ -138,15 +138,15 @@ export class ColdStart {
       if (options.restoreFromBackup) warn(`${store.url} has no backup, so the new cluster begins empty`)
       return null
     }
-    const turn = { ...parts, store: withRetriedReads(parts) }
+    const choice = { ...parts, store: withRetriedReads(parts) }
     const rank = cluster.membership.members.findIndex(({ id }) => id === options.id)
-    const restorer = this.#beginsAgain === null ? await awaitTurn(turn, cluster.clusterId, rank) : null
+    const restorer = this.#beginsAgain === null ? await awaitRestorer(choice, cluster.clusterId, rank) : null
     // A node that finds its own mark was interrupted before it had stored the cluster id.
     if (restorer !== null && restorer !== options.id) {
       warn(`${restorer} has restored the backup, and this node receives the data from the leader`)
       return emptyMember(disk, level, cluster)
     }
-    const tail = await withSignsOfLife(turn, { cluster: cluster.clusterId, node: options.id }, reached =>
+    const tail = await withRestoreMarks(choice, { cluster: cluster.clusterId, node: options.id }, reached =>
       retried(parts, async () => {
         const plan = await planBranch(store, [], parent)
         this.isFullBackupOverdue = stagesOf(plan).length % generationsPerFullBackup === 0

@@ -5,7 +5,7 @@
 // founder without the data votes but cannot campaign, because its own log does not list it as a member yet.
 //
 // Every founder restores the same state and log, so it is harmless if several do. That is why a founder may restore
-// whenever it has waited in vain: before it has entered the cluster (`awaitTurn`), or afterwards (`isStranded`).
+// whenever it has waited in vain: before it has entered the cluster (`awaitRestorer`), or afterwards (`isStranded`).
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -14,7 +14,7 @@ import { type RestoreMark, readRestoreMark, writeRestoreMark } from '../objects/
 import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
-interface RestoreTurnParts {
+interface RestorerChoiceParts {
   readonly env: Env
   /** Repeats its reads until they succeed. */
   readonly store: ObjectStore
@@ -31,7 +31,7 @@ const readsPerInterval = 8
  * Resolves with the founder that has restored the backup, or with null if this node has to. `rank`: the number of
  * founders that come before this one.
  */
-export async function awaitTurn(parts: RestoreTurnParts, cluster: string, rank: number): Promise<NodeId | null> {
+export async function awaitRestorer(parts: RestorerChoiceParts, cluster: string, rank: number): Promise<NodeId | null> {
   const { env, store, pace, waits, halt } = parts
   let nonce: number | undefined
   // Silence is counted in answers of the store, since a store that is down silences the restoring node too.
@@ -49,8 +49,8 @@ export async function awaitTurn(parts: RestoreTurnParts, cluster: string, rank: 
 }
 
 /** Runs the restore, and reports through the store to the other founders that it is running and when it is complete. */
-export async function withSignsOfLife<T>(
-  { env, store, pace }: RestoreTurnParts,
+export async function withRestoreMarks<T>(
+  { env, store, pace }: RestorerChoiceParts,
   restorer: Pick<RestoreMark, 'cluster' | 'node'>,
   restore: (progress: (percent: number) => void) => Promise<T>
 ): Promise<T> {

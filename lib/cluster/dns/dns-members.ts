@@ -8,7 +8,7 @@ import type { RecordWithTtl, SrvRecord } from 'node:dns'
 import { formatAddress } from '../../options/address.ts'
 import type { DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'
-import { addressesInHosts, type DnsResolver, fullNamesOf, SystemResolver, turnOfHosts } from './system-resolver.ts'
+import { addressesInHosts, type DnsResolver, fullNamesOf, hostsFileOrder, SystemResolver } from './system-resolver.ts'
 
 export type { DnsResolver }
 
@@ -42,22 +42,22 @@ const unknownTtlMs = 30_000
 export const noAnswer: DnsAnswer = { members: [], ttlMs: 0, hasServices: false }
 
 /** When the answers of DNS show what was running at the time `since`. */
-export interface DnsCurrency {
+export interface DnsFreshness {
   readonly since: number
   /** Null until an answer has arrived after all changes before `since` were published. */
   readonly currentAt: number | null
   readonly isCurrent: boolean
 }
 
-export function beginCurrency(now: number): DnsCurrency {
+export function beginFreshness(now: number): DnsFreshness {
   return { since: now, currentAt: null, isCurrent: false }
 }
 
 /** An answer may come from a cache that was filled earlier. Once its time to live has passed, all answers are newer. */
-export function currencyAfter(currency: DnsCurrency, { ttlMs }: DnsAnswer, now: number): DnsCurrency {
-  if (now - currency.since < publishMs) return currency
-  const currentAt = currency.currentAt ?? now + (ttlMs > ttlMsMax ? 0 : ttlMs)
-  return { ...currency, currentAt, isCurrent: now >= currentAt }
+export function freshnessAfter(freshness: DnsFreshness, { ttlMs }: DnsAnswer, now: number): DnsFreshness {
+  if (now - freshness.since < publishMs) return freshness
+  const currentAt = freshness.currentAt ?? now + (ttlMs > ttlMsMax ? 0 : ttlMs)
+  return { ...freshness, currentAt, isCurrent: now >= currentAt }
 }
 
 /** The members that DNS has for a name. */
@@ -90,7 +90,7 @@ export class DnsMembers {
     const members = this.#inHosts(host).map(address => memberAt(address, port))
     if (members.length === 0) return this.#search()
     const listed = { ...noAnswer, members: members.toSorted(byId) }
-    if (turnOfHosts(this.#resolver.sources) === 'before DNS') return listed
+    if (hostsFileOrder(this.#resolver.sources) === 'before DNS') return listed
     const answer = await this.#search().catch(() => noAnswer)
     return answer.members.length > 0 ? answer : listed
   }
@@ -108,7 +108,7 @@ export class DnsMembers {
 
   #inHosts(host: string): string[] {
     const { hosts, sources } = this.#resolver
-    return isServiceName(host) || turnOfHosts(sources) === 'never' ? [] : addressesInHosts(host, hosts)
+    return isServiceName(host) || hostsFileOrder(sources) === 'never' ? [] : addressesInHosts(host, hosts)
   }
 
   /** Walks the search list as the C library does. */

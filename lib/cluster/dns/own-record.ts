@@ -12,13 +12,13 @@ import { isWildcard, parseAddress } from '../../options/address.ts'
 import { type DnsCluster } from '../../options/dns-cluster.ts'
 import type { NodeId } from '../../raft/types.ts'
 import {
-  beginCurrency,
-  currencyAfter,
+  beginFreshness,
   type DnsAnswer,
-  type DnsCurrency,
+  type DnsFreshness,
   DnsMembers,
   type DnsResolver,
   type FoundMember,
+  freshnessAfter,
   idOfAddress,
   memberAt
 } from './dns-members.ts'
@@ -73,22 +73,22 @@ export async function findOwnRecord(
   const dns = new DnsMembers(cluster, resolver, undefined, () => env.now())
   const cancel = (): void => dns.cancel()
   signal?.addEventListener('abort', cancel)
-  let currency = beginCurrency(env.now())
+  let freshness = beginFreshness(env.now())
   try {
     for (let isFirst = true; ; isFirst = false) {
       const reading = dns.read().catch((error: Error) => error)
       if (isFirst && (await isSlow(env, reading))) await waits(`waiting for an answer of DNS for ${host}`)
       const answer = await reading
       signal?.throwIfAborted()
-      const isLate = env.now() - currency.since >= timeoutMs
+      const isLate = env.now() - freshness.since >= timeoutMs
       if (isError(answer)) {
         if (isLate) throw new UsageError(`DNS does not answer for ${host} (${errorText(answer)}): check its servers`)
         await waits(`DNS does not answer for ${host}: ${errorText(answer)}`)
       } else {
-        currency = currencyAfter(currency, answer, env.now())
+        freshness = freshnessAfter(freshness, answer, env.now())
         const own =
           (await listedRecord(machine, dns, cluster, hints, answer)) ??
-          (mayJoinUnlisted(cluster, hints, answer, currency, env.now())
+          (mayJoinUnlisted(cluster, hints, answer, freshness, env.now())
             ? await unlistedRecord(machine, cluster, hints, answer)
             : null)
         if (own !== null) return { ...own, id: hints.id ?? own.id }
@@ -155,7 +155,7 @@ function mayJoinUnlisted(
   cluster: DnsCluster,
   hints: OwnHints,
   answer: DnsAnswer,
-  { since, isCurrent }: DnsCurrency,
+  { since, isCurrent }: DnsFreshness,
   now: number
 ): boolean {
   if (cluster.hasGivenId && !hints.isHeld) return false

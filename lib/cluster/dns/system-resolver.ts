@@ -100,7 +100,7 @@ export function addressesInHosts(host: string, hosts = ''): string[] {
 }
 
 /** When the hosts file is read, by the text of nsswitch.conf. The source `resolve` of systemd reads it itself. */
-export function turnOfHosts(sources = ''): 'before DNS' | 'after DNS' | 'never' {
+export function hostsFileOrder(sources = ''): 'before DNS' | 'after DNS' | 'never' {
   const order = /^\s*hosts:([^#\n]*)/m.exec(sources)?.[1]?.split(/\s+/) ?? ['files']
   const files = order.findIndex(source => source === 'files' || source === 'resolve')
   if (files === -1) return 'never'

@@ -7,7 +7,13 @@ import { areDead, type BootstrapPlan, type BootstrapSurvey } from '../../network
 import { formatAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { InitCall } from '../../protocol/peer.ts'
-import { beginCurrency, currencyAfter, type DnsAnswer, type DnsCurrency, type FoundMember } from '../dns/dns-members.ts'
+import {
+  beginFreshness,
+  type DnsAnswer,
+  type DnsFreshness,
+  type FoundMember,
+  freshnessAfter
+} from '../dns/dns-members.ts'
 
 /** The options that say where a node belongs. */
 export type DiscoveryOptions = Pick<
@@ -32,7 +38,7 @@ export interface Search {
   /** When their number last changed; null until DNS has answered. */
   readonly namedSince: number | null
   /** Whether the answers of DNS show what ran when the search began. */
-  readonly currency: DnsCurrency
+  readonly freshness: DnsFreshness
   /** Why the last query of DNS has failed; null if it has not. */
   readonly dnsFault: string | null
   /** The active call of `stretto init`; null before the first one, and once a cluster has been found. */
@@ -61,11 +67,11 @@ export function seedsOf({ id, advertise, cluster, join }: DiscoveryOptions): rea
 
 export function beginSearch({ cluster, dnsCluster }: DiscoveryOptions, now: number): Search {
   const named = dnsCluster === null ? [...cluster].map(([id, address]) => ({ id, address })) : []
-  const currency = { ...beginCurrency(now), isCurrent: dnsCluster === null }
+  const freshness = { ...beginFreshness(now), isCurrent: dnsCluster === null }
   return {
     named,
     namedSince: dnsCluster === null ? 0 : null,
-    currency,
+    freshness,
     dnsFault: null,
     init: null,
     initNumber: -1,
@@ -76,7 +82,7 @@ export function beginSearch({ cluster, dnsCluster }: DiscoveryOptions, now: numb
 export function withAnswer(search: Search, answer: DnsAnswer, now: number): Search {
   const named = answer.members
   const namedSince = named.length === search.named.length ? (search.namedSince ?? now) : now
-  return { ...search, named, namedSince, currency: currencyAfter(search.currency, answer, now), dnsFault: null }
+  return { ...search, named, namedSince, freshness: freshnessAfter(search.freshness, answer, now), dnsFault: null }
 }
 
 /** A call of `stretto init` is for the cluster that was missing then, so it ends when one is found. */
@@ -123,7 +129,7 @@ export function withLapsedInit(search: Search, number: number): Search {
  */
 export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan {
   const { id, advertise, dnsCluster, waitForInit } = options
-  const { currency, init, vacancy, dead = [] } = search
+  const { freshness, init, vacancy, dead = [] } = search
   const named = possibleVoters(options, search)
   const wantedVoters = dnsCluster?.members ?? named.length
   const wanted = beginsAlone(options) ? 1 : wantedVoters
@@ -145,7 +151,7 @@ export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan
     hasFixedIds: dnsCluster === null,
     isPassive:
       init === null &&
-      (waitForInit || (!currency.isCurrent && !needsNoConsent && founders.some(node => node.id === id))),
+      (waitForInit || (!freshness.isCurrent && !needsNoConsent && founders.some(node => node.id === id))),
     init,
     ...(founders.length > 0 && founders.length < wantedVoters && { wantedVoters }),
     ...(needsNoConsent && { needsNoConsent }),
@@ -189,7 +195,7 @@ export function searchReasons(options: DiscoveryOptions, search: Search): string
   else if (founders.size === 0) reasons.unshift(`DNS does not have this node as ${options.id} at ${options.advertise}`)
   if (reasons.length > 0) return reasons
   // Only now is it right to advise the command: while an address is silent, a cluster may be running there.
-  if (isPassive && !options.waitForInit) return [outdatedDnsReason(search.currency)]
+  if (isPassive && !options.waitForInit) return [outdatedDnsReason(search.freshness)]
   if (isPassive && survey !== null) return ['waiting for stretto init: run it once to create the cluster']
   if (founders.has(options.id)) return ['asking the other nodes whether they belong to a cluster']
   return [`waiting for ${[...founders.keys()].join(', ')} to create the cluster`]
@@ -201,7 +207,7 @@ function backupReason(vacancy: Vacancy | undefined): string {
   return vacancy.state === 'taken' ? vacancy.reason : 'waiting for a node without --learner to restore the backup'
 }
 
-function outdatedDnsReason({ since, currentAt }: DnsCurrency): string {
+function outdatedDnsReason({ since, currentAt }: DnsFreshness): string {
   const time = currentAt === null ? 'a few' : Math.ceil((currentAt - since) / 1_000)
   return `waiting ${time} seconds in all for DNS to show a cluster that may be running; stretto init ends the wait`
 }

@@ -36,7 +36,7 @@ function found(members: typeof nodes): Search {
 }
 
 t.test('listed nodes begin at once, and a node in DNS knows nothing before the first answer', async t => {
-  t.match(beginSearch(listed, 0), { named: nodes.slice(0, 3), namedSince: 0, currency: { isCurrent: true } })
+  t.match(beginSearch(listed, 0), { named: nodes.slice(0, 3), namedSince: 0, freshness: { isCurrent: true } })
   t.strictSame(searchReasons(listed, beginSearch(listed, 0)), [
     'asking the other nodes whether they belong to a cluster'
   ])
@@ -61,7 +61,7 @@ t.test('the nodes that are no founders are asked, without the own address', asyn
 })
 
 t.test('only a founder waits for current answers of DNS', async t => {
-  const outdated = { ...found(nodes), currency: beginSearch(inDns, 0).currency }
+  const outdated = { ...found(nodes), freshness: beginSearch(inDns, 0).freshness }
   t.ok(planOf(inDns, outdated).isPassive)
   t.notOk(planOf({ ...inDns, id: 'n4', advertise: nodes[3]!.address }, outdated).isPassive)
 })

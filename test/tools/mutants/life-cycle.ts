@@ -45,7 +45,7 @@ export const lifeCycle: readonly Mutant[] = [
     name: 'trusts-an-outdated-answer-of-dns',
     invariant: 'IB1',
     also: [],
-    patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!currency.isCurrent &&', replace: 'false &&' }],
+    patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!freshness.isCurrent &&', replace: 'false &&' }],
     by: { scenario: 'reused-addresses-find-their-cluster' }
   },
   {
