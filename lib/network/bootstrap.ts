@@ -1,17 +1,21 @@
-// What a node without a cluster says to the other nodes: it looks for a cluster at every address that it knows, and
-// creates one with the other founders only on positive proof that there is none.
+// The protocol by which a node without a cluster finds one or creates one. The node asks every address that it knows.
+// The founders, which are the first voters, create a cluster only on positive proof that none exists.
 //
 // Every such node reports its list of founders to all others. A founder is cleared when each other address has
 // reported that it creates no cluster without this founder; silence, a timeout or a refused handshake is no such
 // report. A node that gets the report of a founder asks that founder in turn from then on, so two groups with
-// different views of DNS find each other. It also asks a member that has probed it, whose address no list may have.
+// different views of DNS find each other. If a member of a running cluster contacts the node, the node asks that member
+// too, because no list may have its address.
 //
-// A cleared founder adds its view to the report: the incarnations of the founders that it has heard from. It is done
-// when the last report of each founder equals its own. So no two nodes can finish with different memberships, since
-// each would have needed a report equal to its own from the other. For that, a node that replaces an incarnation in its
-// view, or its list, must not count reports that were sent before: it opens all links anew. A finished view is frozen,
-// also while the caller makes the result durable. A member of a cluster sends no reports: it sends its first membership
-// to the nodes in it, and refuses all others.
+// A cleared founder adds its view to the report. The view has the incarnation (the random id of the data directory) of
+// each founder that has reported to it. A founder is done when the last report of every other founder equals its own.
+// So no two nodes can finish with different memberships, since each would have needed an equal report from the other.
+//
+// That argument needs two more rules. A node that changes its list, or replaces an incarnation in its view, reopens all
+// links, so that it counts no report from before the change. And a node that is done never changes its view again.
+//
+// A node that is already a member sends no reports. It sends the first membership of its cluster to the founders in
+// that membership, so that they can finish too, and refuses all other nodes.
 import { createHash } from 'node:crypto'
 import type { Cancel, Done } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -63,8 +67,8 @@ export interface BootstrappedCluster {
 }
 
 /**
- * Reports are repeated at this interval. It is also how long a cluster that has answered waits for the
- * other first answers.
+ * Reports are repeated at this interval. A node that has found a cluster also waits up to this long for the other
+ * addresses, since one of them may belong to a second cluster.
  */
 const reportEveryMs = 500
 /** Before this protocol version, only founders send and expect reports. */
@@ -97,7 +101,7 @@ export class Bootstrap {
   #report: BootstrapStatus = { list: [], view: [] }
   #surveyText = ''
   #hasFirstAnswers = false
-  /** Null once the node has listened for long enough to be probed. */
+  /** Runs while a founder waits to be contacted by members that its list does not name; null otherwise. */
   #probeTimer: Cancel | null = null
   #closed = false
 
@@ -199,7 +203,10 @@ export class Bootstrap {
     return { code: 'other-member', text: `${address} is the address of ${is}, not of ${expected}` }
   }
 
-  /** Two machines with one id would replace each other in the view for ever. After a crash the old link closes soon. */
+  /**
+   * Refuses a node if another one with its id is connected, because the two would keep replacing each other in the
+   * view. A node that returns with a new directory after a crash is refused only until its old link has closed.
+   */
   #checkOnlyIncarnation({ from }: Hello): LinkRefusal | null {
     const id = nodeIdOf(from)
     for (const linked of this.#links.values()) {
@@ -262,7 +269,8 @@ export class Bootstrap {
         : null
     }
     const isSameList = listDifference('', foundersOf(this.#plan), '', report.list) === null
-    // A founder that does not wait for `stretto init`, or runs an earlier release, begins without saying so.
+    // A founder that does not wait for `stretto init`, or runs an earlier release, reports no such call. If it has the
+    // same list, its report ends the wait of this node as a call would.
     const implied = isSameList && founder !== undefined && this.#plan.isPassive ? { number: 0, overruled: [] } : null
     this.#heardInit = laterInit(this.#heardInit, report.init ?? implied)
     if (!this.#plan.founders.has(id)) return
@@ -319,7 +327,7 @@ export class Bootstrap {
     const { founders, isPassive, init, needsNoConsent = false } = this.#plan
     const contacts = this.#contacts.all
     const clusters = clustersAt(contacts)
-    // Even then, a cluster that runs gets its chance to answer.
+    // A founder with a closed backup needs no consent. It still waits for the first answers, which may show a cluster.
     const others = needsNoConsent && this.#hasFirstAnswers ? [] : this.#awaitedOthers(contacts)
     const mayFound = founders.has(this.#options.id) && !isPassive && this.#probeTimer === null
     const isCleared = mayFound && clusters.length + others.length === 0
@@ -344,7 +352,7 @@ export class Bootstrap {
     this.#options.surveyed(survey)
   }
 
-  /** Only a node that sends reports can expect any, so the others name just the addresses that do not answer. */
+  /** Only an active founder waits for reports. Any other node lists just the unreachable addresses as awaited. */
   get #expectsReports(): boolean {
     return !this.#plan.isPassive && this.#plan.founders.has(this.#options.id)
   }

@@ -1,5 +1,6 @@
-// Puts together how a process reaches its continuous backup: directly, with probes of that access, and if it is
-// ephemeral also through other nodes.
+// Assembles the parts through which a process reaches its continuous backup. Every node uses the store directly, and
+// tests that access with probes. An ephemeral node whose probes fail sends its requests through another node instead,
+// which is called its relay.
 import type { Env } from '../../base/env.ts'
 import type { Net } from '../../network/net.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -12,13 +13,16 @@ import { RelayClient } from './relay-client.ts'
 import { relayIdentity } from './relay-messages.ts'
 import { serveRelay } from './relay-server.ts'
 
-/** How a node reaches the others for a relay. Only for nodes that prove a peer secret or a certificate. */
+/**
+ * The network that a relay needs. Pass it only if peers must prove a secret or a certificate, because a relay lets them
+ * use the credentials of this node.
+ */
 export interface RelayNetwork {
   /** The links between nodes. */
   readonly net: () => Net
   /** `host:port` of this node. */
   readonly address: string
-  /** The nodes that this one asks for admission, if their options do not name it. */
+  /** The addresses at which this node asks for admission. It is empty if `--cluster` lists this node or names DNS. */
   readonly seeds: readonly string[]
   /** Resolves with `host:port` of the nodes that the options or DNS name. */
   readonly namedAddresses: () => Promise<readonly string[]>
@@ -38,7 +42,7 @@ interface AccessParts {
 
 interface AssembledAccess {
   readonly access: BackupAccess
-  /** Opens the store as all other parts of the backup use it. */
+  /** Opens the store for the other parts of the backup. Its calls go through the relay when necessary. */
   readonly open: AccessParts['open']
   /** Begins to accept the calls of other nodes. */
   readonly serve: () => void

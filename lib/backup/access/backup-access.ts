@@ -1,8 +1,10 @@
 // Finds out whether this node can use the continuous backup with its own credentials, key and location.
 //
-// A probe does what a leader needs: it lists the records of lineage, decrypts the head, and writes an object. A node
-// makes one when it has entered a cluster, when one of its requests fails or is late, when its leader asks for one, and
-// again and again while they fail. So a healthy cluster makes no further requests for them.
+// A probe tries each kind of request that a leader needs. It lists the records that say which cluster owns the backup,
+// decrypts the head (the object that the owner rewrites as its heartbeat), and writes a small object.
+//
+// A node probes when it has entered a cluster, when one of its requests fails or is slow, and when its leader asks it
+// to. It retries a failed probe until one succeeds. There are no periodic probes, so a healthy cluster pays for none.
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
@@ -38,14 +40,17 @@ export type ProbeOutcome =
 const answerMsMax = 6_000
 /** A request that takes longer causes a probe. */
 const lateMs = 4_000
-/** The pause between two probes, which write the same object. */
+/** The pause between two probes. They write the same object, which some services allow only once a second. */
 const pauseMs = 1_000
 /** A bucket charges for refused requests too, so the pause grows once the probes have failed for a minute. */
 const longFault = { afterMs: 60_000, pauseMs: 4_000 }
-/** Two probes that are further apart say nothing about the time between them. */
+/** After a longer gap, a probe starts a new series, because the access may have changed unnoticed in between. */
 const gapMsMax = 5_000
 
-/** Adds a probe to the earlier ones. It has begun at `begunAt`, and has ended `now`. */
+/**
+ * Returns the reading after a probe that ran from `begunAt` until `now`. A reading describes a series of probes with
+ * the same result, so that the leader can tell for how long a node has had, or has not had, access.
+ */
 export function readingAfter(
   earlier: (AccessReading & { readonly endedAt: number }) | null,
   problem: string | null,
@@ -57,7 +62,7 @@ export function readingAfter(
   return { problem, from: continues ? earlier.from : now, to: begunAt, endedAt: now }
 }
 
-/** The probes of one process. */
+/** Runs the probes of one process, one at a time, and keeps their result. */
 export class BackupAccess {
   /** Null before the first probe. */
   reading: ReturnType<typeof readingAfter> | null = null
@@ -80,12 +85,12 @@ export class BackupAccess {
     })
   }
 
-  /** Resolves when the probe that is due or in progress has ended, or else a new one. Never rejects. */
+  /** Starts a probe unless one is already scheduled or running, and resolves when it has ended. Never rejects. */
   probe(): Promise<void> {
     return (this.#probing ??= this.#probeAfterPause())
   }
 
-  /** Returns the store with the same calls, of which each that fails or is late causes a probe. */
+  /** Wraps the store, so that each call that fails or is slow starts a probe. */
   watch(store: ObjectStore, signal: AbortSignal): ObjectStore {
     // A call that was aborted says nothing about the store.
     const doubt = (): void => void (signal.aborted || this.probe())
@@ -120,7 +125,7 @@ export class BackupAccess {
     const store = this.#store
     const end = await readLineageEnd(store)
     const owner = end.at(-1)
-    // The leader writes a corrupt head again.
+    // A corrupt head is no fault of this node's access, and the leader will overwrite it.
     const head = owner && (await unlessCorrupt(readBackupHead(store, owner)))
     const runtime = this.#parts.runtime()
     if (runtime === null) {
@@ -131,7 +136,7 @@ export class BackupAccess {
       if (problem !== null) return { kind: 'misplaced', problem }
     }
     await store.put(this.#name, Uint8Array.of(0))
-    // A bucket may forbid removals, which only the retention needs.
+    // A bucket may forbid removals. The backup works without them, except that old objects are never deleted.
     await store.remove(this.#name).catch(() => {})
     return { kind: 'able', isEmpty: owner === undefined }
   }

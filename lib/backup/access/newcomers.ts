@@ -17,14 +17,14 @@ import { relayPath } from './relay-messages.ts'
 interface IntroductionParts {
   readonly net: Net
   readonly identity: Identity
-  /** `host:port` of this node, and of those that it asks. */
+  /** `host:port` of this node. */
   readonly address: string
   readonly seeds: readonly string[]
   readonly hasLeader: () => boolean
   readonly signal: AbortSignal
 }
 
-/** Most nodes have been admitted before their first introduction. */
+/** A normal admission takes less time than this, so most nodes never send an introduction. */
 const introduceEveryMs = 3_000
 const rememberedMs = 4 * introduceEveryMs
 const handshakeOnly: LinkRefusal = { code: 'duplicate', text: 'only an introduction' }
@@ -43,7 +43,7 @@ export class Newcomers {
     return [...this.#heardAt.keys()]
   }
 
-  /** Returns the refusal that ends the handshake. */
+  /** Remembers the address, and returns the refusal with which the caller ends the handshake. */
   add(address: string): LinkRefusal {
     this.#forgetOld()
     this.#heardAt.set(address, this.#env.now())
@@ -55,7 +55,7 @@ export class Newcomers {
   }
 }
 
-/** Never rejects. */
+/** Runs until the signal aborts, and never rejects. */
 export async function introduceWhileLeaderless(parts: IntroductionParts): Promise<void> {
   const { net, identity, address, seeds, hasLeader, signal } = parts
   let isDue = false
@@ -75,7 +75,7 @@ export async function introduceWhileLeaderless(parts: IntroductionParts): Promis
     await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
     if (signal.aborted) break
     if (hasLeader()) continue
-    // A dialler would otherwise try again as soon as it is refused.
+    // Every introduction ends with a refusal, after which a dialler would retry if it were still wanted.
     isDue = true
     for (const dialler of diallers) dialler.dial()
     isDue = false

@@ -1,12 +1,15 @@
 // Lets an ephemeral node use the backup through another node, while the store refuses its own requests.
 //
-// A small cluster without its backup commits nothing, so it could not even admit the instance that brings working
-// credentials. And a node that cannot read the backup would never learn that its cluster has ended. With the relay,
-// such a node renews its lease and uploads its last writes as usual. Its probes keep failing, so it does not become
-// ready for a deploy, and the leader moves its vote to a member that needs no help (`node/health/backup-health.ts`).
+// A cluster of fewer than three voters commits only while it renews its lease on the backup. If its credentials expire,
+// it cannot even admit the instance that brings working ones. And a node that cannot read the backup never learns that
+// its cluster has ended. Through the other node, its relay, such a node renews the lease and uploads as usual.
 //
-// The other node sends each call to the store once, and answers when the store has. So the calls keep the promises of
-// an `ObjectStore`, on which the lease rests.
+// The probes of the node's own access (`backup-access.ts`) bypass the relay and keep failing. So a new node with wrong
+// credentials does not become ready, and the leader moves votes to members with access
+// (`node/health/backup-health.ts`).
+//
+// The relay passes each call to the store once, and answers only after the store has answered. A relayed call therefore
+// has the same guarantees as a direct call of an `ObjectStore`, and the lease depends on those guarantees.
 import { StrettoError } from '../../base/errors.ts'
 import { Dialler } from '../../network/dialler.ts'
 import type { Identity } from '../../network/handshake.ts'
@@ -29,7 +32,10 @@ interface RelayClientParts {
   readonly url: string
   /** Resolves with `host:port` of all other nodes that this one knows of. Never rejects. */
   readonly addresses: () => Promise<readonly string[]>
-  /** Whether this node belongs to a cluster, whose backup cannot be an empty location. */
+  /**
+   * Whether this node belongs to a cluster. If so, it refuses a relay that finds the location empty, because that relay
+   * may have a wrong endpoint.
+   */
   readonly hasCluster: () => boolean
   readonly warn: (line: string) => void
   /** Ends all links. */
@@ -38,7 +44,10 @@ interface RelayClientParts {
 
 type RelayResult = readonly [RelayAnswer['result'], Uint8Array]
 
-/** While the bucket is down for everyone, each node dials only so many others after each of its probes. */
+/**
+ * The most nodes that are dialled after one probe. In an outage of the bucket, all nodes would otherwise dial all
+ * others.
+ */
 const dialsMax = 4
 
 /** Finds a node that can use the backup, and sends the calls of this process there. */
@@ -46,15 +55,16 @@ export class RelayClient {
   readonly #parts: RelayClientParts
   /** The handshakes in progress, and the links that have passed theirs, by address. */
   readonly #contacts = new Map<string, { close(): void }>()
-  /** Rejects each call that has gone to the store directly, and has no answer yet. */
+  /** The `reject` functions of the direct calls to the store that have no answer yet. */
   readonly #directCalls = new Set<(error: Error) => void>()
   #relay: RelayLink | null = null
   /** Why the last probe has failed; null if it has not. */
   #problem: string | null = null
   #isWanted = false
   /**
-   * A relay has been used since the last successful probe. The node may then have come far enough to write, and with a
-   * wrong key of its own it would store objects that nobody else can read.
+   * True if a relay has been used since the last successful probe, in which case direct calls are refused. A wrong key
+   * normally stops a node at its first read. A relay gets it past that read, so a direct write after the loss of the
+   * relay would store an object that no other node can decrypt.
    */
   #dependsOnRelay = false
   #dials = 0
@@ -94,7 +104,7 @@ export class RelayClient {
     this.#contacts.clear()
   }
 
-  /** The addresses take turns. */
+  /** Dials the next few addresses in round-robin order, so that repeated calls reach all of them. */
   #dialSome(addresses: readonly string[]): void {
     if (!this.#isWanted || this.#relay !== null) return
     for (let left = Math.min(dialsMax, addresses.length); left > 0; left--) {
@@ -129,7 +139,7 @@ export class RelayClient {
         })
         return relay
       },
-      // While the peer secret is changed, the second attempt uses the other one.
+      // During a rotation of the peer secret, the dialler needs a second attempt to try the old secret.
       failed: (_, refusal) => (refusal === null || ++refusals === 2 ? contact.close() : undefined)
     })
     this.#contacts.set(address, contact)
@@ -146,7 +156,7 @@ export class RelayClient {
     this.#relay = relay
     this.#dependsOnRelay = true
     warn(`this node uses ${url} through the node at ${relay.address}, because it cannot by itself: ${this.#problem}`)
-    // A store that does not answer would hold these calls for up to a minute. Their callers try again.
+    // Direct calls may hang for up to a minute. Rejecting them makes their callers retry through the relay now.
     for (const reject of this.#directCalls) reject(new Error(this.#problem!))
   }
 }
@@ -156,7 +166,7 @@ interface RelayLinkOwner {
   closed(): void
 }
 
-/** The calls on the link to one other node. */
+/** Sends calls over the link to one relay, and matches the answers to them. */
 class RelayLink implements LinkHandler {
   readonly address: string
   readonly #url: string

@@ -26,7 +26,7 @@ export interface RelayCall extends ListRange {
   readonly isOnce?: boolean | undefined
 }
 
-/** The body has the bytes of an object that was found. */
+/** The answer to the call with the same number. After a successful `get`, the body has the bytes of the object. */
 export interface RelayAnswer {
   readonly number: number
   /** The names of a listing; or whether the object was written, or found. */
@@ -42,7 +42,7 @@ export function writeRelayMessage(header: RelayOffer | RelayCall | RelayAnswer, 
   return concatBytes(body === undefined ? [length, text] : [length, text, body])
 }
 
-/** Null for bytes that are no such message. The fields of the header are not checked. */
+/** Returns null if the bytes are not a valid message. The fields of the header are not checked. */
 export function readRelayMessage(bytes: Uint8Array): { readonly header: object; readonly body: Uint8Array } | null {
   const bodyAt = bytes.length < 4 ? Number.POSITIVE_INFINITY : 4 + readU32(bytes, 0)
   if (bodyAt > bytes.length) return null
@@ -56,7 +56,10 @@ export function readRelayMessage(bytes: Uint8Array): { readonly header: object; 
   }
 }
 
-/** The link belongs to the process and not to a data directory, so the node has no cluster and no incarnation on it. */
+/**
+ * Returns the identity for the handshake. A node may need a relay before it has opened its data directory, so the
+ * cluster id is empty and the incarnation is all zeros.
+ */
 export function relayIdentity(env: Env, options: PeerSecrets & { readonly id: NodeId }): Identity {
   const { id, peerSecret, oldPeerSecret: oldSecret = null } = options
   const self = memberKey(id, '0'.repeat(16))

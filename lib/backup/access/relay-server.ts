@@ -1,7 +1,8 @@
 // Lets other nodes use the backup through this one (`relay-client.ts`).
 //
-// Only a node that has proved the peer secret or its certificate gets this far, and such a node could also join the
-// cluster and read all data. It still cannot remove an object, or name one outside of the backup.
+// A caller must prove the peer secret or its certificate in the handshake. Such a caller could also join the cluster,
+// so the relay shows it no data that a member cannot read. The relay never removes an object, and refuses names outside
+// of the backup.
 import { isBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
@@ -35,7 +36,7 @@ export function serveRelay(parts: RelayServerParts): void {
       proven: proven => serveLink(parts, proven),
       failed: () => {}
     })
-  // The port can only have been closed, because the node stops.
+  // Listening fails only if the node is stopping and has closed its port, so the error needs no report.
   net.listen(address + relayPath, accept, (error, listener) => {
     if (error !== null) return
     const close = (): void => listener.close(() => {})
@@ -46,7 +47,7 @@ export function serveRelay(parts: RelayServerParts): void {
 
 function serveLink({ store, access }: RelayServerParts, link: Link): LinkHandler {
   const offer = async (): Promise<void> => {
-    // A node whose probes fail repeats them anyway.
+    // A successful probe may be old, so test again. A failed one is recent, because failed probes are retried.
     if ((access.outcome?.kind ?? 'able') === 'able') await access.probe()
     const { outcome } = access
     if (outcome?.kind === 'able') link.send(writeRelayMessage({ url: store.url, isEmpty: outcome.isEmpty }))

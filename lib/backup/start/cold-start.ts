@@ -1,9 +1,11 @@
 // Begins a new cluster that has a continuous backup: empty, or with what the backup has (`--restore-from-backup`).
 //
-// All members have agreed on the cluster before they get here. The first of them claims a generation, and its record
-// tells all of them what to begin with, also after an interruption. A cluster begins empty only if a complete listing
-// shows no generation. One member restores, and the others receive its snapshot (`restorer-choice.ts`). After any fault or
-// doubt the node waits and says why.
+// Each cluster that has owned the backup has a numbered generation in it (`docs/internals/backup.md`). The founders of
+// the new cluster have already agreed on its id and members. The first founder to get here claims the next generation
+// by creating its record. That record names the point of the backup to restore, so all founders begin with the same
+// data, even after an interruption. One founder restores, and the others receive its snapshot (`restorer-choice.ts`).
+//
+// An error is never taken for an empty backup. After a failed request, the node logs the reason and retries.
 import { AssertionError } from '../../base/assert.ts'
 import { isDiskFull } from '../../base/disk-full.ts'
 import type { Env } from '../../base/env.ts'
@@ -38,11 +40,14 @@ import type { ObjectStore } from '../stores/object-store.ts'
 import { isReplacedByBackup } from './old-directory.ts'
 import { awaitRestorer, isStranded, silentIntervals, withRestoreMarks } from './restorer-choice.ts'
 
-/** What a node needs that creates its cluster alone. */
+/** The additional parts for an ephemeral node, which is the sole founder of its cluster. */
 interface LoneStart {
-  /** The watch by which its search has found the backup vacant, so that it does not wait here again. */
+  /** This watch has already seen that the previous owner has stopped. A new watch would have to wait for that again. */
   readonly watch: OwnerWatch
-  /** Its requests end only some time after `halt`, so that a node which stops can complete its claim and close it. */
+  /**
+   * A store whose requests continue for some time after `halt`. A node that is stopped during its claim can then close
+   * the generation, so that the next instance need not wait for a takeover.
+   */
   readonly claimStore: ObjectStore
 }
 
@@ -57,7 +62,7 @@ export interface ColdStartParts {
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
   readonly warn: (line: string) => void
-  /** Called with why the node does not serve yet. */
+  /** Called with the reason why the node does not serve yet. */
   readonly waits: (reason: string) => void
   /** Null while the node restarts, and before the cluster is created. */
   readonly runtime: () => NodeRuntime | null
@@ -74,19 +79,23 @@ const generationsPerFullBackup = 16
 /** Gives a new cluster its first log and state, as its continuous backup requires. */
 export class ColdStart {
   /**
-   * The instances before this one have all ended before their full backups. It is not set again at the very next start,
-   * because a platform that does not wait for so long would then never get a ready instance.
+   * True if many instances in a row have ended before they completed a full backup. This instance then becomes ready
+   * only after its own, which keeps later restores short. That applies to one start in `generationsPerFullBackup`,
+   * because a platform that kills instances which start slowly would otherwise never get a ready one.
    */
   isFullBackupOverdue = false
   readonly #parts: ColdStartParts
-  /** The cluster of this node, from when it has given up waiting for the data until it has restored them. */
+  /** Set while this node restarts to restore the backup itself, because no leader of this cluster has sent the data. */
   #beginsAgain: BootstrappedCluster | null = null
 
   constructor(parts: ColdStartParts) {
     this.#parts = parts
   }
 
-  /** What the next run needs. `disk`: the data directory. `hasServed`: this process has had a run before. */
+  /**
+   * Returns the hooks that the next run calls while it opens the data directory `disk`. `hasServed` is true if this
+   * process has had a run before, in which case the directory cannot be a leftover of an earlier process.
+   */
   runParts(disk: StateDisk, hasServed: boolean): Pick<NodeRuntimeParts, 'beginLog' | 'beginsAgain' | 'isObsolete'> {
     const parts = this.#parts
     const doubt = 'the data directory is unchanged, and the node cannot tell whether the backup replaces it'
@@ -99,7 +108,9 @@ export class ColdStart {
     }
   }
 
-  /** Watches for the loss of the node that has restored the backup, until this node stops. */
+  /**
+   * Starts a task that makes this node restore the backup if the restoring founder is lost before it sends the data.
+   */
   start(): void {
     this.#watchForLeader().catch((error: Error) => {
       if (!this.#parts.halt.aborted) this.#parts.runtime()?.node.fail(error)
@@ -125,7 +136,9 @@ export class ColdStart {
     }
   }
 
-  /** Gives the new member what its generation begins with. */
+  /**
+   * Writes the first state and log of this member. Returns the end of that log, or null if the cluster begins empty.
+   */
   async #fill(
     { parent, revision }: Generation,
     cluster: BootstrappedCluster,
@@ -141,7 +154,7 @@ export class ColdStart {
     const choice = { ...parts, store: withRetriedReads(parts) }
     const rank = cluster.membership.members.findIndex(({ id }) => id === options.id)
     const restorer = this.#beginsAgain === null ? await awaitRestorer(choice, cluster.clusterId, rank) : null
-    // A node that finds its own mark was interrupted before it had stored the cluster id.
+    // If the restorer is this node, it was interrupted before it had stored the cluster id, and must restore again.
     if (restorer !== null && restorer !== options.id) {
       warn(`${restorer} has restored the backup, and this node receives the data from the leader`)
       return emptyMember(disk, level, cluster)
@@ -159,7 +172,7 @@ export class ColdStart {
 
   async #watchForLeader(): Promise<void> {
     const { env, store, pace, halt, runtime, restart, alone } = this.#parts
-    // Each cold start of an ephemeral cluster adds a generation, so it must not read them all.
+    // An ephemeral cluster adds a generation at each start from zero. There may be thousands, so read only the newest.
     const read = alone === undefined ? readLineage : readLineageEnd
     for (let intervals = 0; ; ) {
       await sleep(env, pace.headMs, halt)
@@ -167,7 +180,7 @@ export class ColdStart {
       intervals = run !== null && isStranded(run) ? intervals + 1 : 0
       if (run === null || intervals <= silentIntervals) continue
       intervals = 0
-      // The uploader reports a store that does not answer.
+      // An error needs no report here, because the uploader already reports a store that does not answer.
       const lineage = await read(store).catch(() => [])
       const cluster = runtime() === run && isStranded(run) ? clusterToRestore(lineage, run) : null
       if (cluster === null) continue
@@ -177,7 +190,10 @@ export class ColdStart {
   }
 }
 
-/** Null unless the node is a founder of a restored cluster, and its log has nothing but what a restore writes again. */
+/**
+ * Returns the cluster if this node may replace its data by a restore, and otherwise null. It must be a founder of a
+ * restored cluster, and its log must not reach beyond the restored point, because later records would be lost.
+ */
 function clusterToRestore(lineage: Lineage, { node, metadataStore }: NodeRuntime): BootstrappedCluster | null {
   const { self, last } = node.raft.status
   const own = lineage.find(({ cluster }) => cluster === metadataStore.metadata.clusterId)
@@ -186,7 +202,7 @@ function clusterToRestore(lineage: Lineage, { node, metadataStore }: NodeRuntime
   return membership.voters.includes(self) ? { clusterId: own.cluster, membership } : null
 }
 
-/** Repeats `attempt` with growing pauses, except after an error that only the operator or the supervisor can handle. */
+/** Retries `attempt` with growing pauses, except after an error that only the operator or the supervisor can handle. */
 async function retried<T>(
   parts: ColdStartParts,
   attempt: () => Promise<T>,
@@ -213,7 +229,10 @@ function report({ warn, waits }: ColdStartParts, text: string): void {
   waits(text)
 }
 
-/** A claim that this node finds after an interruption may be void, so it is taken over like that of another node. */
+/**
+ * Claims the next generation for an ephemeral node. The node never reuses a claim that it made before an interruption,
+ * because it may not have verified that the previous owner stayed inactive (`take-backup.ts`).
+ */
 async function claimAlone(
   { options, wallTime, warn }: ColdStartParts,
   { watch, claimStore: store }: LoneStart,
@@ -270,7 +289,7 @@ async function foreignBackupError(store: ObjectStore, lineage: Lineage, owner: G
   return usageError`${store.url} contains a backup${time} of cluster ${owner.cluster}: add --restore-from-backup to begin with it, or choose another --backup-to`
 }
 
-/** Resolves with false if a newer generation appears first. */
+/** Resolves with true when the owner has stopped, or with false if a newer generation appears first. */
 async function awaitOwnerStopped(parts: ColdStartParts, watch: OwnerWatch, owner: Generation): Promise<boolean> {
   const { store, env, pace, halt } = parts
   for (;;) {
@@ -309,7 +328,8 @@ async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMemb
     loggedAt = env.now()
     warn(line)
   }
-  // The time at zero counts for an ephemeral cluster, which may sleep for most of the day.
+  // An ephemeral cluster may have no instance for most of the day. The restore adds that time to the clock of the
+  // cluster, so that keys with a ttl still expire when they are due.
   const wallTime = parts.alone && parts.wallTime
   const { tail, moment } = await restoreMember(withRetriedReads(parts), plan, { ...member, progress, wallTime })
   const revision = moment.revision === 0 ? '' : `, revision ${moment.revision}`
@@ -317,7 +337,7 @@ async function restore(parts: ColdStartParts, plan: RestorePlan, member: NewMemb
   return tail
 }
 
-/** A store that is down for a while must not make a long restore start again. */
+/** Retries each failed `get`, so that a short outage of the store does not restart a long restore. */
 function withRetriedReads(parts: ColdStartParts): ObjectStore {
   const { store } = parts
   return {

@@ -1,9 +1,12 @@
-// Decides what becomes of the data directory of an ephemeral node that has survived after all, for example a restart of
-// its container. Other instances do not wait for such a disk, so they may have begun a new cluster from the backup.
+// Decides whether an ephemeral node keeps or erases a data directory that it finds at its start, for example after a
+// restart of its container. Other instances do not expect such a directory to return, so they may have begun a new
+// cluster from the backup meanwhile.
 //
-// The directory may be the only other copy of the data. It is given up only if the backup can be read completely, and
-// has all that the node has had: because the node has said so at its end, or because the backup is closed and reaches
-// the last term that the node has known.
+// The directory may be the last replica of the data. So it is erased only if the whole backup is readable, and one of
+// two facts proves that the backup has all writes of the node:
+//
+// - The node has left an end mark in the directory, which it does after its last upload.
+// - Its cluster has closed the backup, and the uploaded log reaches the last term that the node has known.
 import { UsageError } from '../../base/usage-error.ts'
 import type { Term } from '../../raft/types.ts'
 import type { Directory } from '../../storage/log/directory.ts'
@@ -19,7 +22,8 @@ interface OldDirectoryParts {
 }
 
 /**
- * True if the directory is to be erased, false if the node continues with it. `cluster` and `term` are its own.
+ * Returns true if the directory is to be erased, and false if the node continues with it. `cluster` and `term` are the
+ * values stored in the directory.
  * @throws UsageError if another cluster has taken over, and the directory may hold writes that the backup does not
  */
 export async function isReplacedByBackup(
@@ -40,11 +44,12 @@ export async function isReplacedByBackup(
     return false
   }
   const isClosed = own !== null && (await isGenerationClosed(store, own, await readBackupHead(store, own)))
-  // The generation of a node that has ended long ago may have been removed.
+  // The generation of a node that has ended long ago may have been removed. Then verify the newest one.
   const reached = hasEnded || isClosed ? await readToEnd(store, await planTakeover(store, end, own ?? owner!)) : null
-  // A voter that has run again since the close has begun a later term.
+  // A term beyond that of the backup means that the cluster has run again after the close, and may have more writes.
   if (!hasEnded && (reached === null || term > reached)) {
-    // After a void claim, the node uploads its last writes before it ends.
+    // A claim is void if another node has created the next generation but has never written its heartbeat. No cluster
+    // has served from it, so this node keeps the directory, and can still upload its last writes before it ends.
     const isVoid = owner!.number === own!.number + 1 && (await readBackupHead(store, owner!))?.nonce === 0
     if (owner!.number === own!.number || (isVoid && owner!.isEphemeral === true)) return false
     const risk = `whose last writes may be missing from ${store.url}`
@@ -57,7 +62,7 @@ export async function isReplacedByBackup(
   return true
 }
 
-/** Returns the term of the last record. @throws StrettoError CORRUPT if an object does not match its checksum */
+/** Reads all objects of the plan, and returns the term of the last record. @throws StrettoError CORRUPT */
 async function readToEnd(store: ObjectStore, plan: RestorePlan | null): Promise<Term> {
   if (plan === null) return 0
   const { header, snapshot } = await openStateObject(store, plan)

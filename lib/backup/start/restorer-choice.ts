@@ -23,7 +23,11 @@ interface RestorerChoiceParts {
   readonly halt: AbortSignal
 }
 
-/** A founder waits for this many signs of life from each founder before it, and for as long without a leader. */
+/**
+ * The heartbeat intervals that a founder waits for each founder before it in the list, while none reports a restore.
+ * With three intervals, the first founder restores immediately, the second after three, and the third after six. A
+ * founder without data also waits this long for a leader.
+ */
 export const silentIntervals = intervals.silence
 const readsPerInterval = 8
 
@@ -34,7 +38,7 @@ const readsPerInterval = 8
 export async function awaitRestorer(parts: RestorerChoiceParts, cluster: string, rank: number): Promise<NodeId | null> {
   const { env, store, pace, waits, halt } = parts
   let nonce: number | undefined
-  // Silence is counted in answers of the store, since a store that is down silences the restoring node too.
+  // Count successful reads instead of time: while the store is down, the restoring node cannot report either.
   for (let unchanged = 0; ; unchanged++) {
     const found = await readRestoreMark(store)
     const mark = found?.cluster === cluster ? found : null
@@ -48,7 +52,9 @@ export async function awaitRestorer(parts: RestorerChoiceParts, cluster: string,
   }
 }
 
-/** Runs the restore, and reports through the store to the other founders that it is running and when it is complete. */
+/**
+ * Runs the restore, and keeps rewriting the restore mark, an object from which the other founders read its progress.
+ */
 export async function withRestoreMarks<T>(
   { env, store, pace }: RestorerChoiceParts,
   restorer: Pick<RestoreMark, 'cluster' | 'node'>,
@@ -56,7 +62,7 @@ export async function withRestoreMarks<T>(
 ): Promise<T> {
   const ended = new AbortController()
   let percent = 0
-  // A mark that is not written only makes another founder restore too.
+  // A failed write is harmless: at worst, another founder restores too.
   const mark = (isComplete: boolean): Promise<void> =>
     writeRestoreMark(store, { ...restorer, percent, isComplete, nonce: env.random(0x1_0000_0000) }).catch(() => {})
   const repeatMark = async (): Promise<void> => {
@@ -72,7 +78,7 @@ export async function withRestoreMarks<T>(
   return result
 }
 
-/** The node has entered its cluster without data, and no leader is there to send them. */
+/** Whether the node has entered its cluster without data, and has no leader that could send the data. */
 export function isStranded({ node }: NodeRuntime): boolean {
   const { self, leader, membership, logIntact } = node.raft.status
   return leader === null && logIntact && !membership.members.some(({ key }) => key === self)

@@ -1,10 +1,13 @@
 // Ends an ephemeral member whose cluster is over, so that the platform starts it again and it can be part of the next
 // one.
 //
-// A cluster is over when its backup is closed or taken over, or when its majority is gone. In the last case a survivor
-// claims a generation that nobody will use, and closes it. That ends all other survivors, and the next instance
-// restores the backup without a wait. Each member uploads what it has applied first, and that survivor also the rest
-// of its log.
+// A cluster is over when its backup is closed, when another cluster has taken the backup over, or when the majority of
+// its voters is gone. In the last case no leader is left to close the backup. So one survivor takes the backup over as
+// a new cluster would, by claiming the next generation, and closes that generation immediately. The other survivors see
+// the takeover and end, and the next instance restores the closed backup without a wait.
+//
+// Before a member ends, it uploads all records that it has applied. The survivor that closes the backup also uploads
+// the rest of its log, because the lost leader may have acknowledged those records.
 import type { Env } from '../../base/env.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
@@ -78,7 +81,7 @@ export class SurvivalWatch {
 
   async #watchHead(runtime: NodeRuntime, own: Generation, isDeserted: () => Promise<boolean>): Promise<Error | null> {
     const { store, env, pace, options, uploader, wallTime, warn } = this.#parts
-    // An election is over before the second call.
+    // The first call without a leader sends no request, because a normal election is over before the next call.
     if (this.#watch === null) {
       this.#watch = new OwnerWatch(store, env, pace, { isEphemeral: true })
       return null
@@ -93,7 +96,8 @@ export class SurvivalWatch {
     // Version 0.3.0 needs founders to restore the log of a generation.
     const founders = Buffer.from(writeMembership(runtime.node.raft.status.membership)).toString('base64')
     const confirm = async (claimed: Generation): Promise<boolean> => {
-      // A voter that returns at this moment must not find a majority with this node.
+      // Stop this node before the claim becomes valid. Otherwise a voter that returns now could form a majority with
+      // it, and commit writes that the next cluster does not have.
       hasStopped = runtime.node.raft.status.leader === null && this.#stopIfSaved(runtime)
       if (!hasStopped) return false
       await uploader.saveRest(runtime, own, claimed).catch((error: unknown) => {
@@ -122,7 +126,10 @@ export class SurvivalWatch {
     this.#saved = Math.max(this.#saved, applied)
   }
 
-  /** A node that has been asked to stop needs its run for its own last upload. */
+  /**
+   * Stops the node if all applied records are uploaded, and returns whether it did. A process that is already shutting
+   * down is left alone, because its last upload needs the running node.
+   */
   #stopIfSaved({ node }: NodeRuntime): boolean {
     if (this.#saved < node.applied || this.#parts.halt.aborted) return false
     node.stop()
@@ -130,7 +137,10 @@ export class SurvivalWatch {
   }
 }
 
-/** Without the mark, the next start keeps the directory for an operator. */
+/**
+ * Marks the data directory as fully uploaded, so that the next start may erase it (`old-directory.ts`). A failure to
+ * write the mark is safe: the next start then needs another proof, or keeps the directory.
+ */
 async function end({ directory, metadataStore }: NodeRuntime, error: Error): Promise<Error> {
   await setMark(directory, endMark(metadataStore.metadata.clusterId!)).catch(() => {})
   return error

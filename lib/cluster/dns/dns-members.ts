@@ -1,9 +1,9 @@
-// Reads the members of a cluster from DNS, as platforms really answer.
+// Reads the members of a cluster from DNS.
 //
 // Each address of the name is a member: 10.0.0.1 is the member 10-0-0-1. SRV records name members and ports
 // instead, so that `n1.db.example` is the member n1. But platforms also publish SRV records that were never
-// requested: CoreDNS has one for each port of a service, and kube-dns has some with port 0. They count only if they
-// are plainly those of the nodes.
+// requested: CoreDNS has one for each port of a service, and kube-dns has some with port 0. So SRV records are used
+// only if their ports show that they describe the nodes (`areOurs`), or if the name has no addresses.
 import type { RecordWithTtl, SrvRecord } from 'node:dns'
 import { formatAddress } from '../../options/address.ts'
 import type { DnsCluster } from '../../options/dns-cluster.ts'
@@ -24,27 +24,30 @@ export interface DnsAnswer {
   readonly ttlMs: number
   /** The name has SRV records with a port, whether or not the members come from them. */
   readonly hasServices: boolean
-  /** An earlier name of the search list has no records, perhaps not yet. */
+  /** The answer is for a later name of the search list. The intended name may just have no records yet. */
   readonly isFallback?: boolean
 }
 
-/** A query that has always failed for this time is one that these servers do not answer. */
+/**
+ * Some servers never answer a certain type of query, such as SRV. A query that has never succeeded, and has failed for
+ * this long, counts as having no records.
+ */
 const failureMsMax = 30_000
 /** Platforms publish a changed record within about this time; caches add the time to live. */
 const publishMs = 3_000
 /**
- * Records that live longer do not follow a deploy through caches: they are static, or uncached like
- * the 600 s of Docker.
+ * A node does not wait for a longer time to live to pass. No platform could deploy with records that are cached for so
+ * long, so they are either static, or not cached at all, like those of Docker with their 600 s.
  */
 const ttlMsMax = 60_000
-/** The time to live where its query fails. It is the default of Kubernetes. */
+/** The time to live that is assumed if the query for it fails. It is the default of Kubernetes. */
 const unknownTtlMs = 30_000
 export const noAnswer: DnsAnswer = { members: [], ttlMs: 0, hasServices: false }
 
-/** When the answers of DNS show what was running at the time `since`. */
+/** Tracks whether the answers of DNS are new enough to list every node that was running at the time `since`. */
 export interface DnsFreshness {
   readonly since: number
-  /** Null until an answer has arrived after all changes before `since` were published. */
+  /** When all older answers will have left the caches. The first answer after `publishMs` sets it. */
   readonly currentAt: number | null
   readonly isCurrent: boolean
 }
@@ -82,8 +85,8 @@ export class DnsMembers {
   }
 
   /**
-   * Resolves the name anew, whatever it meant before. Rejects if a query fails: without its answer, some members would
-   * be missing or have other ids.
+   * Resolves the name, starting at the beginning of the search list each time. Rejects if a query fails, because some
+   * members could then be missing or have other ids.
    */
   async read(): Promise<DnsAnswer> {
     const { host, port } = this.#cluster
@@ -135,19 +138,19 @@ export class DnsMembers {
 
   async #readName(name: string): Promise<DnsAnswer> {
     let services = await this.#services(name)
-    // A wildcard gives addresses also to the name of a service.
+    // Do not ask for the addresses of a service name, because a wildcard record could answer with unrelated ones.
     if (isServiceName(name)) return this.#answerOf(services)
     if (name.startsWith('_') && services.length > 0) return this.#answerOf(services)
     if (areOurs(services, this.#cluster)) return this.#answerOf(services)
     const addresses = await this.#addresses(name)
-    // The servers may have begun to answer only now.
+    // The records may have appeared between the two queries, so ask for the SRV records again.
     if (services.length === 0 && addresses.length > 0) services = await this.#services(name)
     if (addresses.length === 0 || areOurs(services, this.#cluster)) return this.#answerOf(services)
     const members = addresses.map(({ address }) => memberAt(address, this.#cluster.port))
     return { members, ttlMs: ttlMsOf(addresses), hasServices: services.length > 0 }
   }
 
-  /** A node can have one address of each kind, so those of IPv6 count only if there are no others. */
+  /** Uses IPv6 addresses only if there are none of IPv4, because a node that has both would count as two members. */
   async #addresses(name: string, group = name): Promise<RecordWithTtl[]> {
     const [four, six] = await Promise.all([
       this.#records(`A ${group}`, this.#resolver.resolve4(name, { ttl: true })),
@@ -167,7 +170,8 @@ export class DnsMembers {
     if (services.length === 0) return noAnswer
     const own = this.#cluster.statedPort ?? this.#cluster.port
     const preferred = services.toSorted((a, b) => Number(a.port === own) - Number(b.port === own) || b.port - a.port)
-    // The last record of a host replaces its others.
+    // The map keeps the last record of each host. That is the one with the port of the cluster, or else the lowest
+    // port.
     const members = [...new Map(preferred.map(record => [record.name, record])).values()].map(({ name, port }) => ({
       id: name.split('.')[0]!.toLowerCase(),
       address: formatAddress({ host: name, port })
@@ -197,7 +201,7 @@ export class DnsMembers {
   }
 }
 
-/** Such as _stretto._tcp.db.example. */
+/** Whether the name begins with the labels of a service, as _stretto._tcp.db.example does. */
 function isServiceName(name: string): boolean {
   return /^_[^.]+\._/.test(name)
 }
@@ -207,7 +211,8 @@ function areOurs(services: readonly SrvRecord[], { port, statedPort }: DnsCluste
   const ports = new Set(services.map(record => record.port))
   if (ports.has(statedPort ?? port)) return true
   const hasOneForEachHost = new Set(services.map(({ name }) => name)).size === services.length
-  // A port of its own for each host is one that a scheduler has assigned to the node.
+  // If each host has a single record, a scheduler has probably assigned that port to the node. But if the option states
+  // a port, and all hosts share another one, the records describe another service.
   return hasOneForEachHost && ports.size > (statedPort === null ? 0 : 1)
 }
 
@@ -215,7 +220,7 @@ function ttlMsOf(records: readonly RecordWithTtl[]): number {
   return Math.max(0, ...records.map(({ ttl }) => ttl)) * 1_000
 }
 
-/** Kubernetes names the pods of a headless service in the same way. */
+/** Turns 10.0.0.1 into 10-0-0-1. Kubernetes names the pods of a headless service in the same way. */
 export function idOfAddress(address: string): NodeId {
   return address.replaceAll(/[.:]+/g, '-').replaceAll(/^-|-$/g, '')
 }

@@ -20,7 +20,7 @@ export class NamedAddresses {
     this.#dns = dnsCluster && new DnsMembers(dnsCluster, resolver, undefined, () => env.now())
   }
 
-  /** Without this node. */
+  /** The addresses in the options and in the last DNS answer, without that of this node. */
   get all(): readonly string[] {
     const { advertise, cluster, join } = this.#options
     return [...new Set([...cluster.values(), ...join, ...this.inDns])].filter(address => address !== advertise)

@@ -1,7 +1,7 @@
 // Finds the id and the address of this node in the DNS name of its cluster.
 //
 // Some platforms list an instance only once it is healthy, and a node is healthy only once it has joined. So a node
-// that is not listed takes the address by which it reaches those that are, and joins them.
+// that is not listed uses the local address from which it reaches the listed nodes, and joins them.
 import { isIP } from 'node:net'
 import type { Env } from '../../base/env.ts'
 import { isError } from '../../base/errors.ts'
@@ -27,7 +27,7 @@ import { type Machine, thisMachine } from './this-machine.ts'
 /** What the options and the data directory say about this node. */
 interface OwnHints {
   readonly id: NodeId | undefined
-  /** The id is that of the data directory. */
+  /** True if the id is already stored in the data directory. */
   readonly isHeld: boolean
   /** `--advertise` and `--listen`, as far as they are given. */
   readonly addresses: readonly string[]
@@ -36,11 +36,11 @@ interface OwnHints {
 type Clock = Pick<Env, 'now' | 'after'>
 
 export interface OwnRecordSources {
-  /** Absent: that of the system. */
+  /** The default is the resolver of the system. */
   readonly resolver?: DnsResolver
-  /** Absent: the clock of this process. */
+  /** The default is the clock of this process. */
   readonly clock?: Clock
-  /** Absent: the machine that this process runs on. */
+  /** The default is the machine that this process runs on. */
   readonly machine?: Machine
   /** Ends the search, which then rejects with the reason of the signal. */
   readonly signal?: AbortSignal
@@ -139,7 +139,8 @@ async function listedRecord(
 }
 
 /**
- * Such a record says nothing about a node that has got this id earlier: another node may have its former address now.
+ * Whether the id of a record is derived from its address. A node cannot recognize its own record by such an id: it
+ * keeps its id when it moves, and another node may have its former address now.
  */
 function isNamedByAddress({ id, address }: FoundMember): boolean {
   const { host } = parseAddress(address)
@@ -147,9 +148,12 @@ function isNamedByAddress({ id, address }: FoundMember): boolean {
 }
 
 /**
- * Among addresses, a later record will call this node the same. An SRV record may not, so it gets its time to appear.
- * While DNS lists too few members by their host names, they may all be starting, and that time is longer. It must still
- * end, because a DNS that lists only healthy instances is also short after the loss of one.
+ * Whether a node that DNS does not list may stop waiting for its record, and derive its id from its address.
+ *
+ * If the name has only address records, it may do so immediately, because its record would give it the same id. An SRV
+ * record could give it another id, so the node waits until cached answers have expired. If the SRV records name fewer
+ * hosts than the cluster needs, all nodes may still be starting, and it waits for `shortListMs`. That wait must be
+ * limited, because a DNS that lists only healthy instances also has too few records after the loss of one.
  */
 function mayJoinUnlisted(
   cluster: DnsCluster,
@@ -164,14 +168,15 @@ function mayJoinUnlisted(
   return isCurrent && (!mayGetName || now - since >= shortListMs)
 }
 
-/** Null if there is no route to the members, or if they may be no nodes at all. */
+/** Derives an id and an address for this node. Returns null if the listed hosts have no route or may not be nodes. */
 async function unlistedRecord(
   machine: Machine,
   cluster: DnsCluster,
   hints: OwnHints,
   answer: DnsAnswer
 ): Promise<FoundMember | null> {
-  // Until the name has records, a wildcard in the search list may answer. The id and the address are kept for good.
+  // Until the name has records, a wildcard in the search list may answer with unrelated hosts. The route to those could
+  // give this node a wrong id permanently, so one of the hosts must accept a connection first.
   const isListening = ({ address }: FoundMember): Promise<boolean> => machine.isListening(parseAddress(address))
   if (answer.isFallback && !hints.isHeld && !(await Promise.all(answer.members.map(isListening))).includes(true))
     return null

@@ -87,7 +87,10 @@ export function fullNamesOf(host: string, configuration = ''): string[] {
   return [...new Set(isSkipped ? completed : [...completed, host])]
 }
 
-/** The addresses of `host` in a hosts file, to which the search list does not apply. An address stands for itself. */
+/**
+ * The addresses of `host` in a hosts file, to which the search list does not apply. If `host` is an IP address, it is
+ * returned unchanged.
+ */
 export function addressesInHosts(host: string, hosts = ''): string[] {
   if (isIP(host) !== 0) return [host]
   const name = host.toLowerCase()

@@ -1,5 +1,9 @@
-// What a node without a cluster concludes from its options, DNS and the answers of the other nodes. Everything here is
-// a function of its arguments: discovery returns a plan, and changes no option.
+// Decides which nodes are the founders, that is, the nodes that create the cluster if none exists. A node without a
+// cluster collects the answers of DNS, of the other nodes and of the backup in a `Search`. `planOf` turns that into the
+// plan that `network/bootstrap.ts` follows. All functions here are pure.
+//
+// An unreachable address normally blocks the creation, because a cluster may be running there. With `stretto init`, an
+// operator overrules such addresses: the founders then proceed without their answers.
 
 import type { Vacancy } from '../../backup/lease/backup-vacancy.ts'
 import { goneAfterMs } from '../../network/bootstrap-contacts.ts'
@@ -26,7 +30,10 @@ export type DiscoveryOptions = Pick<
   readonly isFirstCluster?: boolean
 }
 
-/** One such node creates the cluster, and the others join it: the backup ensures that there is only one. */
+/**
+ * Whether a single founder creates the cluster, which the other nodes then join. That is safe for ephemeral nodes with
+ * a backup, because only one cluster can own the backup.
+ */
 export function beginsAlone({ ephemeral, backupTo }: Pick<DiscoveryOptions, 'ephemeral' | 'backupTo'>): boolean {
   return ephemeral && backupTo !== null
 }
@@ -35,9 +42,9 @@ export function beginsAlone({ ephemeral, backupTo }: Pick<DiscoveryOptions, 'eph
 export interface Search {
   /** The nodes that the options or DNS name, in the order in which they become founders. */
   readonly named: readonly FoundMember[]
-  /** When their number last changed; null until DNS has answered. */
+  /** When the number of named nodes last changed; null until DNS has answered. */
   readonly namedSince: number | null
-  /** Whether the answers of DNS show what ran when the search began. */
+  /** Whether the answers of DNS are new enough to list every node that was running when the search began. */
   readonly freshness: DnsFreshness
   /** Why the last query of DNS has failed; null if it has not. */
   readonly dnsFault: string | null
@@ -45,11 +52,14 @@ export interface Search {
   readonly init: InitCall | null
   /** The number of the last call, so that a node which passes on an old one cannot revive it. */
   readonly initNumber: number
-  /** Null before the first one. */
+  /** What the other addresses have answered; null until the bootstrap first reports that. */
   readonly survey: BootstrapSurvey | null
-  /** Absent until the backup has been read, and for a node that does not begin alone. */
+  /**
+   * Whether another cluster still owns the backup. Absent until the backup has been read, and for a node that does not
+   * begin alone.
+   */
   readonly vacancy?: Vacancy
-  /** The addresses of the list that the node has given up; absent for none. */
+  /** The unreachable addresses of the `--cluster` list for which the node no longer waits. */
   readonly dead?: readonly string[]
 }
 
@@ -85,21 +95,30 @@ export function withAnswer(search: Search, answer: DnsAnswer, now: number): Sear
   return { ...search, named, namedSince, freshness: freshnessAfter(search.freshness, answer, now), dnsFault: null }
 }
 
-/** A call of `stretto init` is for the cluster that was missing then, so it ends when one is found. */
+/**
+ * Records the answers of the other nodes. Finding a cluster cancels a call of `stretto init`, which could otherwise
+ * create a second cluster later, when the first one is unreachable.
+ */
 export function withSurvey(search: Search, survey: BootstrapSurvey): Search {
   const heard = survey.init !== null && survey.init.number > search.initNumber ? survey.init : null
   const init = survey.clusters.length > 0 ? null : (heard ?? search.init)
   return { ...search, survey, init, initNumber: heard?.number ?? search.initNumber }
 }
 
-/** The backup is read once a second, which is also when the node decides whether silent addresses are dead. */
+/**
+ * Records a reading of the backup, which happens once a second. Unreachable addresses can count as dead only while that
+ * reading shows that no cluster writes to the backup.
+ */
 export function withVacancy({ dnsCluster }: DiscoveryOptions, search: Search, vacancy: Vacancy, now: number): Search {
   const silent = search.survey?.silent ?? []
   const givesUp = dnsCluster === null && vacancy.state === 'free' && areDead(silent, now)
   return { ...search, vacancy, dead: givesUp ? silent.map(({ address }) => address) : [] }
 }
 
-/** Records a call of `stretto init` at this node. Records missing from DNS are overruled under the DNS name itself. */
+/**
+ * Records a call of `stretto init` at this node. If DNS lists too few nodes, the missing ones have no address to
+ * overrule, so the DNS name stands for them in the list.
+ */
 export function withInit(options: DiscoveryOptions, search: Search, now: number): Search {
   const { dnsCluster } = options
   const { namedSince, survey, initNumber } = search
@@ -114,7 +133,10 @@ export function withInit(options: DiscoveryOptions, search: Search, now: number)
   return { ...search, init: { number, overruled: overruled.toSorted() }, initNumber: number }
 }
 
-/** The call with this number was not repeated in time. A node that waited for it keeps taking part. */
+/**
+ * Ends the overruling by a call of `stretto init` that was not repeated in time. The call itself stays recorded, so a
+ * node with `--wait-for-init` does not begin to wait again.
+ */
 export function withLapsedInit(search: Search, number: number): Search {
   return search.init?.number === number ? { ...search, init: { number, overruled: [] } } : search
 }
@@ -161,7 +183,11 @@ export function planOf(options: DiscoveryOptions, search: Search): BootstrapPlan
   }
 }
 
-/** A backup shows a running cluster by itself. And no other machine can have joined a sole node without a secret. */
+/**
+ * Whether a founder first waits to be contacted by members that its `--cluster` list does not name. The wait is
+ * needless if DNS or the backup would show their cluster. It is also needless for a single node without a secret or
+ * TLS, which no other machine can have joined.
+ */
 function awaitsProbes(options: DiscoveryOptions): boolean {
   const { cluster, dnsCluster, peerSecret = null, tls = null, isFirstCluster = false } = options
   if (isFirstCluster || dnsCluster !== null || beginsAlone(options)) return false
@@ -194,14 +220,17 @@ export function searchReasons(options: DiscoveryOptions, search: Search): string
     reasons.unshift(`waiting for the other members in DNS, which has ${named.length} of ${wanted}`)
   else if (founders.size === 0) reasons.unshift(`DNS does not have this node as ${options.id} at ${options.advertise}`)
   if (reasons.length > 0) return reasons
-  // Only now is it right to advise the command: while an address is silent, a cluster may be running there.
+  // Advise `stretto init` only when all addresses answer, because a cluster may be running at an unreachable one.
   if (isPassive && !options.waitForInit) return [outdatedDnsReason(search.freshness)]
   if (isPassive && survey !== null) return ['waiting for stretto init: run it once to create the cluster']
   if (founders.has(options.id)) return ['asking the other nodes whether they belong to a cluster']
   return [`waiting for ${[...founders.keys()].join(', ')} to create the cluster`]
 }
 
-/** Why a node that may begin alone does not. A closed backup holds only learners back. */
+/**
+ * Why the backup keeps this node from creating a cluster. If it is closed, the node can only be waiting because of
+ * `--learner`.
+ */
 function backupReason(vacancy: Vacancy | undefined): string {
   if (vacancy === undefined) return 'reading the continuous backup'
   return vacancy.state === 'taken' ? vacancy.reason : 'waiting for a node without --learner to restore the backup'

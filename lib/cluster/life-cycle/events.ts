@@ -37,21 +37,24 @@ export type LifeEvent<Run> =
   | { readonly kind: 'stop'; readonly isInstallingState?: boolean }
   | { readonly kind: 'close' }
 
-/** Each action names the events that answer it. */
+/** What the supervisor has to do. The comment of each action names the events with which it reports the outcome. */
 export type LifeAction<Run> =
-  /** `no-cluster`, then or instead `opened` or `open-failed`. */
+  /** Opens the data directory, and reports `opened` or `open-failed`. An empty directory first reports `no-cluster`. */
   | { readonly kind: 'open'; readonly afterMs: number }
-  /** `resolved` or `unresolved`. */
+  /** Reads DNS, and reports `resolved` or `unresolved`. */
   | { readonly kind: 'resolve'; readonly afterMs: number }
-  /** `backup-read`. */
+  /** Reads whether a cluster owns the backup, and reports `backup-read`. */
   | { readonly kind: 'read-backup'; readonly afterMs: number }
-  /** Asks the backup whether the cluster has ended: `end-checked`. */
+  /** Asks the backup whether the cluster has ended, and reports `end-checked`. */
   | { readonly kind: 'check-end'; readonly clusterId: string }
-  /** Any number of `surveyed`, and perhaps `agreed`. Replaces the last plan. */
+  /** Starts the bootstrap or replaces its plan. It reports `surveyed` when answers change, and finally `agreed`. */
   | { readonly kind: 'bootstrap'; readonly plan: BootstrapPlan }
-  /** Logs what `stretto init` overrules: `init-lapsed`. */
+  /** Logs the addresses that `stretto init` overrules, and reports `init-lapsed` after `forMs`. */
   | { readonly kind: 'overrule'; readonly init: InitCall; readonly forMs: number }
-  /** `admitted`, `deferred`, `refused` or `id-taken`. `clusterId`: null for any. */
+  /**
+   * Asks for admission, and reports `admitted`, `deferred` (the cluster is full), `refused` or `id-taken`. If
+   * `clusterId` is null, the node joins whichever cluster answers.
+   */
   | {
       readonly kind: 'join'
       readonly at: readonly string[]
@@ -64,13 +67,13 @@ export type LifeAction<Run> =
   | { readonly kind: 'stand-by'; readonly clusterId: string }
   /** Stores the cluster in the data directory and ends the search; the opening continues. */
   | { readonly kind: 'enter'; readonly cluster: BootstrappedCluster; readonly isNew: boolean }
-  /** Starts the services that need a run: perhaps `expelled`. */
+  /** Starts the services that need a run. They report `expelled` if the node must leave its cluster. */
   | { readonly kind: 'serve'; readonly run: Run }
-  /** Leaves the cluster; there is nothing to wait for without a run. */
+  /** Hands over the vote and the leadership. Without a run, this completes immediately. */
   | { readonly kind: 'depart'; readonly run: Run | null }
-  /** Ends the search, the opening or the run: `closed`. */
+  /** Ends the search, the opening or the run, and reports `closed`. */
   | { readonly kind: 'close' }
-  /** `space`. */
+  /** Waits until the disk has free space, and reports `space`. */
   | { readonly kind: 'await-space' }
   | { readonly kind: 'log-restart'; readonly event: string; readonly text: string }
   | { readonly kind: 'log-fault'; readonly error: Error }

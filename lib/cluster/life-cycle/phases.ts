@@ -3,15 +3,19 @@
 // process and in the simulator.
 //
 // A node opens its data directory. If that belongs to no cluster, the node searches for one, and joins or creates
-// it. Then it serves. A run that ends is closed, and the next one opens the directory again. From any phase the
-// node can stop or end. A member that is asked to stop between two runs opens the next one first, because only a run
-// can hand over its vote. A node that is creating a cluster alone lets that opening end first too: it may have claimed
-// the backup, and the next instance would wait for a whole takeover unless this one closes the backup again.
+// it. Then it serves. A run lasts from the opening of the directory until it is closed, for example after a fault. The
+// next run opens the directory again. If the cluster is full, the node stands by: its application uses the cluster as a
+// client, and the node keeps asking for admission.
+//
+// The node can stop or end in any phase, but a stop is delayed in two cases:
+// - A member that is between two runs opens the next one first, because only a run can hand over its vote.
+// - An ephemeral node that is creating a cluster waits until that opening has ended. It may have claimed the backup,
+//   and must close it again. Otherwise the next instance would have to wait until the claim has timed out.
 //
 // Invariants:
 // - Only `serving` and `stopping` have a run, and a run is closed before the next one is opened.
 // - A node that has belonged to a cluster never searches again: an empty directory then means that its data is lost.
-// - A node that has stood by joins no other cluster and creates none: its application is a client of that one.
+// - A node that has stood by joins no other cluster and creates none, because its application uses the first one.
 // - Every phase but `serving` has at least one reason why the node is not ready.
 // - An event that does not belong to the phase is late, and changes nothing.
 
@@ -47,7 +51,7 @@ export type Phase<Run> =
   | { readonly name: 'discovering'; readonly search: Search }
   | { readonly name: 'awaiting-init'; readonly search: Search }
   | { readonly name: 'bootstrapping'; readonly search: Search }
-  /** `search`: null if the options name the cluster. `obstacle`: the last refusal. */
+  /** The node asks for admission. `search` is null if the options say where to ask. `obstacle` is the last refusal. */
   | {
       readonly name: 'joining'
       readonly search: Search | null
@@ -57,14 +61,14 @@ export type Phase<Run> =
   /** The new cluster begins with a continuous backup, or the node waits to learn what the backup contains. */
   | { readonly name: 'restoring'; readonly reason: string }
   | { readonly name: 'serving'; readonly run: Run }
-  /** The cluster is full. The node keeps asking for a place. `obstacle`: why the last request has had no answer. */
+  /** The cluster is full, and the node keeps asking for admission. `obstacle` says why the last request has failed. */
   | {
       readonly name: 'standby'
       readonly at: readonly string[]
       readonly clusterId: string
       readonly obstacle: string | null
     }
-  /** The last run is being closed. `next` follows. */
+  /** The last run is being closed. The action `next` is carried out afterwards. */
   | { readonly name: 'restarting'; readonly next: Extract<LifeAction<Run>, { kind: 'open' | 'await-space' }> }
   | { readonly name: 'waiting-for-space' }
   | { readonly name: 'stopping'; readonly run: Run | null }
@@ -146,7 +150,7 @@ export function advanceLife<Run>(
   }
 }
 
-/** Why the node does not serve in this phase; empty if its run decides that. */
+/** Why the node does not serve in this phase. It is empty for `serving`, where the run supplies the reasons. */
 export function phaseReasons(options: LifeOptions, phase: Phase<unknown>): readonly string[] {
   switch (phase.name) {
     case 'serving':
@@ -378,7 +382,10 @@ export function countFault(earlier: readonly number[], now: number): { faultTime
   return { faultTimes, isTooMany: faultTimes.length >= faultsMax }
 }
 
-/** No new run begins now. A run that fails is kept until `close`, because its departure ends with it. */
+/**
+ * A stopping node begins no new run. A fault is only logged, because it also ends the departure, after which the
+ * process sends `close` as usual.
+ */
 function whileStopping<Run>(life: Life<Run>, run: Run | null, event: LifeEvent<Run>): Transition<Run> {
   if (event.kind === 'run-failed' && event.run === run) return [life, { kind: 'log-fault', error: event.error }]
   return event.kind === 'close' ? enter(life, { name: 'ended', error: null }, { kind: 'close' }) : [life]

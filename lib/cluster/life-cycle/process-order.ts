@@ -16,7 +16,7 @@ export interface ProcessSteps {
   readonly disconnectClients: () => Promise<void>
 }
 
-/** `throwIfHalted` ends a start that a stop has overtaken. */
+/** Runs the steps of the start. `throwIfHalted` aborts it between two steps if the process has been asked to stop. */
 export async function startProcess(
   supervisor: Supervisor,
   steps: ProcessSteps,
@@ -34,7 +34,7 @@ export async function startProcess(
 export async function stopProcess(supervisor: Supervisor, steps: ProcessSteps): Promise<Error | null> {
   steps.halt()
   await supervisor.depart()
-  // Not earlier: an instance that is to take over the vote may have to connect first.
+  // The port stays open during the departure, because the instance that takes over the vote may still have to connect.
   await steps.closePort()
   // The last upload reads the log, which is still open.
   const loss = await steps.finishBackup()

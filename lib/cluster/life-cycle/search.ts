@@ -31,7 +31,7 @@ interface SearchTasksParts {
   readonly addresses: NamedAddresses
   readonly access: ClusterAccess
   readonly standing: Standing
-  /** The node need not be admitted to a cluster that is full. */
+  /** If the cluster is full, the application may use it as a client while this node waits for admission. */
   readonly mayStandBy: boolean
   /** Throws if this node must not take part in the creation of a cluster. */
   readonly checkFounder: () => void
@@ -41,7 +41,7 @@ interface SearchTasksParts {
   readonly settle: (outcome: Promise<void>) => void
 }
 
-/** The leader sends the members with its log. */
+/** A node that joins starts with this empty membership, and learns the real one from the log of the leader. */
 const noMembers = { voters: [], outgoing: null, learners: [], members: [] }
 
 /** The asynchronous work of one search for a cluster. */
@@ -132,7 +132,10 @@ export class SearchTasks {
     })
   }
 
-  /** Whether a member has got the id of this node from the same address, and has moved since. */
+  /**
+   * Whether another member already has the id of this node. Ids from DNS are derived from addresses, so this happens if
+   * a member once had the address of this node, and has kept its id when it moved.
+   */
   async #isIdTaken(): Promise<boolean> {
     const { access, entry, options } = this.#parts
     const client = this.#client
@@ -156,7 +159,7 @@ export class SearchTasks {
     }
   }
 
-  /** Stops asking all other addresses, which would cost the members more than the membership of this node. */
+  /** Stops dialling all other addresses. A standby that kept doing so would cause more load than a member does. */
   endBootstrap(): void {
     this.#bootstrap?.close(() => {})
     this.#bootstrap = null
@@ -167,13 +170,14 @@ export class SearchTasks {
     this.#end(() => (isNew ? entry.create(cluster) : entry.join(cluster)))
   }
 
-  /** Does nothing if the search is over. */
+  /** Ends the search with an error, unless it is already over. */
   fail(error: Error): void {
     this.#end(() => Promise.reject(error))
   }
 
   /**
-   * The bootstrap keeps answering while `outcome` stores its result, so that no other founder can come to another one.
+   * Ends the search. The bootstrap keeps answering until `outcome` has stored the agreed membership, so that the other
+   * founders cannot agree on a different one meanwhile.
    */
   #end(outcome: () => Promise<void>): void {
     if (this.#over.signal.aborted) return

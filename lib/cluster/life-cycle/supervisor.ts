@@ -44,7 +44,7 @@ export type SupervisorOptions = LifeOptions &
   ClusterAccessOptions &
   NodeRuntimeOptions & { readonly mayStandBy?: boolean }
 
-/** What the host of a node contributes to each run. */
+/** The parts of each run that the server or the simulator supplies. */
 export type RunParts = Omit<
   NodeRuntimeParts,
   | 'options'
@@ -107,7 +107,7 @@ export class Supervisor {
   /** Resolves when the node has departed. */
   readonly departed = new Promise<void>(resolve => (this.#endDeparture = resolve))
   readonly #parts: SupervisorParts
-  /** The options of the host, except that the node may have chosen another id. */
+  /** The given options, except that the node may have chosen another id. */
   #options: SupervisorOptions
   #access: ClusterAccess
   readonly #standing: Standing
@@ -142,7 +142,7 @@ export class Supervisor {
     return this.#life.phase
   }
 
-  /** Null unless the node serves, or stops while it serves. */
+  /** The current run. It exists in the phase `serving`, and in `stopping` if a run was open at that time. */
   get runtime(): NodeRuntime | null {
     const { phase } = this.#life
     return 'run' in phase ? phase.run : null
@@ -155,7 +155,10 @@ export class Supervisor {
     return phaseReasons(this.#options, phase)
   }
 
-  /** The reasons for clients. They omit those received from other nodes, because waiting nodes would repeat them. */
+  /**
+   * The reasons that this node gives when it refuses a client. They omit refusals that it has received itself: two
+   * waiting nodes that ask each other for admission would otherwise quote each other in ever longer messages.
+   */
   get reasonsForClients(): readonly string[] {
     const { phase } = this
     if (phase.name !== 'joining' && phase.name !== 'standby')
@@ -174,7 +177,10 @@ export class Supervisor {
     return stoodByAt !== null && !isEnding && this.#parts.env.now() - stoodByAt < readyAsClientMs
   }
 
-  /** Why the next machine must not be replaced yet; null once this node has been placed. */
+  /**
+   * Why a deploy must not replace the next machine yet. It is null once the leader has confirmed that this node has its
+   * final role as a voter or a learner.
+   */
   get placementReason(): string | null {
     return this.#standing.placementReason
   }
@@ -204,7 +210,7 @@ export class Supervisor {
     })
   }
 
-  /** `stretto init`. @throws StrettoError CONDITION_FAILED if there is a cluster, or this node cannot begin one */
+  /** Handles `stretto init`. @throws StrettoError CONDITION_FAILED if a cluster exists, or the node cannot begin one */
   init(): void {
     const { phase, runtime } = this
     const { id } = this.#options
@@ -321,7 +327,7 @@ export class Supervisor {
       if (!attempt.closed.signal.aborted) this.#dispatch(event)
     }
     let opened: NodeRuntime | null = null
-    // A run may end before it is open, and can be closed only then.
+    // A run may fail while it is still being opened. The event then waits, because only an open run can be closed.
     const ends = (eventOf: (run: NodeRuntime) => LifeEvent<NodeRuntime>): void => {
       if (opened !== null) report(eventOf(opened))
       else void attempt.opening.then(run => run !== null && report(eventOf(run)))
