@@ -1,7 +1,12 @@
-// Runs a document, by default the README, in the order in which it is read. A block fenced ```sh runs in a shell of its own; `sh background` stays up
-// until the end; `sh install` is not run; `sh terminals` runs each line in a terminal of its own until each has printed a line, and then
-// presses Ctrl-C; with `--exact`, a block fenced ```text after a command that runs a program of the document is what that must print; a block fenced ```js NAME is written to the file NAME,
-// and one without a name is an excerpt.
+// Runs the code blocks of a document, by default the README, in order. The fence of a block says what happens to it:
+//
+//   sh               It runs in a shell of its own.
+//   sh background    It starts a cluster or a server, which keeps running until the end.
+//   sh terminals     Each line runs in a terminal of its own until all have printed a line, and then gets Ctrl-C.
+//   sh install       It does not run.
+//   js NAME, ts NAME It is written to the file NAME. Without a name, it is an excerpt and is ignored.
+//   text exact       The commands before it must print exactly this.
+//   text             The same with `--exact`, if the commands run a program of the document.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +16,7 @@ const dataDirectories = ['stretto-data', 'data']
 const readyMsMax = 30_000
 const document = process.argv[2] ?? 'README.md'
 const readme = readFileSync(document, 'utf8')
-const blocks = [...readme.matchAll(/^```(sh|js)(?: ([\w.]+))?\n([\s\S]*?)^```$(?:\n\n```text\n([\s\S]*?)^```$)?/gm)].map(match => match.slice(1))
+const blocks = [...readme.matchAll(/^```(sh|js|ts)(?: ([\w.]+))?\n([\s\S]*?)^```$(?:\n\n```text( exact)?\n([\s\S]*?)^```$)?/gm)].map(match => match.slice(1))
 const shells = []
 const written = []
 
@@ -28,14 +33,14 @@ function startShell(text) {
   return shell
 }
 
-/** Resolves once the process has printed that the whole cluster serves. */
+/** Resolves once the process has printed that the whole cluster serves, or that its server listens. */
 const untilReady = ({ child, ended }) =>
   new Promise((resolve, reject) => {
     let printed = ''
     const late = setTimeout(() => reject(new Error(`it was not ready in time:\n${printed}`)), readyMsMax)
     child.stdout.on('data', data => {
       printed += data
-      if (!/The cluster is ready/.test(printed)) return
+      if (!/The cluster is ready|^listening on /m.test(printed)) return
       clearTimeout(late)
       resolve()
     })
@@ -70,8 +75,8 @@ async function runTerminals(lines) {
   }
 }
 
-async function run(language, mode, text, output) {
-  if (language === 'js') {
+async function run(language, mode, text, exact, output) {
+  if (language !== 'sh') {
     if (existsSync(mode)) throw new Error(`${mode} is there already`)
     writeFileSync(mode, text)
     written.push(mode)
@@ -90,7 +95,7 @@ async function run(language, mode, text, output) {
     const code = await ended
     if (code !== 0) throw new Error(`it ended with ${code}`)
     const isProgram = process.argv.includes('--exact') && written.some(file => text.startsWith(`node ${file}`))
-    if (isProgram && output !== undefined && printed !== output) throw new Error(`the document promises:\n${output}`)
+    if ((exact || isProgram) && output !== undefined && printed !== output) throw new Error(`the document promises:\n${output}`)
   }
 }
 
@@ -99,9 +104,9 @@ for (const data of dataDirectories) {
 }
 let ran = 0
 try {
-  for (const [language, mode, text, output] of blocks) {
-    if (mode === 'install' || (language === 'js' && mode === undefined)) continue
-    await Promise.race([run(language, mode, text, output), interruption])
+  for (const [language, mode, text, exact, output] of blocks) {
+    if (mode === 'install' || (language !== 'sh' && mode === undefined)) continue
+    await Promise.race([run(language, mode, text, exact, output), interruption])
     ran++
   }
   if (ran === 0) throw new Error(`${document} has no commands`)
