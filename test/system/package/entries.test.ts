@@ -61,12 +61,12 @@ t.test('strict TypeScript compiles without types of Node and without special set
      export const test = (): Promise<SimulateReport> => simulate({ seed: 1 })
      export const start = (id: string): Promise<EmbeddedStore> => startStore({ id, dataDir: id })`
   )
-  const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('README.md', 'utf8'))!
-  project.write('readme.mts', program!)
+  const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/guides/first-steps.md', 'utf8'))!
+  project.write('first.mts', program!)
   const typed = program!.replace('connect(', 'connect<{ name: string }>(').replace('entry?.value', 'entry?.value.name')
   project.write('typed.mts', typed)
   const settings = [
-    { files: ['readme.mts', 'typed.mts', 'client.ts'], module: 'nodenext' },
+    { files: ['first.mts', 'typed.mts', 'client.ts'], module: 'nodenext' },
     { files: ['client.ts'], module: 'nodenext', target: 'es2022', lib: ['es2022'] },
     { files: ['client.ts'], module: 'commonjs', target: 'es2017' },
     { files: ['server.ts'], module: 'nodenext', skipLibCheck: true },
