@@ -1,6 +1,7 @@
 // Builds everything in dist/ after `tsc` has written the declarations: the console, the program and the library, and
 // the client for web pages. See docs/internals/decisions.md, "The program is one bundle beside three packages".
 import { readFileSync } from 'node:fs'
+import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { writeBundledPackages } from './bundled-packages.mjs'
 import { pruneDeclarations } from './declarations.mjs'
@@ -71,10 +72,13 @@ const inserted = {
       contents: `export const jobWorkerCode = ${JSON.stringify(worker.text)}`
     }))
     onLoad({ filter: /http\/console-files\.ts$/ }, () => {
-      const files = ['console.js', 'style.css'].map(name => [name, readFileSync(`dist/console/${name}`, 'utf8')])
+      // Minified code is not readable anyway, and compressed it takes less than half the room in the package.
+      const compress = name => gzipSync(readFileSync(`dist/console/${name}`), { level: 9 }).toString('base64')
+      const files = ['console.js', 'style.css'].map(name => [name, compress(name)])
       return {
-        contents: `const files = ${JSON.stringify(Object.fromEntries(files))}
-          export const readConsoleFile = name => Buffer.from(files[name])`
+        contents: `import { gunzipSync } from 'node:zlib'
+          const files = ${JSON.stringify(Object.fromEntries(files))}
+          export const readConsoleFile = name => gunzipSync(Buffer.from(files[name], 'base64'))`
       }
     })
     onLoad({ filter: /trace\/page-script\.ts$/ }, () => ({
