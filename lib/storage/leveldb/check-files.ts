@@ -132,13 +132,9 @@ interface IndexedBlock extends Handle {
 /** A table consists of data blocks with a checksum each, an index of them, and a footer that locates the index. */
 function tableFault(file: string, bytes: Buffer, length: number): FileError | null {
   const broken = (what: string): FileError => ({ file, kind: 'structure', text: `${file}: ${what} is corrupt` })
-  if (bytes.length !== length || bytes.length < footerBytes) return broken('its end')
-  const footer = bytes.subarray(bytes.length - footerBytes)
-  if (footer.readUInt32LE(40) !== magicLow || footer.readUInt32LE(44) !== magicHigh) return broken('its end')
-  const cursor = { at: 0 }
-  const meta = readHandle(footer, cursor)
-  const index = readHandle(footer, cursor)
-  if (meta === null || index === null) return broken('its end')
+  const footer = readFooter(bytes)
+  if (bytes.length !== length || footer === null) return broken('its end')
+  const { meta, index } = footer
   if (!isSound(bytes, index) || !isSound(bytes, meta)) return broken('its index')
   const handles = indexed(bytes.subarray(index.at, index.at + index.size))
   // LevelDB does not verify the filter, and a cleared bit hides keys that are there.
@@ -155,6 +151,37 @@ function tableFault(file: string, bytes: Buffer, length: number): FileError | nu
     .filter(({ handle: { at, size, last }, after }) => !hasKeysInOrder(bytes.subarray(at, at + size), after, last))
     .map(({ handle }) => handle)
   return { file, kind: 'content', text, disorderedBlocks }
+}
+
+/**
+ * Returns the keys for which the file of a table has a value, even if a deletion hides that value from LevelDB's
+ * readers. Returns null if the table is incomplete or its structure is corrupt.
+ */
+export function keysWithValues(table: Buffer): Buffer[] | null {
+  const index = readFooter(table)?.index
+  if (index === undefined || !isSound(table, index)) return null
+  const blocks = indexed(table.subarray(index.at, index.at + index.size))
+  if (blocks === null) return null
+  const keys: Buffer[] = []
+  for (const { at, size } of blocks) {
+    for (const entry of entriesIn(table.subarray(at, at + size))) {
+      if (entry === null) return null
+      // The first byte of the number after a key is 0 for a deletion.
+      if (entry.key.at(-numberBytes) !== 0) keys.push(entry.key.subarray(0, -numberBytes))
+    }
+  }
+  return keys
+}
+
+/** Returns the positions of the two index blocks of a table, or null if the file does not end with a footer. */
+function readFooter(bytes: Buffer): { readonly meta: Handle; readonly index: Handle } | null {
+  if (bytes.length < footerBytes) return null
+  const footer = bytes.subarray(bytes.length - footerBytes)
+  if (footer.readUInt32LE(40) !== magicLow || footer.readUInt32LE(44) !== magicHigh) return null
+  const cursor = { at: 0 }
+  const meta = readHandle(footer, cursor)
+  const index = readHandle(footer, cursor)
+  return meta === null || index === null ? null : { meta, index }
 }
 
 function isInside(bytes: Buffer, { at, size }: Handle): boolean {

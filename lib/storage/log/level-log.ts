@@ -16,9 +16,11 @@ import { type Done, type Env, failCallback } from '../../base/env.ts'
 import { isError } from '../../base/errors.ts'
 import type { Persist } from '../../raft/interface.ts'
 import { type Block, type ChainedLogId, endOfBlock, type Index, type LogStart } from '../../raft/types.ts'
+import { LevelDatabase } from '../leveldb/level-database.ts'
+import { purgeBlocks } from '../leveldb/purge-blocks.ts'
 import { writeBase } from './base-record.ts'
 import { BatchWriter } from './batch-writer.ts'
-import { baseKey, blockKey, type LogBlockIndex, summaryKey } from './block-index.ts'
+import { baseKey, blockBound, blockKey, type LogBlockIndex, summaryKey } from './block-index.ts'
 import { BlockSweeper } from './block-sweeper.ts'
 import type { Directory } from './directory.ts'
 import { LogFailure, OpenError, toOpenError, writeError } from './errors.ts'
@@ -314,6 +316,21 @@ export class LevelLog implements Log {
       const blocks = verify()
       if (isError(blocks)) done(blocks, null)
       else done(null, blocks)
+    })
+  }
+
+  /** Calls `done` when no file has a block that was compacted or truncated before this call. */
+  purge(done: Done): void {
+    if (this.#refused(done)) return
+    assert(this.#level instanceof LevelDatabase, 'only a log in real files is purged')
+    const database = this.#level as LevelDatabase<Uint8Array, Uint8Array>
+    const compacted = { gte: blockBound(0), lt: blockBound(this.#base.index + 1) }
+    const stopped = (): boolean => this.#closing !== null || this.#failure.error !== null
+    this.#reading++
+    toCallback(purgeBlocks({ database, env: this.#env, compacted, stopped }), error => {
+      this.#reading--
+      this.#closeWhenIdle()
+      done(error)
     })
   }
 

@@ -101,3 +101,10 @@ export function readLogId(
     done(error, endsThere ? endOfBlock(block) : log.idAt(index))
   })
 }
+
+/** Index of the last record of the block that contains `index`, or of its span if the block is old. */
+export function endOfSpan(log: Pick<Log, 'tail' | 'idAt'>, index: Index): Index {
+  let last = index
+  while (last < log.tail.index && log.idAt(last) === null) last++
+  return last
+}

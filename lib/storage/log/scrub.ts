@@ -2,7 +2,7 @@
 import type { Cancel, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { type Index, lastIndexOf } from '../../raft/types.ts'
-import type { Log } from './log.ts'
+import { endOfSpan, type Log } from './log.ts'
 
 export type ScrubbedLog = Pick<Log, 'base' | 'tail' | 'readFromDisk' | 'idAt'>
 
@@ -51,7 +51,7 @@ export function scrub(
     if (from > Math.min(range.upTo, log.tail.index)) return report(null)
     log.readFromDisk(from, bytesMax, (error, blocks) => {
       if (cancelled || (error instanceof StrettoError && error.code === 'STOPPED')) return
-      if (error !== null && bytesMax === 1) return report({ error, last: endOf(log, from) })
+      if (error !== null && bytesMax === 1) return report({ error, last: endOfSpan(log, from) })
       // One of these blocks is corrupt: smaller reads find out which one.
       if (error !== null) bytesMax = Math.ceil(bytesMax / 4)
       // Null: the blocks were compacted or truncated during the read; the next read starts from the current log.
@@ -67,11 +67,4 @@ export function scrub(
     cancelled = true
     rest?.()
   }
-}
-
-/** Index of the last record of the block that contains `index`, or of its span if the block is old. */
-function endOf(log: Pick<Log, 'tail' | 'idAt'>, index: Index): Index {
-  let last = index
-  while (last < log.tail.index && log.idAt(last) === null) last++
-  return last
 }

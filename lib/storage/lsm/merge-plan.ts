@@ -66,6 +66,11 @@ export class MergePlanner {
     return { kind: 'partitions', from, to: from + 1 }
   }
 
+  /** The share of the partitions that the compaction has reached, from 0 to 1. */
+  compactedShare(version: TreeVersion): number {
+    return this.#compactFrom === null ? 1 : version.partitionOf(this.#compactFrom) / version.partitions.length
+  }
+
   /** The next compaction begins at the first partition. */
   endCompaction(): void {
     this.#compactFrom = firstKey

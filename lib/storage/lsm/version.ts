@@ -325,6 +325,20 @@ export class VersionSet {
     return sum
   }
 
+  /** The tables that are not in the current version, and whose removal has not begun. */
+  get obsoleteTables(): ReadonlySet<number> {
+    return new Set([...this.#replaced.keys(), ...this.#unused, ...this.#doubtful])
+  }
+
+  /** Removes the files that a failed removal or a failed job has left, and returns the first error. No job may run. */
+  removeLeftovers(): Error | null {
+    const known = new Set([
+      manifestName,
+      ...[...this.#current.tableSizes.keys(), ...this.obsoleteTables].map(tableName)
+    ])
+    return this.#removeFiles(name => isTreeFile(name) && !known.has(name))
+  }
+
   get hasUnused(): boolean {
     return this.#unused.length > 0
   }
@@ -395,11 +409,13 @@ export class VersionSet {
   }
 
   /** Looks for the files first: the directory may be in use by the next tree, which has removed them. */
-  #removeFiles(isUnused: (name: string) => boolean): void {
+  #removeFiles(isUnused: (name: string) => boolean): Error | null {
     try {
       for (const name of this.#directory.names()) if (isUnused(name)) this.#directory.remove(name)
-    } catch {
+      return null
+    } catch (error) {
       // What is left is removed when the tree is opened again.
+      return error as Error
     }
   }
 }

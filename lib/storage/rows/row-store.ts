@@ -160,6 +160,16 @@ export class RowStore {
     this.#change(done, (tree, written) => tree.compact(written))
   }
 
+  /** Removes every trace of replaced and deleted rows from the files. See `Tree.purge`. */
+  purge(done: Done): void {
+    this.#change(done, (tree, purged) => tree.purge(purged))
+  }
+
+  /** The share of the state that the running compaction or purge has reached, from 0 to 1. */
+  get compactedShare(): number {
+    return this.#tree?.compactedShare ?? 0
+  }
+
   #change(done: Done, change: (tree: Tree, written: Done) => void): void {
     const tree = this.#tree
     if (tree === null) return this.#parts.env.defer(() => done(closedError()))
