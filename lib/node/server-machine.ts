@@ -2,6 +2,7 @@
 import type { Done } from '../base/env.ts'
 import type { QuotaState } from '../protocol/kv/quotas.ts'
 import type { AuthTable } from '../state/kv/auth/auth-table.ts'
+import type { StateErasure } from '../state/kv/erasure.ts'
 import type { RetentionPolicy } from '../state/kv/history/retention.ts'
 import type { KeyObserver } from '../state/kv/table/state-table.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -34,6 +35,10 @@ export interface ServerMachine {
   readonly keys?: ObservableKeys
   /** Users and roles; absent for a machine that has none. */
   readonly users?: AuthTable
+  /** Removes old values from the files of the state; absent for a machine without history. */
+  readonly erasure?: StateErasure
+  /** Whether the state also exists in the format of an older release. The next log compaction removes those files. */
+  readonly hasOldFormat?: () => boolean
   /** Size on disk. */
   readonly bytes: () => Promise<number>
   /** Frees the disk space of deleted data; absent if that happens automatically. */

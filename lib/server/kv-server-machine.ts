@@ -52,6 +52,8 @@ export function createKvMachine(
     users: machine.auth,
     quotas: () => machine.quotas,
     keys: machine,
+    erasure: machine.erasure,
+    hasOldFormat: () => hasOldState(directory),
     bytes: () => Promise.resolve(store.bytes),
     reclaim: async () => {
       machine.releaseOldState()

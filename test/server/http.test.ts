@@ -168,6 +168,7 @@ const view: HttpBackend = {
     traffic: { report: since => ({ samples: Number(since) < 7 ? [{ at: 7, operations: {}, slow: [] }] : [] }) }
   },
   kv: () => serving,
+  erase: () => null,
   backup: () => backups?.() ?? null,
   access: openAccess,
   callers: {

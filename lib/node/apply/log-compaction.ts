@@ -1,6 +1,7 @@
 // Decides when and how far the log is compacted; the entries that remain are for followers that lag.
 
 import type { ChainedLogId, Index, LogId, LogStart } from '../../raft/types.ts'
+import { endOfSpan } from '../../storage/log/log.ts'
 import type { NodeContext } from '../node-run.ts'
 
 interface LogCompactionParts
@@ -22,6 +23,8 @@ export class LogCompaction {
   readonly #parts: LogCompactionParts
   #moving = false
   #flushed: LogId
+  /** The end of the part of the log that `release` has given up. */
+  #requested: Index = 0
   /** The limit of the log at the last check; Infinity if the log was pinned, so that it is checked again. */
   #bytesMax = Number.POSITIVE_INFINITY
 
@@ -35,6 +38,21 @@ export class LogCompaction {
     const { limits, log } = this.#parts
     const isReleased = log.endBefore(0, 0, this.#released).index > log.base.index
     if (limits.logBytesMax < this.#bytesMax || isReleased) this.onFlushed(this.#flushed)
+  }
+
+  /**
+   * Gives up the history in the log up to the applied record at `index`, so that this part is compacted as soon as
+   * nothing else needs it. Returns what still needs it, or null. Old blocks are joined into spans that can only be
+   * compacted as a whole, so call it again until the base has reached `index`.
+   */
+  release(index: Index): 'flush' | 'backup' | 'member' | null {
+    const { log, pin } = this.#parts
+    if (index <= log.base.index) return null
+    const end = endOfSpan(log, index)
+    this.#requested = Math.max(this.#requested, end)
+    if (this.#flushed.index < end) return 'flush'
+    if (this.#released < end) return 'backup'
+    return Math.min(pin(), this.#slowestFollowerMatch()) < end ? 'member' : null
   }
 
   /** The state up to `flushed` is on disk: this node no longer needs the log up to there. */
@@ -84,7 +102,7 @@ export class LogCompaction {
    */
   get #released(): Index {
     const { machine, backedUpTo } = this.#parts
-    return Math.min(machine.inner.released ?? 0, backedUpTo?.() || Number.POSITIVE_INFINITY)
+    return Math.min(Math.max(machine.inner.released ?? 0, this.#requested), backedUpTo?.() || Number.POSITIVE_INFINITY)
   }
 
   /**

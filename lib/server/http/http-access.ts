@@ -30,6 +30,8 @@ export const httpPaths = {
   '/': 'nothing',
   '/console/console.js': 'nothing',
   '/console/style.css': 'nothing',
+  // It needs the same permission as the compaction that it completes.
+  '/erase': 'administration',
   // These contain keys of all users.
   '/hot': 'administration',
   '/queues': 'administration',

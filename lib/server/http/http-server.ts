@@ -12,6 +12,7 @@ import { keyBytesMax } from '../../protocol/kv/fields.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { HotKeys } from '../clients/hot-keys.ts'
 import type { TrafficHistory } from '../clients/traffic-history.ts'
+import type { ErasureReport } from '../maintenance/erasure-jobs.ts'
 import { type BackupOpener, createBackupHttp } from './backup-http.ts'
 import { createEtcdApi, type EtcdSource, needOfEtcdPath, serveHttp2, serveWebSockets } from './etcd-port.ts'
 import type { HttpAccess, HttpPath } from './http-access.ts'
@@ -39,6 +40,8 @@ export interface HttpBackend {
   kv(caller: Caller | null, address: string): HttpKv | null
   /** Begins a backup; null while the node is still starting. */
   readonly backup: BackupOpener
+  /** Begins the erasure of what was replaced up to a revision, or reports its progress; null while the node starts. */
+  erase(revision: number): ErasureReport | null
   /** Large requests wait for it. */
   readonly memory: RequestMemory
   readonly callers: CallerRules
@@ -64,8 +67,10 @@ const connectionOptions = { noDelay: true, keepAlive: true, keepAliveInitialDela
  */
 const idleMsMax = 620_000
 
-/** The only path besides keys that changes anything. */
-const initPath = '/init'
+/** The only paths besides keys that change anything. */
+const postPaths: ReadonlySet<string> = new Set(['/init', '/erase'])
+
+const statusOfErasure = { erased: 200, running: 202, failed: 409 } as const
 
 const headerBytesMax = 16_384
 /** Each byte of a key can be written as `%E5`. */
@@ -145,13 +150,24 @@ function createHttpHandler(
       sendJson(response, ready ? 200 : 503, { ready, reasons, ...voters })
     },
     '/status': (_, response) => sendJson(response, 200, view.report.status()),
-    [initPath]: (request, response) => {
+    '/init': (request, response) => {
       view.init()
       reply(request, response, { status: 202, body: {} })
     },
+    '/erase': (request, response) => {
+      const text = queryOf(request).get('revision') ?? ''
+      const revision = Number(text)
+      if (!/^[1-9]\d*$/.test(text) || !Number.isSafeInteger(revision))
+        return reply(request, response, {
+          status: 400,
+          body: { error: 'invalid revision: use a whole number of 1 or more' }
+        })
+      const body = serving(view.erase(revision))
+      reply(request, response, { status: statusOfErasure[body.state], body })
+    },
     '/hot': (_, response) => sendJson(response, 200, hotKeys.report()),
-    '/traffic': ({ url = '' }, response) => {
-      const since = Number(new URLSearchParams(url.replace(/^[^?]*/, '')).get('since') ?? 0)
+    '/traffic': (request, response) => {
+      const since = Number(queryOf(request).get('since') ?? 0)
       if (since >= 0) sendJson(response, 200, traffic.report(since))
       else sendJson(response, 400, { error: 'invalid since: use milliseconds since 1970' })
     },
@@ -177,7 +193,7 @@ function createHttpHandler(
     if (path === '/snapshot') return backup(request, response)
     const page = Object.hasOwn(pages, path) ? pages[path as keyof typeof pages] : undefined
     if (page === undefined) return reply(request, response, { status: 404, body: { error: 'unknown path' } })
-    const methods = path === initPath ? ['POST'] : ['GET', 'HEAD']
+    const methods = postPaths.has(path) ? ['POST'] : ['GET', 'HEAD']
     if (!methods.includes(request.method ?? '')) {
       const body = { error: `method not allowed: use ${methods.join(' or ')}` }
       return reply(request, response, { status: 405, headers: { allow: methods.join(', ') }, body })
@@ -227,6 +243,10 @@ function needsUpgrade(_: IncomingMessage, response: ServerResponse): void {
   // A client that learns of no end would send its next request on this connection.
   response.setHeader('connection', response.shouldKeepAlive ? 'upgrade' : 'upgrade, close')
   sendJson(response, 426, { error: 'this path requires a WebSocket upgrade' })
+}
+
+function queryOf({ url = '' }: IncomingMessage): URLSearchParams {
+  return new URLSearchParams(url.replace(/^[^?]*/, ''))
 }
 
 function pathOf(request: IncomingMessage): string {

@@ -15,6 +15,7 @@ import { ClientProofs } from '../auth/client-proofs.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import { clientPartsOf, linksInMemory, type OwnNode } from '../clients/own-node-net.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
+import { ErasureJobs, type ErasureReport } from '../maintenance/erasure-jobs.ts'
 import type { EtcdSource } from './etcd-port.ts'
 import { HttpAccess } from './http-access.ts'
 import { HttpClient, HttpClients } from './http-clients.ts'
@@ -54,6 +55,7 @@ export class NodeBackend implements HttpBackend {
   readonly etcd?: EtcdSource
   readonly #parts: NodeBackendParts
   readonly #openBackups: OpenBackups
+  readonly #erasureJobs = new ErasureJobs()
   /** Behind /v1/kv/. */
   readonly #httpClients: HttpClients
   readonly #etcdClients: HttpClients
@@ -102,6 +104,12 @@ export class NodeBackend implements HttpBackend {
     const [runtime, machine] = [this.#parts.runtime(), this.#parts.machine()]
     if (runtime === null || machine === null) return null
     return this.#openBackups.open(() => openBackup(env, runtime, machine, () => lastBackup.completed()))
+  }
+
+  erase(revision: number): ErasureReport | null {
+    const [runtime, machine] = [this.#parts.runtime(), this.#parts.machine()]
+    if (runtime === null || machine === null || runtime.node.run.hasEnded) return null
+    return this.#erasureJobs.request({ env: this.#parts.env, runtime, machine, revision })
   }
 
   /** Closes the clients. */

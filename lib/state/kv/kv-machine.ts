@@ -34,6 +34,7 @@ import type { AuthTable } from './auth/auth-table.ts'
 import { guardRange } from './auth/read-guard.ts'
 import { ApplyCall } from './commands/apply.ts'
 import { mayGrow, readCommands } from './commands/command-table.ts'
+import { StateErasure } from './erasure.ts'
 import { ChangeScan, hasCompactedChanges } from './history/change-scan.ts'
 import type { ChangeCursor, ChangesQuery } from './history/changes.ts'
 import { HistoryCompaction } from './history/compaction.ts'
@@ -76,6 +77,8 @@ export const kvDefaults: KvOptions & { readonly scanBytesMax: number } = {
 export class KvMachine implements StateMachine {
   readonly owner = 'key-value'
   readonly versionMax = kvVersionMax
+  /** The steps with which `stretto compact --physical` removes old values from the state. */
+  readonly erasure: StateErasure
   readonly #hasHistorySpace: HasHistorySpace
   readonly #table: StateTable
   readonly #state: DurableState
@@ -103,6 +106,14 @@ export class KvMachine implements StateMachine {
     this.#parts = { store, env, later, table, records, lookup, ended: state.ended }
     const failed = (error: Error): void => this.#fail(error)
     this.#compaction = new HistoryCompaction({ store, env, table, records, state, failed })
+    this.erasure = new StateErasure({
+      store,
+      env,
+      state,
+      failed,
+      checkedLogBase: () => this.#compaction.checkedLogBase,
+      suspendingReaders: (work, done) => this.#suspendingReaders(work, done)
+    })
     this.#repair = new RowRepair({
       store,
       env,
@@ -220,6 +231,7 @@ export class KvMachine implements StateMachine {
     const { upcomingLogBase } = this.#compaction
     const parts = { ...this.#parts, hasHistorySpace: this.#hasHistorySpace, upcomingLogBase }
     const memtable = new MemtableFlush(parts, { revision, compacted, applied: upTo, sidecar })
+    const flushed = this.erasure.flushBegins()
     this.#state.flush(memtable, error => {
       if (error !== null) this.#fail(error)
       else {
@@ -227,6 +239,7 @@ export class KvMachine implements StateMachine {
         this.#compaction.onFlushed(memtable.head.compacted, table.requestedCompaction)
       }
       done(error)
+      flushed(error, memtable.head.compacted)
     })
   }
 
@@ -292,6 +305,10 @@ export class KvMachine implements StateMachine {
     this.#compaction.onLogCompacted(base)
   }
 
+  get needsFlush(): boolean {
+    return this.erasure.awaitsFlush
+  }
+
   get unflushedBytes(): number {
     return this.#table.unflushedBytes
   }
@@ -345,14 +362,19 @@ export class KvMachine implements StateMachine {
    * Frees the space on disk of rows that were replaced or deleted, also of those that only waiting scans still read.
    */
   reclaim(done: Done): void {
-    const { store, env } = this.#parts
+    this.#suspendingReaders(compacted => this.#parts.store.compact(compacted), done)
+  }
+
+  /** Runs `work`, and meanwhile keeps scans that wait for their clients from holding on to old tables. */
+  #suspendingReaders(work: (done: Done) => void, done: Done): void {
+    const { env } = this.#parts
     let stop: Cancel = () => {}
     const suspend = (): void => {
       this.#table.suspendReaders()
       stop = env.after(suspendEveryMs, suspend)
     }
     suspend()
-    store.compact(error => {
+    work(error => {
       stop()
       done(error)
     })

@@ -1,0 +1,161 @@
+// The work of one node for `stretto compact --physical`.
+//
+// The rule: when an erasure at a revision succeeds, no file that the node has written into its data directory contains
+// a value that was replaced or deleted up to that revision, or the name of a key that was deleted up to it.
+//
+// Old bytes are in the log, in the results that sessions keep for retries, in the rows of the history, in tables that
+// have not been merged, and in directories beside the active state. The order matters. A log compaction copies values
+// into the history, and deleting a row only adds a deletion to the tables, so the tables come after everything else.
+//
+// An erasure stores nothing about itself. Each step can be repeated, so it simply begins again after a restart. It
+// never takes the log away from a member or a continuous backup that needs it, but waits and says so.
+import { awaitReadIndex } from '../../backup/full/create-backup.ts'
+import { isDataLoss } from '../../base/data-loss.ts'
+import type { Env } from '../../base/env.ts'
+import { sleep } from '../../base/process/sleep.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
+import { errorText } from '../../base/usage-error.ts'
+import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import type { ServerMachine } from '../../node/server-machine.ts'
+import { stoppedError } from '../../node/write-result.ts'
+import type { Index } from '../../raft/types.ts'
+import type { StateErasure } from '../../state/kv/erasure.ts'
+import { isStateDirectoryName, stateDirectoryName } from '../../storage/log/base-record.ts'
+import { acknowledgementOf, findStoredResults, isStillStored } from './stored-results.ts'
+
+const pollMs = 50
+const acknowledgementsAtOnce = 512
+/** `stretto repair` keeps the files that it replaces, and an interrupted repair or restore may leave its own. */
+const setAsideName = /^(repaired-\d+|mending|restoring|making-\d+)$/
+
+const logObstacles = {
+  flush: 'flushing the state',
+  backup: 'waiting until the continuous backup has the log',
+  member: 'waiting for a member that lags and still needs the log'
+} as const
+
+export interface NodeErasureParts {
+  readonly env: Env
+  readonly runtime: NodeRuntime
+  readonly machine: ServerMachine
+  readonly revision: number
+}
+
+/** One erasure within one run of a node. If the run ends first, `run` rejects or never settles. */
+export class NodeErasure {
+  readonly parts: NodeErasureParts
+  /** What the erasure does or waits for. */
+  activity = ''
+  #percent = 0
+  #isPurgingTables = false
+
+  constructor(parts: NodeErasureParts) {
+    this.parts = parts
+  }
+
+  /** An estimate of the progress that never decreases. The tables count as the second half. */
+  get percent(): number {
+    if (this.#isPurgingTables)
+      this.#percent = Math.max(this.#percent, 50 + Math.floor(45 * this.parts.machine.erasure!.purgedShare))
+    return this.#percent
+  }
+
+  async run(): Promise<void> {
+    const { runtime, machine, revision } = this.parts
+    const state = machine.erasure
+    if (state === undefined) throw new Error('this node runs a state machine without history')
+    this.#begin(0, 'catching up with the leader')
+    await this.#catchUp()
+    if (machine.compactedRevision() < revision)
+      throw new Error(`the history before revision ${revision} is not compacted: use 'stretto compact --physical'`)
+    this.#begin(5, 'compacting the log')
+    const base = await this.#compactLog(state)
+    this.#begin(15, 'rewriting the files of the log')
+    await toPromise(done => runtime.log.purge(done))
+    this.#begin(30, 'removing the results that are kept for retries')
+    await this.#dropStoredResults()
+    await this.#purgeState(state, base).catch((error: unknown) => {
+      // The node then repairs its state, so that the next attempt can succeed.
+      if (isDataLoss(error)) runtime.node.reportStateCorruption(error)
+      throw error
+    })
+    this.#begin(95, 'waiting until other copies of the state are removed')
+    await this.#refuseOtherCopies()
+  }
+
+  #begin(percent: number, activity: string): void {
+    this.#percent = percent
+    this.activity = activity
+  }
+
+  async #pause(): Promise<void> {
+    await sleep(this.parts.env, pollMs)
+    if (this.parts.runtime.node.run.hasEnded) throw stoppedError
+  }
+
+  async #catchUp(): Promise<void> {
+    for (;;) {
+      try {
+        return await awaitReadIndex(this.parts.runtime)
+      } catch (error) {
+        this.activity = `catching up with the leader (${errorText(error)})`
+        await this.#pause()
+      }
+    }
+  }
+
+  /** Compacts all records that were executed up to the revision, and returns the new base of the log. */
+  async #compactLog(state: StateErasure): Promise<Index> {
+    const { runtime, machine, revision } = this.parts
+    const { node, log } = runtime
+    const flushAbove = await toPromise<Index>(done => state.findFlushAbove(revision, done))
+    const least = machine.hasOldFormat?.() === true ? log.base.index + 1 : 0
+    const end = Math.min(node.applied, Math.max(flushAbove, least))
+    while (log.base.index < end || !state.knowsLogBase(log.base.index)) {
+      const obstacle = node.logCompaction.release(end)
+      this.activity = obstacle === null ? 'compacting the log' : logObstacles[obstacle]
+      if (obstacle === 'flush') await toPromise<number>(done => state.flush(done))
+      await this.#pause()
+    }
+    return log.base.index
+  }
+
+  /** A client whose answer was lost first gets the default timeout of a request to ask for it again. */
+  async #dropStoredResults(): Promise<void> {
+    const { env, runtime, revision } = this.parts
+    const { node, replicatedMachine } = runtime
+    const dueAt = env.now() + node.limits.timeoutMsDefault
+    let results = findStoredResults(replicatedMachine.sessions, revision)
+    while (results.length > 0) {
+      const due = env.now() < dueAt ? [] : results.slice(0, acknowledgementsAtOnce)
+      // A refused record leaves its result in the list, so it is proposed again.
+      await Promise.all(due.map(result => new Promise(resolve => node.write(acknowledgementOf(result), resolve))))
+      await this.#pause()
+      results = results.filter(isStillStored)
+    }
+  }
+
+  async #purgeState(state: StateErasure, base: Index): Promise<void> {
+    this.#begin(40, 'deleting the history')
+    // This flush replaces the stored sessions, and makes the compaction revision durable before its rows are deleted.
+    const compacted = await toPromise<number>(done => state.flush(done))
+    await toPromise(done => state.deleteHistory(base, compacted, done))
+    this.#begin(50, 'rewriting the tables, or waiting for a backup or a snapshot that reads them')
+    this.#isPurgingTables = true
+    await toPromise(done => state.purgeTables(done))
+  }
+
+  /** A directory that was set aside may hold the only copy of other data, so only the operator may delete it. */
+  async #refuseOtherCopies(): Promise<void> {
+    const { runtime, machine } = this.parts
+    const { receiver, repair } = runtime.node.stateSources
+    while (receiver.meta !== null || machine.hasOldFormat?.() === true) await this.#pause()
+    if (repair.reason !== null) throw new Error(`its state must be repaired first: ${repair.reason}`)
+    const names = await toPromise<readonly string[]>(done => runtime.directory.list(done))
+    const setAside = names.filter(name => setAsideName.test(name))
+    if (setAside.length > 0) throw new Error(`old files remain: delete ${setAside.join(', ')} in its data directory`)
+    const active = stateDirectoryName(runtime.log.base.state)
+    const unused = names.find(name => isStateDirectoryName(name) && name !== active)
+    if (unused !== undefined) throw new Error(`old files remain in ${unused}: restart the node, which removes them`)
+  }
+}

@@ -1,0 +1,68 @@
+// Runs one erasure at a time for the callers of `/erase`, who repeat their request until it reports an outcome.
+//
+// The same request begins the work and asks for its progress. A caller therefore needs no special case for a node that
+// has restarted, and no connection has to stay open for a long time.
+import { errorText } from '../../base/usage-error.ts'
+import type { NodeId } from '../../raft/types.ts'
+import { NodeErasure, type NodeErasureParts } from './erase-node.ts'
+
+/** An outcome that nobody has fetched within this time belongs to a caller that has left. */
+const outcomeKeptMs = 30_000
+
+interface ErasureProgress {
+  readonly state: 'running' | 'erased' | 'failed'
+  readonly percent: number
+  /** What the node does or waits for, or why it has failed. It is empty after a success. */
+  readonly detail: string
+}
+
+/** The answer of `/erase`. It names the node, because an address may lead to another one than the caller expects. */
+export interface ErasureReport extends ErasureProgress {
+  readonly id: NodeId
+  readonly incarnation: string
+}
+
+interface ErasureJob {
+  readonly erasure: NodeErasure
+  /** Null while the erasure runs. */
+  outcome: ErasureProgress | null
+  expiresAt: number
+}
+
+/** The erasures of one server process. */
+export class ErasureJobs {
+  #job: ErasureJob | null = null
+
+  /** An outcome is reported only once, so that a later request examines the files again. */
+  request(parts: NodeErasureParts): ErasureReport {
+    const job = this.#job !== null && isRelevant(this.#job, parts) ? this.#job : begin(parts)
+    const { erasure, outcome } = job
+    const { id, incarnation } = parts.runtime.metadataStore.metadata
+    this.#job = outcome === null ? job : null
+    return { id, incarnation, ...(outcome ?? { state: 'running', percent: erasure.percent, detail: erasure.activity }) }
+  }
+}
+
+/** A request waits for any erasure that runs, but accepts only an outcome that covers its own revision. */
+function isRelevant(
+  { erasure, outcome, expiresAt }: ErasureJob,
+  { env, runtime, revision }: NodeErasureParts
+): boolean {
+  if (erasure.parts.runtime !== runtime || env.now() > expiresAt) return false
+  if (outcome === null || erasure.parts.revision === revision) return true
+  return outcome.state === 'erased' && erasure.parts.revision > revision
+}
+
+function begin(parts: NodeErasureParts): ErasureJob {
+  const erasure = new NodeErasure(parts)
+  const job: ErasureJob = { erasure, outcome: null, expiresAt: Number.POSITIVE_INFINITY }
+  const end = (outcome: ErasureProgress): void => {
+    job.outcome = outcome
+    job.expiresAt = parts.env.now() + outcomeKeptMs
+  }
+  erasure.run().then(
+    () => end({ state: 'erased', percent: 100, detail: '' }),
+    (error: unknown) => end({ state: 'failed', percent: erasure.percent, detail: errorText(error) })
+  )
+  return job
+}

@@ -1,0 +1,107 @@
+// The steps that remove old values and the names of deleted keys from the files of the key-value state.
+//
+// The history deletes its old rows in the background too, but it skips rows that it cannot read, and may put the work
+// off after a restart. The steps here either do all of their work or fail. `server/maintenance/erase-node.ts` calls
+// them in order. A step that is in progress when the machine ends may never call back.
+import type { Done, Env } from '../../base/env.ts'
+import type { Index } from '../../raft/types.ts'
+import { RowBatch } from '../../storage/lsm/batch.ts'
+import type { DurableState } from '../../storage/rows/durable-state.ts'
+import {
+  allFlushRows,
+  effectsUpTo,
+  flushRowKey,
+  historyRange,
+  indexOfFlushRow,
+  revisionOfHistory
+} from '../../storage/rows/row-format.ts'
+import type { RowStore } from '../../storage/rows/row-store.ts'
+import { type RowSweepParts, sweepRows } from './table/row-sweep.ts'
+
+interface StateErasureParts {
+  readonly store: RowStore
+  readonly env: Env
+  readonly state: DurableState
+  /** Stops the machine after a failed write. */
+  readonly failed: (error: Error) => void
+  /** The log base for which the history has raised the compaction revision. */
+  readonly checkedLogBase: () => Index
+  /** Runs the work while scans that wait for their clients are suspended. */
+  readonly suspendingReaders: (work: (done: Done) => void, done: Done) => void
+}
+
+/** The part of a physical compaction that concerns the state. */
+export class StateErasure {
+  readonly #parts: StateErasureParts
+  readonly #sweepParts: RowSweepParts
+  readonly #awaitingFlush: Done<number>[] = []
+
+  constructor(parts: StateErasureParts) {
+    const { store, env, state, failed } = parts
+    const whenFree = (go: () => void): void => {
+      if (state.ended() === null) go()
+    }
+    this.#parts = parts
+    this.#sweepParts = { store, env, failed, whenFree, passes: () => false }
+  }
+
+  /** Has the node flush the state even if nothing has changed. Returns the compaction revision that is then durable. */
+  flush(done: Done<number>): void {
+    this.#awaitingFlush.push(done)
+  }
+
+  get awaitsFlush(): boolean {
+    return this.#awaitingFlush.length > 0
+  }
+
+  /** The machine calls this when a flush begins, and calls the result when that flush has ended. */
+  flushBegins(): Done<number> {
+    const waiting = this.#awaitingFlush.splice(0)
+    return (error, compacted) => {
+      for (const done of waiting) done(error, compacted)
+    }
+  }
+
+  /**
+   * Returns the last record of the first flush above `revision`, or Infinity if there is none. A flush at the revision
+   * itself is not enough: a repeated deletion after it names the key without raising the revision.
+   */
+  findFlushAbove(revision: number, done: Done<Index>): void {
+    let index: Index | null = null
+    const look = (key: Buffer, row: Buffer): false | 'stop' => {
+      index = indexOfFlushRow(key, row)
+      return index !== null && 'stop'
+    }
+    const range = { from: flushRowKey(revision + 1), to: allFlushRows.to }
+    sweepRows(this.#sweepParts, range, look, error => done(error, index ?? Number.POSITIVE_INFINITY))
+  }
+
+  /** Whether the compaction revision has been raised for a log that begins after `base`. */
+  knowsLogBase(base: Index): boolean {
+    return this.#parts.checkedLogBase() >= base
+  }
+
+  /** Deletes the effects of the records up to `base`, and the history up to the durable compaction revision. */
+  deleteHistory(base: Index, compacted: number, done: Done): void {
+    const isCompacted = (key: Buffer): boolean => revisionOfHistory(key) <= compacted
+    const sync: Done = error => {
+      if (error !== null) return done(error)
+      this.#parts.store.write(new RowBatch(), true, error => (error === null ? done(null) : this.#parts.failed(error)))
+    }
+    sweepRows(this.#sweepParts, historyRange, isCompacted, error => {
+      if (error === null) sweepRows(this.#sweepParts, effectsUpTo(base), () => true, sync)
+      else done(error)
+    })
+  }
+
+  /** Rewrites the tables that have replaced or deleted rows, and waits until the old files are gone. */
+  purgeTables(done: Done): void {
+    const { store, suspendingReaders } = this.#parts
+    suspendingReaders(purged => store.purge(purged), done)
+  }
+
+  /** The progress of `purgeTables`, from 0 to 1. It returns to 0 after each pass over the tables. */
+  get purgedShare(): number {
+    return this.#parts.store.compactedShare
+  }
+}

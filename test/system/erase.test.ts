@@ -1,0 +1,226 @@
+// After `stretto compact --physical`, no file of a member has erased data, or the command names that member.
+import { once } from 'node:events'
+import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { t } from 'tap'
+import { freePorts } from '../../bin/support/local-cluster.ts'
+import { toPromise } from '../../lib/base/process/to-promise.ts'
+import type { Client } from '../../lib/client/client.ts'
+import { createStateFiles } from '../../lib/storage/files/state-files.ts'
+import { RowBatch } from '../../lib/storage/lsm/batch.ts'
+import { effectsKey, historyKey, writePacked } from '../../lib/storage/rows/row-format.ts'
+import { toOldState } from '../helpers/cluster/data-directories.ts'
+import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
+import { NodeWithUsers } from '../helpers/cluster/node-with-users.ts'
+import { ask, RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
+import { filesWith } from '../helpers/files-with.ts'
+import { until } from '../helpers/time/awaited.ts'
+
+// The tests mostly wait for their clusters.
+t.jobs = 5
+
+/** Every key and value that has to go contains this text. */
+const secret = 'PERSONAL'
+const patient = ['--timeout', '60s']
+
+function erase(endpoint: string, revision: number, ...args: readonly string[]) {
+  return runCommand(['compact', String(revision), '--physical', '--endpoints', endpoint, ...args])
+}
+
+/** A node flushes its state before it serves a backup. */
+async function flush(...addresses: readonly string[]): Promise<void> {
+  for (const address of addresses) await until('a backup', async () => (await ask(address, '/snapshot')).status === 200)
+}
+
+/** Replaces a secret value with plain writes, whose results hold no data. */
+async function replaceSecret(db: Client): Promise<number> {
+  await db.put('key', secret)
+  return (await db.put('key', 'public')).revision
+}
+
+t.test('values and names leave the files of voters and learners, under load and despite a restart', async t => {
+  const cluster = await RealCluster.startInProcess(t)
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
+  const own = ['--id', 'n4', '--listen', address, '--data-dir', cluster.dataDir('n4'), '--ballast', '0', '--learner']
+  const learner = new InProcessNode([...own, '--join', cluster.address('n1'), '--peer-secret-file', cluster.secretFile])
+  t.teardown(() => learner.stop())
+  await learner.ready()
+  const db = cluster.client()
+  await db.put('kept', 'an old value that is still current')
+  await db.put('replaced', secret)
+  await db.put(`user/${secret}/leased`, secret, { ttl: '1h' })
+  await db.put(`user/${secret}/appended`, secret)
+  await db.append(`user/${secret}/appended`, 'more')
+  await db.put('short', secret)
+  await db.put('long', secret.repeat(100))
+  await flush(...cluster.endpoints, address)
+  // Each of these clients leaves a result that it never acknowledges.
+  const idle = cluster.client()
+  await idle.delete('short', { previous: true })
+  await cluster.client().delete('long', { previous: true })
+  await t.rejects(cluster.client().put('replaced', 'x', { ifRevision: 0 }), { code: 'CONDITION_FAILED' })
+  await db.put('replaced', 'public')
+  const { revision } = await db.deleteRange({ prefix: `user/${secret}/` })
+  await flush(...cluster.endpoints, address)
+  await db.deleteRange({ prefix: `user/${secret}/` })
+  for (const id of [...cluster.ids, 'n4'])
+    for (const part of ['log', 'state-1']) t.not(filesWith(join(cluster.dataDir(id), part), secret).length, 0, part)
+
+  const load = { isRunning: true, count: 0 }
+  const loaded = (async () => {
+    for (; load.isRunning; load.count++) await db.increment('count')
+  })()
+  const erasing = erase(cluster.address('n1'), revision, ...patient)
+  const follower = (await cluster.followers())[0]!
+  await statusOnce(cluster.address(follower), ({ firstIndex }) => firstIndex > 1)
+  await cluster.node(follower).stop()
+  await cluster.start(follower).ready()
+  const { code, out, err } = await erasing
+  t.same(filesWith(cluster.directory, secret), [])
+  load.isRunning = false
+  await loaded
+  t.equal(code, 0, err)
+  t.match(JSON.parse(out), { erased: true, members: ['n1', 'n2', 'n3', 'n4'].map(id => ({ id, state: 'erased' })) })
+  t.match(err, /^\d+\/100 n\d: .*100\/100 erased\n$/s)
+  t.equal((await idle.increment('count')).value, load.count + 1, 'each write counts once, and the session continues')
+  for (const id of cluster.ids)
+    t.equal((await cluster.clientOf(id).get('kept'))?.value, 'an old value that is still current')
+})
+
+t.test('members that are stopped, too old or have set-aside files are named, and a later run erases them', async t => {
+  const cluster = await RealCluster.startInProcess(t)
+  const revision = await replaceSecret(cluster.client())
+  await flush(...cluster.endpoints)
+  const [away, other] = (await cluster.followers()) as [string, string]
+  const endpoint = cluster.address(other)
+  await cluster.node(away).stop()
+  const unreachable = new RegExp(`old data may remain: .*${away} at \\S+ is unreachable`)
+  t.match(await erase(endpoint, revision), { code: 5, err: unreachable, out: /"erased":false/ })
+  t.not(filesWith(cluster.dataDir(away), secret).length, 0)
+
+  let answer: object = { error: 'unknown path' }
+  const standIn = createServer((_, response) => response.end(JSON.stringify(answer)))
+  await once(standIn.listen(Number(cluster.address(away).split(':')[1]), '127.0.0.1'), 'listening')
+  t.match(await erase(endpoint, revision, ...patient), { code: 1, err: new RegExp(`${away} at \\S+ runs a release`) })
+  for (const id of cluster.running) t.same(filesWith(cluster.dataDir(id), secret), [], 'the others are erased')
+  answer = { id: away, incarnation: 'another', state: 'erased' }
+  t.match(await erase(endpoint, revision, ...patient, '--max-wait', '1ms'), { code: 5, err: /another node answers/ })
+  standIn.close().closeAllConnections()
+
+  const setAside = join(cluster.dataDir(away), 'repaired-1')
+  mkdirSync(setAside)
+  await cluster.start(away).ready()
+  t.match(await erase(endpoint, revision, ...patient), { code: 1, err: /delete repaired-1 in its data directory/ })
+  renameSync(setAside, join(cluster.dataDir(away), 'state-99'))
+  t.match(await erase(endpoint, revision, ...patient), { code: 1, err: /state-99: restart the node/ })
+  await cluster.node(away).stop()
+  await cluster.start(away).ready()
+  t.match(await erase(endpoint, revision, ...patient), { code: 0 })
+  t.same(filesWith(cluster.directory, secret), [])
+})
+
+t.test('the log stays until the backup has it, and a backup at a new location has no erased data', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, db] = [cluster.address('n1'), cluster.client()]
+  const [first, second] = [join(cluster.directory, 'first'), join(cluster.directory, 'second')]
+  const backUpTo = async (bucket: string): Promise<void> => {
+    await cluster.node('n1').stop()
+    mkdirSync(bucket)
+    await cluster.start('n1', { args: ['--backup-to', pathToFileURL(bucket).href] }).ready()
+    await statusOnce(address, ({ backup }) => backup!.restorableIndex > 0)
+  }
+  await backUpTo(first)
+  // A file in the place of the directory for the log makes its uploads fail.
+  const blocker = join(first, (await cluster.status('n1')).clusterId, '1'.padStart(16, '0'), '0'.repeat(12))
+  rmSync(blocker, { recursive: true, force: true })
+  writeFileSync(blocker, '')
+  const revision = await replaceSecret(db)
+  await until('the erasure to wait for the backup', async () => {
+    const { code, err } = await erase(address, revision, ...patient, '--max-wait', '300ms')
+    if (code !== 5) throw new Error(`the exit code is ${code}: ${err}`)
+    return err.includes('within --max-wait (waiting until the continuous backup has the log)')
+  })
+  rmSync(blocker)
+  t.match(await erase(address, revision, ...patient), { code: 0 })
+  t.same(filesWith(cluster.dataDir('n1'), secret), [])
+  t.not(filesWith(first, secret).length, 0, 'the backup has no gap, so it has the old value')
+
+  await backUpTo(second)
+  t.match(await runCommand(['snapshot', 'verify', pathToFileURL(second).href]), { code: 0 })
+  t.not(filesWith(second, 'public').length, 0)
+  rmSync(first, { recursive: true })
+  t.same(filesWith(cluster.directory, secret), [])
+})
+
+t.test('the history of later flushes stays readable, and invalid requests change nothing', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, db] = [cluster.address('n1'), cluster.client()]
+  const revision = await replaceSecret(db)
+  const later = await db.put('other', 'earlier')
+  await flush(address)
+  await db.put('other', 'current')
+  await flush(address)
+  const post = (query: string) => ask(address, `/erase${query}`, { method: 'POST' })
+  for (const query of ['', '?revision=0', '?revision=1e3']) t.equal((await post(query)).status, 400, query)
+  t.equal((await ask(address, '/erase?revision=1')).status, 405)
+  await until('the refusal of history that is not compacted', async () => (await post('?revision=2')).status === 409)
+  t.match(await erase(address, revision + 100, ...patient), { code: 1, err: /revision/ })
+  t.match(await runCommand(['compact', '1', '--max-wait', '1s', '--endpoints', address]), { code: 2 })
+  t.equal((await db.get('key', { atRevision: revision - 1 }))?.value, secret)
+
+  const plain = await runCommand(['compact', String(revision), '-o', 'table', '--endpoints', address, ...patient])
+  t.match(plain.out, `'stretto compact ${revision} --physical' erases them`)
+  t.match(await erase(address, revision, ...patient), { code: 0 })
+  t.same(filesWith(cluster.directory, secret), [])
+  t.equal((await db.get('other', { atRevision: later.revision }))?.value, 'earlier')
+})
+
+t.test('a state in the format of an older release goes too', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, db] = [cluster.address('n1'), cluster.client()]
+  await db.put('key', secret)
+  await flush(address)
+  await cluster.node('n1').stop()
+  await toOldState(cluster.dataDir('n1'))
+  await cluster.start('n1').ready()
+  const { revision } = await db.put('key', 'public')
+  t.match(filesWith(cluster.directory, secret).join(), /state-1.\d+\.(ldb|log)/)
+  t.match(await erase(address, revision, ...patient), { code: 0 })
+  t.same(filesWith(cluster.directory, secret), [])
+})
+
+t.test('rows that the background compaction of the history has left are erased', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, db] = [cluster.address('n1'), cluster.client()]
+  const revision = await replaceSecret(db)
+  await db.put('other', 'value')
+  t.match(await erase(address, revision, ...patient), { code: 0 })
+  await cluster.node('n1').stop()
+  // A node does not search a history of more than 1 MiB when it starts, and the base of the log will not move again.
+  const rows = new RowBatch()
+  const values = [Buffer.from(secret.repeat(200_000))]
+  for (const key of [historyKey('a', 2), historyKey('b', 2), effectsKey(2)]) rows.put(key, writePacked(key, values))
+  const store = createStateFiles(join(cluster.dataDir('n1'), 'state-1'))
+  await toPromise(done => store.open(done))
+  await toPromise(done => store.write(rows, true, done))
+  await toPromise(done => store.close(done))
+  await cluster.start('n1').ready()
+  t.match(await erase(address, revision, ...patient), { code: 0 })
+  t.same(filesWith(cluster.directory, secret), [])
+})
+
+t.test('only an administrator may erase, which includes the results of other users', async t => {
+  const node = await NodeWithUsers.start(t)
+  const eve = node.client({ user: 'eve', password: 'pass:word' })
+  await eve.put('a/key', secret)
+  const { revision } = await eve.delete('a/key', { previous: true })
+  const command = ['compact', String(revision), '--physical', '--endpoints', node.address, ...patient]
+  const as = (user: string, password: string) =>
+    runCommand([...command, '--user', user], { env: { STRETTO_PASSWORD: password } })
+  t.match(await as('eve', 'pass:word'), { code: 7 })
+  t.equal((await node.get('/erase?revision=1', `Basic ${btoa('eve:pass:word')}`, 'POST')).status, 403)
+  t.match(await as('root', 'secret'), { code: 0 })
+})
