@@ -10,7 +10,7 @@ import { Tree } from '../../../lib/storage/lsm/tree.ts'
 import { expected, read } from './harness.ts'
 
 /** With these limits, a hundred rows fill many partitions, and merges of runs interrupt a compaction. */
-const limits = { ...treeLimits, baseTableBytes: 512, mergeBytesMax: 1_024, runsMax: 3, runsMergedMin: 2 }
+const smallLimits = { ...treeLimits, baseTableBytes: 512, mergeBytesMax: 1_024, runsMax: 3, runsMergedMin: 2 }
 const keyCount = 100
 
 type Change = readonly [key: number, isDeleted: boolean]
@@ -26,7 +26,7 @@ class SteppedTree {
   readonly #steps: (() => void)[] = []
   #values = 0
 
-  constructor() {
+  constructor(limits = treeLimits) {
     const directory = this.#directory()
     const after = (_: number, next: () => void) => {
       this.#steps.push(next)
@@ -100,7 +100,7 @@ const writes = fc.array(changes, { minLength: 1, maxLength: 6 })
 
 t.test('no file has what was replaced or deleted before a purge, and all other rows stay', async t => {
   const property = fc.property(writes, writes, fc.boolean(), (before, during, hasReader) => {
-    const stepped = new SteppedTree()
+    const stepped = new SteppedTree(smallLimits)
     const { tree } = stepped
     stepped.write(Array.from({ length: keyCount }, (_, key) => [key, false]))
     stepped.call(done => tree.compact(done))
