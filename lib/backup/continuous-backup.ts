@@ -1,5 +1,5 @@
-// Assembles the continuous backup that the options of a node ask for (`--backup-to`): its uploader, and the start of a
-// new cluster from it.
+// Assembles the continuous backup of a node (`--backup-to`) from its two main parts: the uploader, and the code that
+// starts a new cluster from the backup. `docs/internals/backup.md` explains the design.
 import { sleep } from '../base/process/sleep.ts'
 import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
@@ -17,7 +17,7 @@ import type { ObjectStore } from './stores/object-store.ts'
 import type { OpenRequests } from './stores/open-requests.ts'
 import { BackupUploader, type BackupUploaderParts } from './upload/uploader.ts'
 
-/** What the life cycle of an ephemeral node asks its backup. */
+/** The parts of the backup that decide when an ephemeral node may create a cluster, is ready, and must end. */
 export interface EphemeralBackup {
   readonly vacancy: BackupVacancy
   readonly survival: SurvivalWatch
@@ -31,7 +31,10 @@ export interface ContinuousBackup {
   /** Null unless the node is ephemeral. */
   readonly ephemeral: EphemeralBackup | null
   readonly uploader: BackupUploader
-  /** What the next run needs. `disk`: the data directory. `hasServed`: this process has had a run before. */
+  /**
+   * Returns the hooks by which the next run of the node uses the backup. `disk` is the data directory, and `hasServed`
+   * says whether this process has had a run before.
+   */
   readonly runParts: (
     disk: StateDisk,
     hasServed: boolean
@@ -42,7 +45,7 @@ export interface ContinuousBackup {
 interface NodeAccess
   extends Pick<ColdStartParts, 'env' | 'warn' | 'waits' | 'restart' | 'halt'>,
     Pick<BackupUploaderParts, 'runtime' | 'machine'> {
-  /** Absent: the node neither uses the backup through other nodes, nor lets them use it through this one. */
+  /** Lets nodes forward requests to the bucket for each other. Without it, the node uses only its own access. */
   readonly relay?: RelayNetwork | undefined
 }
 
@@ -58,7 +61,7 @@ interface ServerAccess extends NodeAccess {
   readonly backupRequests: OpenRequests
 }
 
-/** Null without the option. */
+/** Opens the backup of a real process. Returns null if the node has no `--backup-to`. */
 export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | null {
   const { backupTo, backupKeys } = parts.options
   if (backupTo === null) return null
@@ -72,7 +75,8 @@ export function openContinuousBackup(parts: ServerAccess): ContinuousBackup | nu
 /** The simulator calls this with its own clock and bucket. */
 export function assembleContinuousBackup(parts: ContinuousBackupParts): ContinuousBackup {
   const { env, options, halt } = parts
-  // The last upload follows `halt`, and so may the closing of a claim. So each has requests of its own.
+  // `halt` aborts as soon as the node begins to stop, but two tasks still need the store after that: the last upload,
+  // and closing a generation that the node has claimed but not used. So each has an abort signal of its own.
   const [requests, claimRequests] = [new AbortController(), new AbortController()]
   halt.addEventListener('abort', () => {
     const abort = (): void => claimRequests.abort(halt.reason)
@@ -84,7 +88,9 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
   const claimStore = options.ephemeral === true ? open(claimRequests.signal) : undefined
   const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, { isEphemeral: true, secrets: options })
   const origin = new ColdStart({ ...common, alone: claimStore && { watch: searchWatch!, claimStore } })
-  // A platform lets an instance live until it is ready. Otherwise each restore could be longer than the last one.
+  // A restore reads every generation since the last full backup, so a series of short-lived instances makes restores
+  // ever longer. Platforms keep an instance alive until it is ready, so delaying readiness gives it time for a full
+  // backup.
   const overdueReasons = (): string[] =>
     origin.isFullBackupOverdue && uploader.isBeforeFullBackup
       ? ['making a full backup, because the last instances have all ended before theirs']

@@ -1,4 +1,5 @@
-// Opens a continuous backup as nodes and commands use it: through its encryption, also if it has no key.
+// Opens the store of a continuous backup for nodes and commands. The encryption layer is added even without a key, so
+// that an encrypted object is reported as needing a key, and not as corrupt.
 import { randomFillSync } from 'node:crypto'
 import type { BackupKeys } from '../storage/backup/encryption.ts'
 import { withEncryption } from './objects/encrypted-store.ts'

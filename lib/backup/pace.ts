@@ -1,33 +1,39 @@
 // The intervals and sizes of the continuous backup, and how they depend on each other. The simulator uses smaller ones.
 //
-// All waits are multiples of the interval of the head, 4 s:
+// The cluster that owns a backup rewrites a small object, the head, every 4 s as its heartbeat. Each write gives an
+// ephemeral leader a lease, during which no other cluster can take the backup over. Another cluster takes over only
+// after a silence, in which the head has not changed. These times are multiples of the heartbeat interval:
 //
-//    2 intervals  <  lease, 10 s  <  silence, 12 s  <  silence after a sign of life, 60 s
+//    2 intervals  <  lease, 10 s  <  silence, 12 s  <  silence of an owner that was seen running, 60 s
 //
 // - Safety needs only that the silence exceeds the lease. The difference allows for clocks that run at different rates.
-// - The lease exceeds two intervals, so that one renewal may hang without effect.
-// - A takeover that an operator has ordered by a restore waits for less than the lease, since that cluster serves
-//   already.
+// - The lease exceeds two intervals, so that it survives one renewal that hangs.
+// - A cluster that an operator has restored by hand waits for less than the lease. It serves while it waits, so a
+//   longer wait would not prevent two clusters from serving together.
 //
-// A platform allows a stop 30 s. An ephemeral voter waits up to 20 s to pass on its vote (`node/run/departure.ts`),
-// which leaves 10 s for the last upload. In that time the store repeats a request twice, after 2 s and 6 s
-// (`s3-store.ts`).
+// Platforms typically kill a process 30 s after asking it to stop. An ephemeral voter waits up to 20 s to pass on its
+// vote (`node/run/departure.ts`), which leaves 10 s for the last upload. That is enough to send an unanswered request
+// twice more, after 2 s and 6 s (`s3-store.ts`).
 
 export interface BackupPace {
-  /** Between two uploads of the log. */
+  /** The interval between two uploads of the log. */
   readonly uploadMs: number
-  /** Between two signs of life. Each is a request that the bucket charges for, also while the cluster is idle. */
+  /** The interval between two writes of the head. The bucket charges for each, also while the cluster is idle. */
   readonly headMs: number
-  /** Between two inventories of the objects, for each page that their listing has. */
+  /** The interval at which the leader looks for lost objects. It is multiplied by the pages that the listing has. */
   readonly checkMs: number
-  /** Between two removals of old objects, unless a full backup or a fault causes one earlier. */
+  /** The interval between two removals of old objects. A full backup or a fault can cause an earlier one. */
   readonly retentionMs: number
-  /** A new full backup follows after this many bytes of log, or as many as the last one had (`logLimitsAfter`). */
+  /**
+   * A new full backup is due when the log since the last one exceeds both this size and the size of that backup.
+   * Ephemeral clusters use a quarter of this size (`logLimitsAfter`).
+   */
   readonly logBytesMin: number
+  /** A new full backup is also due when the last one is this old. */
   readonly stateMsMax: number
   /** Size of the parts of a full backup. */
   readonly partBytes: number
-  /** How long a node that stops may take for its last upload. */
+  /** How long a stopping node may take for its last upload. An ephemeral voter gets `finalUploadMs` instead. */
   readonly stopMs: number
 }
 
@@ -42,16 +48,20 @@ export const usualPace: BackupPace = {
   stopMs: 4_000
 }
 
-/** In intervals of the head. */
+/** The lengths of the lease and of the silences, as multiples of `headMs`. */
 export const intervals = {
-  /** From the sending of a head until the end of the lease that it gives. */
+  /** How long a lease lasts, counted from when the leader has sent the head. */
   lease: 2.5,
   /** An owner whose head stays the same for this long has stopped. */
   silence: 3,
-  /** A cluster that an operator has created to replace the owner has no backup while it waits. */
+  /**
+   * The silence that a cluster restored by an operator waits for. It is short, because that cluster already accepts
+   * writes and cannot upload them yet.
+   */
   silenceIfReplaced: 1.5,
   /**
-   * An observer that waits for weeks beside a running owner would otherwise take over during its first short outage.
+   * The silence that an observer waits for once it has seen the owner write. A cluster that waits for weeks beside a
+   * running owner must not take over during the owner's first short outage.
    */
   silenceOnceSeen: 15
 }

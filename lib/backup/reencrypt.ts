@@ -1,8 +1,11 @@
 // Writes the objects of a continuous backup again with its current key, so that the earlier keys can be given up.
 //
-// It runs beside the owner, and can be repeated after an interruption. No plaintext changes, so to the owner each write
-// is a request that arrives twice. It never writes the head of the newest generation, on which the lease rests. The
-// records of lineage come last: a node that gives up a key too early cannot read them, and says so at once.
+// The cluster that owns the backup may keep running, and an interrupted run can be repeated. That is safe because no
+// plaintext changes. The exception is the head of the newest generation, which the owner rewrites as its heartbeat.
+// This module never writes it, because it could replace a newer head with an older one.
+//
+// The records of lineage (`owner/...`) are rewritten last. Every node reads them when it starts, so a node from which
+// the old key is removed too early reports that immediately, and not only in a later restore.
 import { UsageError } from '../base/usage-error.ts'
 import { type BackupKeys, type FillRandom, isWrittenWith } from '../storage/backup/encryption.ts'
 import { decryptObject, withEncryption } from './objects/encrypted-store.ts'
@@ -51,7 +54,8 @@ export async function reencryptObjects(
   const total = groups.flat().length
   let [objects, rewritten] = [0, 0]
   const rewrite = async (name: string): Promise<void> => {
-    // The owner may have removed the object. If it does so before the write, its next removal finds the object again.
+    // The owner may remove an expired object at any time. If it does so between this read and the write, the object
+    // reappears, and the owner removes it again later.
     const bytes = await raw.get(name)
     if (bytes === null || isWrittenWith(key, name, bytes)) return
     await store.put(name, await decryptObject(url, name, bytes, keys))

@@ -16,7 +16,7 @@ import { type BackupHeader, backupTrailerBytes, writeBackupHeader } from '../../
 import type { SnapshotSource } from '../../storage/snapshot.ts'
 
 const pieceBytes = 262_144
-/** A waiting backup causes a flush; after this time the disk must be stalled. */
+/** How long a backup waits for the flush that it has requested. Only a stalled disk takes longer. */
 const flushMsMax = 30_000
 
 export interface OpenBackup {
@@ -34,8 +34,8 @@ interface FrozenBackup extends OpenBackup {
 }
 
 /**
- * Waits for a read index first, so that the backup contains every write acknowledged before the call. Calls `completed`
- * when all of it was taken.
+ * Opens a backup that contains every write acknowledged before the call. Calls `completed` when the caller has read its
+ * last piece.
  * @throws StrettoError UNAVAILABLE, TIMED_OUT, BAD_REQUEST if only the application can read the state
  */
 export async function openBackup(
@@ -55,7 +55,7 @@ export function awaitReadIndex({ node }: NodeRuntime): Promise<void> {
   return toPromise(done => node.read(terms, error => done(error)))
 }
 
-/** A backup of all that this node has applied, which needs no leader. */
+/** Opens a backup of what this node has applied. It works without a leader, but may miss the newest writes. */
 export async function freezeBackup(env: Env, runtime: NodeRuntime, completed: () => void): Promise<FrozenBackup> {
   const source = await readState<SnapshotSource | null>(runtime, done => freeze(env, runtime, done))
   if (source === null) {
@@ -89,7 +89,7 @@ function freeze(env: Env, { node, replicatedMachine }: NodeRuntime, done: Done<S
   const cancel = replicatedMachine.snapshot(done, node.applied, stopTimer)
 }
 
-/** Corruption that a backup finds is repaired. */
+/** Runs a read of the state. If that finds corruption, it also reports it to the node, which repairs its state. */
 async function readState<T>({ node }: NodeRuntime, read: (done: Done<T>) => void): Promise<T> {
   try {
     return await toPromise(read)
@@ -115,7 +115,7 @@ function headerOf({ metadataStore, log }: NodeRuntime, { last, sidecar, size, ha
   return writeBackupHeader(header)
 }
 
-/** The file: the header, the snapshot, and the checksum of both. `rest` is awaited after each piece, with its size. */
+/** Yields the header, the snapshot, and the checksum of both. `rest` pauses after each piece, to limit the rate. */
 async function* chunksOf(
   runtime: NodeRuntime,
   header: Uint8Array,

@@ -1,4 +1,4 @@
-// Remembers when this node has served its last complete backup: as the time of an empty file in the data directory.
+// Remembers when this node last served a complete backup, as the modification time of a file in the data directory.
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { NodeLog } from '../../node/run/log.ts'
@@ -26,7 +26,7 @@ export class LastBackup {
     try {
       writeFileSync(this.#path, '', { mode: 0o600 })
     } catch {
-      // Without the file the time is forgotten at the next start.
+      // The backup itself has succeeded. Without the file, only its time is forgotten at the next start.
     }
   }
 }

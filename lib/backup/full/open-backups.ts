@@ -1,4 +1,5 @@
-// The backups that a node is serving. Their number and idle time are limited, since each keeps old files of the state.
+// The backups that a node is sending to clients. Their number and idle time are limited, because each one keeps the
+// node from deleting old files of its state.
 import type { Cancel, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { OpenBackup } from './create-backup.ts'

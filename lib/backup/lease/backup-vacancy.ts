@@ -1,5 +1,5 @@
-// Tells an ephemeral node what the continuous backup proves about its cluster. Such a node may begin a cluster alone,
-// and must not wait for a cluster that has ended.
+// Finds out from the continuous backup whether the cluster that owns it has ended. An ephemeral node without a cluster
+// uses this to decide whether to keep looking for that cluster, or to create a new one from the backup.
 import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
@@ -9,15 +9,18 @@ import { type OwnerState, type OwnerWatch, otherSecretReason } from './owner-wat
 export type Vacancy =
   /** The last voter has uploaded everything and stopped, which proves that the cluster has ended. */
   | { readonly state: 'closed' }
-  /** There is no backup, or its owner is silent. A cluster may still run, without access to the store. */
+  /** There is no backup, or its owner writes no heartbeats. A cluster without access to the store may still run. */
   | { readonly state: 'free' }
-  /** The backup has an owner, or cannot be read. */
+  /** The owner may be running or has another peer secret, or the backup cannot be read. */
   | { readonly state: 'taken'; readonly reason: string }
 
 /** Another node has claimed the backup first. This one searches again, and joins the cluster of that node. */
 export class BackupTakenError extends Error {}
 
-/** Ends an instance that has outlived its cluster. It would keep new instances from restoring the backup. */
+/**
+ * The error that ends an instance whose cluster is over. If it kept running, new instances would wait for its cluster
+ * instead of restoring the backup.
+ */
 export function clusterEndedError(cluster: string): StrettoError {
   const text = `cluster ${cluster} has ended and closed the backup: start this instance again`
   return new StrettoError('STOPPED', text, { fate: 'not-applied' })
@@ -33,10 +36,10 @@ export class BackupVacancy {
   readonly #store: ObjectStore
   readonly #watch: OwnerWatch
   #owner: Generation | undefined
-  /** What the watch has last said of that owner. */
+  /** The state of `#owner` at the last call of `read`. */
   #state: OwnerState | null = null
 
-  /** The claim uses the same `watch`, so that the owner's silence is waited for only once. */
+  /** Pass the same `watch` to `takeBackup` later, so that it need not wait for the owner's silence a second time. */
   constructor(store: ObjectStore, watch: OwnerWatch) {
     this.#store = store
     this.#watch = watch
@@ -62,8 +65,8 @@ export class BackupVacancy {
   }
 
   /**
-   * Whether this cluster has closed its backup, was replaced, or is silent. False if the store does not answer. For a
-   * node without data, which loses nothing if it ends too early.
+   * Whether this cluster has closed its backup, was replaced, or has stopped writing heartbeats. False if the store
+   * does not answer. Missing heartbeats are no proof, so only a node that has no data to lose may rely on this.
    */
   async hasEnded(cluster: string): Promise<boolean> {
     try {
@@ -80,7 +83,8 @@ export class BackupVacancy {
     const isNewest = known?.record === 'complete' && !(await hasLaterRecord(this.#store, known))
     if (isNewest && !this.#watch.hasNoHead) return known
     const found = (await readLineageEnd(this.#store)).at(-1)
-    // An emptied location does not prove that its owner has stopped. One that runs writes its head again.
+    // Somebody may have emptied the location while its owner runs. The node then keeps watching the owner that it
+    // knows, whose heartbeat will reappear.
     const mayRun = this.#state === 'running' || this.#state === 'unknown'
     this.#owner = found ?? (mayRun ? known : undefined)
     return this.#owner

@@ -8,19 +8,25 @@ import type { Directory } from '../../storage/log/directory.ts'
 import type { Generation } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
-/** The cluster has had a backup at this location, so an empty one is a fault, such as a disk that is not mounted. */
+/**
+ * Names the mark which says that the cluster has had a backup at this URL. If the node later finds the location empty,
+ * it assumes a fault, such as a disk that is not mounted, and does not begin a new backup.
+ */
 export function locationMark(cluster: string, url: string): string {
   return `backup-${cluster}-${crc32(url)}`
 }
 
-/** The node has uploaded all that it had, and never serves this cluster again. */
+/** Names the mark which says that the node has uploaded all its data, and must never serve this cluster again. */
 export function endMark(cluster: string): string {
   return `ended-${cluster}`
 }
 
 export const moveAdvice = 'choose another location for this one'
 
-/** Why a cluster must not begin its first generation after `owner`, or in an empty location; null if it may. */
+/**
+ * Returns why a cluster that has no generation in this backup must not begin one; null if it may.
+ * @param owner - The newest generation of the backup; undefined if the location is empty.
+ */
 export async function refusalOfLocation(
   { url }: ObjectStore,
   { directory, metadataStore, replicatedMachine }: NodeRuntime,
@@ -38,7 +44,7 @@ export async function hasMark(directory: Directory, mark: string): Promise<boole
   return (await namesIn(directory)).includes(mark)
 }
 
-/** Replaces the earlier mark of the same kind. It is durable when this resolves. */
+/** Creates the mark, and removes earlier ones of the same kind. The mark is on disk when this resolves. */
 export async function setMark(directory: Directory, mark: string): Promise<void> {
   const names = await namesIn(directory)
   if (names.includes(mark)) return

@@ -1,7 +1,7 @@
 // The object by which a waiting instance asks the owner of the backup to close it (`embedded/handover/`).
 //
-// It gives nobody a right. The owner decides whether it stops, and the asking instance claims the backup as it would
-// after any other stop. No data depend on the object, so one that cannot be read counts as absent.
+// The request does not transfer ownership. The owner decides whether it stops, and the asking instance then claims the
+// backup as it would after any other stop. No data depend on the object, so a corrupt one counts as absent.
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { readBackupHead, readLineageEnd } from '../objects/lineage.ts'
 import { handoverName } from '../objects/object-names.ts'
@@ -11,15 +11,17 @@ import type { ObjectStore } from '../stores/object-store.ts'
 export interface HandoverRequest {
   /** A random number that stays the same for one process. */
   readonly instance: number
-  /** Differs in each write. */
+  /**
+   * A random number that differs in each write, so that the owner can distinguish a repeated request from an old one.
+   */
   readonly nonce: number
-  /** The calls that wait are those of visitors, and not only background work. */
+  /** The instance needs the store to answer HTTP requests, and not only for background work. */
   readonly hasVisitors: boolean
 }
 
 /**
- * Asks the current owner, unless this instance could not restore its backup. It rejects if the credentials or the key
- * are wrong, and writes nothing if the peer secret is.
+ * Asks the current owner to hand the backup over. The owner must not stop for an instance that cannot restore it. So
+ * this rejects if the credentials or the backup key are wrong, and writes nothing if the peer secret differs.
  */
 export async function requestHandover(
   store: ObjectStore,

@@ -1,8 +1,8 @@
 // Decides whether the owner of a continuous backup has stopped, so that another cluster may take the backup over.
 //
-// There are two proofs: the owner has closed its generation, or its sign of life stays unchanged for several intervals.
-// The intervals are measured on the clock of the observer, and only while the store answers it: a store that is down
-// silences the owner as well.
+// A running owner rewrites a small object, its head, every few seconds. It counts as stopped if it has marked the head
+// as closed, or if the head stays unchanged for several intervals. That silence is measured on the clock of the
+// observer, and only while the store answers, because the owner cannot write to a store that is down.
 import type { Env } from '../../base/env.ts'
 import { listStates } from '../objects/catalog.ts'
 import {
@@ -18,24 +18,28 @@ import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 /**
- * `running`: it has written since the watch began, and has not been silent for long. `foreign`: it has another peer
- * secret, so the observer never takes over.
+ * - `stopped`: the owner has closed its generation, or has been silent for long enough.
+ * - `running`: it has written since the watch began, and does not count as stopped yet.
+ * - `foreign`: it has another peer secret, so the observer never takes over.
+ * - `unknown`: it has not written since the watch began, which is too short a time to decide.
  */
 export type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
 
 interface WatchTerms {
   /**
-   * The observer may have lost the claim to the owner, so the owner's restore counts as a sign of life. And the owner
-   * does not return after a close, so a head that adds nothing to the closed one is a delayed write.
+   * The observer is an ephemeral node, which changes two rules:
+   * - The owner may be an instance that is still restoring, so the progress of its restore counts as a sign of life.
+   * - An ephemeral owner never runs again after closing its generation. An open head that reports no more than the
+   *   closed one is therefore a delayed write, and is ignored.
    */
   readonly isEphemeral?: boolean
-  /** The secrets of the observer. If they are absent, every owner may be taken over. */
+  /** The peer secrets of the observer. Without this field, no owner counts as `foreign`. */
   readonly secrets?: PeerSecrets
 }
 
 interface Sighting {
   readonly head: BackupHead | null
-  /** Changes whenever the owner writes. */
+  /** The sign of life: a string that changes whenever the owner writes. */
   readonly sign: string
   readonly isClosed: boolean
 }
@@ -54,7 +58,7 @@ export class OwnerWatch {
   #owner = ''
   #last: Sighting | null = null
   #state: OwnerState = 'unknown'
-  /** The name of the owner's last object in the first layout. */
+  /** The name of the owner's newest log object, if it uses the first layout of names (`object-names.ts`). */
   #lastLog = ''
   #silentSince = 0
   #seenAt = 0
@@ -82,8 +86,8 @@ export class OwnerWatch {
   }
 
   /**
-   * Reads the sign of life once. Call it at least once in each interval. `isReplaced`: an operator has created the
-   * observing cluster from the owner's data.
+   * Reads the owner's sign of life, and returns its state. Call it at least once every `headMs`.
+   * @param isReplaced - An operator has created the observing cluster from the owner's data, which shortens the wait.
    */
   async observe(generation: Generation, isReplaced = false): Promise<OwnerState> {
     const { headMs } = this.#pace
@@ -95,7 +99,9 @@ export class OwnerWatch {
     const isNew = owner !== this.#owner
     const hasChanged = sighting.sign !== this.#last?.sign
     this.#hasSeenLife = !isNew && (this.#hasSeenLife || hasChanged)
-    // Time without answers, or with slow ones, does not count as silence. A lease makes that less important.
+    // After a long gap between two answers, the store may have been down, so the silence is counted from the start
+    // again. An ephemeral observer allows a longer gap, because a small ephemeral cluster stops serving without the
+    // store.
     if (isNew || hasChanged || now - this.#seenAt > (isEphemeral ? 2 : 1) * headMs) this.#silentSince = now
     this.#owner = owner
     this.#last = sighting
@@ -109,8 +115,8 @@ export class OwnerWatch {
   }
 
   /**
-   * The sign with which the owner of this generation has stopped; null unless the last call of `observe` has found
-   * that.
+   * Returns the last sign of life of a stopped owner, for a later call of `isUnchanged`. Returns null unless the last
+   * call of `observe` has found the owner of this generation stopped.
    */
   lastSignOf(generation: Generation): string | null {
     return this.#state === 'stopped' && this.#owner === generationPrefix(generation) ? this.#last!.sign : null
@@ -126,19 +132,22 @@ export class OwnerWatch {
     const head = await readBackupHead(this.#store, generation)
     const uploads = generation.hasFirstLayout ? await this.#lastUploads(generation) : ''
     const isClosed = isEphemeral ? await isGenerationClosed(this.#store, generation, head) : head?.isClosed === true
-    // A late head must not void the claim that follows a close.
+    // The sign of a closed generation leaves out the head. Otherwise a delayed write of the head would look like a
+    // running owner, and make the takeover fail.
     if (isEphemeral && isClosed) return { head, sign: `closed${uploads}`, isClosed }
-    // A cluster that is still restoring has promised nothing yet.
+    // An owner that has reported nothing as restorable may still be restoring. It then rewrites the restore mark
+    // instead of the head.
     const mark = isEphemeral && head?.promised === 0 ? await readRestoreMark(this.#store) : null
     const restoring = mark?.cluster === generation.cluster ? mark.nonce : ''
     return { head, sign: JSON.stringify(head) + uploads + restoring, isClosed }
   }
 
-  /** A leader of the release that writes the first layout has no sign of life but its uploads. */
+  /** The release that uses the first layout writes no head, so the names of its newest uploads are its sign of life. */
   async #lastUploads(generation: Generation): Promise<string> {
     const { logPrefix, logsAfter } = firstLayoutOf(generation.cluster)
     const state = (await listStates(this.#store, generation)).at(-1)
-    // Only the first listing is long: slow answers would never prove silence.
+    // Each listing continues after the previous one. Listing the whole log every time could take so long that `observe`
+    // would never count a silence.
     const after = this.#lastLog.startsWith(logPrefix) ? this.#lastLog : logsAfter(state?.index ?? 0)
     this.#lastLog = (await this.#store.list(logPrefix, { after })).at(-1) ?? after
     return `${state?.parts[0]} ${this.#lastLog}`

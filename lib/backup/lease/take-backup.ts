@@ -1,9 +1,15 @@
-// The claim of the next generation by an ephemeral node. It counts only if the owner can have no lease any more.
+// Takes a continuous backup over for an ephemeral node, by claiming its next generation.
 //
-// The node has seen one head for longer than a lease. It creates the record, and reads the head again. If that has
-// changed, the owner has a new lease, and the claim is void. It still keeps the owner from renewing that lease, so the
-// void generation is taken over like any other silent one, and its successor begins with all that the owner has
-// uploaded.
+// The previous owner may serve for the length of a lease after each write of its heartbeat object, the head. So the
+// takeover has four steps (`docs/internals/backup.md` has a diagram):
+//
+// 1. The caller watches the head until it is closed, or has not changed for longer than a lease.
+// 2. The node creates the record of the next generation. From then on, the owner cannot renew its lease.
+// 3. The node reads the owner's head again, because the owner may have renewed its lease just before step 2.
+// 4. If the head is unchanged, the node writes a head for its own generation, which makes the claim valid.
+//
+// Without step 4 the claim is void, and nobody writes into that generation. A later attempt claims the one after it,
+// and begins with everything that the owner has uploaded by then.
 import { revisionOffset } from '../../offline/adopt-state.ts'
 import {
   type BackupHead,
@@ -19,13 +25,13 @@ import type { OwnerWatch } from './owner-watch.ts'
 
 export interface Takeover {
   readonly store: ObjectStore
-  /** It has watched the owner until it has stopped. */
+  /** The watch by which the caller has found that the owner has stopped. */
   readonly watch: OwnerWatch
   readonly secrets: PeerSecrets
   readonly cluster: string
-  /** The first membership, in base64. */
+  /** The first membership of the new cluster, in base64. */
   readonly founders: string
-  /** The generation only ends its parent, and is closed at once. */
+  /** The caller claims the generation only to end a cluster that has lost its majority. It is closed immediately. */
   readonly isEnd?: true
   /** Milliseconds since 1970. */
   readonly time: number
@@ -34,13 +40,14 @@ export interface Takeover {
 }
 
 /**
- * A cluster that was restored or recovered by hand begins one `revisionOffset` higher, and may have been lost before it
- * claimed a generation. Its revisions are skipped too.
+ * How far a new cluster begins above the highest revision in the backup. One `revisionOffset` skips the revisions that
+ * the owner may have issued after its last upload. The second skips those of a cluster that an operator may have
+ * restored by hand, and that was lost before it wrote to the backup.
  */
 export const revisionStep = 2 * revisionOffset
 const headAttempts = 6
 
-/** Null if the owner runs, if another node was first, or if the claim is void. */
+/** Returns the claimed generation; null if the owner runs, if another node was first, or if the claim is void. */
 export async function takeBackup(takeover: Takeover): Promise<Generation | null> {
   const { store, watch, cluster, founders, isEnd, time, confirm = () => true } = takeover
   const lineage = await readLineageEnd(store)
@@ -55,7 +62,7 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const secrets = fingerprintsOf(takeover.secrets, cluster)
   const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd } as const
   const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, record, secrets)
-  // The record may be that of an earlier attempt, which has arrived late.
+  // Another time means that the record comes from an earlier attempt of this node, and may name outdated data.
   if (claimed.cluster !== cluster || claimed.time !== time) return null
   if (!(await isSilent()) || !(await confirm(claimed))) return null
   await writeUnusedHead(store, claimed, secrets, isEnd === true)

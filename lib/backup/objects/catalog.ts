@@ -44,7 +44,10 @@ export async function listStates(store: ObjectStore, generation: Generation, fro
     .toSorted(byPosition)
 }
 
-/** `hint`: the index of a recent full backup. The earlier ones are listed only if that one is lost. */
+/**
+ * Finds the newest complete full backup. To save requests, the listing begins at `hint`, the index of a recent one. It
+ * starts from the beginning only if that finds nothing.
+ */
 export async function findNewestState(
   store: ObjectStore,
   generation: Generation,
@@ -59,9 +62,9 @@ export function byPosition(a: ObjectPosition, b: ObjectPosition): number {
 }
 
 /**
- * The objects with records after `index`, in the order of their first records.
- * @param from - Only `logsAfter` is sure to find an object that also has records up to `index`. For that it lists a
- *   whole directory, which can have 10,000 earlier objects.
+ * Lists the log objects that have records after `index`, in the order of their first records.
+ * @param from - `logsAfter` finds all of them, but may have to list up to 10,000 earlier objects of the same directory.
+ *   `logsBeginningAfter` is quicker, but may miss an object that begins at or before `index`.
  */
 export async function listLogs(
   store: ObjectStore,
@@ -91,7 +94,7 @@ export function followLog(logs: readonly LogObject[], start: ObjectPosition): Lo
   return following
 }
 
-/** False if one of the values is unknown. */
+/** Compares two chain values, the running checksums of a log. An unknown value (null) differs from no other. */
 export function chainsDiffer(one: number | null, other: number | null): boolean {
   return one !== null && other !== null && one !== other
 }
@@ -103,7 +106,8 @@ export async function readObject(store: ObjectStore, name: string): Promise<Uint
 }
 
 /**
- * The blocks of one object, checked against their checksums, each other and the name.
+ * Reads the blocks of a log object. They must match their checksums, continue each other, and cover exactly the records
+ * that the name of the object states.
  * @throws StrettoError CORRUPT
  */
 export async function readLogObject(store: ObjectStore, log: LogObject): Promise<Block[]> {

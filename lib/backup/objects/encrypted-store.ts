@@ -10,8 +10,9 @@ import type { ObjectStore } from '../stores/object-store.ts'
 import { hintNames } from './object-names.ts'
 
 /**
- * A store without a key needs this too, so that it refuses an encrypted object instead of taking it for a corrupt one.
- * `get` rejects with a UsageError if it needs another key, and with CORRUPT if the object was altered.
+ * Wraps a store so that it writes with the first key and reads with all. Use it without keys too, so that an encrypted
+ * object is not mistaken for a corrupt one. `get` rejects with a UsageError if it needs another key, and with CORRUPT
+ * if the object was altered.
  */
 export function withEncryption(store: ObjectStore, keys: BackupKeys, fillRandom: FillRandom): ObjectStore {
   const { url } = store
@@ -30,7 +31,8 @@ export function withEncryption(store: ObjectStore, keys: BackupKeys, fillRandom:
       try {
         return bytes && (await decryptObject(url, name, bytes, keys))
       } catch (error) {
-        // A node reads a hint before it writes a new one, so an unreadable one would stop it permanently.
+        // No data depend on these objects, so an unreadable one counts as absent. An error would stop the node
+        // permanently, because it reads such an object before it writes a new one.
         if (hintNames.includes(name) && (error instanceof UsageError || error instanceof StrettoError)) return null
         throw error
       }

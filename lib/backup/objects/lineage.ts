@@ -1,12 +1,14 @@
-// The lineage of a continuous backup: which clusters have written into it, and where each one branched off.
+// The lineage of a continuous backup: which clusters have written into it, and which data each one began with.
 //
 // A generation is one unbroken history of one cluster. Its record, `owner/GENERATION`, is created by a conditional
-// write and never changes, so of several clusters that claim the next generation exactly one gets it. Only the owner of
-// the newest generation writes.
+// write and never changes, so of several clusters that claim the next generation exactly one gets it. The cluster of
+// the newest generation is the owner of the backup.
 //
-// The head of a generation is rewritten every few seconds. It is the owner's sign of life, and says how far the backup
-// must reach, so that the loss of the newest objects is detected. It is created before the record: a record without a
-// head has lost it.
+// The owner rewrites the head of its generation every few seconds. The head is its heartbeat, and says how far the
+// backup reaches, so that a restore detects the loss of the newest objects. The head is created before the record, so a
+// record without a head proves that the head was lost.
+//
+// The "first layout" is the way in which an earlier release named its objects (`object-names.ts`). It has no heads.
 import { StrettoError } from '../../base/errors.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import type { Index, NodeId } from '../../raft/types.ts'
@@ -27,7 +29,7 @@ import {
   restoreMarkName
 } from './object-names.ts'
 
-/** The record of an earlier generation with which a generation began. */
+/** The position in the log of an earlier generation from which a new generation was restored. */
 export interface Branch {
   readonly cluster: string
   /** 0 stands for the first generation of that cluster. */
@@ -46,25 +48,29 @@ export interface GenerationRecord {
   /** The first membership of a cluster that restores itself, encoded and in base64. */
   readonly founders?: string | undefined
   /**
-   * An ephemeral node has claimed the generation. The claim counts only once the nonce of its head has changed from 0.
-   * Its log continues `parent`, so it can be restored before it has a full backup.
+   * An ephemeral node has claimed the generation. The claim is void until that node has confirmed it by writing a head
+   * whose nonce is not 0. The log continues `parent`, so it can be restored before it has a full backup.
    */
   readonly isEphemeral?: true | undefined
   /**
-   * A survivor has claimed the generation only to end the cluster of `parent`. Its log is the rest of that cluster's
-   * log, and is executed without the changes with which a new cluster begins.
+   * The cluster of `parent` has lost its majority, and a surviving node has claimed this generation only to end it. The
+   * log holds the last records of that cluster. A restore executes them directly on the parent's state, without first
+   * setting new members and a higher revision as it does for a new cluster.
    */
   readonly isEnd?: true | undefined
 }
 
 export interface Generation extends GenerationId, GenerationRecord {
-  /** `first-layout`: it names only the cluster. `missing`: only the objects of the generation are left. */
+  /**
+   * The state of `owner/GENERATION`. A `first-layout` record has only the cluster id. A `missing` one is lost or
+   * corrupt, and the generation was found by its other objects.
+   */
   readonly record: 'complete' | 'first-layout' | 'missing'
-  /** It also has objects in the first layout, which has no head. */
+  /** Some or all objects of the generation have names in the first layout. */
   readonly hasFirstLayout: boolean
 }
 
-/** Oldest first. Empty only if a complete listing shows no generation. */
+/** The generations of a backup, oldest first. It is empty only if a complete listing shows none. */
 export type Lineage = readonly Generation[]
 
 /** A restore reaches `index`, and has every write that was acknowledged before `time`. */
@@ -74,9 +80,9 @@ export interface Restorable extends ObjectPosition {
 }
 
 export interface BackupHead {
-  /** Differs in each write. */
+  /** A number that differs in each write, so that the head of an idle cluster changes too. */
   readonly nonce: number
-  /** The whole cluster has stopped in order. */
+  /** The last voter has uploaded all writes and stopped, so another cluster may take over without waiting. */
   readonly isClosed: boolean
   /** The highest revision that the owner has seen. */
   readonly revision: number
@@ -87,11 +93,11 @@ export interface BackupHead {
   readonly secrets?: readonly string[] | undefined
 }
 
-/** What the node that restores a new cluster tells the other founders. */
+/** The object by which the node that restores a new cluster reports its progress to the other founders. */
 export interface RestoreMark {
   readonly cluster: string
   readonly node: NodeId
-  /** Differs in each write. */
+  /** A number that differs in each write, which shows that the node is still running. */
   readonly nonce: number
   /** How much of the backup the node has read. */
   readonly percent: number
@@ -100,7 +106,7 @@ export interface RestoreMark {
 
 const format = 2
 
-/** A corrupt record counts as a lost one, so that it hides no other generation. */
+/** Reads all generations. A corrupt record is treated as a missing one, so that the others can still be read. */
 export async function readLineage(store: ObjectStore): Promise<Lineage> {
   const directories = await store.directories('')
   const generations: Generation[] = []
@@ -120,8 +126,8 @@ export async function readLineage(store: ObjectStore): Promise<Lineage> {
 }
 
 /**
- * The newest generation alone, at a cost that does not depend on the number of generations. If its record is not
- * complete, this is the whole lineage.
+ * Reads only the newest generation, at a cost that does not depend on the number of generations. If its record is
+ * missing, corrupt or in the first layout, this returns the whole lineage instead.
  */
 export async function readLineageEnd(store: ObjectStore): Promise<Lineage> {
   const hint = await readNewest(store)
@@ -131,7 +137,7 @@ export async function readLineageEnd(store: ObjectStore): Promise<Lineage> {
   return newest === null ? readLineage(store) : [newest]
 }
 
-/** Up to `limit` of the oldest generations, as long as they have complete records and began before `time`. */
+/** Reads up to `limit` of the oldest generations. Stops at one that began after `time` or has no complete record. */
 export async function readLineageStart(store: ObjectStore, time: number, limit: number): Promise<Lineage> {
   const generations: Generation[] = []
   for (const number of (await store.list(`${ownerDirectory}/`, { limit })).flatMap(
@@ -155,13 +161,16 @@ export function writeNewest(store: ObjectStore, { number }: GenerationId): Promi
   return store.put(newestName, Buffer.from(String(number)))
 }
 
-/** Whether a later generation has been claimed. Unlike a read of the next record, it is right after any pause. */
+/**
+ * Whether a later generation has been claimed. Reading only the next record is not enough after a long pause, because
+ * that generation may have expired and been removed since.
+ */
 export async function hasLaterRecord(store: ObjectStore, { number }: GenerationId): Promise<boolean> {
   const names = await store.list(`${ownerDirectory}/`, { after: ownerName(number), limit: 1 })
   return names.some(name => numberOfRecord(name) !== null)
 }
 
-/** The last generation of the cluster. `end`: the result of `readLineageEnd`. */
+/** Finds the last generation of the cluster; null if it has none. Pass the result of `readLineageEnd` as `end`. */
 export async function findGenerationOf(store: ObjectStore, end: Lineage, cluster: string): Promise<Generation | null> {
   const isOwn = (generation: Generation | null): boolean => generation?.cluster === cluster
   const known = end.findLast(isOwn)
@@ -173,13 +182,13 @@ export async function findGenerationOf(store: ObjectStore, end: Lineage, cluster
   return isOwn(last) ? last : ((await readLineage(store)).findLast(isOwn) ?? null)
 }
 
-/** The generation that the branch leaves, also if `lineage` is only a part; null if it has been removed. */
+/** Finds the generation that the branch names, in `lineage` or else in the store; null if it has been removed. */
 export async function findParent(store: ObjectStore, lineage: Lineage, branch: Branch): Promise<Generation | null> {
   const found = generationOf(lineage, branch) ?? (await readCompleteGeneration(store, branch.generation))
   return found?.cluster === branch.cluster ? found : generationOf(await readLineage(store), branch)
 }
 
-/** The generation before this one, also if `lineage` is only a part; null if there is none. */
+/** Finds the generation before this one, in `lineage` or else in the store; null if there is none. */
 export async function findPrevious(
   store: ObjectStore,
   lineage: Lineage,
@@ -195,7 +204,7 @@ async function readCompleteGeneration(store: ObjectStore, number: number): Promi
   const generation = await unlessCorrupt(readGeneration(store, number))
   if (generation?.record !== 'complete') return null
   if (generation.isEphemeral === true) return generation
-  // A record that was written again may belong to a cluster with objects in the first layout.
+  // A lost record is written again in the current format, so the generation may still have objects in the first layout.
   const found = [generation]
   await addObjectsOf(store, generation.cluster, found)
   return found.some(each => each.number > number) ? null : found[0]!
@@ -214,7 +223,8 @@ export function unlessCorrupt<T>(reading: Promise<T>): Promise<T | undefined> {
 }
 
 /**
- * Adds the generations whose records are lost, for example to a lifecycle rule, and marks objects in the first layout.
+ * Completes `generations` from the objects of one cluster. It adds the generations whose records are lost, for example
+ * to a lifecycle rule of the bucket, and sets `hasFirstLayout` where it applies.
  */
 async function addObjectsOf(store: ObjectStore, cluster: string, generations: Generation[]): Promise<void> {
   const directories = await store.directories(`${cluster}/`)
@@ -237,7 +247,10 @@ async function addObjectsOf(store: ObjectStore, cluster: string, generations: Ge
   }
 }
 
-/** A claim that has failed leaves only a head that promises nothing. */
+/**
+ * Whether a generation without a record has ever had data. A cluster that has lost the race for a generation leaves
+ * only its initial head behind, which must not count as a generation.
+ */
 async function wasWritten(store: ObjectStore, generation: GenerationId): Promise<boolean> {
   const names = await store.list(generationPrefix(generation), { limit: 2 })
   if (names.some(name => name !== headName(generation))) return true
@@ -263,7 +276,8 @@ export async function readGeneration(store: ObjectStore, number: number): Promis
 }
 
 /**
- * After a rollback, the release of the first layout mistakes a later record for the id of a cluster, and names that.
+ * Reads the parent of a cluster in the first layout. An invalid parent counts as none: after a rollback, the earlier
+ * release mistakes the JSON of a newer record for a cluster id, and stores that as the parent.
  */
 async function readFirstLayoutOrigin(store: ObjectStore, cluster: string): Promise<Branch | null> {
   const { originName } = firstLayoutOf(cluster)
@@ -307,8 +321,10 @@ export async function readBackupHead(store: ObjectStore, generation: GenerationI
 }
 
 /**
- * A head that closes the generation is stored twice, because a delayed write of an earlier head may replace it.
- * `isOnce`: a lease rests on this head, so no repetition of it may arrive late and hide a newer one.
+ * Writes the head. One that closes the generation is also stored as `last-head`, because a delayed write of an earlier
+ * head may still replace it.
+ * @param isOnce - Forbids the store to repeat the request. Set it when the write renews a lease: a repetition could
+ *   arrive after a newer head and undo it, so that an observer would see no change and take over.
  */
 export async function writeBackupHead(
   store: ObjectStore,
@@ -332,7 +348,7 @@ export async function isGenerationClosed(
   return bytes !== null && head.promised <= decode(store, name, bytes, isHead).promised
 }
 
-/** Null if there is none. No data depend on the mark, so a corrupt one counts as absent. */
+/** Reads the restore mark; null if there is none. No data depend on the mark, so a corrupt one counts as absent. */
 export async function readRestoreMark(store: ObjectStore): Promise<RestoreMark | null> {
   const bytes = await store.get(restoreMarkName)
   const fields = bytes === null ? {} : fieldsOf(bytes)
@@ -343,7 +359,7 @@ export function writeRestoreMark(store: ObjectStore, mark: RestoreMark): Promise
   return store.put(restoreMarkName, encode(mark))
 }
 
-/** The generation that the branch leaves; null if it has been removed. */
+/** Returns the generation that the branch names; null if `lineage` does not have it. */
 export function generationOf(lineage: Lineage, { cluster, generation }: Branch): Generation | null {
   return lineage.find(each => each.cluster === cluster && (generation === 0 || each.number === generation)) ?? null
 }

@@ -15,14 +15,17 @@
 // The first layout, which is still read, has no generation in its names and no chain values:
 //
 //    CLUSTER/origin    CLUSTER/state/INDEX-TIME-REVISION-NODE/PART    CLUSTER/log/FIRST-LAST-TIME
+//
+// CHAIN and PREVIOUS are chain values: the running checksum of the log at the end of the object, and before its start.
+// `docs/internals/disk-format.md` defines all fields, and `docs/internals/backup.md` shows real names.
 import type { Index } from '../../raft/types.ts'
 
 export const ownerDirectory = 'owner'
-/** The number of a recent generation, so that a listing of the records can begin there. No data depend on it. */
+/** This object holds the number of a recent generation, so that a listing of `owner/` can skip the older ones. */
 export const newestName = 'newest'
 export const restoreMarkName = 'restoring'
 export const handoverName = 'handover'
-/** The objects on which no data depend. */
+/** The objects that only help nodes to coordinate. The backup stays complete if they are lost. */
 export const hintNames: readonly string[] = [newestName, restoreMarkName, handoverName]
 
 /** Where the objects of a generation are. */
@@ -31,7 +34,7 @@ export interface GenerationId {
   readonly number: number
 }
 
-/** The end of a record in the log. */
+/** A position in the log, just after the record with this index. */
 export interface ObjectPosition {
   readonly index: Index
   /** The chain value of the log at this record; null if it is unknown. */
@@ -40,18 +43,18 @@ export interface ObjectPosition {
   readonly time: number
 }
 
-/** A full backup, at its last record. */
+/** A full backup. Its position is that of the last record that its state includes. */
 export interface StateObject extends ObjectPosition {
-  /** The revision of its state is not higher; 0 for a state machine of an application. */
+  /** An upper bound for the revision of its state; 0 for a state machine of an application. */
   readonly revision: number
-  /** 0 in the first layout. */
+  /** The size of all parts together; 0 in the first layout, whose names have no size. */
   readonly bytes: number
   /** The names of its parts, in order. */
   readonly parts: readonly string[]
   readonly isComplete: boolean
 }
 
-/** An object of the log, at its last record. */
+/** An object with consecutive records of the log. Its position is that of its last record. */
 export interface LogObject extends ObjectPosition {
   readonly name: string
   readonly first: Index
@@ -59,13 +62,13 @@ export interface LogObject extends ObjectPosition {
   readonly slackMs: number
   /** The chain value before `first`; null in the first layout. */
   readonly previousChain: number | null
-  /** 0 in the first layout. */
+  /** The size of the object; 0 in the first layout, whose names have no size. */
   readonly bytes: number
 }
 
 const digits = 16
 const recordsPerDirectory = 10_000
-/** No object of the log in the first layout has more records. */
+/** The highest number of records that a log object in the first layout can have. */
 const firstLayoutRecordsMax = 131_072
 
 function padded(number: number): string {
@@ -86,7 +89,10 @@ export function isObjectName(name: string): boolean {
   return /^(?:owner\/\d{16}$|[0-9a-f]{32}\/(?:origin$|(?:state|log|\d{16})\/))/.test(name)
 }
 
-/** Each process has a name of its own, because some services accept only one write a second to an object. */
+/**
+ * Names the object with which a node tests its access. Each process uses another name, because some services accept
+ * only one write a second to an object.
+ */
 export function probeName(random: number): string {
   return `probe-${padded(random)}`
 }
@@ -107,7 +113,7 @@ export function lastHeadName(generation: GenerationId): string {
   return `${generationPrefix(generation)}last-head`
 }
 
-/** `random` keeps the parts of two uploads of the same state apart. */
+/** Returns the prefix for the parts of a full backup. `random` keeps two uploads of the same state apart. */
 export function stateDirectory(
   generation: GenerationId,
   { index, time, revision, chain, bytes }: Omit<StateObject, 'parts' | 'isComplete'>,
@@ -138,11 +144,11 @@ export interface BackupLayout {
   readonly logPrefix: string
   /** How many names to list at a time. */
   readonly pageNames: number
-  /** Sorts before all full backups at this index or later. */
+  /** Returns a name that sorts before all full backups at this index or later, for a listing to start from. */
   readonly statesFrom: (index: Index) => string
-  /** Sorts before all objects of the log that have records after this index. */
+  /** Returns a name that sorts before all log objects that have records after this index. */
   readonly logsAfter: (index: Index) => string
-  /** Sorts before all objects of the log that begin after this index. */
+  /** Returns a name that sorts before all log objects that begin after this index. */
   readonly logsBeginningAfter: (index: Index) => string
 }
 
@@ -150,7 +156,7 @@ export function secondLayoutOf(generation: GenerationId): BackupLayout {
   const prefix = generationPrefix(generation)
   return {
     statePrefix: `${prefix}state/`,
-    // HIGH always begins with a zero.
+    // The directories of the log always begin with a zero, so this prefix leaves out `head` and `state/`.
     logPrefix: `${prefix}0`,
     pageNames: 1_000,
     statesFrom: index => `${prefix}state/${padded(index)}`,
@@ -165,7 +171,7 @@ export function firstLayoutOf(cluster: string): BackupLayout & { readonly origin
     originName: `${cluster}/origin`,
     statePrefix: `${cluster}/state/`,
     logPrefix: `${cluster}/log/`,
-    // The whole log is in one directory, which has to be read again for each page.
+    // The whole log is in one directory, which a `DirectoryStore` reads again for each page. So the pages are large.
     pageNames: 20_000,
     statesFrom: index => `${cluster}/state/${padded(index)}`,
     logsAfter,

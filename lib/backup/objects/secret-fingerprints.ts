@@ -1,16 +1,18 @@
-// Tells whose a continuous backup is. Its head has a fingerprint of each peer secret that the owner accepts, and a new
-// cluster takes the backup over only if it shares one of them. That guards against a mistake, such as a staging system
-// with the location of production. It is no access control: whoever can write the bucket can remove the fingerprints.
+// Keeps a new cluster from taking over the continuous backup of an unrelated one.
+//
+// The owner of a backup stores a fingerprint of each of its peer secrets in its heartbeat object, the head. A new
+// cluster takes over only if it has one of these secrets. That guards against a mistake, such as a staging system with
+// the location of production. It is no access control: whoever can write the bucket can remove the fingerprints.
 import { createHmac } from 'node:crypto'
 import type { BackupHead } from './lineage.ts'
 
 export interface PeerSecrets {
   readonly peerSecret?: Uint8Array | null
-  /** Accepted as well while the secret is changed. */
+  /** The previous secret, which is still accepted during a rotation. */
   readonly oldPeerSecret?: Uint8Array | null
 }
 
-/** The id of the cluster is the salt. Undefined without a secret. */
+/** Returns a fingerprint of each secret, salted with the cluster id; undefined if there is no secret. */
 export function fingerprintsOf({ peerSecret, oldPeerSecret }: PeerSecrets, cluster: string): BackupHead['secrets'] {
   const fingerprints = [peerSecret, oldPeerSecret].flatMap(secret =>
     secret == null || secret.length === 0

@@ -58,7 +58,7 @@ export async function withPastEntries<T>(
   })
 }
 
-/** @param time - That of the wall clock at the state of the machine. */
+/** Yields the entries of a range. `time` is the wall-clock time of the restored moment, from which expiries follow. */
 async function* entriesOf(
   machine: ReplicatedMachine,
   { from, to }: KeyRange,

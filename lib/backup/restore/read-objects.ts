@@ -11,10 +11,10 @@ import type { StateObject } from '../objects/object-names.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { type RestorePlan, stagesOf } from './restore-plan.ts'
 
-/** Small objects are limited by their number, large ones by their size. */
+/** These two limits bound the concurrent reads: the first matters for small objects, the second for large ones. */
 const readsAheadMax = 64
 const bytesAheadMax = 33_554_432
-/** Assumed for an object whose name does not say its size. */
+/** The size that is assumed for an object whose name does not state one. */
 const usualObjectBytes = 4_194_304
 const pieceBytes = 1_048_576
 
@@ -24,11 +24,14 @@ export type ObjectRead = () => void
 interface OpenStateObject {
   readonly header: BackupHeader
   readonly kind: MachineKind
-  /** Can be read once. It fails before its end if the checksum of the whole does not match. */
+  /** The bytes of the state, which can be iterated once. The iteration throws if their checksum does not match. */
   readonly snapshot: AsyncIterable<Uint8Array>
 }
 
-/** @throws StrettoError CORRUPT */
+/**
+ * Opens the full backup with which the plan begins.
+ * @throws StrettoError CORRUPT
+ */
 export async function openStateObject(
   store: ObjectStore,
   { generation, state, earlier }: Pick<RestorePlan, 'generation' | 'state' | 'earlier'>,
@@ -97,8 +100,8 @@ export async function* uploadedBlocks(
 }
 
 /**
- * The blocks of the plan without those of the earlier one, in order and without a gap in their chain.
- * @throws StrettoError CORRUPT
+ * Yields the blocks of the plan's own generation in order, without those of `plan.earlier`.
+ * @throws StrettoError CORRUPT if an object does not continue the one before it
  */
 export async function* blocksOfGeneration(
   store: ObjectStore,
@@ -134,7 +137,7 @@ export async function* readAhead<Item, Content>(
   for (const item of items) {
     for (; next < items.length && reads.length < readsAheadMax && bytes < bytesAheadMax; next++) {
       const reading = read(items[next]!)
-      // The error is thrown when it is the turn of this item.
+      // This only prevents an unhandled rejection. The error is thrown below, when the loop reaches this item.
       reading.catch(() => {})
       reads.push(reading)
       bytes += sizeOf(items[next]!)

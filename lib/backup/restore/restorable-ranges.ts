@@ -24,19 +24,23 @@ export interface RestorableRange {
   readonly backups: number
 }
 
-/** All that one generation has. */
+/** The objects of one generation, and the ranges that they can restore. */
 export interface GenerationContent {
   readonly generation: Generation
   readonly head: BackupHead | null
   readonly states: readonly StateObject[]
   /** The log after the first of `states`. */
   readonly logs: readonly LogObject[]
-  /** No record follows these positions until their times, as the head and the next generation say. */
+  /**
+   * Each entry says that the cluster wrote nothing after `index` until `time`, so a range that ends at this index
+   * extends to that time. The entries come from the last heartbeat (the head), and from the start of the next
+   * generation.
+   */
   readonly idleUntil: readonly Pick<ObjectPosition, 'index' | 'time'>[]
   readonly ranges: readonly RestorableRange[]
 }
 
-/** Oldest first. */
+/** Lists the ranges of all generations, oldest first. */
 export async function listRestorableRanges(store: ObjectStore, lineage: Lineage): Promise<RestorableRange[]> {
   const ranges: RestorableRange[] = []
   for (const generation of lineage) ranges.push(...(await listGeneration(store, lineage, generation)).ranges)
@@ -48,7 +52,7 @@ export async function listGeneration(
   lineage: Lineage,
   generation: Generation
 ): Promise<GenerationContent> {
-  // The head is read first: while the cluster runs, a later one would promise more than the listing shows.
+  // The head is read before the listing. Read afterwards, it could report newer uploads, which would seem to be lost.
   const head = (await unlessCorrupt(readBackupHead(store, generation))) ?? null
   const states = await listStates(store, generation)
   const logs = states[0] === undefined ? [] : await listLogs(store, generation, states[0].index)
@@ -68,7 +72,7 @@ export async function listGeneration(
   return { generation, head, states, logs, idleUntil, ranges }
 }
 
-/** The ranges after which records were uploaded that no range reaches. */
+/** Returns the ranges that end at a lost log object: later records were uploaded, but cannot be restored. */
 export function interruptedRanges({
   head,
   logs,
@@ -81,7 +85,7 @@ export function interruptedRanges({
   })
 }
 
-/** A full backup that the log before it reaches continues the range. */
+/** Each full backup begins a new range, unless the log of the previous range reaches it without a gap. */
 function rangesOf(
   { cluster, number }: Generation,
   states: readonly StateObject[],

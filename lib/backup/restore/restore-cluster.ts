@@ -1,7 +1,8 @@
-// Restores a cluster from its continuous backup: the full backup of a plan, and then the log.
+// Restores a cluster from its continuous backup: it loads the full backup that the plan names, and then the log.
 //
-// The key-value store executes the log in a scratch state on the disk of the new data directory. The log of an
-// application's machine is kept instead, for its program to execute at the first start.
+// For the key-value store, the log is executed here, in a scratch state on the disk of the new data directory. Only the
+// application can execute the commands of its own state machine, so that log is copied into the new directory, and
+// executed at the first start.
 import { readU16 } from '../../base/bytes.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { UsageError } from '../../base/usage-error.ts'
@@ -48,7 +49,7 @@ export interface RestoredMoment {
   readonly index: Index
   /** The time of that record, or of the full backup if that is later. Milliseconds since 1970. */
   readonly time: number
-  /** 0 for a state machine of an application. */
+  /** The revision of the restored state; 0 for a state machine of an application. */
   readonly revision: number
 }
 
@@ -133,7 +134,10 @@ export async function replayPlan(
   return { machine, moment: { clusterId: generation.cluster, index: machine.applied.index, time, revision } }
 }
 
-/** Builds the state with which the generation began, as `restoreMember` has built it for its founder. */
+/**
+ * Rebuilds the state with which a generation began, because it has no full backup of its own. This repeats what
+ * `restoreMember` did at the time: it restores the parent, and sets the new members and the new revision.
+ */
 async function replayBeginning(
   store: ObjectStore,
   earlier: RestorePlan,
@@ -155,7 +159,8 @@ function originAt({ clusterId, index }: RestoredMoment): ClusterOrigin {
 }
 
 /**
- * Applies the records of the block up to the one that reaches the revision. Returns the revision before the last step.
+ * Applies the records of the block until the state has reached `revision`. One record can skip past it, so this returns
+ * the revision before the last step, which the error message offers as an alternative.
  */
 async function takeUntil(revision: number, block: Block, take: TakeBlocks, revisionNow: () => number): Promise<number> {
   let before = revisionNow()
@@ -195,7 +200,8 @@ async function* drainScratch(disk: StateDisk): AsyncGenerator<Uint8Array> {
 }
 
 /**
- * The end of a plan that is not executed here. Only its last two objects are read: the last may begin after the end.
+ * Finds the last index and time of a plan without executing its log. It reads the last two log objects, because the
+ * plan may end before the first block of the last one.
  */
 async function lastMomentOf(store: ObjectStore, plan: RestorePlan): Promise<RestoredMoment> {
   const { generation, earlier, state, logs } = plan
@@ -209,7 +215,7 @@ async function lastMomentOf(store: ObjectStore, plan: RestorePlan): Promise<Rest
   return { clusterId: generation.cluster, index, time: Math.max(time, state.time), revision: 0 }
 }
 
-/** Null if no record follows the full backup. */
+/** Returns the records after the full backup, for the application to execute; null if there are none. */
 async function earlierLog(
   store: ObjectStore,
   plan: RestorePlan,
@@ -219,7 +225,8 @@ async function earlierLog(
   const stage = stagesOf(plan).find(({ logs }) => logs.length > 0) ?? plan
   for await (const { blocks } of blocksOfGeneration(store, { ...stage, logs: stage.logs.slice(0, 1) })) {
     const { first, term, previousChain } = blocks[0]!
-    // A block that begins right after the full backup may be the first one of a new term.
+    // `start` describes the record before the block. If that is the last record of the full backup, its term comes from
+    // there, because the block may belong to a later term.
     const start = {
       index: first - 1,
       term: first > last.index ? last.term : term,
@@ -261,7 +268,7 @@ export async function restoreCluster(
   return { ...created, restored: restored! }
 }
 
-/** What the members of a new cluster begin with, if they are restored by hand. */
+/** Builds the state and the first revision of a cluster that an operator restores with `snapshot restore`. */
 export async function prepareRestore(
   store: ObjectStore,
   limit: RestoreLimit,
@@ -273,8 +280,9 @@ export async function prepareRestore(
   const highest = await highestRevision(store, lineage)
   const content = await restoreContent(store, plan, disk, progress)
   const { clusterId, index, revision } = content.moment
-  // Whole steps give the same result on each machine, although the old cluster may still run. Half a step is left for
-  // the revisions that it has issued since its last upload.
+  // The new cluster must begin above every revision of the old one, which may still be running. The jump is rounded up
+  // to a multiple of `revisionOffset`, so that members restored at different times get the same revision. It includes a
+  // margin of half that offset for the revisions issued since the last upload.
   const steps = Math.max(1, Math.ceil((highest + revisionOffset / 2 - revision) / revisionOffset))
   const origin = { cluster: clusterId, index, replaces: [lineage.at(-1)!.cluster, clusterId] }
   return { ...content, origin, revision: revision + steps * revisionOffset }
@@ -289,12 +297,16 @@ interface MemberToFill {
   /** The first revision of the new cluster. */
   readonly revision: number
   readonly progress: RestoreProgress
-  /** The wall clock, if cluster time is to include the time since the last record. Only for a sole founder. */
+  /**
+   * If this clock is given, cluster time jumps by the time since the last record, so that the downtime counts towards
+   * the expiry of leases. Only a sole founder may pass it, because several would calculate different jumps.
+   */
   readonly wallTime?: (() => number) | undefined
 }
 
 /**
- * Writes the state and the log of the member, and can be repeated after an interruption. `tail`: the end of the log.
+ * Writes the state and the log of the member, and returns the end of that log as `tail`. It can be repeated after an
+ * interruption.
  */
 export async function restoreMember(
   store: ObjectStore,

@@ -2,6 +2,9 @@
 //
 // A plan gives exactly the moment that was asked for. Where objects are missing, or times are too uncertain, planning
 // fails and names the nearest moments that can be restored.
+//
+// A backup consists of generations, one for each cluster that has written into it (`lineage.ts`). The head of a
+// generation states in `promised` how far it has been restorable, which reveals the loss of its newest objects.
 import { StrettoError } from '../../base/errors.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { revisionOffset } from '../../offline/adopt-state.ts'
@@ -35,14 +38,14 @@ export interface RestoreLimit {
 /** A full backup and the log after it. */
 export interface RestorePlan {
   readonly generation: Generation
-  /** If the generation has no full backup: the plan of what it began with, which `logs` continue. */
+  /** The plan that restores the parent generation, if this one has no full backup. `logs` continue that plan. */
   readonly earlier?: RestorePlan
-  /** With `earlier`, that of the earliest plan. */
+  /** The full backup with which the restore begins. With `earlier`, it belongs to the earliest generation. */
   readonly state: StateObject
   readonly logs: readonly LogObject[]
   /** No block that ends after this record is applied. */
   readonly index: Index
-  /** The restore ends earlier, with the change that has this revision. */
+  /** If this is set, the restore ends with the change that has this revision, which may be before `index`. */
   readonly revision?: number
 }
 
@@ -66,7 +69,10 @@ export function stagesOf(plan: RestorePlan): RestorePlan[] {
   return [...(plan.earlier === undefined ? [] : stagesOf(plan.earlier)), plan]
 }
 
-/** Where the log of a generation begins that needs no full backup of its own; null for any other. */
+/**
+ * Returns the position at which the log of a restored ephemeral cluster continues that of its parent. Returns null for
+ * any other generation, whose log can be restored only from a full backup of its own.
+ */
 export function baseOf({ isEphemeral, parent }: Generation): ObjectPosition | null {
   return isEphemeral === true && parent !== null ? { index: parent.index, chain: null, time: 0 } : null
 }
@@ -77,9 +83,12 @@ export async function planNewest(store: ObjectStore, lineage: Lineage, generatio
 }
 
 /**
- * Plans what an ephemeral cluster takes over, with nobody there to decide. So it ends at a gap after all that was ever
- * reported as restorable, which an owner leaves if it is killed soon after an outage of the store. Null if the backup
- * has begun empty and has promised nothing since, as after a first release that has crashed at its start.
+ * Plans the restore with which an ephemeral cluster takes the backup over. No operator is there to decide, so it
+ * accepts two cases that `planNewest` refuses:
+ * - The log has a gap, but only after everything that was reported as restorable. The plan then ends at the gap. An
+ *   owner leaves such a gap if it is killed soon after an outage of the store.
+ * - The backup began empty and has never been restorable, because the first instance crashed early. The result is then
+ *   null, and the new cluster begins empty.
  */
 export async function planTakeover(
   store: ObjectStore,
@@ -100,7 +109,10 @@ interface LastOwner {
   readonly state: StateObject | undefined
 }
 
-/** Skips the claims that have never become a cluster with data: the generation before them may have gone on. */
+/**
+ * Finds the newest generation that a cluster has really used. A generation that was claimed and then abandoned is
+ * skipped, because the previous owner may have uploaded more after that claim.
+ */
 async function readLastOwner(store: ObjectStore, lineage: Lineage, generation: Generation): Promise<LastOwner> {
   const head = await readBackupHead(store, generation)
   const state = await findNewestState(store, generation, head?.restorable?.stateIndex)
@@ -152,7 +164,9 @@ async function planOnParent(
 }
 
 /**
- * Plans what a generation began with. `before`: the number of that generation, which ends a cycle of corrupt records.
+ * Plans the restore of the position from which a generation began.
+ * @param before - The number of that generation. Its parent must have a lower one, so that corrupt records of lineage
+ *   cannot cause an endless recursion.
  */
 export async function planBranch(
   store: ObjectStore,
@@ -163,7 +177,7 @@ export async function planBranch(
   const { cluster, index } = branch
   const generation = await findParent(store, lineage, branch)
   if (generation !== null && generation.number < before) {
-    // In the first layout, index 0 says that the parent had no full backup either.
+    // An earlier release wrote index 0 if the parent had no full backup either. The data then come from its parent.
     if (index === 0 && generation.parent !== null)
       return planBranch(store, lineage, generation.parent, generation.number)
     const state = (await listStates(store, generation)).findLast(each => each.index <= index)
@@ -186,7 +200,7 @@ async function incomplete(store: ObjectStore, fault: string): Promise<StrettoErr
 }
 
 async function planTime(store: ObjectStore, lineage: Lineage, time: number): Promise<RestorePlan> {
-  // The newest cluster of that time comes first: one that was replaced may have run on for a while.
+  // Newer generations are tried first, because a replaced cluster may have kept running beside its successor.
   for (const generation of lineage.toReversed()) {
     if (generation.time > time) continue
     const content = await listGeneration(store, lineage, generation)
@@ -225,7 +239,7 @@ async function cutAtTime(
     const latest = offset + clusterTimeOf(block)
     if (latest > time) {
       const earliest = latest - log.slackMs
-      // Cluster time itself is no more exact than this.
+      // An uncertainty of up to `advanceMsMax` is accepted, because cluster time itself is no more exact than that.
       const isUncertain = log.slackMs > advanceMsMax && earliest <= time
       if (isUncertain) throw noSuchMoment(store, time, [earliest > before ? earliest - 1 : undefined, log.time])
       break
@@ -237,8 +251,8 @@ async function cutAtTime(
 }
 
 /**
- * Makes sure that no record follows `end` until `time`. If only the name of another object says so, that object is
- * read, because in an encrypted backup nothing else authenticates a name.
+ * Makes sure that the cluster wrote nothing between `end` and `time`. If the only evidence is the time in the name of
+ * another object, that object is read: in an encrypted backup, decrypting it proves that the name is not forged.
  */
 async function confirmIdle(
   store: ObjectStore,
@@ -263,7 +277,10 @@ function noSuchMoment({ url }: ObjectStore, time: number, nearest: readonly (num
   return new UsageError(`${url} cannot restore ${formatMoment(time)}: ${advice}`)
 }
 
-/** Only the replay of the log finds the record with this revision. */
+/**
+ * Plans the whole log after the last full backup that is not past the revision. The names of log objects have no
+ * revisions, so the replay has to find where to stop.
+ */
 async function planRevision(store: ObjectStore, lineage: Lineage, revision: number): Promise<RestorePlan> {
   let lowest = Number.POSITIVE_INFINITY
   for (const generation of lineage.toReversed()) {
@@ -281,7 +298,7 @@ async function planRevision(store: ObjectStore, lineage: Lineage, revision: numb
 /** The highest revision that the clusters of this backup are known to have issued. It may lag by their last writes. */
 export async function highestRevision(store: ObjectStore, lineage: Lineage): Promise<number> {
   let highest = 0
-  // A complete record accounts for all generations before it.
+  // A complete record of lineage states an upper bound for all earlier generations, so those need not be read.
   const from = Math.max(
     0,
     lineage.findLastIndex(({ record }) => record === 'complete')

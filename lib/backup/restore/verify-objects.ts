@@ -22,7 +22,7 @@ interface VerifiedObjects {
   readonly restored: RestoredMoment
   /** Number of keys at that moment; 0 for a state machine of an application. */
   readonly keys: number
-  /** All of their objects were read. */
+  /** The restorable ranges. All of their objects have been read and checked. */
   readonly ranges: readonly RestorableRange[]
   /** The ranges that end early, because an object of the log after them is missing. */
   readonly interrupted: readonly RestorableRange[]

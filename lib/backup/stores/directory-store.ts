@@ -6,7 +6,7 @@ import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { makeDirectory, syncDirectory } from '../../storage/log/directory.ts'
 import type { ListRange, ObjectStore } from './object-store.ts'
 
-/** Ends the names of files that are not complete. */
+/** The suffix of a file that is still being written. Listings leave such files out. */
 const partial = '.part'
 /** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
 const entriesPerRead = 1_024
@@ -16,7 +16,7 @@ let written = 0
 export class DirectoryStore implements ObjectStore {
   readonly url: string
   readonly #directory: string
-  /** The device and inode of the directory, since it was seen with content. */
+  /** The device and inode that the directory had when it was last seen with content; null before that. */
   #identity: string | null = null
 
   constructor(url: string, directory: string) {
@@ -115,7 +115,10 @@ export class DirectoryStore implements ObjectStore {
     await toPromise(done => syncDirectory(directory, done))
   }
 
-  /** A disk that is not mounted must not be taken for an empty one. */
+  /**
+   * Throws if the directory is missing, or if an empty one has replaced it. Both happen when a disk is unmounted, which
+   * must not be mistaken for an empty backup.
+   */
   async #requireDirectory(): Promise<void> {
     const stats = await nullIfAbsent(stat(this.#directory))
     if (stats?.isDirectory() !== true)

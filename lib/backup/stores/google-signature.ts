@@ -8,9 +8,9 @@ const algorithm = 'GOOG4-HMAC-SHA256'
 
 interface GoogleRequest {
   readonly method: string
-  /** Without a query. */
+  /** The URL, which must have no query string. */
   readonly url: string
-  /** Their names are in lower case. */
+  /** The headers, with their names in lower case. */
   readonly headers: Readonly<Record<string, string>>
   readonly body: Uint8Array
 }

@@ -8,11 +8,11 @@ export interface ListRange {
 }
 
 /**
- * A fault of the store rejects, and the caller may retry every call. A listing is complete, or it rejects. Names
+ * A call rejects if the store fails, and every call may be retried. A listing never silently leaves out names. Names
  * consist of letters, digits, `-`, `.` and `/`.
  *
- * A store may repeat a request that has no answer yet, and nothing can recall the earlier one. So a write may take
- * effect several times, and also after its call has settled.
+ * A store may repeat a request that has no answer yet, and cannot cancel the earlier one. So a write may take effect
+ * several times, and also after its call has settled.
  */
 export interface ObjectStore {
   /** The location of the store, as the operator has written it. */

@@ -1,12 +1,13 @@
-// Notices that a store has left a request without an answer. A silent store raises no error for up to a minute.
+// Tracks unanswered requests to a store, so that a node can say what it is waiting for. Without this, a store that does
+// not answer would show only after a minute, when the request fails.
 import type { Env } from '../../base/env.ts'
 import { forwardingStore } from './forwarding-store.ts'
 import type { ObjectStore } from './object-store.ts'
 
-/** A request to a bucket is repeated after this time. */
+/** A request counts as late after this time, which is also when `S3Store` first repeats it. */
 const patienceMs = 2_000
 
-/** The calls in progress of the stores that it watches. */
+/** Records the calls in progress of each store that `watch` has wrapped. */
 export class OpenRequests {
   readonly #env: Pick<Env, 'now'>
   /** Oldest first. */
@@ -16,7 +17,7 @@ export class OpenRequests {
     this.#env = env
   }
 
-  /** Names the store that is late; null if none is. */
+  /** A message that names the store whose answer is late; null if none is. */
   get reason(): string | null {
     const [oldest] = this.#calls
     if (oldest === undefined || this.#env.now() - oldest.since < patienceMs) return null

@@ -22,7 +22,7 @@ export function openObjectStore(
   const credentials = keys === null ? platformCredentials(url) : () => Promise.resolve(keys)
   const send = connectS3({ ...address, credentials }, () => new Date().toISOString())
   const service = address.service === null ? undefined : new URL(address.service).host
-  // Each request in progress listens to it.
+  // Each request in progress adds a listener to the signal, and Node would warn of more than ten.
   setMaxListeners(0, signal)
   return new S3Store({ url, service, prefix, send, env: realEnv(), signal })
 }

@@ -18,20 +18,21 @@ export function bucketUrl({ bucket, region, service, addressStyle }: BucketAddre
   const domain = region.startsWith('cn-') ? 'amazonaws.com.cn' : 'amazonaws.com'
   const { protocol, host, pathname } = new URL(service ?? `https://s3.${region}.${domain}`)
   const path = pathname.replace(/\/*$/, '/')
-  // Amazon's certificate covers one label before its own name. Other services often have no DNS name for a bucket.
+  // By default, the bucket is part of the host name only at Amazon, and only if it has no dot, which Amazon's wildcard
+  // certificate would not cover. Other services often have no DNS name for a bucket, so it goes into the path.
   const style = addressStyle ?? (service === null && !bucket.includes('.') ? 'virtual' : 'path')
   return style === 'virtual' ? `${protocol}//${bucket}.${host}${path}` : `${protocol}//${host}${path}${bucket}/`
 }
 
-/** Google Cloud Storage writes the object only if it has no current version. */
+/** Google's equivalent of `If-None-Match: *`: the object is written only if it does not exist. */
 const absentAtGoogle = { 'x-goog-if-generation-match': '0' }
 
-/** The id of a key shows the service also behind a private name or a gateway. */
+/** Recognizes Google Cloud Storage by its host name or, behind a gateway, by the form of its access key ids. */
 export function isGoogle(url: string, { accessKeyId }: Pick<S3Credentials, 'accessKeyId'>): boolean {
   return /\.googleapis\.com\.?$/.test(new URL(url).hostname) || /^GOOG[A-Z\d]{16,}$/.test(accessKeyId)
 }
 
-/** `isoTime` reads the wall clock, for signatures. */
+/** Returns a function that signs and sends one request. `isoTime` reads the wall clock, for Google's signatures. */
 export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Request {
   const base = bucketUrl(endpoint)
   const { region } = endpoint
@@ -40,7 +41,7 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
     const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`)
     const url = `${base}${key.split('/').map(encodeURIComponent).join('/')}${query ? `?${search.join('&')}` : ''}`
     const credentials = await endpoint.credentials()
-    // The signing key changes each day, and with the credentials.
+    // The signer caches a new key for each day and each set of credentials, and never removes the old ones.
     if (cache.size > 1) cache.clear()
     const { 'if-none-match': condition, ...others } = headers
     const signed =
@@ -75,7 +76,10 @@ interface Dispatcher {
   dispatch(options: object, handler: object): boolean
 }
 
-/** Passes each request to the dispatcher of the process, which is kept under one key for each interface of handlers. */
+/**
+ * Passes each request to the global dispatcher of `fetch`, with HTTP/2 turned off. undici has two versions of its
+ * handler interface, and keeps the dispatcher for each under a global symbol of its own.
+ */
 const http1Dispatcher: Dispatcher = {
   dispatch(options, handler) {
     const key = Symbol.for(`undici.globalDispatcher.${'onRequestStart' in handler ? 2 : 1}`)
@@ -84,8 +88,9 @@ const http1Dispatcher: Dispatcher = {
 }
 
 /**
- * From Node.js 26 on, `fetch` prefers HTTP/2, and would repeat a request on the very connection that has fallen silent.
- * The property is not enumerable, because a `fetch` that passes its options to another thread could not copy it.
+ * Makes a request use HTTP/1.1. From Node.js 26 on, `fetch` prefers HTTP/2, and would send a retry over the same
+ * connection that has stopped answering. The added property is not enumerable, because the options may be copied to
+ * another thread, which is impossible for a dispatcher.
  */
 export function overHttp1(init: RequestInit): RequestInit {
   const prefersHttp2 = Number.parseInt(process.versions['undici'] ?? '0', 10) >= 8
@@ -108,7 +113,8 @@ export function platformCredentials(url: string): S3Endpoint['credentials'] {
   const { createRequire } = process.getBuiltinModule('node:module')
   const { realpathSync } = process.getBuiltinModule('node:fs')
   const { Agent } = process.getBuiltinModule('node:https')
-  // The SDK asks the token services of AWS through this agent. Its own one would follow NODE_TLS_REJECT_UNAUTHORIZED.
+  // The SDK contacts the token services of AWS through this agent, which always verifies certificates. The default
+  // agent would skip that if NODE_TLS_REJECT_UNAUTHORIZED is 0.
   const clientConfig = { requestHandler: { httpsAgent: new Agent(defaultDialOptions()) } }
   for (const importer of [() => realpathSync(process.argv[1]!), () => `${process.cwd()}/`]) {
     let provide: S3Endpoint['credentials']
@@ -129,7 +135,10 @@ export function platformCredentials(url: string): S3Endpoint['credentials'] {
   throw new UsageError(`${url} needs the variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; ${forRoles}`)
 }
 
-/** The SDK takes no agent for the endpoint of a container. ECS and EKS serve that endpoint without TLS. */
+/**
+ * Refuses to fetch the credentials of a container over TLS without verification. The SDK does not use our agent for
+ * that endpoint. ECS and EKS are not affected, because they serve it without TLS.
+ */
 function refuseUnverifiedCredentials(): void {
   const { AWS_CONTAINER_CREDENTIALS_FULL_URI: endpoint = '', NODE_TLS_REJECT_UNAUTHORIZED: verifies } = process.env
   if (verifies !== '0' || !/^https:/i.test(endpoint)) return

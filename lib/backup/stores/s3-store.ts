@@ -10,7 +10,7 @@ import type { ListRange, ObjectStore } from './object-store.ts'
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE'
-  /** Empty for a listing. */
+  /** The key of the object; empty for a listing. */
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
@@ -34,7 +34,7 @@ interface S3StoreParts {
   readonly url: string
   /** The host of a service other than Amazon's, for messages. */
   readonly service?: string | undefined
-  /** Empty, or ends with `/`. */
+  /** The prefix of all keys. It is empty, or ends with `/`. */
   readonly prefix: string
   readonly send: SendS3Request
   readonly env: Pick<Env, 'after' | 'random'>
@@ -45,7 +45,7 @@ interface S3StoreParts {
 interface RetryPolicy {
   /** Whether the request is sent again after this answer, which is null if the connection has failed. */
   readonly repeatsAfter: (answer: S3Answer | null) => boolean
-  /** After each of these silences the request is sent again, and after the last one it is given up. */
+  /** How long to wait for an answer before each repetition of the request. After the last wait, the request fails. */
   readonly silencesMs: readonly number[]
 }
 
@@ -55,14 +55,15 @@ const repeated: RetryPolicy = {
   silencesMs: [2_000, 4_000, 8_000, 16_000, 30_000]
 }
 /**
- * The request takes effect at most once. 429 proves that it has not: Google Cloud Storage and R2 answer so to a second
- * write of an object within a second. The caller must have time for another request within the 30 s of a stop.
+ * The policy for a write that must take effect at most once. It is repeated only after status 429, which proves that it
+ * had no effect: Google Cloud Storage and R2 answer so to a second write of an object within a second. It fails after
+ * 8 s without an answer, so that a stopping node has time for another write before it is killed.
  */
 const once: RetryPolicy = { repeatsAfter: answer => answer?.status === 429, silencesMs: [8_000] }
 /** The pauses between the attempts double, and add up to 1.5 to 3 s. */
 const attemptsMax = 6
 const firstPauseMs = 100
-/** An upload shows no progress, so each silence is longer by the time that its bytes take at 2 Mbit/s. */
+/** `fetch` reports no progress of an upload, so each wait is extended by the time that the body takes at 2 Mbit/s. */
 const uploadBytesPerMs = 250
 const pageKeysMax = 1_000
 
@@ -99,7 +100,7 @@ export class S3Store implements ObjectStore {
   get(name: string): Promise<Uint8Array | null> {
     return this.#request({ method: 'GET', key: this.#parts.prefix + name }, ({ status, bytes }) => {
       if (status === 200) return bytes
-      // A missing bucket, or a proxy in front of it, also answers 404.
+      // Status 404 alone does not prove that the object is absent: a missing bucket or a proxy can cause it too.
       return status === 404 && fieldOf(bytes, 'Code') === 'NoSuchKey' ? null : undefined
     })
   }
@@ -118,7 +119,7 @@ export class S3Store implements ObjectStore {
     await this.#request(request, ({ status }) => (status < 300 || status === 404 ? true : undefined))
   }
 
-  /** A bucket with Object Lock refuses an object without a checksum. */
+  /** Builds a PUT with `Content-MD5`, because a bucket with Object Lock refuses an object without a checksum. */
   #putRequest(name: string, body: Uint8Array, conditions: S3Request['headers'] = {}): S3Request {
     const headers = { ...conditions, 'content-md5': createHash('md5').update(body).digest('base64') }
     return { method: 'PUT', key: this.#parts.prefix + name, headers, body }
@@ -162,15 +163,16 @@ export class S3Store implements ObjectStore {
         if (result !== undefined) return result
         if (attempt === attemptsMax || !repeatsAfter(answer)) throw this.#refusal(request, answer)
       }
-      // The random half keeps nodes that were refused together from retrying together.
+      // Half of the pause is random, so that nodes that were refused together do not retry together.
       const halfMs = (firstPauseMs / 2) * 2 ** (attempt - 1)
       await sleep(env, halfMs + env.random(halfMs), signal)
     }
   }
 
   /**
-   * Sends the request again while nothing arrives, as on a connection that a gateway has dropped. The earlier requests
-   * stay open: a service that is merely slow still answers them, and their connections are not used for the repetition.
+   * Resolves with the first answer, and sends the request again while none arrives, because a gateway may have dropped
+   * the connection. The earlier requests stay open for two reasons: a service that is merely slow still answers them,
+   * and the repetition is forced onto another connection.
    */
   #firstAnswer(request: S3Request, silencesMs: readonly number[]): Promise<S3Answer> {
     const { send, env, signal } = this.#parts
@@ -227,12 +229,18 @@ class SilenceError extends Error {
   }
 }
 
-/** Backblaze B2 answers 501. Other services answer 400, with the same code or with the name of the header. */
+/**
+ * Whether the answer says that the service has no conditional writes. Backblaze B2 answers 501. Others answer 400, with
+ * an error that contains `NotImplemented` or the name of the header.
+ */
 function refusesConditions({ status, bytes }: S3Answer): boolean {
   return status === 501 || (status === 400 && /NotImplemented|If-None-Match/i.test(errorOf(bytes)))
 }
 
-/** 200: the listing was cut short. 409: another conditional write of the object is in progress, and may yet fail. */
+/**
+ * Whether a retry may succeed. Status 200 gets here only if a listing was cut short. Status 409 means that another
+ * conditional write of the object is in progress, which may yet fail.
+ */
 function isTemporary({ status, bytes }: S3Answer): boolean {
   if (status === 400) return fieldOf(bytes, 'Code') === 'RequestTimeout'
   return [200, 408, 409, 429].includes(status) || (status >= 500 && status !== 501)

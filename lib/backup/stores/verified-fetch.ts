@@ -14,12 +14,15 @@ import { certificateFault } from '../../network/tls/fault-text.ts'
 const beforeWrite = 'undici:client:sendHeaders'
 
 interface Announcement {
-  /** The head of the request as it will be written. */
+  /** The request line and the headers, as they will be written. */
   readonly headers: string
   readonly socket: TLSSocket & { readonly servername?: string | false | null }
 }
 
-/** The request must be signed: its Authorization header tells it from the requests of the application. */
+/**
+ * Fetches the URL, and rejects if its TLS connection is not safe. The request must be signed, because its Authorization
+ * header distinguishes it from the application's own requests, which are not checked.
+ */
 export async function fetchVerified(url: string | URL, init: RequestInit): Promise<Response> {
   const { protocol, hostname } = new URL(url)
   if (protocol !== 'https:') return await fetch(url, init)
@@ -31,10 +34,11 @@ export async function fetchVerified(url: string | URL, init: RequestInit): Promi
     try {
       refusal = whyUnsafe(socket, socket.servername || hostname)
     } catch (cause) {
-      // Node ends the process if a subscriber throws, and would still send the request.
+      // The error must not escape: Node would end the process, and still send the request.
       refusal = new Error(`its certificate cannot be read: ${errorText(cause)}`)
     }
-    // Node's client ends the process if an open socket fails with the code for a wrong name, so the code is left out.
+    // Only the message is passed on. Node's HTTP client ends the process if an open socket fails with the code
+    // ERR_TLS_CERT_ALTNAME_INVALID.
     if (refusal !== null) socket.destroy(new Error(refusal.message))
   }
   subscribe(beforeWrite, check)
@@ -64,8 +68,8 @@ function whyUnsafe(socket: TLSSocket, host: string): Error | null {
 }
 
 /**
- * Node neither checks the name nor shows the certificate on a resumed session, although the first connection of that
- * session may have had a certificate for another name.
+ * Returns the server's certificate, also for a resumed TLS session. Node neither shows nor checks the certificate of
+ * such a session, although it may be for another name, so it is read from the session data.
  */
 function certificateOf(socket: TLSSocket): X509Certificate | null {
   const { raw } = socket.getPeerCertificate()
@@ -89,7 +93,7 @@ export function certificateInSession(session: Buffer): X509Certificate | null {
   return null
 }
 
-/** Where the content of the DER element that begins at `at` lies. */
+/** Returns the bounds of the content of the DER element that begins at `at`. */
 function contentAt(der: Buffer, at: number): { readonly start: number; readonly end: number } {
   const first = der[at + 1]!
   const lengthBytes = first < 0x80 ? 0 : first - 0x80

@@ -1,8 +1,13 @@
-// Finds the generation of a continuous backup that a running cluster may write, and claims one if it is entitled to.
+// Decides into which generation of a continuous backup a running cluster may write, and claims a new one if needed.
 //
-// A cluster continues its own generation if that is the newest one and has the same history as its log. It begins a new
-// one in an empty location unless that is a fault, or after a stopped owner that it descends from: by a restore, by
-// `recover`, or as an older snapshot of its disk.
+// A generation holds one unbroken history of one cluster, and the cluster of the newest one owns the backup.
+//
+// - The owner continues its generation, provided that the uploaded records match its log.
+// - In an empty location, a cluster begins the first generation. It refuses if it had a backup there before this
+//   process started, because a disk may not be mounted.
+// - A cluster that was created from the owner's data, by `restore`, by `recover` or from an older snapshot of a disk,
+//   begins the next generation once the owner has stopped.
+// - Any other cluster is refused.
 import { StrettoError } from '../../base/errors.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { Index } from '../../raft/types.ts'
@@ -29,18 +34,18 @@ export interface GenerationClaimParts
   readonly runtime: NodeRuntime
   readonly watch: OwnerWatch
   readonly warn: (line: string) => void
-  /** Resolves with an index after which nothing was committed before the call; infinite if the node cannot know one. */
+  /** Resolves with an upper bound for all indexes committed before the call; Infinity if the node knows none. */
   readonly commitLimit: () => Promise<Index>
   /**
-   * `hasSeenBackup`: this process has found its cluster's generation, so the store is the right one even if it is
-   * empty.
+   * `hasSeenBackup` says that this process has found its cluster's generation in the store before. If the store is
+   * empty now, it was emptied, and is not a wrong location.
    */
   readonly heads: { readonly hasSeenBackup: boolean }
 }
 
 export type GenerationClaim =
   | { readonly kind: 'granted'; readonly generation: Generation; readonly survey: Survey }
-  /** `waiting`: for the proof that the owner has stopped. `refused`: only the operator can change it. */
+  /** `waiting` can change at the next attempt, as when the owner has stopped. `refused` needs an operator. */
   | { readonly kind: 'waiting' | 'refused'; readonly reason: string }
 
 export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScope): Promise<GenerationClaim> {
@@ -73,7 +78,10 @@ export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScop
   return takeOver(parts, lineage, `this cluster replaces cluster ${owner.cluster} in ${store.url}`, origin)
 }
 
-/** A complete survey that changes nothing in the store; null if the claim of this generation no longer holds. */
+/**
+ * Lists all objects that a restore of the claimed generation needs, and writes nothing. Returns null if that is no
+ * longer the newest generation, has lost its record, or does not match the log.
+ */
 export async function surveyClaimed(parts: GenerationClaimParts, claimed: Generation): Promise<Survey | null> {
   const owner = (await readRelevantLineage(parts)).at(-1)
   if (owner?.cluster !== claimed.cluster || owner.number !== claimed.number || owner.record === 'missing') return null
@@ -82,8 +90,8 @@ export async function surveyClaimed(parts: GenerationClaimParts, claimed: Genera
 }
 
 /**
- * Each cold start of an ephemeral cluster adds a generation, so neither the owner nor a cluster that it has replaced
- * may read them all. The latter needs only its own generation to see that.
+ * Reads the generations that the decision needs. An ephemeral cluster adds one with each restore, so there may be
+ * thousands. The owner needs only the newest, and a replaced cluster only the newest and its own.
  */
 async function readRelevantLineage({ store, runtime, options }: GenerationClaimParts): Promise<Lineage> {
   if (options.ephemeral !== true) return readLineage(store)
@@ -95,7 +103,8 @@ async function readRelevantLineage({ store, runtime, options }: GenerationClaimP
 }
 
 export async function isOtherHistory({ runtime, commitLimit }: GenerationClaimParts, survey: Survey): Promise<boolean> {
-  // Everything in the store was committed before the survey, so a log of the same history has all of it.
+  // The store has only records that were committed before the survey. If it has a higher index than this cluster has
+  // committed, the records come from another history.
   const highest = Math.max(survey.promised, ...survey.positions.map(({ index }) => index))
   return highest > (await commitLimit()) || contradicts(runtime, survey)
 }
@@ -124,8 +133,8 @@ async function takeOver(
 }
 
 /**
- * The part of the backup that the cluster began with, for a restore before its first full backup;
- * null if it is unknown.
+ * Finds the position in the backup from which this cluster was created; null if it is unknown. If the cluster is lost
+ * before its first full backup, a restore falls back to that position.
  */
 async function findBranch(
   { store, warn }: GenerationClaimParts,
@@ -171,7 +180,8 @@ async function repairRecord(parts: GenerationClaimParts, lineage: Lineage, surve
   const generation = await claim(parts, lineage, number, { parent: null, time: 0 })
   if (generation.cluster !== cluster)
     return { kind: 'waiting', reason: `another cluster has claimed ${store.url} at the same time` }
-  // An instance that has begun empty meanwhile finds this record by the hint, if it may not list.
+  // Another instance may have found the location empty, and begun generation 1. The object `newest` shows it this later
+  // generation even if it has no permission to list objects.
   if (parts.options.ephemeral === true) await writeNewest(store, generation)
   return { kind: 'granted', generation: { ...generation, hasFirstLayout }, survey }
 }

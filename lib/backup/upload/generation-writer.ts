@@ -1,8 +1,13 @@
-// Writes one generation of a continuous backup from one node: objects of the log, full backups, and the head.
+// Uploads the history of a cluster into its generation of a continuous backup: log objects, full backups (called states
+// here), and the head, which reports how far the backup can be restored.
 //
-// It continues only what it has seen in the store and compared with its own log, and it calls nothing restorable that
-// does not follow a complete full backup, or what an ephemeral cluster began with, without a gap. The log never waits
-// for it: where the log no longer has the next blocks, a new full backup bridges the gap.
+// Invariants:
+// - The writer continues only from a position that a survey of the store has found (`survey.ts`), or from a full backup
+//   of its own.
+// - A record counts as restorable only if the uploaded log reaches it without a gap. That log must start at a complete
+//   full backup, or at the position from which an ephemeral cluster was restored.
+// - A slow upload cannot keep the log from being compacted. If the next blocks are gone, a new full backup bridges the
+//   gap.
 import { concatBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
@@ -30,16 +35,22 @@ export interface GenerationWriterParts {
   readonly machine: () => Pick<ServerMachine, 'revision'> | null
   /** Milliseconds since 1970. */
   readonly wallTime: () => number
-  /** A full backup is complete in the store. */
+  /** Called when all pieces of a full backup have been uploaded. */
   readonly completed: () => void
 }
 
 const logObjectBytes = 4_194_304
-/** Uploads every 2 s give this many objects in a day. Uploads that commits wait for give them much sooner. */
+/**
+ * The number of log objects after which a full backup is due. One upload every 2 s reaches it in a day. With
+ * `waitForBackup`, each write may be an object, so a cluster can reach it much sooner.
+ */
 const logObjectsMax = 43_200
 
 const ephemeralLogObjectsMin = 1_000
-/** The full backups of an ephemeral cluster add at most this much to the store for each object of the log. */
+/**
+ * An ephemeral cluster allows one log object for every so many bytes of its last full backup. A larger state is thus
+ * backed up less often, which bounds the space that the full backups take.
+ */
 const stateBytesPerLogObject = 16_384
 
 /**
@@ -66,7 +77,7 @@ export async function contradicts(runtime: NodeRuntime, { positions }: Survey): 
   return false
 }
 
-/** Null unless a block of the log ends at `index`. */
+/** Reads the chain value, the running checksum of the log, at `index`. Returns null unless a block ends there. */
 export async function chainAt({ log }: NodeRuntime, index: Index): Promise<number | null> {
   return (await toPromise<ChainedLogId | null>(done => readLogId(log, index, done)))?.chain ?? null
 }
@@ -75,11 +86,14 @@ export async function chainAt({ log }: NodeRuntime, index: Index): Promise<numbe
 export class GenerationWriter {
   readonly generation: Generation
   readonly runtime: NodeRuntime
-  /** Null while nothing can be restored. */
+  /** How far the generation can be restored; null while it cannot be restored at all. */
   restorable: Restorable | null = null
   readonly #parts: GenerationWriterParts
   readonly #log: AppliedLogReader
-  /** The next upload continues here; null until a full backup has begun. It is ahead of `restorable` during a gap. */
+  /**
+   * The position from which the next upload of the log continues; null if a full backup must begin first. It is ahead
+   * of `restorable` while the full backup that bridges a gap is incomplete.
+   */
   #sent: ObjectPosition | null = null
   #promised: Index = 0
   #state: Survey['state'] = null
@@ -112,14 +126,17 @@ export class GenerationWriter {
     if (canContinue || !this.#isSendingState) this.#sent = canContinue ? end : null
   }
 
-  /** Learns how much log follows the full backup. A quick survey sees only a part, and a slow one may be outdated. */
+  /**
+   * Updates how much log follows the newest full backup. The counts only rise, because a quick survey lists just a part
+   * of the log, and a complete one misses what was uploaded while it ran.
+   */
   countLog({ state, logBytes, objects }: Survey): void {
     if (state?.time !== this.#state?.time) return
     this.#logBytes = Math.max(this.#logBytes, logBytes)
     this.#logObjects = Math.max(this.#logObjects, objects)
   }
 
-  /** The log cannot continue the backup. */
+  /** Whether a full backup is required, because there is none or the log no longer has the next records. */
   get needsState(): boolean {
     return this.#sent === null || this.#sent.index < this.#log.base
   }
@@ -128,15 +145,17 @@ export class GenerationWriter {
     const { pace, options, wallTime } = this.#parts
     if (this.needsState || this.#state === null) return true
     const { time, bytes } = this.#state
-    // A full backup in the first layout is replaced, so that the checks need not list that layout any more.
+    // Only a full backup with the names of an earlier release has no size. It is replaced, so that surveys no longer
+    // have to list those names, which is slow.
     if (bytes === 0) return true
     const limits = logLimitsAfter(bytes, pace, options.ephemeral === true)
     return this.#logObjects > limits.objects || this.#logBytes > limits.bytes || wallTime() - time > pace.stateMsMax
   }
 
   /**
-   * Uploads the records up to `applied`; later ones wait, so that a busy cluster does not write many small objects.
-   * `time`: every write that was acknowledged before it is among these records; 0 if that is unknown.
+   * Uploads the records up to `applied`. Records that are applied meanwhile wait for the next call, so that a busy
+   * cluster does not write many small objects.
+   * @param time - Every write that was acknowledged before this time is among the records; 0 if no such time is known.
    */
   async sendLog(applied: Index, times: RecordTimes, time: number): Promise<void> {
     const { store } = this.#parts
@@ -165,8 +184,8 @@ export class GenerationWriter {
   }
 
   /**
-   * Uploads a full backup while the log upload continues, and resolves with its position. The backup counts once a
-   * survey has found it.
+   * Uploads a full backup, and resolves with its position. Uploads of the log may continue meanwhile. `restorable`
+   * relies on the full backup only after a survey has found all its parts.
    */
   async sendState(): Promise<Restorable> {
     const { env, machine, completed, wallTime } = this.#parts
@@ -204,13 +223,17 @@ export class GenerationWriter {
         length = 0
       }
     } catch (error) {
-      // The parts may be what fills the store. But a last part whose answer was lost has completed the backup.
+      // The store may be full, so the uploaded parts are removed. They stay if the request for the last part has
+      // failed: only its answer may have been lost, and then the backup is complete.
       if (left > 0) for (const name of names) await store.remove(name)
       throw error
     }
   }
 
-  /** Writes the sign of life, and returns what it reports as restorable. A lease rests on a `renewal`. */
+  /**
+   * Writes the head, and returns the position that it reports as restorable. A `renewal` extends the backup lease of an
+   * ephemeral leader, so the store must not repeat that request.
+   */
   async sendHead(kind: 'open' | 'renewal' | 'closed'): Promise<Restorable | null> {
     const { store, env, machine, options } = this.#parts
     const { restorable, generation } = this
@@ -230,7 +253,7 @@ export class GenerationWriter {
   }
 }
 
-/** The nonce of a head. It is never 0, which marks a void claim. */
+/** Returns a random nonce for a head. It is never 0, which marks a generation whose claim was not confirmed. */
 export function newNonce(env: Pick<Env, 'random'>): number {
   return 1 + env.random(0xffff_ffff)
 }
@@ -239,7 +262,10 @@ interface PendingLog extends Omit<LogObject, 'name' | 'bytes'> {
   readonly bytes: Uint8Array
 }
 
-/** The next object: the first of the blocks whose times are calculated alike. Null if there is none. */
+/**
+ * Builds the next log object from the first blocks; null if there is none with a known time. The name of an object has
+ * only one time, so the object ends where the offset between cluster time and the wall clock changes.
+ */
 function cutObject(blocks: readonly Block[], times: RecordTimes, previous: ObjectPosition): PendingLog | null {
   const [first] = blocks
   const clock = first === undefined ? null : times.timeOf(first)

@@ -1,8 +1,12 @@
-// Writes and reads the head of a continuous backup, on a timer of its own: a long upload must not look like silence.
+// Writes and reads the head of a continuous backup: the object that shows that the cluster is alive, and how far the
+// backup can be restored. It has a timer of its own, so that a long upload does not make the cluster look stopped.
 //
-// The leader writes the head, and the other voters read it, so that all report the same figure. A learner asks the
-// leader instead, so the requests to the store do not grow with the cluster. On an ephemeral node, the same requests
-// renew the lease (`backup-lease.ts`).
+// The requests of one interval are called an exchange. The leader writes the head, and the other voters read it, so
+// that all report the same position in their status. A learner asks the leader instead, so the requests to the store do
+// not grow with the cluster.
+//
+// An ephemeral node also tracks its tenure, which says whether its cluster owns the backup. Each exchange of an
+// ephemeral leader renews its backup lease (`backup-lease.ts`).
 
 import type { Cancel } from '../../base/env.ts'
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
@@ -44,38 +48,38 @@ export interface HeadKeeperParts extends Pick<GenerationWriterParts, 'env' | 'st
   readonly warn: (line: string) => void
   /** Null while the node restarts, and before the cluster is created. */
   readonly runtime: () => NodeRuntime | null
-  /** What this node uploads with; null if it does not. */
+  /** Returns the writer with which this node uploads; null while it does not upload. */
   readonly writer: () => GenerationWriter | null
   /** Called after each exchange, with null if it has succeeded. */
   readonly exchanged: (error: unknown) => void
-  /** The head was written into a generation that is no longer the newest one, or that has lost its record. */
+  /** Called if the cluster may no longer own the backup: a later generation exists, or its own has lost its record. */
   readonly doubted: () => void
 }
 
-/** What a leader tells the members that ask. */
+/** The answer of a leader to a member that asks about the backup. */
 interface LeaderReport {
-  /** The mark of the location at which the cluster has its backup; null if it has none yet. */
+  /** Identifies the URL at which the cluster has its backup (`locationMark`); null if it has none yet. */
   readonly location: string | null
   readonly restorable: Restorable | null
 }
 
 /** The head and the lease, as one process knows them. */
 export class HeadKeeper {
-  /** What the head says. */
+  /** How far the backup can be restored according to the last head; null if that is unknown. */
   reported: Restorable | null = null
   /** Null unless the node is ephemeral. */
   lease: BackupLease | null
   /** This process has found a generation of its cluster in the store. */
   hasSeenBackup = false
   readonly #parts: HeadKeeperParts
-  /** The mark of the location, once it is in the data directory. */
+  /** The `locationMark` of this backup; null until the node has stored it in its data directory. */
   #location: string | null = null
   /** The generation whose head a follower reads. */
   #followed: Generation | null = null
   #cancel: Cancel | null = null
   #exchange: Promise<void> = Promise.resolve()
   #hasEnded = false
-  /** The store has not answered the last look for a later generation. */
+  /** The last check for a later generation has failed. */
   #hasLookFailed = false
   #hasWarnedOfMove = false
 
@@ -92,7 +96,7 @@ export class HeadKeeper {
     return jsonBytes({ location: this.#location, restorable: this.reported } satisfies LeaderReport)
   }
 
-  /** Passes the event to the lease, and lets the node commit what it may now. */
+  /** Updates the lease, and wakes the node, whose commits may have been waiting for this event. */
   note(event: BackupLeaseEvent): void {
     if (this.lease === null) return
     this.lease = advanceBackupLease(this.lease, event)
@@ -112,7 +116,7 @@ export class HeadKeeper {
     this.#location = mark
   }
 
-  /** The next exchange is after `ms`, in place of the one that was due. */
+  /** Schedules the next exchange in `ms`, and cancels the one that was scheduled before. */
   schedule(ms: number): void {
     const { env, pace, runtime } = this.#parts
     this.#cancel?.()
@@ -136,7 +140,10 @@ export class HeadKeeper {
     })
   }
 
-  /** Writes no further head. Resolves when the last one is unlikely to arrive after the next request. */
+  /**
+   * Stops the exchanges, and waits for the one in progress, whose head could otherwise replace a head that the caller
+   * writes next. An ephemeral node waits only briefly, because it needs the time to close the backup.
+   */
   end(): Promise<void> {
     const { env, pace } = this.#parts
     this.#hasEnded = true
@@ -147,15 +154,16 @@ export class HeadKeeper {
     return Promise.race([this.#exchange, ...patience]).finally(() => waited.abort())
   }
 
-  /**
-   * Finds out what the location is to the cluster of an ephemeral node, unless it is known to have a generation there.
-   */
+  /** Returns the tenure of an ephemeral node. It reads the store unless the cluster's generation is known already. */
   async findTenure(runtime: NodeRuntime): Promise<Tenure> {
     if (!('generation' in this.lease!.tenure)) this.note({ kind: 'found', tenure: await this.#readTenure(runtime) })
     return this.lease!.tenure
   }
 
-  /** Resolves with the tenure at a moment after the call. On a leader, a lease has been valid at that moment. */
+  /**
+   * Makes sure that the tenure is up to date, and returns it. While the lease is valid that needs no request, because
+   * no other cluster can have taken over.
+   */
   async confirm(runtime: NodeRuntime): Promise<Tenure> {
     const { pace } = this.#parts
     if (!isRecent(pace, this.lease!.renewedAt, this.instant)) await this.#renew(runtime)
@@ -196,7 +204,8 @@ export class HeadKeeper {
       if (hasReached) return void (this.reported = report.restorable)
     } else if (report?.location != null) this.#warnOfMove()
     if (this.lease === null) return this.#readHead(runtime)
-    // Only the leader can tell a node that has just joined whether an empty location is a fault.
+    // A node that has just joined does not know whether its cluster has had a backup here. So if it finds no
+    // generation, its tenure stays unknown until there is a leader to ask.
     if (leader === null && this.lease.tenure.name === 'unknown' && this.#location === null) {
       const tenure = await this.#readTenure(runtime)
       if (tenure.name === 'unclaimed') return
@@ -205,7 +214,7 @@ export class HeadKeeper {
     return this.#renew(runtime)
   }
 
-  /** A deploy may move the backup, but a mistyped location looks the same. */
+  /** Warns once that the leader uses another location. That may be a planned move of the backup, or a typing error. */
   #warnOfMove(): void {
     const { store, warn } = this.#parts
     if (this.#hasWarnedOfMove) return
@@ -232,10 +241,12 @@ export class HeadKeeper {
     const { generation } = tenure
     const leads = runtime.node.raft.status.role === 'leader'
     const writer = leads ? this.#parts.writer() : null
-    // A new leader has no writer before its first commit, for which it may need the lease.
+    // A new leader gets its writer only after its first commit, and may need the lease for that commit. Until then it
+    // renews the lease by writing the stored head again with a new nonce.
     const head = writer === null ? await readBackupHead(store, generation) : null
     if (head?.restorable != null) this.note({ kind: 'kept', index: head.restorable.index })
-    // Each head makes other instances wait. A leader that cannot look gets no lease by it, so it must fall silent.
+    // A leader that can write but not read gets no lease, yet its heads would keep other instances from taking over. So
+    // it first repeats the failed check, and writes no head if that throws again.
     if (leads && this.#hasLookFailed && this.#lacksLease(runtime)) await this.#look(generation, this.instant, leads)
     if (this.#hasEnded && leads) throw new Error('the node has stopped')
     const at = this.instant
@@ -253,7 +264,7 @@ export class HeadKeeper {
     return !hasLease && needsBackupLease(fewestVoters(node.raft.status.membership))
   }
 
-  /** The cluster that has taken the place of this one; null if none has. */
+  /** Returns the id of the cluster that has taken the backup over from this one; null if none has. */
   async #look(generation: Generation, at: Instant, leads: boolean): Promise<string | null> {
     const [later, usurper] = await Promise.all([
       this.#findSuccessor(generation, at),
@@ -269,10 +280,12 @@ export class HeadKeeper {
   /** The cluster that has claimed a later generation; null if none has. */
   async #findSuccessor(generation: Generation, at: Instant): Promise<string | null> {
     const { store, pace } = this.#parts
-    // During a long pause of this process, the next generation may have come and been removed again.
+    // Reading the record of the next generation is usually enough. After a long pause of this process, that generation
+    // may have expired and been removed again, so the node lists all later records instead.
     const wasPaused = !isRecent(pace, this.lease!.lookedAt, at)
-    // A location that was found empty may just have been emptied. Its owner then soon writes its own record again, and
-    // also `newest`, which shows that record to a node whose listings are refused.
+    // A cluster that has just begun generation 1 lists them too, because somebody may have emptied the location under a
+    // running owner. That owner soon writes its record again, which may have any number. It also stores the number in
+    // the object `newest`, which this node reads if its listing fails.
     const mayHaveBeenEmptied = generation.number === 1 && at.wall - generation.time < pace.checkMs
     const lists = mayHaveBeenEmptied || wasPaused
     const readHint = async (error: unknown): Promise<boolean> => {
@@ -315,7 +328,7 @@ export class HeadKeeper {
     }
     if (newest !== undefined && newest.number > generation.number)
       return { name: 'replaced', generation, successor: newest.cluster }
-    // Only one member writes the hint, because some services accept only one write a second to an object.
+    // Only one member writes `newest`, because some services accept only one write a second to an object.
     const { role, self, membership } = runtime.node.raft.status
     if (role === 'leader' || isOnlyVoter(membership, self)) await writeNewest(store, generation)
     await this.sawBackup(runtime)
@@ -327,7 +340,7 @@ export class HeadKeeper {
   }
 }
 
-/** Null if no leader answers the question. The node then reads the store itself. */
+/** Asks the leader about the backup. Returns null if none answers, and the caller then reads the store itself. */
 async function askLeader(runtime: NodeRuntime): Promise<LeaderReport | null> {
   const bytes = await runtime.askAboutBackup().catch(() => null)
   return bytes === null || bytes.length === 0 ? null : (jsonValue(bytes) as LeaderReport)

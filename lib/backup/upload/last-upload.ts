@@ -1,5 +1,8 @@
-// The upload of a node that stops, or whose cluster may have ended. It uploads what it has, whatever its role: its disk
-// may be gone afterwards.
+// The upload of a node that stops, or whose cluster may have ended. Normally only the leader uploads, but here any node
+// does, because its disk may be gone afterwards.
+//
+// The node first surveys the backup to find where it ends (`survey.ts`), and then uploads the rest of its log. A sole
+// voter also closes the backup, by writing a head which says that the next cluster may take over without waiting.
 
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
@@ -26,13 +29,13 @@ const attemptsWithListing = 3
 
 /** One node's last upload, which can be repeated. */
 export class LastUpload {
-  /** The latest writer. */
+  /** The writer of the latest attempt; null until an attempt has found the cluster's generation. */
   writer: GenerationWriter | null = null
-  /** Every write of this node is in the backup for good, so a later fault loses nothing. */
+  /** Every write of this node is safely in the backup, so nothing is lost if closing the backup fails. */
   isKept = false
   readonly #parts: LastUploadParts
   readonly #runtime: NodeRuntime
-  /** What the next quick survey trusts; null before the first one. */
+  /** How far the backup is known to reach, so that the next survey lists only what follows; null at first. */
   #known: KnownEnd | null = null
 
   constructor(parts: LastUploadParts, runtime: NodeRuntime) {
@@ -69,8 +72,11 @@ export class LastUpload {
 
   /**
    * Uploads the end of the log that this node does not know to be committed, because its leader may have acknowledged
-   * those writes just before it was lost. A majority could still replace them in the cluster's own generation. So they
-   * go into the `successor` with which this node ends its cluster, and count only if that claim becomes valid.
+   * those writes just before it was lost.
+   *
+   * They must not go into the cluster's `own` generation, because a majority that is still alive could commit other
+   * records at these indexes. They go into `successor`, the generation that this node has claimed to end its cluster. A
+   * restore uses that generation only if the claim becomes valid.
    */
   async sendRest(own: Generation, successor: Generation): Promise<void> {
     const { store, times, sampleClock } = this.#parts
@@ -87,7 +93,10 @@ export class LastUpload {
     await writer.sendLog(last, times, 0)
   }
 
-  /** One attempt of a node whose writes have another replica, on its own disk or on that of a voter. */
+  /**
+   * Makes a single attempt. That is enough for a node with a persistent disk, and for an ephemeral learner, whose
+   * writes the voters have too.
+   */
   async sendOnce(): Promise<void> {
     const writer = await this.send()
     if (writer === null || !this.#isWholeCluster(writer.restorable!.index)) return
@@ -95,7 +104,7 @@ export class LastUpload {
     await writer.sendHead('closed')
   }
 
-  /** The stop of an ephemeral voter. It tries until the upload is complete, or the requests are aborted. */
+  /** Uploads the log of a stopping ephemeral voter. It retries until it succeeds, or the requests are aborted. */
   async sendFinal(): Promise<void> {
     const { heads } = this.#parts
     const runtime = this.#runtime
@@ -113,7 +122,7 @@ export class LastUpload {
     if (tenure.name === 'replaced') throw new Error(`cluster ${tenure.successor} has taken the backup over`)
     this.isKept = true
     if (writer === null || !isSoleVoter(runtime)) return
-    // Objects may have been removed since the leader's last inventory, and nobody can replace them after this node.
+    // Objects may have been lost since the leader last listed them, and this node is the last that can replace them.
     let checked = writer
     const leadership = this.#parts.leadership()
     const canList = writer !== leadership?.writer
@@ -122,15 +131,16 @@ export class LastUpload {
       checked = await this.#persist(() => this.send(true))
       this.isKept = true
     }
-    // The next cluster begins as soon as the closed head arrives, so this node must not serve again after a crash.
+    // The next cluster may begin as soon as the backup is closed. The mark is written first, so that this node does not
+    // serve the old cluster again if it crashes and restarts.
     await setMark(runtime.directory, endMark(writer.generation.cluster))
     await heads.end()
     await this.#persist(() => checked.sendHead('closed').then(() => true))
   }
 
   /**
-   * A store may refuse only listings. A sole voter then continues its own uploads, as it has done while it served.
-   * Rejects with `error` if they cannot be continued.
+   * Uploads without a survey, for a store that refuses listings but accepts writes. A sole voter can do that with the
+   * writer that it has used as the leader, which knows where the backup ends. Otherwise this rejects with `error`.
    */
   async #sendUnlisted(error: unknown): Promise<GenerationWriter> {
     const { times, wallTime, sampleClock, leadership } = this.#parts
@@ -146,8 +156,8 @@ export class LastUpload {
   }
 
   /**
-   * Whether a listing of the log objects contradicts the writer. The service is down until the backup is closed, so a
-   * listing that takes long is given up.
+   * Whether a listing shows that the uploaded log does not end where the writer expects. The service is down until the
+   * backup is closed, so this returns false if the listing takes long.
    */
   async #seesDamage({ generation, restorable }: GenerationWriter): Promise<boolean> {
     const { env, store, pace, signal } = this.#parts
@@ -175,17 +185,20 @@ export class LastUpload {
     }
   }
 
-  /** An ephemeral leader may have acknowledged more in an earlier run than its lease has let it commit in this one. */
+  /**
+   * The last index to upload. For an ephemeral leader, the applied index is not enough: after a restart without the
+   * backup lease, it cannot commit the records again that it has acknowledged before the restart.
+   */
   get #end(): Index {
     return this.#parts.heads.lease === null ? this.#runtime.node.applied : replicatedIndex(this.#runtime)
   }
 
-  /** Only a sole voter knows that the whole cluster stops, and that it has every write. */
+  /** Whether the log up to `index` has every write of the cluster. Only a stopping sole voter can know that. */
   #isWholeCluster(index: Index): boolean {
     return isSoleVoter(this.#runtime) && index === this.#runtime.log.tail.index
   }
 
-  /** Null if the cluster may not write. */
+  /** Surveys the backup, and returns a writer that continues it; null if the cluster may not write. */
   async #open(isComplete = false): Promise<GenerationWriter | null> {
     const known = this.#known ?? this.#parts.leadership()?.writer ?? null
     const claim = await this.#claim(isComplete ? { kind: 'complete' } : { kind: 'quick', known })
@@ -194,7 +207,8 @@ export class LastUpload {
     const { generation, survey } = claim
     this.writer = new GenerationWriter(this.#parts, this.#runtime, generation)
     this.writer.adopt(survey)
-    // The next head no longer names a full backup that is lost, but the next survey must still miss it.
+    // If the full backup is lost, the survey has no end, and the next head no longer names that backup. Keeping the
+    // earlier position lets the next survey notice the loss too.
     this.#known = { generation, restorable: survey.end ?? survey.trusted }
     return this.writer
   }
@@ -209,23 +223,25 @@ export class LastUpload {
     const { generation } = tenure
     if (tenure.name === 'owner' && !(await this.#hasRecord(generation))) {
       this.isKept = false
-      // An emptied store begins with generation 1, and a full backup that arrived later in this one would hide that.
+      // If the store was emptied, the cluster begins again with generation 1. A full backup in progress must end first:
+      // its parts carry the old, higher number, and would look like a newer generation if they arrived later.
       await this.#parts.leadership()?.fullBackup
       const claim = await claimBackup(parts, scope)
       if (claim.kind === 'granted')
         heads.note({ kind: 'found', tenure: { name: 'owner', generation: claim.generation } })
       return claim
     }
-    // A cluster that was replaced completes its own generation too, since the claim of its successor may be void.
+    // Even a replaced cluster uploads into its own generation. The takeover may have been abandoned halfway, and the
+    // next one then restores these records.
     const survey = await surveyGeneration(store, generation, scope)
     if (!(await isOtherHistory(parts, survey))) return { kind: 'granted', generation, survey }
     return { kind: 'refused', reason: `${store.url} has another history of this cluster than its log` }
   }
 
-  /** Without its record, a generation cannot begin with the data of its parent. */
+  /** Whether the record of the generation (`owner/...`) still exists. A restore needs it to find the parent's data. */
   async #hasRecord({ number, cluster }: Generation): Promise<boolean> {
     const record = await unlessCorrupt(readGeneration(this.#parts.store, number))
-    // A corrupt record cannot be written again.
+    // A corrupt record counts as present, because records are never overwritten and so it cannot be repaired.
     return record === undefined || record?.cluster === cluster
   }
 }

@@ -1,5 +1,8 @@
-// The uploads of a leader in one term. It carries out the actions of `upload-schedule.ts`, and decides nothing about
-// their order.
+// The uploads of a leader into the continuous backup, during one term.
+//
+// `upload-schedule.ts` decides what happens next. This file carries out its actions, and reports their results as
+// events. In each round, the leader confirms how far its log is committed, checks that it still owns the backup if that
+// is due, and uploads the log. Full backups, removals and the inventory, which looks for lost objects, run beside that.
 
 import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
@@ -29,9 +32,9 @@ export interface UploadParts extends GenerationWriterParts, Pick<GenerationClaim
   readonly times: RecordTimes
   /** When the process began, in milliseconds since 1970. */
   readonly startedAt: number
-  /** Notes the offset between the clocks. The records up to `written` exist already. */
+  /** Records the current offset between the wall clock and cluster time. The records up to `written` exist already. */
   readonly sampleClock: (runtime: NodeRuntime, written: Index) => void
-  /** Called with null when the activity has succeeded. */
+  /** Reports why an activity has failed, or null when it has succeeded. */
   readonly report: (activity: Activity, problem: string | null) => void
 }
 
@@ -43,7 +46,7 @@ export class LeaderUploads {
   readonly term: Term
   /** Null until the cluster has a generation. */
   writer: GenerationWriter | null = null
-  /** Only the operator can let the cluster write into the location. */
+  /** The cluster must not write into this location, and only an operator can change that. */
   isRefused = false
   /** Resolves when no full backup is in progress. */
   fullBackup: Promise<unknown> = Promise.resolve()
@@ -51,13 +54,16 @@ export class LeaderUploads {
   hasTriedFullBackup = false
   readonly #parts: UploadParts
   #schedule = firstSchedule
-  /** The turn uploads the log up to `index`, which has every write that was acknowledged before `time` and `at`. */
+  /**
+   * The current round uploads the log up to `index`. That includes every write acknowledged before the round began,
+   * which was at `time` on the wall clock and at `at` on the monotonic one.
+   */
   #target = { index: 0, time: 0, at: 0 }
-  /** The bytes that this node had proposed when the last turn began. */
+  /** The bytes that this node had proposed when the last round began. */
   #proposedBytes = 0
   #cancelWait: Cancel | null = null
   #isPaused = false
-  /** A head has been sent early, to report the first restorable moment. */
+  /** An ephemeral leader has already written one head ahead of schedule, to report its first upload. */
   #hasAnnounced = false
 
   constructor(parts: UploadParts, runtime: NodeRuntime) {
@@ -84,7 +90,7 @@ export class LeaderUploads {
     this.dispatch({ kind: 'due' })
   }
 
-  /** Begins nothing more. A full backup that is in progress goes on. */
+  /** Starts no further action. A full backup that is in progress continues. */
   pause(): void {
     this.#isPaused = true
     this.#cancelWait?.()
@@ -141,7 +147,8 @@ export class LeaderUploads {
 
   #step(work: Promise<UploadEvent>): void {
     const failed = (error: unknown): UploadEvent => {
-      // A leader without its lease cannot confirm a read. The cause is reported by the request that has failed.
+      // Without the backup lease, the wait for a read index times out. That is not reported here, because the failed
+      // renewal of the lease has reported the real cause.
       const lacksLease = isTimeout(error) && this.runtime.node.commitLimit === null
       if (this.isCurrent && !lacksLease) this.#parts.report('log', `the backup is not up to date: ${errorText(error)}`)
       return { kind: 'failed' }
@@ -160,13 +167,17 @@ export class LeaderUploads {
     return problem !== null
   }
 
-  /** A read index would wait for the very commit that waits for this upload. */
+  /**
+   * Whether records are committed only after their upload (`waitForBackup`). The upload must then not wait for a read
+   * index, which may itself wait for a commit: that would be a deadlock.
+   */
   get #commitsAfterUpload(): boolean {
     return waitsForUploads(this.#parts.terms, fewestVoters(this.runtime.node.raft.status.membership))
   }
 
   /**
-   * Resolves with `replicatedIndex`, as soon as the backup has something to continue, or the node a state to upload.
+   * Resolves with the index up to which the log may be uploaded. If the backup is still empty, it first waits until the
+   * node has applied a record, because there is no state for a full backup before that.
    */
   async #awaitUploadable(): Promise<Index> {
     const { env, pace, heads } = this.#parts
@@ -236,9 +247,9 @@ export class LeaderUploads {
     return { kind: 'granted', pages: isComplete ? pagesOf(survey) : null, isStateDue: this.writer.isStateDue }
   }
 
-  /** Looks whether the store still has all that the writer relies on. It leaves the repair to a check. */
+  /** Lists the objects that a restore needs, and reports whether any is lost. The next `#check` repairs a loss. */
   async #takeInventory(writer: GenerationWriter): Promise<void> {
-    // The writer advances during the listing, which is sure to show only what was uploaded before it.
+    // Uploads continue during the listing, which may miss them. So it is compared with the position before it began.
     const expected = writer.restorable
     const survey = await surveyClaimed(this.#claimParts, writer.generation)
     if (survey === null) return this.dispatch({ kind: 'inventory-ended', pages: 1, isDamaged: true })
@@ -265,15 +276,16 @@ export class LeaderUploads {
 
   #removeOld({ generation }: GenerationWriter): Promise<void> {
     const { store, pace, options, wallTime, heads, startedAt } = this.#parts
-    // An ephemeral process may be one of thousands that each live for a minute.
+    // Short-lived ephemeral instances may have left thousands of generations. A young process reads only a few of them,
+    // so that not every start pays for all.
     const isBrief = heads.lease !== null && wallTime() - startedAt < pace.retentionMs
     return removeOldObjects(store, { owner: generation, now: wallTime(), keepMs: options.keepMs, isBrief })
   }
 }
 
 /**
- * The end of what no leader can remove from the log any more. On a leader that is a record of its term which a quorum
- * has on disk, although the backup may not let it commit that record yet.
+ * Returns the highest index whose record no future leader can replace, so that it is safe to upload. On a leader that
+ * is the last record of its term which a quorum has on disk, even if the commit still waits for the backup.
  */
 export function replicatedIndex({ node, log }: NodeRuntime): Index {
   const { status } = node.raft

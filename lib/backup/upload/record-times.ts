@@ -1,11 +1,11 @@
-// Finds the time of the wall clock at which a record was written.
+// Finds the time of the wall clock at which a record was written, for restores to a point in time.
 //
 // A record carries only cluster time, which stands still while there is no leader or the leader stalls. So a node
-// notes the offset between the two clocks every few seconds. A record between two notes with different offsets
-// has an uncertain time.
+// regularly samples the offset between the two clocks. If the samples before and after a record have different offsets,
+// its time is known only within that difference, which is called the slack.
 import { type Block, type Index, lastIndexOf, type Term } from '../../raft/types.ts'
 
-/** What a node that has a leader sees at one moment. */
+/** One comparison of the two clocks, which a node makes only while it has a leader. */
 interface ClockSample {
   /** The wall clock minus cluster time, in milliseconds. */
   readonly offset: number
@@ -19,7 +19,7 @@ interface ClockSample {
 interface BlockTime {
   /** Added to the block's cluster time, it gives the latest time at which the block can have been written. */
   readonly offset: number
-  /** How much earlier it may have been; null if that is unknown. */
+  /** How much earlier than that the block may have been written; null if that is unknown. */
   readonly slackMs: number | null
 }
 
@@ -32,7 +32,7 @@ interface Span {
   offsetMax: number
 }
 
-/** Offsets that differ by less are the same but for rounding and the delay of messages. */
+/** Offsets within this distance count as equal, because rounding and the delay of messages cause such differences. */
 const noiseMs = 25
 const spansMax = 1_024
 
@@ -52,16 +52,18 @@ export class RecordTimes {
     this.#spans.push({ term, after: last, upTo: applied, offsetMin: offset, offsetMax: offset })
   }
 
-  /** Null if no sample was taken after the block. */
+  /** Returns the bounds for the time at which the block was written; null if no sample was taken after it. */
   timeOf(block: Block): BlockTime | null {
     const before = this.#spans.findLastIndex(({ after }) => after < block.first)
     const earlier = this.#spans[before]
     const later = this.#spans.slice(Math.max(0, before)).find(({ upTo }) => upTo >= lastIndexOf(block))
     if (later === undefined) return null
-    // The clock of the block's own leader has run since the election, whatever happened before that.
+    // A sample from an earlier term is ignored if one from the block's own term follows. Cluster time stood still
+    // during the election, but that was before the block was written.
     const lower = later.term === block.term && earlier?.term !== block.term ? later : earlier
     if (lower === undefined) return { offset: later.offsetMax, slackMs: null }
-    // The wall clock may also have been set back.
+    // The offset normally only grows, but it shrinks if the wall clock is set back. So either sample may have the
+    // maximum.
     const offset = Math.max(lower.offsetMax, later.offsetMax)
     return { offset, slackMs: offset - Math.min(lower.offsetMin, later.offsetMin) }
   }

@@ -1,7 +1,8 @@
-// Removes what a continuous backup no longer needs to restore every moment since a limit (`--keep`).
+// Removes the objects of a continuous backup that are not needed to restore any moment within the time of `--keep`.
 //
-// The anchor is the last complete full backup before the limit. It stays with everything after it, and the rest goes.
-// Listings begin at the oldest objects and end at the anchor, so their cost does not grow with what is kept.
+// The anchor is the last complete full backup that is older than that time. It stays with everything after it, and
+// everything before it is removed. Listings begin at the oldest objects and end at the anchor, so their cost does not
+// grow with what is kept.
 
 import { byPosition, layoutsOf, listPages } from '../objects/catalog.ts'
 import { type Generation, type Lineage, readLineage, readLineageEnd, readLineageStart } from '../objects/lineage.ts'
@@ -18,7 +19,7 @@ import { planNewest, stagesOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 const removalsAtOnce = 16
-/** A start adds one generation, so it need not remove more than a few. */
+/** How many old generations a brief removal reads. Each start of a cluster adds only one, so a few keep up. */
 const briefGenerationsMax = 16
 /** An incomplete full backup may still be in progress on another node until it is this old. */
 const uploadMsMax = 86_400_000
@@ -29,7 +30,7 @@ interface RetentionTerms {
   /** Milliseconds since 1970. */
   readonly now: number
   readonly keepMs: number
-  /** Reads only the newest generation, and a few of those that began before the limit. */
+  /** Saves requests by reading only the newest generation, and a few of those that began more than `keepMs` ago. */
   readonly isBrief?: boolean
 }
 
@@ -72,7 +73,7 @@ async function readBothEnds(store: ObjectStore, limit: number): Promise<Lineage>
   return [...start.filter(({ number }) => number < (end[0]?.number ?? 0)), ...end]
 }
 
-/** The full backups up to the first complete one after `time`, and perhaps more. */
+/** Lists the full backups from the oldest on, and stops after the page that has a complete one later than `time`. */
 async function oldestStates(store: ObjectStore, generation: Generation, time: number): Promise<StateObject[]> {
   const states: StateObject[] = []
   for (const layout of layoutsOf(generation)) {
@@ -92,7 +93,8 @@ async function removeBefore(
   states: readonly StateObject[],
   anchor: StateObject
 ): Promise<void> {
-  // The full backups go first: one that is left without its log would show as a range of its own.
+  // The full backups are removed before the log. Otherwise an interruption could leave one without its log, and
+  // `snapshot list` would show it as a separate range.
   await removeAll(
     store,
     states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
@@ -109,7 +111,7 @@ async function removeBefore(
   }
 }
 
-/** The record goes last, so that an interrupted removal is continued. */
+/** Removes the record of each generation last, so that the next run finds what an interrupted one has left. */
 async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
   for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
     for (const layout of layoutsOf(generation)) {

@@ -1,9 +1,10 @@
 // Finds out how far a generation of a continuous backup can be restored, and so where an upload continues.
 //
-// A complete survey lists every object that a restore needs, so its time grows with the log. A quick one takes three
-// requests: it trusts a position that is known to have been restorable, makes sure that its full backup still exists,
-// and lists only what follows. So it misses the loss of a log object. It may also miss an object that overlaps that
-// position, whose records are then uploaded once more.
+// A complete survey lists every object that a restore needs, so its time grows with the log.
+//
+// A quick survey takes three requests. It trusts a position that is known to have been restorable, makes sure that the
+// full backup before it still exists, and lists only the log after it. So it does not notice if an earlier log object
+// is lost. It may also miss an object that spans the position, whose records are then harmlessly uploaded again.
 import type { Index } from '../../raft/types.ts'
 import { findNewestState, followLog, listLogs, readLogObject } from '../objects/catalog.ts'
 import { type Generation, type Restorable, readBackupHead } from '../objects/lineage.ts'
@@ -23,7 +24,7 @@ export interface Survey {
   /** Size and number of the listed objects after the full backup. */
   readonly logBytes: number
   readonly objects: number
-  /** Positions that the log of the owner has had. */
+  /** Positions found in the backup. A node compares them with its log, to detect a backup of another history. */
   readonly positions: readonly ObjectPosition[]
 }
 
@@ -33,7 +34,7 @@ export interface KnownEnd {
   readonly restorable: Restorable | null
 }
 
-/** A quick survey trusts `known`, or the head if that says nothing about the generation. */
+/** A quick survey trusts the position in `known`. If that has none for this generation, it trusts the stored head. */
 export type SurveyScope = { readonly kind: 'complete' } | { readonly kind: 'quick'; readonly known: KnownEnd | null }
 
 export async function surveyGeneration(
@@ -47,13 +48,14 @@ export async function surveyGeneration(
   const state = (await findNewestState(store, generation, (trusted ?? reported)?.stateIndex)) ?? null
   const base = state ?? baseOf(generation)
   const start = base && startOf(base, trusted)
-  // The first layout is expensive to list, and only its own full backups, which have no chain value, depend on it.
+  // Objects with the names of an earlier release (the first layout) are slow to list. They are skipped if the full
+  // backup has a chain value, because it was then written with the current names, like all the log after it.
   const source = base?.chain === null ? generation : { ...generation, hasFirstLayout: false }
   const from = scope.kind === 'quick' ? 'logsBeginningAfter' : 'logsAfter'
   const listed = start === null ? [] : await listLogs(store, source, start.index, from)
   const logs = start === null ? [] : followLog(listed, start)
   const last = logs.at(-1)
-  // Names in the first layout have no chain value.
+  // Names in the first layout have no chain value, so it is read from the last block of the object.
   const chain =
     last?.chain === null ? (await readLogObject(store, last)).at(-1)!.chain : ((last ?? start)?.chain ?? null)
   const index = (last ?? start)?.index ?? 0
@@ -74,15 +76,19 @@ function knownEndOf({ number }: Generation, known: KnownEnd | null): Restorable 
   return known?.generation.number === number ? known.restorable : null
 }
 
-/** Where the listing of the log begins; null if only a new full backup helps. `base`: where a restore begins. */
+/**
+ * Returns the position from which to list the log; null if a new full backup is required.
+ * @param base - Where a restore would begin: the newest full backup, or the position that the cluster was restored
+ *   from.
+ */
 function startOf(base: ObjectPosition, trusted: Restorable | null): Restorable | null {
-  // Whatever has removed the newest full backup may also have removed what a restore would begin with instead.
+  // The trusted full backup is gone. An older base is not relied on, because its objects may have been removed too.
   if (trusted !== null && base.index < trusted.stateIndex) return null
   const { index, chain, time } = trusted !== null && trusted.index >= base.index ? trusted : base
   return { index, chain, time, stateIndex: base.index }
 }
 
-/** Every write that was acknowledged before this time is in the object, or before it. */
+/** Returns a time such that the log up to the end of this object has every write acknowledged before it. */
 export function earliestTimeOf(log: Pick<LogObject, 'time' | 'slackMs'> | undefined): number {
   return log === undefined ? 0 : Math.max(0, Math.floor(log.time - log.slackMs))
 }

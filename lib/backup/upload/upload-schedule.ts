@@ -1,35 +1,43 @@
 // Decides what a leader uploads next: a function of (schedule, event, now) that returns the next schedule and the
 // actions to carry out. It uses no clock or store. `leader-uploads.ts` carries out the actions.
 //
-// The leader works in turns: it confirms how far its log is committed, checks the backup if that is due, and uploads
-// the log. A full backup, the removal of old objects and the inventory, which lists all objects that a restore needs,
-// run beside the turns.
+// The leader works in rounds of up to three steps:
+//
+// 1. It confirms how far its log is committed.
+// 2. If a check is due, it reads from the store whether it still owns the backup, and where the backup ends.
+// 3. It uploads the log.
+//
+// Three tasks run beside the rounds: the full backup (called the state here), the removal of old objects, and the
+// inventory, which lists all objects that a restore needs in order to find lost ones.
 //
 // Invariants:
-// - One turn, one full backup, one removal and one inventory are in progress at most.
-// - Only a check gives the right to upload. A check follows each fault and each full backup, which counts only then.
-// - Commits may wait for a turn, so a check is quick (`survey.ts`), and an inventory follows it. A check is complete
-//   only after an inventory has found damage, when no upload can be restored before the repair anyway.
+// - At most one round and one task of each kind are in progress.
+// - The leader uploads nothing before its first check, and checks again after each failed round. It also checks after a
+//   full backup, which counts as restorable only once a check has found it.
+// - Commits may be waiting for a round, so a check normally lists only the newest objects, and leaves the rest to an
+//   inventory. It lists all objects only after an inventory has found a loss. That delays nothing, because further
+//   uploads could not be restored before the repair anyway.
 import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
 
 interface UploadTerms {
   readonly pace: BackupPace
-  /** No other copy of the writes may outlive this process, so a fault delays the next turn only briefly. */
+  /** The disk disappears with the process, so a failed round is retried soon, without a growing pause. */
   readonly isEphemeral: boolean
 }
 
 interface UploadSchedule {
-  /** When the turn in progress began; null between two turns. */
+  /** When the round in progress began; null between two rounds. */
   readonly roundAt: number | null
-  /** The next turn follows without a pause. */
+  /** The next round follows without a pause. */
   readonly isUrgent: boolean
   readonly needsCheck: boolean
-  /** An inventory has found damage, and no complete check has followed yet. */
+  /** An inventory has found that objects are lost, and no complete check has followed yet. */
   readonly isDamaged: boolean
+  /** The earliest time for the next inventory. The next two fields are those for a removal and for a full backup. */
   readonly inventoryAt: number
   readonly retentionAt: number
   readonly stateAt: number
-  /** Faults in a row, of turns, of full backups and of inventories. */
+  /** The number of consecutive failed rounds. The next two fields count the same for full backups and inventories. */
   readonly faults: number
   readonly stateFaults: number
   readonly inventoryFaults: number
@@ -40,12 +48,12 @@ interface UploadSchedule {
 
 export type UploadEvent =
   | { readonly kind: 'due' }
-  /** There are records that cannot wait for the next regular turn. */
+  /** There are records that cannot wait for the next regular round. */
   | { readonly kind: 'urged' }
   | { readonly kind: 'confirmed'; readonly isStateDue: boolean }
-  /** `pages`: of the listing of a complete check; null after a quick one. */
+  /** The check allows uploads. `pages` is the length of its listing if that was complete, and otherwise null. */
   | { readonly kind: 'granted'; readonly pages: number | null; readonly isStateDue: boolean }
-  /** `isFinal`: only the operator can change that. */
+  /** The check forbids uploads. `isFinal` says that only an operator can change that. */
   | { readonly kind: 'denied'; readonly isFinal: boolean }
   | { readonly kind: 'log-sent' }
   | { readonly kind: 'failed' }
@@ -55,24 +63,24 @@ export type UploadEvent =
   | { readonly kind: 'inventory-failed' }
   /** Another cluster may own the backup now, or the store may have been emptied. */
   | { readonly kind: 'doubted' }
-  /** The store may be full, and removing old objects may make room. */
+  /** A write of the heartbeat has failed. The store may be full, and removing old objects may make room. */
   | { readonly kind: 'head-failed' }
 
-/** Each action names the events that answer it. */
+/** What the leader must do next. It reports the result of each action as an event. */
 export type UploadAction =
-  /** `due`. Replaces the last wait. */
+  /** Sets the timer for the event `due`, and cancels the previous one. */
   | { readonly kind: 'wait'; readonly ms: number }
-  /** `confirmed` or `failed`. */
+  /** Finds how far the log is committed. The result is `confirmed` or `failed`. */
   | { readonly kind: 'confirm' }
-  /** `granted`, `denied` or `failed`. */
+  /** Checks the owner and the end of the backup. The result is `granted`, `denied` or `failed`. */
   | { readonly kind: 'check'; readonly isComplete: boolean }
-  /** `log-sent` or `failed`. */
+  /** Uploads the log. The result is `log-sent` or `failed`. */
   | { readonly kind: 'send-log' }
-  /** `state-ended`. */
+  /** Uploads a full backup. The result is `state-ended`. */
   | { readonly kind: 'send-state' }
-  /** `removal-ended`. */
+  /** Removes expired objects. The result is `removal-ended`. */
   | { readonly kind: 'remove-old' }
-  /** `inventory-ended` or `inventory-failed`. */
+  /** Looks for lost objects. The result is `inventory-ended` or `inventory-failed`. */
   | { readonly kind: 'take-inventory' }
 
 type UploadTransition = readonly [UploadSchedule, ...UploadAction[]]
@@ -109,7 +117,7 @@ export function advanceUploads(
       return isIdle ? beginRound(schedule, now) : [{ ...schedule, isUrgent: true }]
     case 'confirmed':
       if (!schedule.needsCheck) return upload(pace, schedule, event.isStateDue, now)
-      // A full backup that completes during the check asks for another one.
+      // The flag is cleared before the check, so that a full backup which completes meanwhile can set it again.
       return [
         { ...schedule, needsCheck: false },
         { kind: 'check', isComplete: schedule.isDamaged }
@@ -169,7 +177,7 @@ function beginRound(schedule: UploadSchedule, now: number): UploadTransition {
   return [{ ...schedule, roundAt: now, isUrgent: false }, { kind: 'confirm' }]
 }
 
-/** `intervalMs`: from the start of this turn to the next one. */
+/** Ends the round, and schedules the next one for `intervalMs` after the start of this one. */
 function endRound(schedule: UploadSchedule, intervalMs: number, now: number): UploadTransition {
   return [
     { ...schedule, roundAt: null, faults: 0 },
@@ -179,7 +187,7 @@ function endRound(schedule: UploadSchedule, intervalMs: number, now: number): Up
 
 function upload(pace: BackupPace, schedule: UploadSchedule, isStateDue: boolean, now: number): UploadTransition {
   const removes = !schedule.isRemoving && now >= schedule.retentionAt
-  // A full backup that has just completed is not due again: the next check finds it.
+  // `isStateDue` stays true after a full backup until a check has found it, so none begins while a check is pending.
   const sendsState = !schedule.isSendingState && isStateDue && now >= schedule.stateAt && !schedule.needsCheck
   const takesInventory = !schedule.isTakingInventory && now >= schedule.inventoryAt && !schedule.needsCheck
   return [
@@ -187,7 +195,7 @@ function upload(pace: BackupPace, schedule: UploadSchedule, isStateDue: boolean,
       ...schedule,
       ...(removes && { isRemoving: true, retentionAt: now + pace.retentionMs }),
       ...(sendsState && { isSendingState: true }),
-      // A quick check during the inventory sets the time to 0 again.
+      // The next inventory is scheduled when this one ends, unless a quick check asks for one earlier by setting 0.
       ...(takesInventory && { isTakingInventory: true, inventoryAt: Number.POSITIVE_INFINITY })
     },
     ...(removes ? [{ kind: 'remove-old' } as const] : []),

@@ -1,7 +1,10 @@
 // Keeps the continuous backup of a cluster up to date (`--backup-to`), and knows how far it can be restored.
 //
-// It lives as long as the process, and connects the three kinds of work: the uploads of a leader
-// (`leader-uploads.ts`), the head and the lease (`head-keeper.ts`), and the upload at the end (`last-upload.ts`).
+// The uploader lives as long as the process, and connects three kinds of work:
+//
+// - the regular uploads while this node is the leader (`leader-uploads.ts`)
+// - the heartbeat in the bucket, called the head, and the backup lease that it renews (`head-keeper.ts`)
+// - the last upload when the node stops (`last-upload.ts`)
 import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -80,7 +83,7 @@ export class BackupUploader implements BackupGate {
       restorableUpTo: time === 0 ? null : time,
       restorableIndex: index,
       refused: this.#leadership?.isRefused === true || barred !== null,
-      // A barred node commits nothing, so its other problems are only effects of that.
+      // If the cluster is barred from the location, that is the cause of any other problem, and is shown instead.
       problem: barred ?? this.#problem
     }
   }
@@ -95,12 +98,12 @@ export class BackupUploader implements BackupGate {
     return Math.max(1, this.#parts.wallTime() - (restorable?.time || this.#shared.startedAt))
   }
 
-  /** The first term of this node as the leader is not over, and has not had its full backup yet. */
+  /** True until this node, as the leader, has completed or failed a full backup, or has lost its first leadership. */
   get isBeforeFullBackup(): boolean {
     return !this.#hasLed && this.#leadership?.hasTriedFullBackup !== true
   }
 
-  /** Null unless the node is ephemeral. */
+  /** What the node knows about the right of its cluster to the backup; null unless the node is ephemeral. */
   get tenure(): Tenure | null {
     return this.#heads.lease?.tenure ?? null
   }
@@ -126,7 +129,7 @@ export class BackupUploader implements BackupGate {
   }
 
   probeAccess(): void {
-    // Until the tenure is known, a probe could not tell whether an empty location is a fault.
+    // The probe has to know whether the cluster owns a backup here, because only then is an empty location a fault.
     if (this.tenure?.name !== 'unknown') void this.#parts.access.probe()
   }
 
@@ -145,7 +148,10 @@ export class BackupUploader implements BackupGate {
     return reason === null ? [] : [reason]
   }
 
-  /** What the store has answered. Of a silent store, only the probes know that early. */
+  /**
+   * The first error of an activity that still fails, or else that of the access probe. If the store does not answer at
+   * all, the probe reports that long before other requests time out.
+   */
   get #problem(): string | null {
     const [problem = this.access?.problem ?? null] = this.#problems.values()
     return problem
@@ -156,7 +162,10 @@ export class BackupUploader implements BackupGate {
     return reason === null || problem === null || problem === reason ? reason : `${reason} (${problem})`
   }
 
-  /** A later leader needs the log after this index to continue the backup; Infinity if there is nothing to continue. */
+  /**
+   * The index after which the log is still needed to continue the backup, also by a future leader. It is 0 if that is
+   * unknown, and Infinity if there is no backup to continue.
+   */
   get backedUpTo(): Index {
     const writer = this.#leadership?.writer ?? null
     if (this.#leadership?.isRefused === true || writer?.restorable === null) return Number.POSITIVE_INFINITY
@@ -192,7 +201,7 @@ export class BackupUploader implements BackupGate {
     const upload = (this.#lastUpload = current && new LastUpload(this.#shared, current))
     const isFinal = current !== null && this.#heads.lease !== null && hasVote(current.node)
     const isOnlyReplica = isFinal || (current !== null && this.#mayHaveOutlivedVoters(current))
-    // A new instance must not take the backup over while a long final upload is in progress.
+    // An ephemeral voter keeps its heartbeat going, so that no new instance takes over during a long last upload.
     if (!isFinal) void this.#heads.end()
     const limitMs = isFinal ? finalUploadMs : pace.stopMs
     let loss: Error | null = null
@@ -217,13 +226,19 @@ export class BackupUploader implements BackupGate {
     return loss
   }
 
-  /** An ephemeral learner without a leader may be the last node with the writes that the head does not report. */
+  /**
+   * Whether this ephemeral learner may hold the only replica of some writes: it has no leader, and has applied more
+   * than the backup is known to have.
+   */
   #mayHaveOutlivedVoters({ node }: NodeRuntime): boolean {
     const { lease, reported } = this.#heads
     return lease !== null && node.raft.status.leader === null && node.applied > (reported?.index ?? 0)
   }
 
-  /** Looks whether this node has begun or ceased to lead. A new leader must give its sign of life soon. */
+  /**
+   * Polls whether this node has won or lost the leadership, and starts or ends its uploads. The interval is short,
+   * because the cluster writes no heartbeat between two leaders.
+   */
   #lookAfter(ms: number): void {
     const { env, pace, runtime } = this.#parts
     if (this.#isStopping) return
@@ -232,7 +247,7 @@ export class BackupUploader implements BackupGate {
       const status = current?.node.raft.status
       if (this.#leadership?.isCurrent === false) this.#endLeadership()
       if (status?.role !== 'leader' || current!.node.run.hasEnded) {
-        // A follower learns cluster time from messages, so it is exact only right after a turn.
+        // A follower learns cluster time from messages, so it compares the clocks right after it has processed some.
         if (status?.leader != null)
           current!.node.afterNextTurn(() => this.#sampleClock(current!, current!.node.applied))
       } else if (this.#leadership === null) {
@@ -246,7 +261,7 @@ export class BackupUploader implements BackupGate {
   #sampleClock({ node, log }: NodeRuntime, written: Index): void {
     const { term, knownCommit } = node.raft.status
     const ageMs = node.sinceLeaderContactMs < unknownAgeMs ? Math.floor(node.sinceLeaderContactMs) : 0
-    // Both clocks are rounded down to milliseconds, and a time must not be too early.
+    // Both clocks are rounded down to milliseconds. Adding 1 keeps the calculated time of a record an upper bound.
     const offset = this.#parts.wallTime() + 1 - ageMs - node.clusterTime
     this.#shared.times.add({ offset, term, applied: written, last: Math.max(log.tail.index, knownCommit) })
   }
