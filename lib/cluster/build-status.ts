@@ -1,5 +1,4 @@
-// What a node reports of its state, from its runtime, options and disk monitor: status, readiness, and the other
-// members as it sees them.
+// Builds what a node reports about itself: its status, its readiness, and its view of the other members.
 
 import type { LinkState } from '../network/peer-transport.ts'
 import type { DiskSpaceReading, SpaceLevel } from '../node/health/disk-space.ts'
@@ -18,9 +17,12 @@ export interface StatusParts {
   readonly runtime: NodeRuntime | null
   /** Why the node has no runtime, and other obstacles to serving requests. */
   readonly reasons: readonly string[]
-  /** Why the next machine must not be replaced yet; null once this node has been placed. */
+  /**
+   * What a new node still waits for before a deploy may replace the next machine. It is null once the leader has
+   * confirmed that the node votes, or has caught up and is not needed as a voter.
+   */
   readonly placementReason: string | null
-  /** The application reaches the cluster through other nodes, so the state of this one does not matter. */
+  /** The cluster is full, and the application uses it through other nodes. This node then counts as ready. */
   readonly servesAsClient?: boolean
   readonly phase: string
   /** The nodes that are to create the cluster, while there is none. */
@@ -86,7 +88,7 @@ export function buildStatus(parts: StatusParts): NodeStatus {
     members: membersOf(parts),
     silentVoters: silentVotersOf(runtime),
     jointVoters: outgoing === null ? null : [outgoing.map(nodeIdOf), voters.map(nodeIdOf)],
-    // A cluster that follows its members wants the voters that it has.
+    // Without a fixed target (0), the number of voters depends on the members, and the current number is reported.
     wantedVoters: node?.voters.membership.wantedVoters || voters.length,
     criticalZones: runtime && criticalZonesOf(runtime),
     zone: options.zone,
@@ -138,7 +140,7 @@ export function leaderId(runtime: NodeRuntime): NodeId | null {
   return leader === null ? null : nodeIdOf(leader)
 }
 
-/** Before there is a cluster: those that are to create it. */
+/** Returns the members of the cluster or, while the node has no runtime, the nodes that are to create it. */
 function membersOf({ runtime, founders }: StatusParts): StatusMember[] {
   if (runtime === null) return [...founders].map(([id, address]) => ({ id, address, role: 'voter', incarnation: '' }))
   const { membership } = runtime.node.raft.status
@@ -154,7 +156,10 @@ function membersOf({ runtime, founders }: StatusParts): StatusMember[] {
   })
 }
 
-/** A voter without a zone may be in any of them, so it counts as lost with each. */
+/**
+ * Returns the zones whose loss would leave no connected majority; null if no voter has a zone. A voter without a zone
+ * may be in any of them, so it counts as lost with each.
+ */
 export function criticalZonesOf(runtime: NodeRuntime): string[] | null {
   const { self, membership } = runtime.node.raft.status
   const zoneOf = (key: MemberKey): string | null => runtime.node.voters.profileOf(key).zone
@@ -175,13 +180,13 @@ function silentVotersOf(runtime: NodeRuntime | null): SilentVoter[] {
 export interface PeerState extends LinkState {
   readonly id: NodeId
   readonly address: string
-  /** Records of the log that the peer does not have on disk; null unless this node leads. */
+  /** The number of records that the peer does not have on disk yet; null unless this node leads. */
   readonly lag: number | null
-  /** False between two learners, which need no link. */
+  /** Whether this node should have a link to the peer. Two learners need none. */
   readonly isExpected: boolean
 }
 
-/** Null while the node restarts. */
+/** Returns the state of each other member as this node sees it; null while the node restarts. */
 export function peerStatesOf(runtime: NodeRuntime | null): PeerState[] | null {
   if (runtime === null) return null
   const { status } = runtime.node.raft

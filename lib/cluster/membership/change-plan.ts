@@ -12,7 +12,7 @@ import { latestMember, type MembershipRequestView, targetMembership } from './ta
 
 /** The cluster as its leader sees it. */
 export interface LeaderView extends MembershipRequestView {
-  /** Not a joint configuration. */
+  /** The current configuration. During a change, pass the new one, and not the joint configuration. */
   readonly membership: Membership
   readonly leader: MemberKey
   readonly health: MemberHealth

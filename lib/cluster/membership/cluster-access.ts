@@ -23,7 +23,8 @@ export class ClusterAccess {
   readonly #net: () => ClientNet
   readonly #options: ClusterAccessOptions
   /**
-   * While the secret is changed, the leader may know only one of the two: a refusal makes the next proof use the other.
+   * Which peer secret the next proof uses. During a rotation, the leader may know only the old or only the new one, so
+   * the node switches after each refused join.
    */
   #usesOldSecret = false
 
@@ -33,7 +34,7 @@ export class ClusterAccess {
     this.#options = options
   }
 
-  /** The caller closes the client. It stays with the cluster that answers first. */
+  /** Returns a client that is bound to the first cluster that answers at these addresses. The caller closes it. */
   connect(addresses: readonly string[], learnsMembers = true): MachineClient {
     const endpoints = addresses.map(address => `ws://${address}`)
     return new MachineClient({ env: this.#env, net: this.#net(), learnsMembers }, endpoints, {
@@ -58,7 +59,7 @@ export class ClusterAccess {
     }
   }
 
-  /** A known member that joins again reports its address with that. `client` is connected. */
+  /** Asks to join through a connected client. A node that is a member already uses this to report a new address. */
   async join(client: MachineClient, node: JoiningNode, signal: AbortSignal): Promise<JoinResult> {
     const { id, advertise: address } = this.#options
     const request = { id, address, ...node }
@@ -72,7 +73,8 @@ export class ClusterAccess {
   }
 
   /**
-   * Stands for a login in a cluster with users. Null without a peer secret: with TLS, the certificate of the node does.
+   * Returns a proof that this node knows the peer secret, which a cluster with users accepts instead of a login.
+   * Returns null without a peer secret. With TLS, the certificate of the node serves as the proof.
    */
   prove(client: MachineClient, incarnation: string): ProvenNode | null {
     const node = { id: this.#options.id, incarnation }

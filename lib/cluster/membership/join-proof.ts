@@ -1,5 +1,5 @@
-// Checks whether a node that asks to join belongs to the operator of the cluster. Such a node is admitted immediately;
-// any other waits until an operator adds it.
+// Checks whether a node that asks to join has proven that it belongs to the cluster, by the peer secret or by a
+// certificate. Such a node is admitted immediately; any other waits until an operator adds it.
 
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { StrettoError } from '../../base/errors.ts'
@@ -18,13 +18,13 @@ type JoinOptions = Pick<
 /** What the leader knows of the sender of a request. */
 export interface JoinEvidence {
   readonly clusterId: string
-  /** The cluster time of the proof, in milliseconds. */
+  /** The leader's current cluster time in milliseconds, from which the age of a proof follows. */
   readonly clusterTime: number
   /** The node that the certificate of the connection names; null for none. */
   readonly certifiedNode: string | null
 }
 
-/** How long a proof is accepted. A recorded proof can bring back a removed member only within this time. */
+/** How long a proof is accepted. This limits the time in which an eavesdropper can replay it. */
 const proofMsMax = 30_000
 
 /** Proves that a node knows the peer secret; null if it has none. */
@@ -37,7 +37,10 @@ export function proveJoin(
   return secret === null ? null : { clusterTime, mac: macOf(secret, clusterId, clusterTime, request) }
 }
 
-/** The join request that stands in the proof of a node without a login. No node can join without an address. */
+/**
+ * Returns the placeholder that a node signs to identify itself in requests other than a join. Its address is empty, so
+ * the resulting proof cannot be used to join.
+ */
 export function requestOfNode({ id, incarnation }: Pick<ProvenNode, 'id' | 'incarnation'>): JoinRequest {
   return { id, incarnation, address: '', learner: false }
 }
@@ -50,7 +53,7 @@ export function isProvenJoin(
 ): boolean {
   if (isIssuedTo(certifiedNode, request.id)) return true
   const secrets = acceptedSecrets(options)
-  // Only this machine reaches such a node, and nothing was set up by which another one could prove anything.
+  // Without a secret or TLS no proof is possible. Nodes are then trusted if only this machine can reach the cluster.
   if (secrets.length === 0 && options.tls === null) return !isExposed(options)
   if (proof === null || Math.abs(clusterTime - proof.clusterTime) > proofMsMax) return false
   return secrets.some(secret => {
@@ -60,8 +63,8 @@ export function isProvenJoin(
 }
 
 /**
- * True if a member with a new address has to prove its identity. That is not required while some nodes may be unable
- * to: in a cluster that is open, or is being migrated to a secret.
+ * Whether a member must prove its identity to change its address. That is not required while some nodes may be unable
+ * to: if the cluster has neither a secret nor mandatory TLS, or is just introducing its first secret.
  */
 export function needsProofOfMoves(options: JoinOptions): boolean {
   const { peerSecret, oldPeerSecret, tls } = options
@@ -80,7 +83,7 @@ export function refuseOpenCluster(options: JoinOptions): void {
   throw optionError(text, message => new StrettoError('BAD_REQUEST', message))
 }
 
-/** Whether any machine that reaches this node may speak as one. */
+/** Whether other machines can reach this node and act as members without any proof. */
 export function isOpen(options: JoinOptions): boolean {
   const servesPlaintext = options.tls === null || options.insecure
   return options.peerSecret === null && servesPlaintext && isExposed(options)

@@ -3,7 +3,7 @@ import type { Env } from '../../base/env.ts'
 import type { JoinRequest } from '../../protocol/admin.ts'
 import type { MemberKey, Membership, NodeId } from '../../raft/types.ts'
 
-/** A waiting node repeats its request several times within this time. */
+/** A request expires after this time. A node that still waits repeats it several times before then. */
 const freshMs = 5_000
 const joinRequestsMax = 256
 
@@ -52,13 +52,16 @@ export class JoinRequests {
     this.#moves.set(key, { address, at: now })
   }
 
-  /** Null if the member does not repeat its report any more. */
+  /** Returns the address that the member has recently reported; null if there is no such report. */
   moveOf(key: MemberKey): string | null {
     const move = this.#moves.get(key)
     return move === undefined || this.#env.now() - move.at > freshMs ? null : move.address
   }
 
-  /** True the first time that an operator adds a member that joined by its own request. */
+  /**
+   * Notes that an operator has run `members add` for this member. Returns true the first time for a member that has
+   * joined by its own request, so that the command does not fail merely because the node was quicker.
+   */
   noteAdded(key: MemberKey): boolean {
     return this.#selfJoined.delete(key)
   }

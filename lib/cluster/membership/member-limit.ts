@@ -1,8 +1,9 @@
-// Decides on the leader whether the cluster has room for a node that can also serve its application as a client.
+// Decides on the leader whether the cluster has room for another embedded store. A store that is not admitted still
+// serves its application, as a client of the members.
 //
-// Each member costs the leader a link and heartbeats. Members that are stopping or disconnected hold no place, so that
-// the new instances of a deploy are admitted while the old voters still wait for successors
-// (`node/health/voter-policy.ts`).
+// The limit exists because each member costs the leader a link and heartbeats. Members that are stopping or
+// disconnected do not count. Otherwise a deploy could get stuck: the old voters wait for successors before they stop
+// (`node/health/voter-policy.ts`), and the successors would wait for room.
 import type { Env } from '../../base/env.ts'
 import type { Node } from '../../node/node.ts'
 import type { MemberKey, NodeId } from '../../raft/types.ts'
@@ -10,7 +11,7 @@ import type { MemberKey, NodeId } from '../../raft/types.ts'
 /** Enforces the limit on the number of members. */
 export class MemberLimit {
   readonly #env: Pick<Env, 'now'>
-  /** A new member holds its place before it has connected. */
+  /** When each new member was admitted. It counts towards the limit for a while even if it has not connected yet. */
   readonly #admittedAt = new Map<MemberKey, number>()
 
   constructor(env: Pick<Env, 'now'>) {
@@ -21,7 +22,7 @@ export class MemberLimit {
     this.#admittedAt.set(key, this.#env.now())
   }
 
-  /** A node with the id of a member always has a place: it is that member, or replaces it. */
+  /** Whether the node may join. One with the id of a member always may, because it is that member or replaces it. */
   hasRoom(id: NodeId, { raft, voters, limits }: Pick<Node, 'raft' | 'voters' | 'limits'>): boolean {
     const now = this.#env.now()
     for (const [key, at] of this.#admittedAt) if (now - at > limits.voterAwayMs) this.#admittedAt.delete(key)

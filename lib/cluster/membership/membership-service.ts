@@ -39,15 +39,15 @@ export interface MembershipServiceParts {
   /** Null while the node restarts, and before the cluster is created. */
   readonly runtime: () => { readonly node: Node } | null
   readonly clusterId: () => string
-  /** Whether a node may join without an operator; absent: every node may. */
+  /** Decides whether a node may join without an operator. Without this function, every node may. */
   readonly isProvenJoin?:
     | ((evidence: JoinEvidence, request: JoinRequest, proof: JoinProof | null) => boolean)
     | undefined
-  /** A member proves that it has moved, in the same way as a node that joins. */
+  /** A member that reports a new address must prove its identity, in the same way as a node that joins. */
   readonly needsProofOfMoves?: boolean | undefined
 }
 
-/** From this machine version on, every voter runs a program that proves its moves. */
+/** From this machine version on, every voter runs a release that sends a proof with a new address. */
 const provenMovesVersion = 3
 
 /** Receives the result of an administrative request, exactly once. */
@@ -56,7 +56,10 @@ export type AdminCallback = (error: StrettoError | null, result: MsgpackValue) =
 const timeoutMsDefault = 5_000
 const timeoutMsMax = 60_000
 const attemptEveryMs = 50
-/** The answer is sent before the timeout of the client: by a quarter of the timeout, and at most by this. */
+/**
+ * A request ends before the client's timeout, so that the client learns why it has failed. The margin is a quarter of
+ * the timeout, and at most this long.
+ */
 const replyMarginMsMax = 500
 const pendingRequestsMax = 256
 const limits = { silentMsMax: defaultConfig.electionTimeoutMsMax, lacksMax: defaultConfig.promotionLackMax }
@@ -76,7 +79,10 @@ interface PendingRequest {
   waited: boolean
   /** Why the request waits. */
   obstacle: StrettoError | null
-  /** The leader could not begin the change. Each attempt causes a turn, so the next one waits until then. */
+  /**
+   * The earliest time for the next attempt, after the leader could not begin the change. Each attempt causes a turn of
+   * the node and each turn an attempt, so without this pause they would form a busy loop.
+   */
   notBefore: number
 }
 
@@ -95,8 +101,9 @@ export class MembershipService {
   }
 
   /**
+   * Handles one administrative request, and calls `answer` with its result.
    * @param certifiedNode - The node that the certificate of the sender names; null for none.
-   * @param authorize - Called for a request that no node has sent, and calls `next` if its user may send it.
+   * @param authorize - Checks a request that comes from a user and not from a node, and calls `next` if it is allowed.
    */
   handle(
     frame: AdminFrame,
@@ -159,9 +166,12 @@ export class MembershipService {
     return this.#parts.isProvenJoin?.(evidence, request, request.proof ?? null) ?? true
   }
 
-  /** Whether a node has sent the request, which needs no login; as far as the nodes of this cluster can prove it. */
+  /**
+   * Whether the request comes from a node, and so needs no login. In a cluster whose nodes cannot prove their identity,
+   * this holds for every kind of request that nodes send.
+   */
   #isOfNode(request: AdminRequest, node: Node, certifiedNode: string | null): boolean {
-    // Nodes prove themselves in these requests anyway, or wait for an operator.
+    // `#begin` checks these two kinds itself, and makes an unproven sender wait for an operator.
     if (request.op === 'join' || request.op === 'move') return true
     if (request.op !== 'members' && !(request.op === 'promote' && request.own)) return false
     if (certifiedNode !== null || this.#parts.needsProofOfMoves !== true) return true
@@ -169,7 +179,10 @@ export class MembershipService {
     return sender !== null && this.#isProven({ ...requestOfNode(sender), proof: sender.proof }, node, null)
   }
 
-  /** Members of an older release announce their address without a proof; others join again with one. */
+  /**
+   * Whether to accept a `move` request, which has no proof of the peer secret. Members of earlier releases depend on
+   * it. Current ones that have a secret report a new address by joining again, with a proof.
+   */
   #mayMove(id: string, node: Node, certifiedNode: string | null): boolean {
     return (
       this.#parts.needsProofOfMoves !== true ||
@@ -221,8 +234,8 @@ export class MembershipService {
   }
 
   /**
-   * A small cluster commits a change of members only after it has uploaded it, so a bucket that refuses holds the
-   * change up. At the deadline, the client gets the bucket's error instead of a timeout that names no cause.
+   * Ends an overdue request with the error of the backup, if that keeps the leader from serving. A small ephemeral
+   * cluster may be unable to commit while its bucket fails, and a plain timeout would not name that cause.
    */
   #endIfObstructed(pending: PendingRequest): void {
     const { node, deadline, underWay, request } = pending
@@ -263,8 +276,8 @@ export class MembershipService {
 
   #change(pending: PendingRequest, request: ChangeRequest): void {
     const { membership } = pending.node.voters
-    // The leader promotes automatically. Members of an earlier release ask for promotion, and learn
-    // that they are learners.
+    // Only learners of an earlier release ask for their own promotion. The leader now chooses the voters itself, so it
+    // changes nothing and answers with the current members.
     if (request.op === 'promote' && request.own) return this.#succeed(pending, request)
     if (pending.needsOperator && 'incarnation' in request && needsAdmission(request, membership)) {
       pending.obstacle = conditionFailed(unprovenText(request, membership))
@@ -285,7 +298,10 @@ export class MembershipService {
     else this.#end(pending, fault)
   }
 
-  /** A change that is already in effect succeeds, except that a member can be added only once. */
+  /**
+   * Returns the error for a request that proposes nothing; null if it counts as a success. A change that is already in
+   * effect succeeds, except when an operator adds the same member a second time.
+   */
   #faultOf(
     { again, waited }: PendingRequest,
     request: ChangeRequest,
@@ -401,7 +417,7 @@ function finite(value: number): number | null {
   return Number.isFinite(value) ? Math.round(value) : null
 }
 
-/** A node is no member yet, or asks for another address. */
+/** Whether the node is not a member yet, or is one with another address. */
 function needsAdmission({ id, incarnation, address }: Omit<AddressChange, 'op'>, { members }: Membership): boolean {
   return members.find(({ key }) => key === memberKey(id, incarnation))?.address !== address
 }
@@ -416,12 +432,15 @@ function conditionFailed(text: string, unknown = false): StrettoError {
   return new StrettoError('CONDITION_FAILED', text, { fate: unknown ? 'unknown' : 'not-applied' })
 }
 
-/** `obstacle`: why the leader does not serve. A client that it has refused tries this node, and reports this answer. */
+/**
+ * `obstacle` says why the backup keeps the leader from serving. It becomes the message, because a client that the
+ * leader has refused tries the followers next, and reports the last error that it gets.
+ */
 function notLeader(obstacle: string | null = null): StrettoError {
   return new StrettoError('NOT_LEADER', obstacle ?? 'this node is not the leader', { fate: 'not-applied' })
 }
 
-/** What a client learns of an error inside the node. */
+/** Converts an error for a client. An unexpected one becomes UNAVAILABLE, with an unknown outcome. */
 export function toStrettoError(error: Error): StrettoError {
   return error instanceof StrettoError
     ? error

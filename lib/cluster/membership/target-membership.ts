@@ -1,4 +1,8 @@
 // Computes the configuration that a membership request asks for, or why it cannot be proposed.
+//
+// New members begin as learners, and the leader promotes them until the cluster has `wantedVoters` voters. The value 0
+// means that the number is automatic: one, three or five, as the members allow. An incarnation identifies a data
+// directory, so a node that returns with an empty disk has the same id and a new incarnation.
 
 import type { AddressChange, JoinRequest, MembershipChange } from '../../protocol/admin.ts'
 import { type Member, type MemberKey, type Membership, memberKey, type NodeId } from '../../raft/types.ts'
@@ -17,23 +21,23 @@ export type TargetMembership =
 export interface MembershipRequestView {
   /** The latest join request for the id of the change, if there is one. */
   readonly joinRequest: JoinRequest | null
-  /** The address that the member has asked for lately; null for none. */
+  /** Returns the address that the member has recently reported as its own; null for none. */
   readonly reportedAddress: (key: MemberKey) => string | null
-  /** The member has not answered for a while: another node may take its place. */
+  /** Whether the member has not answered for a while, so that another node may take over its id or address. */
   readonly isAway: (key: MemberKey) => boolean
-  /** All members can work with two incarnations of one id. */
+  /** All members run a release that allows two incarnations of one id in the configuration. */
   readonly knowsReturnedMembers: boolean
 }
 
 /** The number of removed members that are remembered. */
 const removedMax = 64
 
-/** The last incarnation that was admitted with this id: an earlier one has lost its disk. */
+/** Returns the newest member with this id. There are two while a node that has lost its disk replaces itself. */
 export function latestMember({ members }: Membership, id: NodeId): Member | undefined {
   return members.findLast(member => member.id === id)
 }
 
-/** @param now - With its wanted number of voters. */
+/** @param now - The current configuration, in which `wantedVoters` must be set. */
 export function targetMembership(
   request: ChangeRequest,
   now: Membership,
@@ -65,7 +69,7 @@ function wanted(target: Membership): TargetMembership {
   return { kind: 'target', target }
 }
 
-/** The change of a member that stays in its role; null for none. */
+/** Wraps a configuration in which no member changes its role. Null means that there is nothing to change. */
 function kept(target: Membership | null): TargetMembership {
   return target === null ? done : wanted(target)
 }
@@ -83,7 +87,8 @@ function joined(joinRequest: JoinRequest, now: Membership, view: MembershipReque
   const member = now.members.find(each => each.key === memberKey(id, incarnation))
   if (member !== undefined) return moved(member, address, now, view)
   if (now.removed?.includes(memberKey(id, incarnation)) === true) return done
-  // The earlier incarnation keeps its vote until this one has caught up.
+  // The node may have returned with an empty disk. It joins as a learner, and its earlier incarnation keeps the vote
+  // until the new one has caught up.
   const former = latestMember(now, id)
   if (former !== undefined && !view.knowsReturnedMembers) {
     return refused(`${id} is a member with another data directory: admit this one with 'members replace ${id}'`)
@@ -94,7 +99,10 @@ function joined(joinRequest: JoinRequest, now: Membership, view: MembershipReque
   return wantedUnlessTaken(address, now, view, () => withLearner(now, joinRequest))
 }
 
-/** Members that have exchanged their addresses move in one change, once each of them has reported its new one. */
+/**
+ * Gives the member a new address. If another member has that address and has reported a new one too, as when two have
+ * swapped addresses, all of them move in one change.
+ */
 function moved(member: Member, address: string, now: Membership, view: MembershipRequestView): TargetMembership {
   if (member.address === address) return done
   const moves = new Map([[member, address]])
@@ -129,7 +137,8 @@ function promoted({ key }: Member, now: Membership): TargetMembership {
   if (now.voters.includes(key)) return done
   const voters = [...now.voters, key]
   const learners = now.learners.filter(other => other !== key)
-  // A cluster that follows its members would take the vote of a fourth one back.
+  // Above three voters, the number becomes fixed. With an automatic number, the leader would demote a fourth voter
+  // again.
   const wantedVoters = voters.length > 3 ? Math.max(now.wantedVoters ?? 0, voters.length) : atLeast(voters.length, now)
   return wanted({ ...withWish(now, key, false), voters, learners, wantedVoters })
 }
@@ -141,7 +150,7 @@ function replaced(
   { joinRequest, ...view }: MembershipRequestView
 ): TargetMembership {
   const { id } = member
-  // The new node has joined automatically.
+  // Two members have this id, so the replacement has already joined by its own request.
   if (now.members.some(other => other.id === id && other.key !== member.key)) return done
   if (joinRequest === null || joinRequest.incarnation === member.incarnation) {
     const text = `no node ${id} with another data directory is waiting: start it with 'stretto start --id ${id} --join ...'`
@@ -163,7 +172,10 @@ function wantedUnlessTaken(
   return taken === null ? wanted(target()) : refused(taken)
 }
 
-/** The member that runs at the address. One that is away may have had the address before this node. */
+/**
+ * Returns a refusal if a member has this address; null if it is free. The address of an unreachable member counts as
+ * free, because the platform may have given it to a new node.
+ */
 function takenBy(
   address: string,
   { members }: Membership,
@@ -185,7 +197,11 @@ function without({ voters, learners, members, ...rest }: Membership, keys: reado
   }
 }
 
-/** The place of the member stays free for the next learner. A single voter follows its members again. */
+/**
+ * Removes all members with this id. If that removes a voter, a fixed `wantedVoters` becomes the remaining number,
+ * rounded up to an odd one: after one of three is removed, the next learner gets its vote. If only one voter remains,
+ * the number becomes automatic again.
+ */
 function removed(now: Membership, id: NodeId): Membership {
   const keys = now.members.filter(member => member.id === id).map(({ key }) => key)
   const target = without(now, keys)
@@ -199,7 +215,7 @@ function removed(now: Membership, id: NodeId): Membership {
   }
 }
 
-/** A learner that joins leaves the place of one with its id or address that is away. */
+/** Adds the node as a learner, and drops any earlier learner with the same id or address. */
 function withLearner(now: Membership, { id, incarnation, address, learner }: JoinRequest): Membership {
   const key = memberKey(id, incarnation)
   const former = now.members.filter(one => now.learners.includes(one.key) && (one.id === id || one.address === address))
@@ -212,13 +228,13 @@ function withLearner(now: Membership, { id, incarnation, address, learner }: Joi
   }
 }
 
-/** There is a place for one more voter, if none is free. Null if nothing changes. */
+/** Raises `wantedVoters` so that one more node can get a vote. Returns null if that needs no change. */
 function invited(now: Membership, { isAway }: MembershipRequestView): Membership | null {
   const wantedVoters = atLeast(now.voters.filter(key => !isAway(key)).length + 1, now)
   return wantedVoters === now.wantedVoters ? null : { ...now, wantedVoters }
 }
 
-/** A cluster that derives its number of voters from its members keeps doing so. */
+/** Returns `wantedVoters`, raised to at least `count`. An automatic number (0) stays automatic. */
 function atLeast(count: number, { wantedVoters = 0 }: Membership): number {
   return wantedVoters === 0 ? 0 : Math.max(wantedVoters, count)
 }

@@ -10,7 +10,7 @@ export interface TransferRequest {
   readonly id: string | null
 }
 
-/** A transfer that is possible begins within this time. */
+/** If the leader has not begun the transfer after this time, the attempt fails as UNAVAILABLE. */
 const beginMsMax = 300
 
 export function validateTransfer({ id }: TransferRequest, membership: Membership): string | null {

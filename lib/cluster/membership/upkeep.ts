@@ -1,8 +1,11 @@
-// Keeps a running node and its cluster in agreement about the node's membership.
-// It is created with a run, and ends with it.
+// Keeps a running node and its cluster in agreement about the node's membership. The upkeep lasts for one run of the
+// node, from its start to its stop or first fault, and has these tasks:
 //
-// The node learns when it is placed, reports a new address, joins again if the cluster has forgotten it, and ends if it
-// was removed. It also watches the addresses of its options and DNS for another cluster under the same name.
+// - It asks the leader until the node is placed: it votes, or has caught up and is not needed as a voter. Only then is
+//   the node ready, so that a deploy does not replace the next machine too early.
+// - It reports a new address, and joins again if the leader has dropped the node for being unreachable.
+// - It ends the node if an operator has removed it, or if its ephemeral cluster is over.
+// - It warns if another cluster answers at one of the named addresses, which are those in the options and in DNS.
 
 import type { SurvivalWatch } from '../../backup/start/survival-watch.ts'
 import type { Env } from '../../base/env.ts'
@@ -24,17 +27,20 @@ import type { NamedAddresses } from '../dns/named-addresses.ts'
 import { type ClusterAccess, nodeRequestTimeoutMs, otherClusterError } from './cluster-access.ts'
 
 /**
- * What a node knows about its membership beyond one run. The search notes the answers to its requests for admission,
- * and the upkeep of each run the rest. The state machine of the life cycle reads none of it.
+ * What a node knows about its membership across its runs. The search for a cluster (`life-cycle/search.ts`) stores the
+ * answers to its join requests here, and the upkeep of each run updates the rest.
  */
 export interface Standing {
-  /** The node does not ask a leader of an earlier release for its promotion. */
+  /** The node is meant to stay a learner. It says so when it joins again, and does not ask for promotion. */
   staysLearner: boolean
   /** The cluster that --join names is known to be that of the data directory. */
   isClusterVerified: boolean
   /** Why the next machine must not be replaced yet; null once this node has been placed. */
   placementReason: string | null
-  /** The last answer of a leader to this node while it stood by, or until it was placed after that; null for none. */
+  /**
+   * When a leader last answered this node, if the node has had to stand by because the cluster was full; otherwise
+   * null. It is updated until the node is placed. While it is recent, the instance counts as ready as a client.
+   */
   stoodByAt: number | null
   otherClusters: readonly OtherCluster[]
 }
@@ -45,7 +51,7 @@ interface MembershipUpkeepParts {
   readonly runtime: NodeRuntime
   readonly access: ClusterAccess
   readonly addresses: NamedAddresses
-  /** The listed nodes, if this one is not among them. */
+  /** The addresses in `--cluster`, if this node is not in that list itself. */
   readonly seeds?: readonly string[]
   readonly standing: Standing
   /** Null unless the node is ephemeral and has a continuous backup. */
@@ -54,12 +60,15 @@ interface MembershipUpkeepParts {
   readonly ownAddress: () => string
   readonly warn: (line: string) => void
   readonly markRemoved: () => void
-  /** The node must end: it was removed, its cluster has ended, or an option names another cluster. */
+  /** Called when the node must end: it was removed, its cluster has ended, or an option names another cluster. */
   readonly expelled: (error: Error) => void
 }
 
 const checkEveryMs = 1_000
-/** The leader keeps the question for up to a second, so this pause matters only while there is no leader. */
+/**
+ * The pause before the node asks again whether it is placed. It can be short, because a leader delays a negative answer
+ * for up to a second.
+ */
 const placementRetryMs = 100
 const otherClustersEveryMs = 10_000
 const askedAddressesMax = 6
@@ -70,10 +79,13 @@ const leaderContactTimeoutMs = 3_000
 export class MembershipUpkeep {
   readonly #parts: MembershipUpkeepParts
   readonly #halt = new AbortController()
-  /** This run has been a member. Until then, a log without this node may just lag, or have lost its end. */
+  /**
+   * The node has seen itself in the configuration during this run. Before that, its absence does not prove a removal,
+   * because its log may be behind or have lost its end.
+   */
   #wasMember = false
   #probes = 0
-  /** The last member that has answered at a listed address, which may be another name for its own. */
+  /** The member that has last answered at one of the `seeds`. The configuration may know it by another address. */
   #probed: MemberKey | null = null
   /** Time of the last leader contact, or of the start. */
   #lastContactAt: number
@@ -106,7 +118,7 @@ export class MembershipUpkeep {
     this.#halt.abort(new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' }))
   }
 
-  /** Once placed, the node stays ready when another one fails: it does not ask again. */
+  /** Asks the leader until this node is placed. It never asks again, so it stays ready when another node fails. */
   async #awaitPlacement(): Promise<void> {
     const { env, runtime, standing } = this.#parts
     const { signal } = this.#halt
@@ -137,7 +149,7 @@ export class MembershipUpkeep {
     }
   }
 
-  /** The cluster has this node as it is, so only an event can make another check necessary. */
+  /** Whether the node has a leader and is a member at its current address. The checks then pause while it is idle. */
   get #isSettled(): boolean {
     const { runtime, standing } = this.#parts
     const { raft, voters } = runtime.node
@@ -148,11 +160,14 @@ export class MembershipUpkeep {
   async #awaitActivity(): Promise<void> {
     const { env, runtime } = this.#parts
     await new Promise<void>(resolve => runtime.node.sweeper.whenActive(resolve))
-    // A node without a leader is never idle.
+    // The node was idle until now, which it is only with a leader. So the pause does not count as lost contact.
     this.#lastContactAt = env.now()
   }
 
-  /** Listed nodes that all return empty know of no member, and would create a second cluster. */
+  /**
+   * Contacts one of the nodes in `--cluster` while none of them is a connected member. If they all restart with empty
+   * disks, they know nothing of the remaining members, and would otherwise create a second cluster.
+   */
   async #probeSeeds(seeds: readonly string[]): Promise<void> {
     const { runtime } = this.#parts
     const { self, leader, membership } = runtime.node.raft.status
@@ -171,8 +186,9 @@ export class MembershipUpkeep {
   }
 
   /**
-   * The majority is gone, and not only cut off: a node answers at every named address that is not dead, and the voters
-   * among them are too few. The member that knows the most decides, since the others may have an old configuration.
+   * Whether the majority of the voters is gone, and not only cut off. That requires that every named address either
+   * answers or counts as dead, and that the voters which answer are no quorum. Only the survivor with the highest
+   * commit index returns true, because the others may have an outdated configuration.
    */
   async #isDeserted(): Promise<boolean> {
     const { env, options, runtime, addresses, warn } = this.#parts
@@ -187,7 +203,7 @@ export class MembershipUpkeep {
     })
     const { raft } = runtime.node
     const { self, leader, membership, commit } = raft.status
-    // Of two members that know the same, a voter may have more writes in the rest of its log than a learner.
+    // At the same commit index, a voter ranks above a learner, because its log may have more uncommitted records.
     const rankOf = (member: MemberKey | null, index: Index): number =>
       index + (isVoter(membership, member ?? '') ? 0.5 : 0)
     if (leader !== null || found.some(node => node !== null && rankOf(node.member, node.commit) > rankOf(self, commit)))
@@ -213,19 +229,21 @@ export class MembershipUpkeep {
     else if (leader === null && haveAllMoved(options, membership)) await this.#isSameCluster(addresses.all, 'cluster')
     const own = membership.members.find(member => member.key === self)
     const isSilent = now - this.#lastContactAt > leaderContactTimeoutMs
-    // All members may have got other addresses, which only DNS has.
+    // All members may have moved to new addresses, so the node also dials those that DNS lists now.
     if (isSilent) runtime.dialAlso(await addresses.refresh().then(() => addresses.inDns))
     this.#halt.signal.throwIfAborted()
     if (own === undefined) {
       const isLast = raft.membershipAt(commit) === membership && membership.outgoing === null
       if (this.#wasMember && isLast && wasRemoved(membership, self)) return this.#endAsRemoved()
-      // The log of a node that has joined is empty until the leader reaches it, at the address of its admission.
+      // A node that has just joined has an empty log until the leader reaches it. If that does not happen, the leader
+      // may be dialling an address that the node no longer has.
       if (isSilent) await this.#announce()
       return
     }
     this.#wasMember = true
     if (own.address !== options.advertise) {
-      // Another copy of the data directory may run as this member. Then its peers refuse this one.
+      // This may be a cloned data directory whose original still runs, and whose address it must not take over. Peers
+      // refuse the links of such a clone, so the node reports its address only once a link is up.
       const others = membership.members.filter(({ key }) => key !== self)
       if (others.length === 0 || others.some(({ key }) => runtime.linkState(key).isUp)) await this.#announce()
     } else if (isSilent) {
@@ -242,7 +260,7 @@ export class MembershipUpkeep {
     standing.staysLearner = members.some(member => member.incarnation === incarnation && member.role === 'learner')
   }
 
-  /** The cluster may have removed this node, have forgotten it, or know another address. */
+  /** Asks the leader how it lists this node. The node then reports its address, joins again, or ends as removed. */
   #announce(): Promise<void> {
     return this.#atLeader((client, members) => this.#correct(client, members))
   }
@@ -253,7 +271,8 @@ export class MembershipUpkeep {
     const { incarnation } = runtime.metadataStore.metadata
     const own = members.find(member => member.incarnation === incarnation && member.role !== 'waiting')
     if (own?.address === address) return
-    // An earlier release forgets no member.
+    // A leader that reports no `staysLearner` runs an earlier release, which never drops unreachable members. So an
+    // operator must have removed this node.
     if (own === undefined && members.every(({ staysLearner }) => staysLearner === undefined))
       return this.#endAsRemoved()
     if (own !== undefined && peerSecret === null && tls === null)
@@ -281,8 +300,8 @@ export class MembershipUpkeep {
   }
 
   /**
-   * Ends the node if the option names another cluster.
-   * Also returns false if no node answers there, as they may have left.
+   * Whether the node's own cluster answers at the addresses of this option. If another cluster answers, the node ends.
+   * No answer is not an error, because those nodes may have left the cluster.
    */
   async #isSameCluster(addresses: readonly string[], option: string): Promise<boolean> {
     const found = await this.#parts.access.clusterAt(addresses, this.#halt.signal)
@@ -293,7 +312,7 @@ export class MembershipUpkeep {
     return false
   }
 
-  /** Asks each named address at which no member is connected. */
+  /** Looks for other clusters at the named addresses that do not belong to a connected member, and warns of them. */
   async #findOtherClusters(): Promise<void> {
     const { runtime, addresses, access, standing, warn } = this.#parts
     const { signal } = this.#halt
@@ -316,8 +335,8 @@ export class MembershipUpkeep {
   }
 
   /**
-   * The addresses of the other clusters that are known, and a few random ones: every member asks, and
-   * the name may list many.
+   * Chooses the addresses to ask: those at which another cluster was found before, and a few random ones. DNS may list
+   * many addresses, and every member asks, so asking all of them would grow quadratically.
    */
   #sample(addresses: readonly string[]): string[] {
     const { env, standing } = this.#parts
@@ -334,7 +353,8 @@ export class MembershipUpkeep {
   async #atLeader(use: (client: MachineClient, members: readonly MemberStatus[]) => Promise<void>): Promise<void> {
     const { runtime, access } = this.#parts
     const addresses = this.#memberAddresses()
-    // Nodes refer a client to the leader's address in the log. If this node has moved, the leader may have moved too.
+    // Nodes refer a client to the leader's address in the log. If this node has moved, that address may be outdated
+    // too, so each address also gets a client that talks only to it.
     const direct = this.#hasMoved && runtime.node.raft.status.leader !== null ? addresses : []
     const clients = [access.connect(addresses), ...direct.map(address => access.connect([address], false))]
     const over = new AbortController()
@@ -365,9 +385,9 @@ export class MembershipUpkeep {
   }
 
   /**
-   * Returns the addresses of the other members, because this node may not know the leader. It includes this node if
-   * that is the sole member or has moved: then it may lead, and the others know only its old address. Its certificate
-   * may be valid only for the advertised address.
+   * Returns the addresses at which to look for the leader. They include this node if it is the sole member or has
+   * moved, because it may be the leader itself while the others know only its old address. Both its local and its
+   * advertised address are tried, because its certificate may be valid only for the latter.
    */
   #memberAddresses(): string[] {
     const { options, runtime, addresses, ownAddress } = this.#parts
@@ -375,7 +395,7 @@ export class MembershipUpkeep {
     const others = membership.members.filter(({ key }) => key !== self)
     const named = membership.members.length === 0 ? addresses.all : [...options.join, ...addresses.inDns]
     const known = [...named, ...others.flatMap(memberAddresses(options, membership))]
-    // Port 0 cannot be dialled: the operating system chooses another one.
+    // An address with port 0 cannot be dialled: it only asks the operating system to choose a port.
     const own = known.length === 0 || this.#hasMoved ? [ownAddress(), options.advertise] : []
     return [...new Set([...known, ...own.filter(address => !address.endsWith(':0'))])]
   }
@@ -389,7 +409,10 @@ export class MembershipUpkeep {
   }
 }
 
-/** A configuration without a wanted number of voters is that of an earlier release, which forgets no member. */
+/**
+ * Whether a node that is missing from the configuration was removed by an operator, and not dropped for being
+ * unreachable. A configuration without `wantedVoters` comes from an earlier release, which drops no members.
+ */
 function wasRemoved({ wantedVoters, removed = [] }: Membership, self: MemberKey): boolean {
   return wantedVoters === undefined || removed.includes(self)
 }
