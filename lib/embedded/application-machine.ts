@@ -1,4 +1,4 @@
-// The application's own state machine, as its node opens it in a directory.
+// Validates the state machine that an application passes to `startNode`, and connects it to the node's storage.
 import { join } from 'node:path'
 import { isBytes } from '../base/bytes.ts'
 import { textOfThrown } from '../base/message-text.ts'
@@ -53,7 +53,7 @@ export function checkMachine(machine: ApplicationMachine): void {
   if (!isBytes(state)) throw new UsageError(invalidText('save', state))
 }
 
-/** The machine of a running node. A module that is evaluated again, as after a hot reload, brings another one. */
+/** Holds the machine of a running node, so that a hot reload of the application can replace it. */
 export class RunningMachine {
   #current: ApplicationMachine
 
@@ -66,8 +66,9 @@ export class RunningMachine {
   }
 
   /**
-   * Lets `next` execute all further commands on the current state. Code cannot be compared, because an edit may be in
-   * any function that a method calls. Returns why `next` cannot take over; null if the node can continue.
+   * Lets `next` execute all further commands on the current state. It does so even if the code looks unchanged, because
+   * an edit may be in any function that a method calls. Returns why `next` cannot take over, as a part of an error
+   * message; null if the node can continue.
    */
   replace(next: ApplicationMachine): string | null {
     const current = this.#current
@@ -83,7 +84,7 @@ export class RunningMachine {
       return null
     }
     if (isTableMachine(current) !== isTableMachine(next)) return 'with a machine of another kind'
-    // The other nodes have been told which versions this one supports.
+    // The version must stay the same, because this node has already reported it to the other nodes.
     const [version, nextVersion] = [current.version ?? 1, next.version ?? 1]
     if (version !== nextVersion) return `with version ${version} of the machine instead of ${nextVersion}`
     try {
@@ -97,7 +98,8 @@ export class RunningMachine {
 }
 
 /**
- * @param users - Those that may call the machine; null: everybody.
+ * Returns the function that opens the machine in a directory, for each run of the node.
+ * @param users - The users that may call the machine; null allows everybody.
  * @internal
  */
 export function machineFactory(
@@ -136,7 +138,8 @@ export function machineFactory(
       }
     }
   }
-  // After a disk fault the node restarts with the initial state. The saved state and the log restore the rest.
+  // A node that restarts after a disk fault uses the same machine object again. Each run must begin with the initial
+  // state, because it loads the saved state and replays the log on top of it.
   const newState = separateStates(machine, () => running.current as MemoryMachine)
   return directory => {
     refuseState(directory, manifestName, 'a machine with tables')
@@ -146,7 +149,10 @@ export function machineFactory(
   }
 }
 
-/** @throws OpenError that names the function of the application, unless that returns a machine */
+/**
+ * Calls the application's function that creates a machine with files of its own.
+ * @throws OpenError if the function throws, or returns no machine
+ */
 function createOwnMachine(create: (directory: string) => StateMachine, directory: string): StateMachine {
   let machine: StateMachine
   try {

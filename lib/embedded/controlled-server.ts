@@ -6,7 +6,7 @@ import { explainReadiness } from './wait-report.ts'
 
 export interface ControlledServer
   extends Pick<NodeServer, 'address' | 'status' | 'on' | 'onEntering' | 'start' | 'stop'> {
-  /** Only for a node that may run in another thread, whose `status` blocks this one. */
+  /** Reads the readiness without blocking. A node in another thread offers this, because its `status` blocks. */
   askReadiness?(): Promise<Readiness>
 }
 

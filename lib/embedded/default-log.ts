@@ -4,8 +4,9 @@ import { threadPoolCause } from '../server/thread-pool-watch.ts'
 import { reportOnStderr } from './wait-report.ts'
 
 /**
- * Without `log`, a node is silent, except that it says if strangers have access or logins are in danger, and names a
- * full thread pool once: no call and no status shows that cause. `kind`: the function that the application has called.
+ * Returns the application's log, or else a default that writes only a few warnings to standard error: those about
+ * access and logins, and the first one about a full thread pool, which no error or status would reveal.
+ * @param kind - The function that the application has called, with which each line begins.
  */
 export function logOrDefault(kind: string, log: NodeLog | undefined): NodeLog {
   if (log !== undefined) return embeddedLog(log)

@@ -23,7 +23,10 @@ import { followOwnNode } from './follow-own-node.ts'
 import { asProperty } from './read-options.ts'
 import type { WaitReport } from './wait-report.ts'
 
-/** Clients with requests all the time leave by then: each answer says that it is the last one of its connection. */
+/**
+ * How long a stopping HTTP server keeps idle connections open. Busy clients send another request within this time, get
+ * `Connection: close` with the answer, and so leave without an error.
+ */
 const noticeMs = 1_000
 
 /** Options of `stop`. */
@@ -52,7 +55,7 @@ export class EmbeddedServer implements AsyncDisposable {
   readonly #client: SessionClient
   readonly #endListeners: ServerEvents['ended'][] = []
   readonly #wait: WaitReport
-  /** Why the node will never be ready again; null while it may. */
+  /** The error with which the node has stopped or ended; null while it runs. */
   #end: Error | null = null
   #onStop = (): void => {}
 
@@ -65,7 +68,7 @@ export class EmbeddedServer implements AsyncDisposable {
     server.on('ended', error => this.#ends(respell(error, asProperty)))
   }
 
-  /** Stops the node for a reason that its life cycle cannot see, and then tells the application. */
+  /** Stops a node whose client is bound to another cluster, and then calls the listeners of `ended` with the error. */
   #abandon(error: Error): void {
     if (this.#end !== null) return
     this.#ends(error)
@@ -187,12 +190,15 @@ export function isInUse(error: unknown): boolean {
   return systemErrorCode(error) === 'EADDRINUSE' || (error instanceof OpenError && error.fault === 'locked')
 }
 
-/** The module is loaded only here, because it brings those for child processes and UDP along. */
+/** Loads node:cluster only when it is needed, because it also loads the modules for child processes and UDP. */
 function isClusterWorker(): boolean {
   return (process.getBuiltinModule('node:cluster') as unknown as Cluster).isWorker
 }
 
-/** The workers of node:cluster and of `pm2 -i` all run the same program, so each of them tries to start the node. */
+/**
+ * Explains why the address or directory is in use in a worker of node:cluster or `pm2 -i`: all workers run the same
+ * program, so each of them tries to start the same node.
+ */
 function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptions): Error {
   const remedy = `The workers of a machine share one store: run it in a separate process, and connect the workers to ${advertise}`
   if (cause instanceof OpenError) return new OpenError('locked', `${dataDir} is already in use. ${remedy}`, cause)
@@ -200,7 +206,8 @@ function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptio
 }
 
 /**
- * Node would wait for ever for a connection that sends no request, such as one that a browser has opened in advance.
+ * After this time, the remaining connections of the HTTP server are closed. Node would wait indefinitely for one that
+ * sends no request, such as a connection that a browser has opened in advance.
  */
 const closeMsMax = 5_000
 
@@ -213,7 +220,8 @@ async function endServer(server: Server): Promise<void> {
   server.prependListener('request', (_, response) => response.setHeader('connection', 'close'))
   const control = new AbortController()
   const closed = new Promise<void>(resolve => {
-    // The HTTP server's own `close` also ends the idle connections. Bun's server is not a listener of Node.
+    // The `close` of `net.Server` only stops listening, whereas that of the HTTP server also ends idle connections.
+    // Bun's HTTP server is no `net.Server`, so there its own method has to do.
     const ended = (): void => {
       control.abort()
       resolve()
@@ -226,6 +234,6 @@ async function endServer(server: Server): Promise<void> {
   server.closeIdleConnections()
   await later(closeMsMax - noticeMs)
   server.closeAllConnections()
-  // WebSockets are not among them: the application ends those.
+  // `closeAllConnections` leaves WebSockets open, so `closed` may never resolve. The application has to end those.
   await Promise.race([closed, sleep(0)])
 }

@@ -1,11 +1,13 @@
-// Keeps the client of an instance in the same cluster as its node.
+// Keeps the client of an embedded node in the same cluster as that node.
 //
-// While the node waits, the client uses the other nodes. Their cluster may end, and the node then enters the next one.
-// A client that has had no answer yet follows it, because the application knows nothing of the first cluster. It sends
-// its pending writes again with their session and serial. A restore keeps the sessions, so none is applied twice.
+// While the node is still starting, the client uses other nodes. If their cluster is ephemeral, it may end, and the
+// node then enters a new cluster that is restored from the backup.
 //
-// A client that has had an answer cannot follow: the restore may lack the writes and locks that the application has
-// seen. Its instance must end, and it does so before its node has restored the backup in vain.
+// A client that has had no answer yet moves to the new cluster, because the application has seen nothing of the old
+// one. It sends its pending writes again. A restore keeps the sessions of clients, so no write is applied twice.
+//
+// A client that has had an answer cannot move: the restore may be missing writes and locks that the application has
+// seen. The instance must then end. That is checked before the node restores the backup, which would be wasted work.
 import { StrettoError } from '../base/errors.ts'
 import type { ClientContext } from '../client/connection/requests.ts'
 import type { ControlledServer } from './controlled-server.ts'

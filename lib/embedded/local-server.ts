@@ -1,5 +1,5 @@
-// Creates a node in the calling thread. The library loads this module on demand: an application whose node has a thread
-// of its own never runs the server, LevelDB or the console.
+// Creates a node in the calling thread. The library loads this module on demand, so that an application whose node has
+// a worker thread does not load the server, LevelDB and the console into its own thread too.
 import { UsageError } from '../base/usage-error.ts'
 import type { NodeLog } from '../node/run/log.ts'
 import type { ServerOptions } from '../options/options.ts'

@@ -1,4 +1,7 @@
-// Several states of one machine in memory, which holds one at a time: that in use, and one that is built beside it.
+// Lets a node keep several states of an application's in-memory machine, although it has only one machine object.
+//
+// A node sometimes builds a second state beside the one in use. The object holds one of them at a time, and this module
+// swaps them with the machine's own `save` and `load`.
 
 import { AssertionError } from '../base/assert.ts'
 import { isBytes } from '../base/bytes.ts'
@@ -7,7 +10,7 @@ import { textOfThrown } from '../base/message-text.ts'
 import { catchRejection, printFailureOf } from '../base/process/guard.ts'
 import { type MemoryMachine, newestForm, type StateContext } from '../state/application/memory-machine.ts'
 
-/** The state of each machine before its first start: the log, which is replayed at the next one, begins there. */
+/** The state that each machine had before its first start. A later start replays the log, and must begin from it. */
 const initialStates = new WeakMap<MemoryMachine, Uint8Array>()
 
 function initialStateOf(machine: MemoryMachine): Uint8Array {
@@ -16,16 +19,18 @@ function initialStateOf(machine: MemoryMachine): Uint8Array {
   return initial
 }
 
-/** Gives the state of a machine to its successor of the same version. Throws what `save` or `load` throws. */
+/** Copies the state into the machine that replaces `from` in a hot reload. Throws what `save` or `load` throws. */
 export function handOver(from: MemoryMachine, to: MemoryMachine): void {
-  // The two objects may share their variables, so what the successor holds now need not be an initial state.
+  // The initial state is inherited, and not read from `to`: both objects may share variables that commands have
+  // changed.
   initialStates.set(to, initialStateOf(from))
   load(to, new Uint8Array(from.save(newestForm(from))), newestForm(to))
 }
 
 /**
- * Why a machine does not hold the state that its node takes for loaded. It is an AssertionError, which ends the node:
- * any other error of `apply` would refuse a command on this replica only.
+ * The error of each machine whose last `load` has failed, and which therefore holds a wrong state. It is an
+ * AssertionError, which ends the node. Any other error from `apply` would count as the refusal of a command on this
+ * replica only, and the replicas would diverge.
  */
 const loadFailures = new WeakMap<MemoryMachine, AssertionError>()
 
@@ -40,9 +45,9 @@ function load(machine: MemoryMachine, state: Uint8Array, context: StateContext |
 }
 
 /**
- * Each call of the returned function gives a machine that begins with the initial state of `machine`. They are
- * independent: the one that is called puts its own state into the machine first. `current` returns `machine`, or its
- * successor by `handOver`.
+ * Returns a function that creates independent machines, each beginning with the initial state of `machine`. All of them
+ * share one object, and load their own state into it when they are called.
+ * @param current - Returns that object: `machine`, or the one that has replaced it by `handOver`.
  */
 export function separateStates(machine: MemoryMachine, current = (): MemoryMachine => machine): () => MemoryMachine {
   const initial = initialStateOf(machine)
@@ -80,12 +85,12 @@ export function separateStates(machine: MemoryMachine, current = (): MemoryMachi
   }
 }
 
-/** Another node can answer the query. */
+/** A query fails as UNAVAILABLE, so that the client retries it at another node. */
 function unavailableError({ message }: Error): StrettoError {
   return new StrettoError('UNAVAILABLE', message, { fate: 'not-applied' })
 }
 
-/** An answer may be a view of what the machine changes before the answer is sent. */
+/** Copies the bytes of an answer, because the machine may change their buffer before the answer is sent. */
 export function copyOfAnswer<T>(answer: T): T | Uint8Array {
   if (Buffer.isBuffer(answer)) return Buffer.from(answer)
   return isBytes(answer) ? new Uint8Array(answer) : answer

@@ -50,7 +50,7 @@ export async function startNode(options: NodeOptions): Promise<EmbeddedNode> {
 }
 
 async function openNode(options: NodeOptions, wait: WaitReport): Promise<EmbeddedNode> {
-  // Applications may pass an object that has more than these options.
+  // An unknown option only causes a warning, because applications may pass an object with further properties.
   const warn = ({ message }: Error): void => process.emitWarning(`startNode: ${message}`)
   const known = await readEmbeddedOptions(options, ['log', 'machine', 'startTimeout', 'token'], wait, warn)
   if (known.etcdApi) warn(new Error("'etcdApi' has no effect: etcd's API needs the key-value store of startStore"))
@@ -97,7 +97,7 @@ export class EmbeddedNode extends EmbeddedServer {
    * const { answer } = await node.propose('ship 42')
    */
   propose(command: Uint8Array | string, options?: ChangeOptions): Promise<Proposed> {
-    // The caller may use the buffer again before the command is sent.
+    // The command is copied, because the caller may reuse its buffer before the command is sent.
     const isCopied = isBytes(command) && command.length <= commandBytesMax
     return this.#client.propose(isCopied ? new Uint8Array(command) : command, options)
   }
@@ -111,7 +111,8 @@ export class EmbeddedNode extends EmbeddedServer {
    * const total = await node.query('total')
    */
   async query(question: Uint8Array | string, options: QueryOptions = {}): Promise<Uint8Array> {
-    // The caller may use the buffer again, and its machine may rely on the methods of a Buffer.
+    // The question is copied, because the caller may reuse it. A Buffer stays a Buffer, in case the machine expects
+    // one.
     const kept =
       typeof question === 'string' || Buffer.isBuffer(question) ? Buffer.from(question) : new Uint8Array(question)
     const { runtime } = this.#server
@@ -125,7 +126,7 @@ export class EmbeddedNode extends EmbeddedServer {
       await toPromise(done => runtime.node.read(terms, error => done(error)))
     } catch (error) {
       if (!(error instanceof StrettoError && (error.code === 'STOPPED' || error.code === 'UNAVAILABLE'))) throw error
-      // The run has ended by a fault, and the next one begins.
+      // The node may be restarting after a fault. The client retries the query, here or at another node.
       const left = askedMs === 0 ? {} : { timeout: Math.max(1, endsAt - performance.now()) }
       return this.#client.query(kept, { ...options, ...left })
     }

@@ -1,5 +1,8 @@
-// The client in a node's own process reads entries from the local state. The node asks the leader only for the read
-// index, and not even for that if the consistency is `session`.
+// Lets the client of `startStore` read single entries from the node in its own process.
+//
+// For a linearizable read, that node asks the leader only for the read index, and takes the value from its own state. A
+// read with the consistency `session` needs no message at all. If the node cannot answer, the read is sent to the
+// cluster in the usual way.
 import { refuseInput } from '../base/errors.ts'
 import { loginOf } from '../client/auth/login.ts'
 import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../client/connection/seen-state.ts'
@@ -16,11 +19,11 @@ interface OwnRead {
   readonly requirements: ReadRequirements
 }
 
-/** Reads that one query answers. */
+/** The highest number of reads that are combined in one query. */
 const readsMax = 256
 /** How long the node in this process may take for a read before the client asks another one. */
 const answerMsMax = 200
-/** After it was too slow, other nodes answer for this long, because it may be far behind. */
+/** After the own node has failed a linearizable read, other nodes get them for this long, as it may be far behind. */
 const avoidedMs = 2_000
 
 /** A client session that prefers the node in its own process for reads. */
@@ -33,7 +36,7 @@ export class OwnNodeSession extends KvSessionClient {
   #gathered: OwnRead[] = []
   /** The number of reads without an answer. */
   #open = 0
-  /** Linearizable reads are not for the own node until then. */
+  /** Until this time, linearizable reads bypass the own node. */
   #avoidedUntil = 0
 
   constructor(parts: OwnClientParts, endpoints: readonly string[], options: SessionOptions) {
@@ -52,7 +55,10 @@ export class OwnNodeSession extends KvSessionClient {
     for (const connection of [warm, active]) connection?.close('the client has a new token')
   }
 
-  /** Call it when the cluster has ended without a loss. The client may then follow its node into the next one. */
+  /**
+   * Forgets what the client has seen of its cluster, which allows it to follow its node into the next one. Call it only
+   * if the cluster has ended with all its writes in the backup.
+   */
   leaveCluster(): void {
     this.context.seenIndex = 0
     this.context.seenRevision = 0
@@ -122,7 +128,7 @@ export class OwnNodeSession extends KvSessionClient {
     this.#end(reads)
   }
 
-  /** Another node may be able to answer, or this one later. */
+  /** Sends the reads that the own node has not answered in the usual way, with retries at any node. */
   #sendAll(reads: readonly OwnRead[]): void {
     for (const { read, requirements } of reads) {
       if (!read.settled) super.sendRead(read, requirements).catch((refusal: unknown) => read.fail(refusal))

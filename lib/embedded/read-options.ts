@@ -16,22 +16,26 @@ import { locateNode } from '../server/locate-node.ts'
 import type { EmbeddedOptions } from './options.ts'
 import type { WaitReport } from './wait-report.ts'
 
-/** They belong to the process, not to the node. */
+/** These options of `stretto start` configure the process, so an embedded node does not have them. */
 const processOptions: ReadonlySet<string> = new Set(['config', 'log-level', 'log-file'])
 
-/** Such as `process.env.DATA_DIR` without that variable: the default would be another node with an empty state. */
+/**
+ * These options must not be passed as `undefined`, as happens with `process.env.DATA_DIR` if that variable is not set.
+ * Falling back to the default would start another node, with an empty state.
+ */
 const required: ReadonlySet<string> = new Set(['id', 'dataDir'])
 
 const optionNames = [...serverOptionTexts.map(({ name }) => name), ...formerNames, ...secretOptions]
 
-/** Option as in JavaScript -> as on the command line. */
+/** Maps the name of each option in JavaScript to its name on the command line. */
 const names: ReadonlyMap<string, string> = new Map(
   optionNames.filter(name => !processOptions.has(name)).map(name => [camelCase(name), name])
 )
 
 /**
- * Validates the options of a node; `others` are those of the caller. `unknown` is called for an option
- * that does not exist.
+ * Validates the options of an embedded node.
+ * @param others - The names of further valid options, which the caller reads itself.
+ * @param unknown - Called with the error for an option that does not exist. By default, it throws that error.
  * @throws UsageError
  */
 export async function readEmbeddedOptions(
@@ -57,7 +61,7 @@ export async function readEmbeddedOptions(
   warnOfVariables(given, options, others)
   if (given.has('backup-to')) warnOfUnsetBackupKey(flags)
   warnOfClientVariables(options, others)
-  // Before the options are read, which looks into the data directory.
+  // The permissions of the process are checked first, because `locateNode` already reads the data directory.
   const { cluster, 'data-dir': dataDir, 'backup-to': backupTo } = Object.fromEntries(given)
   const backupDirectory =
     backupTo?.startsWith('file:///') === true ? unescape(backupTo.slice('file://'.length)) : undefined
@@ -71,7 +75,10 @@ export async function readEmbeddedOptions(
   }
 }
 
-/** An option that is given may well come from its variable, and would override it anyway. */
+/**
+ * Warns of `STRETTO_` variables, which an embedded node does not read. There is no warning if the option is given too,
+ * because the application has probably passed the variable on.
+ */
 function warnOfVariables(given: ReadonlyMap<string, string>, options: object, others: readonly string[]): void {
   const logins = ['user', 'password', 'token', 'tokenFile'].filter(name => others.includes(name))
   const hasLogin = logins.some(name => name in options)
@@ -82,7 +89,10 @@ function warnOfVariables(given: ReadonlyMap<string, string>, options: object, ot
   }
 }
 
-/** `backupKey: process.env.BACKUP_KEY` without that variable: nothing else would show that the backup is plain. */
+/**
+ * Warns if the key is passed as `undefined`, as happens with `process.env.BACKUP_KEY` if that variable is not set.
+ * Nothing else would show that the backup is not encrypted.
+ */
 function warnOfUnsetBackupKey(flags: Readonly<Record<string, string | undefined>>): void {
   const named = ['backup-key', 'backup-key-file'].filter(name => name in flags)
   if (named.length === 0 || named.some(name => flags[name] !== undefined)) return
@@ -91,7 +101,7 @@ function warnOfUnsetBackupKey(flags: Readonly<Record<string, string | undefined>
   )
 }
 
-/** The log for the time in which the node looks for itself in DNS. */
+/** Returns the log that the node uses while it looks for itself in DNS. Each line also becomes a reason in `wait`. */
 function logWaits(log: NodeLog, wait: Pick<WaitReport, 'waitsFor'>): NodeLog {
   const info = (facts: { readonly reasons?: readonly string[] }, text: string): void => {
     wait.waitsFor(facts.reasons?.join('; ') ?? text)

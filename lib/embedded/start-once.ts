@@ -1,8 +1,10 @@
-// Starts a node in the process of an application, which may have just replaced another one or
-// evaluate its modules twice.
+// Starts an embedded node at most once for each data directory, and waits while its port or directory is in use.
 //
-// The retries are not events of the node's life cycle. A port in use fails the start before that begins, a locked
-// directory ends it, and each attempt reads the options again and builds a new node.
+// A framework may evaluate the application's modules several times, so a second call gets the node that already runs.
+// And after a restart, the previous process may still hold the port or the directory for a moment.
+//
+// The node's own life cycle cannot retry that: a port in use fails the start before the life cycle begins, and a locked
+// directory ends it. So each attempt here reads the options again and builds a new node.
 
 import { realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -28,7 +30,7 @@ interface StartedNode {
   readonly node: Promise<EmbeddedServer>
 }
 
-/** The term that says which function was called. No option has this name. */
+/** The key under which `terms` stores whether `startStore` or `startNode` was called. No option has this name. */
 const callTerm = '()'
 const startTimeoutDefault = 30_000
 const retryMs = 100
@@ -53,7 +55,7 @@ export async function startOnce<Node extends EmbeddedServer>(
   open: OpenNode<Node>
 ): Promise<Node> {
   const wait = new WaitReport(kind)
-  // `open` refuses such options.
+  // Without a directory there is nothing to look up, and `open` validates the options.
   if (typeof options?.dataDir !== 'string') return open(wait)
   const path = resolve(options.dataDir)
   const directory = realDirectoryOf(path)
@@ -66,7 +68,8 @@ export async function startOnce<Node extends EmbeddedServer>(
       ? `started by ${known.terms[callTerm]}`
       : `with other options (${names.join(', ')})`
     const refusal = alreadyStarted(directory, differences)
-    // Within one process, LevelDB's lock holds only for the same path. There, the attempt also finds invalid options.
+    // Within one process, LevelDB's lock works only if the path is spelled the same, so another spelling is refused
+    // here. With the same path it is safe to try the start, which gives a better error if an option is invalid.
     if (known.path !== path) throw refusal
     return open(wait).catch((error: unknown) => {
       throw isInUse(error) ? refusal : error
@@ -92,7 +95,7 @@ export function alreadyStarted(directory: string, difference: string): UsageErro
   return new UsageError(text, { code: 'ALREADY_STARTED' })
 }
 
-/** The directory without symbolic links, as far as it exists: two paths can lead to the same one. */
+/** Resolves the symbolic links in the part of the path that exists, because two paths can lead to one directory. */
 function realDirectoryOf(absolute: string): string {
   try {
     return realpathSync(absolute)

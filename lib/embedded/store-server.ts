@@ -1,4 +1,4 @@
-// Creates the node of `startStore`: in a worker thread where it should and can have one, or else in this thread.
+// Creates the node of `startStore`, and decides whether it runs in a worker thread or in that of the application.
 import { maySync, requireSync } from '../base/process/permissions.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { errorText, UsageError } from '../base/usage-error.ts'
@@ -10,12 +10,15 @@ import type { HandoverServer } from './handover/handover-server.ts'
 import { NodeThread, nodeWorkerCode } from './thread/node-thread.ts'
 import { ThreadedServer } from './thread/threaded-server.ts'
 
-/** A node without a thread takes up to 215 MiB of a container of 256 MiB, which leaves no room for a second heap. */
+/**
+ * Below this memory limit, a node gets no thread by default. Even without one it takes up to 215 MiB, so a container of
+ * 256 MiB has no room for a second heap.
+ */
 const memoryLimitMin = 335_544_320
 
 /** A node that has not started yet. */
 interface StoreServer extends LinkedServer {
-  /** It is set to `server` if that takes turns with other instances through the bucket. */
+  /** This is `server` again, if the node can hand its backup over to other instances; otherwise it is absent. */
   readonly handover?: HandoverServer
   /** Why the node has no thread of its own; null if it has one, or should have none. */
   readonly mainThreadReason: string | null
@@ -74,12 +77,13 @@ interface Surroundings {
   readonly maySync: boolean
 }
 
-/** `reason`: why the node stays in the thread of the application although it has other nodes to protect. */
+/** `reason` says why a node that should have a thread gets none. It is null if no thread was wanted. */
 type ThreadChoice = { readonly isThread: true } | { readonly isThread: false; readonly reason: string | null }
 
 /**
- * Chooses the thread for a node. By default, it gets a thread if other nodes depend on it. A single node keeps the
- * faster reads of the main thread, if it can run there.
+ * Decides whether the node gets a worker thread. By default it does if there are other nodes, which a busy application
+ * would otherwise hold up. A single node stays in the application's thread, where reads are faster, unless that thread
+ * is not permitted to sync files.
  * @throws UsageError if `thread` is not a boolean
  */
 export function chooseThread(

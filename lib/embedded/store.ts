@@ -15,7 +15,7 @@ import { startOnce } from './start-once.ts'
 import { createStoreServer } from './store-server.ts'
 import { reportOnStderr, type WaitReport } from './wait-report.ts'
 
-/** Options of the client. Where the cluster has users, it logs in as one. */
+/** The options that are passed on to `store.db`, including its login for a cluster with users. */
 const clientNames = ['valueEncoding', 'timeout', 'user', 'password', 'passwordFile', 'token', 'tokenFile'] as const
 
 /** Options of `startStore`. */
@@ -74,7 +74,8 @@ export const startStore: StartStore = async <V>(options: StoreOptions<V>): Promi
 }
 
 /**
- * Forwards to the custom encoding of the latest `startStore`, because an edit of its code does not show in the options.
+ * Forwards to the custom encoding of the latest call of `startStore`. A hot reload may have changed the code of the
+ * encoding, which a comparison of the options cannot detect.
  */
 class LatestCodec<V> implements Codec<V> {
   current: Codec<V>
@@ -100,7 +101,7 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
   const log = logOrDefault('startStore', options.log)
   wait.waitsFor('loading its code')
   const { server, links, handover, mainThreadReason } = await createStoreServer(options.thread, serverOptions, log)
-  // Before the start, which would be in vain with an invalid option.
+  // The client is created before the node starts, so that an invalid client option fails early.
   const [parts, own] = clientPartsOf(links, serverOptions)
   const endpoints = [...own, ...otherEndpoints(links, serverOptions)]
   const login = { user, password, token: typeof token === 'string' ? token.trim() : token, ...secret }
@@ -114,7 +115,7 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
       name: serverOptions.id
     })
   } catch (error) {
-    // It already polls its certificates, which would keep the process alive.
+    // Even before its start, the server polls its certificate files, which would keep the process alive.
     await server.stop()
     throw error
   }

@@ -1,23 +1,26 @@
 // Says on standard error what an embedded node waits for, from the call that starts it until it is ready.
 //
-// It does so with any options: an application without a log, or with one that hides information, would otherwise hang
-// in silence.
+// It does not use the option `log`: an application without a log, or with one that hides the level `info`, would
+// otherwise hang without any explanation.
 import { Console } from 'node:console'
 import type { NodeStatus, Readiness } from '../node/status.ts'
 
-/** A normal start is over by then, and the first line still comes within five seconds. */
+/** The time before the first line, and between later checks. A normal start is quicker, and so prints nothing. */
 const quietMs = 4_000
-/** An attempt that has not failed after this long has passed the obstacle of the one before. */
+/** How long the error of a failed start stays the reported reason. If it does not recur by then, it is resolved. */
 const attemptMs = 2_000
-/** Reasons that only differ in their progress are the same. */
+/** Matches a count such as "5 of 90". A change of that count alone causes no new line. */
 const progress = /\d+ of \d+/g
 
-/** In one line: a warning of Node has a second one. A console ignores a closed pipe or a full disk. */
+/**
+ * Writes one line to standard error. `process.emitWarning` would add a second line, and a direct write could fail on a
+ * closed pipe or a full disk, which a `Console` ignores.
+ */
 export function reportOnStderr(text: string): void {
   new Console(process.stderr).log('%s', text)
 }
 
-/** The readiness of a node for a person: without a leader, the reasons name the voters that it cannot reach. */
+/** Returns the readiness of a node. If it has no leader, the reasons also name the voters that it cannot reach. */
 export function explainReadiness({ ready, reasons, leader, silentVoters }: NodeStatus): Readiness {
   if (ready || leader !== null || silentVoters.length === 0) return { ready, reasons }
   return { ready, reasons: [...reasons, `cannot reach ${silentVoters.map(({ id }) => id).join(', ')}`] }
@@ -39,12 +42,15 @@ export class WaitReport {
     this.#kind = kind
   }
 
-  /** The node does not exist yet, for this reason. */
+  /** Sets the reason to report while there is no node yet that could be asked. */
   waitsFor(reason: string): void {
     this.follow(() => ({ ready: false, reasons: [reason] }))
   }
 
-  /** An attempt to start has failed, and is repeated. The first steps of the next one are not what takes the time. */
+  /**
+   * Notes why an attempt to start has failed. This reason is reported instead of the early steps of the next attempt,
+   * because it is the real cause of the delay.
+   */
   retries(reason: string): void {
     this.#obstacle = { reason, at: performance.now() }
   }
@@ -64,7 +70,7 @@ export class WaitReport {
     this.#reported = null
   }
 
-  /** Ends the wait, so that the last line about it does not say that the node is not ready. */
+  /** Ends the wait. If a line has said that the node is not ready, a last line says that it is ready now. */
   ready(): void {
     if (this.#reported !== null) reportOnStderr(`${this.#kind}: the node is ready`)
     this.end()

@@ -1,9 +1,10 @@
-// The node of an instance that knows of other instances only through the bucket. It asks their owner for the backup,
-// and hands the backup over when it is asked, as `handover-policy.ts` decides.
+// Wraps the node of an instance that knows of other instances only through the bucket. Only the instance that owns the
+// backup can serve, so the backup has to move to the one that has visitors, that is, HTTP requests which need the
+// store. This module asks for the backup and hands it over, as `handover-policy.ts` decides.
 //
-// A handover is an orderly stop of the node, so it is as safe as one by SIGTERM. The process stays, because the
-// platform may send visitors here again, as in a rollback. Its next node waits for the backup like that of a new
-// instance.
+// A handover is an orderly stop of the node, so it is as safe as a stop by SIGTERM. The process keeps running, because
+// the platform may send visitors here again, as in a rollback. It starts a new node, which waits for the backup like
+// that of a new instance.
 import { EventEmitter } from 'node:events'
 import { type HandoverRequest, readHandoverRequest, requestHandover } from '../../backup/lease/handover-request.ts'
 import type { PeerSecrets } from '../../backup/objects/secret-fingerprints.ts'
@@ -36,20 +37,24 @@ interface HandoverServerParts {
 export interface HandoverClient {
   /** Called with each call of the application. */
   onCall: (() => void) | null
-  /** The cluster has ended without a loss, so the client may go on in the next one. */
+  /** Called when the cluster has ended with all its writes in the backup, so the client may continue in the next. */
   leaveCluster(): void
 }
 
 const readEveryMs = shortWaits(usualPace).handoverPollMs
 /**
- * Some services accept only one write a second to an object. All instances write the same one, so background work asks
- * more seldom, and does not hide the request of an instance that has visitors.
+ * How often a waiting instance repeats its request. All instances write the same object, and some services accept only
+ * one write a second to it. An instance with only background work asks less often, so that it rarely overwrites the
+ * request of one that has visitors.
  */
 const askEveryMs = { visitors: 1_000, calls: 3_700 }
 const lookEveryMs = 250
-/** The instance that has asked gets this long to claim the backup. Otherwise this one takes it back. */
+/**
+ * How long this instance waits after a handover before it starts a new node, unless a visitor arrives. If the other
+ * instance has not claimed the backup by then, the new node takes it back.
+ */
 const standAsideMs = intervals.silence * usualPace.headMs
-/** The handovers are counted for so many other instances. */
+/** The highest number of entries in `#handovers`. The oldest one is dropped for a new one. */
 const instancesMax = 64
 const standAsideReason = 'this instance has handed the backup over to one that has visitors'
 
@@ -61,10 +66,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   readonly #visits: Visits
   readonly #store: ObjectStore
   readonly #instance: number
-  /** How often the backup was handed over, by `askerOf`. */
+  /** How often the backup was handed over to each instance. The keys come from `askerOf`. */
   readonly #handovers = new Map<string, number>()
   #node: LinkedServer
-  /** From the beginning of a handover until the next node exists. */
+  /** True from the beginning of a handover until the next node exists. */
   #standsAside = false
   /** Since when the node has served, or has been waiting for the backup. */
   #since: number
@@ -103,7 +108,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     return this.#node.server.stop()
   }
 
-  /** Begins to follow the calls of this client. Call it once the first node has started. */
+  /** Begins to ask for the backup and to hand it over, as this client is used. Call it after `start`. */
   serve(client: HandoverClient): void {
     const { signal } = this.#halt
     client.onCall = () => this.#visits.noteCall()
@@ -188,7 +193,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
           nonce: env.random(0x1_0000_0000),
           hasVisitors: demand === 'visitors'
         }
-        // The node reads the same objects, and reports why that fails.
+        // An error is ignored here, because the node uses the same bucket and reports its problems.
         await requestHandover(this.#store, secrets, request).catch(() => {})
       }
       await sleep(env, lookEveryMs, this.#halt.signal)
@@ -203,13 +208,14 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     for (let lastNonce: number | undefined; ; ) {
       await sleep(env, readEveryMs, this.#halt.signal)
       const request = await readHandoverRequest(this.#store, clusterId).catch(() => null)
-      // An instance repeats its request for as long as it means it.
+      // A waiting instance keeps writing new nonces, so a request with an unchanged nonce is outdated.
       if (request === null || request.nonce === lastNonce || request.instance === this.#instance) continue
       lastNonce = request.nonce
       const handovers = this.#handovers.get(askerOf(request)) ?? 0
       if (!handsOver(this.#visits, request, handovers, this.#since, env.now())) continue
-      // Nodes that have joined this one would keep the cluster running, and the backup with it. A leader need not be
-      // ready: one whose uploads fail may still renew its lease, and would keep every other instance out.
+      // Only the sole member hands over, because other members would keep the cluster running and the backup open. It
+      // does so even if it is not ready: a leader whose uploads fail may still write its heartbeat, and would then keep
+      // every other instance from taking over.
       const { role, members } = server.status()
       this.#halt.signal.throwIfAborted()
       if (role === 'leader' && members.length === 1) return request
@@ -238,7 +244,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   }
 }
 
-/** The turns that background work has taken must not delay the first visitors of an instance. */
+/**
+ * Returns the key under which handovers are counted. Handovers for background work have a count of their own, so that
+ * they do not lengthen the wait when the instance gets its first visitors.
+ */
 function askerOf({ instance, hasVisitors }: HandoverRequest): string {
   return `${instance} ${hasVisitors}`
 }

@@ -1,12 +1,15 @@
-// Tells the calls that an application makes for its visitors from its background work.
+// Distinguishes the calls that an application makes to answer HTTP requests from those of its background work.
 //
-// A call counts as a visit if an HTTP server of this process is answering a request at that moment. So a health check
-// that makes no call is no visit, and neither is a worker that polls a queue.
+// A call of the store counts as a visit if an HTTP server in this thread is answering a request at that moment. So a
+// health check that makes no call is no visit, and neither is a worker that polls a queue between requests.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Env } from '../../base/env.ts'
 import type { Usage } from './handover-policy.ts'
 
-/** A response that stays open for longer, such as a stream of events, would turn all background work into visits. */
+/**
+ * A request is ignored once it is this old. Otherwise one long response, such as a stream of events, would make all
+ * background work count as visits.
+ */
 const requestMsMax = 5_000
 
 /** The recent use of a store by its application. */
@@ -38,7 +41,7 @@ export class Visits implements Usage {
     if (this.#requests.size > 0) this.visitedAt = now
   }
 
-  /** Node reports no end for a request whose visitor has left. */
+  /** Drops the requests that are too old. That includes aborted ones, whose end Node does not report. */
   #forgetOldRequests(now: number): void {
     for (const [response, begunAt] of this.#requests) {
       if (now - begunAt < requestMsMax) return

@@ -3,14 +3,14 @@
 // Node.js terminates a worker thread wherever it is. If that is inside a call to LevelDB's native module, the call ends
 // half done, and the process dies of SIGABRT or SIGSEGV instead of exiting with the code of the application.
 
-// A test runner may replace the global `process` by a copy without its events.
+// `process` is imported, because a test runner may replace the global one by a copy that emits no events.
 import process from 'node:process'
 import type { SharedCounter } from './messages.ts'
 
 /** How long the exit waits for a thread that does not answer. */
 const haltMsMax = 1_000
 
-/** One listener serves all threads, because Node.js warns of more than ten. */
+/** The function that halts each thread. They share one `exit` listener, because Node.js warns of more than ten. */
 const halts = new Set<() => void>()
 
 function haltAll(): void {

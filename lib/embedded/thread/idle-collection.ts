@@ -1,13 +1,13 @@
-// Returns the garbage of a burst of requests to the system, once the thread of the node is idle again.
+// Collects garbage when the thread of the node becomes idle after a burst of requests, to give the memory back.
 //
-// V8 collects the old generation when that grows. Before Node.js 24, an idle thread therefore keeps its largest heap:
-// 110 MiB for 38 MiB of live objects, after 50,000 jobs. The flags that `stretto start` uses instead would also change
-// the heap of the application.
+// V8 collects the old generation only when that grows. Before Node.js 24, an idle thread therefore keeps its largest
+// heap: 110 MiB for 38 MiB of live objects, after 50,000 jobs. `stretto start` avoids that with flags of V8, but an
+// embedded node cannot, because the flags would also change the heap of the application.
 import { getHeapStatistics } from 'node:v8'
 import type { Env } from '../../base/env.ts'
 
 interface ThreadHeap {
-  /** Its size, with the buffers that it refers to. */
+  /** Returns the size of the heap, including the buffers that it refers to. */
   bytes(): number
   /** The time for which the thread has worked so far. */
   activeMs(): number
@@ -15,11 +15,11 @@ interface ThreadHeap {
 }
 
 const intervalMs = 5_000
-/** A thread that works for less than this share of the time delays few requests by a collection. */
+/** The thread counts as idle if it works for less than this share of the time. A collection then delays little. */
 const idleShare = 0.1
-/** Less than this is not worth a collection. */
+/** A collection is worthwhile only if the heap has grown by at least this much. */
 const growthBytesMin = 33_554_432
-/** The collection stops the thread. With a larger heap, it could last long enough to cause an election. */
+/** A larger heap is not collected, because that could pause the thread for long enough to cause an election. */
 const heapBytesMax = 268_435_456
 
 export const ownHeap: ThreadHeap = {

@@ -18,18 +18,21 @@ export function createSharedCounter(): SharedCounter {
 
 /** What the thread of a node starts with. */
 export interface NodeWorkerData {
-  /** The version of stretto in the application. A bundled application loads the thread from the installed package. */
+  /**
+   * The version of stretto in the application. The thread compares it with its own, because a bundled application loads
+   * the thread from the installed package, which may be another version.
+   */
   readonly version: string
   readonly options: ServerOptions
-  /** The methods of the application's log. */
+  /** The levels that the application's log has methods for. Lines of other levels are not sent. */
   readonly logLevels: readonly (keyof NodeLog)[]
-  /** Lines that the application has not received yet. */
+  /** The number of log lines that the application has not received yet. */
   readonly unreadLines: SharedCounter
   /** Carries the answers to `status`, so that the application can take them without its event loop. */
   readonly statusPort: MessagePort
-  /** The number of these answers so far. */
+  /** The number of answers sent on `statusPort`. The application blocks until it rises. */
   readonly statusAnswers: SharedCounter
-  /** Becomes 1 when the thread has obeyed `halt`. */
+  /** Becomes 1 when the thread has stopped working after the message `halt`, so that the process can exit safely. */
   readonly halted: SharedCounter
   readonly settings: ProcessSettings
   /** Requests to the bucket go through the `fetch` of the application. */
@@ -51,7 +54,7 @@ export interface LogLine {
   readonly kind: 'log'
   readonly level: keyof NodeLog
   readonly facts: object
-  /** The property `err` of the facts. */
+  /** The property `err` of the facts. It is sent separately, because copying would lose its class and code. */
   readonly error: SentError | null
   readonly text: string
 }

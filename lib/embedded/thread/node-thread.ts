@@ -29,7 +29,8 @@ import { proxyVariables, readProcessSettings } from './process-settings.ts'
 import { fromSentError } from './sent-error.ts'
 
 /**
- * The built library gets this from `base/process/installed-package.ts`. It is undefined when running from the sources.
+ * The path of the built `node-worker.ts`. The build supplies it from `base/process/installed-package.ts`, so it is
+ * undefined when running from the sources.
  */
 declare const ownNodeWorker: string | null | undefined
 
@@ -50,7 +51,7 @@ function heapLimits(): ResourceLimits {
 export type ThreadLink = ClientLink & OwnReads & Pick<PortClientLink, 'isClosed' | 'end'>
 
 export interface NodeThreadParts {
-  /** Loads the built `node-worker.ts`. */
+  /** The script that the thread runs, from `nodeWorkerCode`. */
   readonly code: string
   readonly options: ServerOptions
   readonly log: NodeLog
@@ -105,7 +106,7 @@ export class NodeThread {
     return this.#resultOf('load')
   }
 
-  /** If the start fails, this rejects after the thread has ended. */
+  /** Starts the node. If that fails, this rejects only after the thread has ended. */
   start(): Promise<StepResult> {
     void this.exited.then(haltAtExit(this.#halted, () => this.#thread.post({ kind: 'halt' })))
     this.#thread.post({ kind: 'start' })
@@ -138,7 +139,7 @@ export class NodeThread {
     if (answers !== this.#statusQuestions || Atomics.load(this.#halted, 0) === 1) return null
     this.#statusQuestions = (answers + 1) | 0
     this.#thread.post({ kind: 'status' })
-    // The notification of the previous answer may come late, and end this wait early.
+    // The wait is in a loop, because a late notification for the previous answer can end it early.
     const deadline = performance.now() + statusMsMax
     while (Atomics.load(this.#statusAnswers, 0) === answers) {
       if (Atomics.wait(this.#statusAnswers, 0, answers, deadline - performance.now()) === 'timed-out') return null
@@ -167,20 +168,22 @@ export class NodeThread {
 }
 
 /**
- * The program of the thread.
- * @throws if its file is not found
+ * Returns a script that loads the built `node-worker.ts`.
+ * @throws if that file is not found
  */
 export function nodeWorkerCode(): string {
   const file = findNodeWorker()
   const load = `process.getBuiltinModule('node:module').createRequire(${JSON.stringify(file)})`
-  // Yarn PnP keeps packages in archives, which Node.js reads only after this one of the application's preloads.
+  // Yarn PnP keeps packages in archives. The thread does not run the application's preloads, so it has to set up PnP
+  // itself before it can read them.
   const pnp = process.versions['pnp'] === undefined ? null : createRequire(file).resolve('pnpapi')
   const setup = pnp === null ? '' : `${load}(${JSON.stringify(pnp)}).setup();`
   return `${setup}${load}(${JSON.stringify(file)})`
 }
 
 /**
- * The file of the thread. A bundler does not copy it, so a bundle uses that of the installed package, as for LevelDB.
+ * Finds the built `node-worker.ts`. A bundler does not copy that file, so a bundled application takes it from the
+ * installed package.
  * @throws if there is none
  */
 function findNodeWorker(): string {
@@ -191,7 +194,7 @@ function findNodeWorker(): string {
       const file = join(directory, 'dist/lib/server/embedded/thread/node-worker.js')
       if (existsSync(file)) return file
     } catch {
-      // The next origin may have it.
+      // The package cannot be resolved from here, so the next origin is tried.
     }
   }
   throw new Error('the file of its thread was not found; install stretto beside this program')

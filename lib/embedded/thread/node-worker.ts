@@ -62,7 +62,10 @@ function runNode({ port, data }: OwnThreadData<NodeWorkerData>): void {
   report('load', null)
 }
 
-/** Only this thread can spell the options in the message of an error as `startStore` names them. */
+/**
+ * Prepares an error for the application, with options spelled as `dataDir` instead of `--data-dir`. That must happen in
+ * this thread, because the template of the message is not sent along.
+ */
 function toSent(error: unknown): SentError {
   return toSentError(respell(error, asProperty))
 }

@@ -1,7 +1,8 @@
 // Sends the requests of a node's thread to its bucket through the `fetch` of the application.
 //
 // An application can give `fetch` a dispatcher of its own, usually for a proxy. That object cannot be copied to another
-// thread. Only such an application lends its `fetch`, because the backup then waits whenever the application blocks.
+// thread, so the requests have to be made in the application's thread. This detour is used only if there is such a
+// dispatcher, because it makes the backup wait whenever the application blocks its event loop.
 import { isDeepStrictEqual, types } from 'node:util'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { overHttp1 } from '../../backup/stores/s3-endpoint.ts'
@@ -18,15 +19,15 @@ export interface FetchCall {
   readonly port: MessagePort
 }
 
-/** The head of the answer, then the pieces of its body, so that the caller sees the progress of a slow download. */
+/** Status and headers come first, then the body in pieces, so that the caller sees the progress of a slow download. */
 type FetchAnswer = { readonly head: ResponseInit } | Uint8Array | 'end' | { readonly error: SentError }
 
 const statusesWithoutBody = new Set([204, 205, 304])
 
-/** Whether `fetch` in this thread may reach other hosts than it does in a thread with the same process settings. */
+/** Whether the application has given `fetch` a dispatcher that a new thread would not have. */
 export function hasOwnDispatcher(): boolean {
   const globals = globalThis as Record<symbol, object | undefined>
-  // Releases of Node.js differ in the key that they read.
+  // Releases of Node.js keep the global dispatcher under different symbols, so both are checked.
   return [1, 2].some(version => isCustom(globals[Symbol.for(`undici.globalDispatcher.${version}`)]))
 }
 
@@ -34,7 +35,7 @@ function isCustom(dispatcher: object | undefined): boolean {
   if (dispatcher === undefined) return false
   if (types.isProxy(dispatcher)) return true
   const Class = dispatcher.constructor as new () => object
-  // It only forwards to the dispatcher under the other key.
+  // This wrapper only forwards to the dispatcher under the other symbol, which is checked separately.
   if (Class.name === 'Dispatcher1Wrapper') return false
   if (Class.name === 'EnvHttpProxyAgent') return proxyVariables() === null
   return Class.name !== 'Agent' || !isDeepStrictEqual(agentOptionsOf(dispatcher), agentOptionsOf(new Class()))
@@ -42,7 +43,7 @@ function isCustom(dispatcher: object | undefined): boolean {
 
 function agentOptionsOf(agent: object): unknown {
   const key = Object.getOwnPropertySymbols(agent).find(({ description }) => description === 'options')
-  // Two agents whose options cannot be found do not count as equal.
+  // If the options cannot be found, a unique value makes the agent count as a custom one, which is the safe choice.
   return key === undefined ? Symbol('unknown') : (agent as Record<symbol, unknown>)[key]
 }
 
@@ -75,16 +76,16 @@ export function createPortFetch(post: (call: FetchCall) => void): typeof fetch {
     })
 }
 
-/** Runs in the thread of the application, and never rejects. */
+/** Makes a request for the node, and sends the answer back. It runs in the application's thread, and never rejects. */
 export async function answerFetch({ url, init, port }: FetchCall): Promise<void> {
   const request = new AbortController()
-  // A port reports its end only while somebody listens for messages.
+  // The empty listener is needed, because a port emits `close` only while it has a listener for messages.
   port.on('message', () => {}).once('close', () => request.abort())
   const post = (answer: FetchAnswer): void => port.postMessage(answer, [])
   try {
     const { status, headers, body } = await fetchVerified(url, overHttp1({ ...init, signal: request.signal }))
     post({ head: { status, headers: [...headers] } })
-    // A port copies the whole buffer behind a view.
+    // Each piece gets a buffer of its own, because a port would copy the whole buffer that it is a view of.
     for await (const piece of body ?? []) post(new Uint8Array(piece))
     post('end')
   } catch (error) {

@@ -1,9 +1,10 @@
-// The link between the client of `startStore` and its node in another thread.
-// Each link has a message channel of its own.
+// The link between the client of `startStore` and its node in another thread. Each link has its own message channel.
 //
-// A port accepts any amount of data. So both ends count the bytes that the application has not received yet in shared
-// memory, and the node sees that number as `buffered`, as it does for a socket: it stops answering a blocked
-// application. In the other direction, the window of the client limits what is in progress.
+// A message port has no backpressure. So both ends count in shared memory how many bytes the application has not
+// received yet. The node sees that number as `buffered`, as it does for a socket, and stops sending to an application
+// that is blocked. In the other direction, the client's flow control limits the requests in progress.
+//
+// Besides the client protocol, the link carries direct queries (`answerOwn`), a shortcut for reads from this node.
 import type { MessagePort } from 'node:worker_threads'
 import { isBytes } from '../../base/bytes.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../../base/env.ts'
@@ -18,7 +19,10 @@ import type { SharedCounter } from './messages.ts'
 
 /** Bytes are a message of the client protocol. An array is a query for `answerOwn`, with a number for its answer. */
 type ToNodeEnd = Uint8Array | 'close' | readonly [number: number, frame: Uint8Array]
-/** `declined`: the client has to send the query. `failed`: the node has tried to answer it. */
+/**
+ * The result of a direct query. It is `declined` if the shortcut is not available now, and `failed` if the read has
+ * failed or timed out. In both cases the client sends the query again in the usual way.
+ */
 type OwnAnswer = QueryReply | 'declined' | 'failed'
 type ToClientEnd = Uint8Array | 'open' | 'close' | readonly [number: number, answer: OwnAnswer]
 
@@ -120,7 +124,8 @@ export class PortClientLink implements ClientLink, OwnReads {
       if (this.#queries.size > 0) this.#sweepLater()
       else this.#cancelSweep = null
     }
-    // After the application has blocked its event loop, timers fire before the answers that have arrived are received.
+    // The sweep is deferred so that waiting answers are received first. After the application has blocked its event
+    // loop, timers fire before messages are delivered.
     this.#cancelSweep = this.#env.after(sweepMs, () => this.#env.defer(sweep))
   }
 }
@@ -191,7 +196,10 @@ export class PortNodeLink implements Link {
     while (this.#pauses === 0 && this.#held.length > 0) this.#connection.message(this.#held.shift()!)
   }
 
-  /** These answers bypass the outbox. While it would hold them back, the client has to send its queries through it. */
+  /**
+   * Answers a direct query. Such answers bypass the connection's outbox, which provides the backpressure. So the query
+   * is declined while the application has too many unread bytes.
+   */
   #answer(number: number, frame: Uint8Array): void {
     const isAsked = this.#connection.answerOwn(frame, (error, reply) => {
       if (this.#isClosed) return
@@ -217,7 +225,7 @@ function notAnsweredError(): StrettoError {
   return new StrettoError('UNAVAILABLE', 'the own node has not answered', { fate: 'not-applied' })
 }
 
-/** A port copies the whole buffer behind a view, which is often a pool. */
+/** Gives a view a buffer of its own. A port would otherwise copy the whole underlying buffer, often a large pool. */
 function withoutSurroundings(bytes: Uint8Array): Uint8Array {
   return bytes.length === bytes.buffer.byteLength ? bytes : new Uint8Array(bytes)
 }

@@ -3,10 +3,10 @@ import { logMethods, type NodeLog, silentLog } from '../../node/run/log.ts'
 import type { LogLine, SharedCounter } from './messages.ts'
 import { fromSentError, toSentError } from './sent-error.ts'
 
-/** The lines that may wait for a blocked application: a few megabytes. Further ones are dropped, and counted. */
+/** How many lines may wait for a blocked application: a few megabytes. Further ones are dropped, and counted. */
 export const unreadLinesMax = 10_000
 
-/** The levels for which it is worth sending lines to this log. */
+/** Returns the levels that this log does not discard. Only their lines are sent between the threads. */
 export function logLevelsOf(log: NodeLog): (keyof NodeLog)[] {
   return logMethods.filter(level => log[level] !== silentLog[level])
 }

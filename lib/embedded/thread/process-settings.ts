@@ -24,7 +24,7 @@ function tlsDefault(name: 'DEFAULT_MIN_VERSION' | 'DEFAULT_MAX_VERSION' | 'DEFAU
 }
 
 const settings: Readonly<Record<string, Setting<unknown>>> = {
-  // The credentials of a bucket are found through the packages beside the application's script.
+  // The thread needs the path of the application's script, to find the AWS SDK that is installed beside it.
   argv: { read: () => process.argv, write: (argv: string[]) => void (process.argv = argv) },
   dnsOrder: { read: () => dns.getDefaultResultOrder(), write: dns.setDefaultResultOrder },
   autoSelectsFamily: { read: () => net.getDefaultAutoSelectFamily(), write: net.setDefaultAutoSelectFamily },
@@ -46,7 +46,10 @@ export function readProcessSettings(hasBucket: boolean): ProcessSettings {
   return Object.fromEntries(needed.map(([name, setting]) => [name, setting.read()]))
 }
 
-/** Runs in the thread of the node. An equal value is not written, because the list of CAs may omit the system's. */
+/**
+ * Applies the settings in the thread of the node. It writes only those that differ: the list of CAs that Node reports
+ * may omit those of the system, so writing it back could remove them.
+ */
 export function applyProcessSettings(values: ProcessSettings): void {
   for (const [name, value] of Object.entries(values)) {
     if (!isDeepStrictEqual(settings[name]!.read(), value)) settings[name]!.write(value)

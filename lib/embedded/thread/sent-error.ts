@@ -3,7 +3,7 @@ import { isError, StrettoError } from '../../base/errors.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { OpenError } from '../../storage/log/errors.ts'
 
-/** Subclasses come before their base classes. */
+/** The classes that are preserved. The first match is used, so subclasses come before their base classes. */
 const errorClasses = [OpenError, StrettoError, UsageError, TypeError, RangeError]
 
 export interface SentError {

@@ -1,8 +1,10 @@
 // The node of `startStore` in a worker thread, with the methods that the application and its client need of a node.
 //
 // A thread that fails is replaced by a new one on the same data directory and address, as a supervisor would restart a
-// crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile. The
-// node's life cycle cannot decide this restart, because it has died with the thread. Both use one limit of faults.
+// crashed process. The client is not part of the thread: it keeps its calls, and uses the other nodes meanwhile.
+//
+// A node normally restarts itself after a fault, but that code dies with the thread. So this module restarts it, and
+// gives up after the same number of faults as the node would (`countFault`).
 import { EventEmitter } from 'node:events'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
@@ -50,10 +52,10 @@ export class ThreadedServer implements OwnLinks {
   readonly #env: Env
   readonly #guard: Guard
   readonly #events = new EventEmitter()
-  /** With the certificates that are in use now. */
+  /** The options of the node, updated with its current certificates and port. */
   #options: ServerOptions
   #dialOptions: ReturnType<typeof nodeDialOptions> | null = null
-  /** Null while no thread has a node that has started. */
+  /** The thread of the node; null while it is being replaced, and after it has ended. */
   #thread: ControlledThread | null
   #links: ThreadLink[] = []
   #lastStatus: NodeStatus
@@ -86,7 +88,7 @@ export class ThreadedServer implements OwnLinks {
     this.#lastStatus = loaded.status
   }
 
-  /** Rejects once all that it has opened is closed again. */
+  /** Starts the node. If that fails, this rejects only after its files and sockets are closed again. */
   start(): Promise<void> {
     return this.#startIn(this.#thread!)
   }
@@ -108,7 +110,8 @@ export class ThreadedServer implements OwnLinks {
     const thread = this.#thread
     if (thread === null) return Promise.resolve(this.#lastStatus)
     return new Promise(resolve => {
-      // After the application has blocked its event loop, timers fire before the answers that have arrived.
+      // The timeout is deferred so that a waiting answer is received first. After the application has blocked its event
+      // loop, timers fire before messages are delivered.
       const cancel = this.#env.after(readinessMsMax, () => this.#env.defer(() => resolve(silence)))
       thread.askReadiness(readiness => {
         cancel()
@@ -190,7 +193,7 @@ export class ThreadedServer implements OwnLinks {
     this.#env.defer(() => this.#events.emit('ended', error))
   }
 
-  /** There is no thread any more. */
+  /** Closes the links to a thread that has exited, and makes the status report the reason. */
   #lose(reason: string, phase: string): void {
     this.#thread = null
     for (const link of this.#links.splice(0)) link.end({ by: 'them', reason })
@@ -198,7 +201,7 @@ export class ThreadedServer implements OwnLinks {
     this.#lastStatus = { ...this.#lastStatus, ...known }
   }
 
-  /** Like a node after faults of its own, it ends if its threads fail too often. */
+  /** Starts the node in a new thread, or ends it if its threads have failed too often. */
   async #restart(cause: Error): Promise<void> {
     const text = `the thread of the node has failed: ${errorText(cause)}`
     const error = new StrettoError('STOPPED', text, { cause, fate: 'unknown' })
