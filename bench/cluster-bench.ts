@@ -1,4 +1,5 @@
 // Runs the workloads one after another against a cluster. Separate processes generate the load.
+import { fillLog } from './full-log.ts'
 import { LoadProcess } from './load-process.ts'
 import { type LoadShape, measureCalls, type Target, tryOut } from './measure.ts'
 import type { PlannedRun } from './plan.ts'
@@ -16,6 +17,8 @@ import { applicationNames, type OperationName, plainNames, type ScenarioName, ty
 export interface BenchSettings extends Target, LoadShape {
   /** The nodes that scenarios may kill; null for a cluster that the benchmark has not started. */
   readonly cluster: TestCluster | null
+  /** Fills the log of `cluster` before the first run. */
+  readonly fullLog?: boolean
   readonly plan: readonly PlannedRun[]
   /** No run starts after this time of `performance.now()`. */
   readonly lastBeginMs: number
@@ -31,6 +34,7 @@ export async function runClusterBench(settings: BenchSettings): Promise<BenchRun
   try {
     progress(0, plan.length, 'filling')
     await load.ask({ kind: 'fill', endpoints, store }, 'done')
+    if (settings.fullLog === true) await fillLog(load, settings.cluster!, store, progress)
     await tryAll(load, settings)
     for (const [number, run] of plan.entries()) {
       if (performance.now() > lastBeginMs) break

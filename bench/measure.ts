@@ -1,6 +1,6 @@
 // Measures one run: the load, and the CPU time of the nodes and the load generator over the same period.
 
-import { cpuUsOf } from './host.ts'
+import { activityOf, cpuUsOf } from './host.ts'
 import type { LoadResult } from './load.ts'
 import type { LoadProcess } from './load-process.ts'
 import type { PlannedRun } from './plan.ts'
@@ -9,6 +9,9 @@ import type { OperationName, StoreSize } from './workloads.ts'
 
 /** Enough callers for V8 to optimize what a workload uses. */
 export const trialShape = { connections: 16, inFlight: 64 } as const
+
+/** Each run chooses other keys, or it would find those of the run before it in the cache. */
+let runsCount = 0
 
 /** The system to measure. */
 export interface Target {
@@ -62,17 +65,26 @@ export async function measureCalls(
 ): Promise<BenchRun> {
   const { connections, pace } = run
   const { warmUpMs, durationMs, store, endpoints } = settings
-  const job = { ...store, workload: operation, pace, warmUpMs, durationMs, seed: connections }
+  const job = { ...store, workload: operation, pace, warmUpMs, durationMs, seed: ++runsCount }
   const cpu: { begin: number | null; end: number | null } = { begin: null, end: null }
+  const written = { begin: Number.NaN, end: Number.NaN }
   const { result } = await load.ask({ kind: 'run', endpoints, connections, job }, 'result', at => {
     const pids = settings.pids()
     cpu[at] = pids.length === 0 ? null : cpuUsOf(pids)
+    written[at] = activityOf(pids)?.writtenBytes ?? Number.NaN
     also(at)
   })
   if (result.operations === 0) {
     throw new Error(`no ${run.workload} was answered: ${result.firstError ?? 'not within the measured time'}`)
   }
-  return benchRun(settings, run, result, cpu.begin === null || cpu.end === null ? null : cpu.end - cpu.begin)
+  const measured = benchRun(settings, run, result, cpu.begin === null || cpu.end === null ? null : cpu.end - cpu.begin)
+  return { ...measured, figures: diskFigures(run, written.end - written.begin, result.operations * store.valueBytes) }
+}
+
+/** For puts: the bytes that all nodes together wrote to disk for each byte of a value, if the system reports them. */
+export function diskFigures({ workload }: PlannedRun, writtenBytes: number, valueBytes: number): BenchRun['figures'] {
+  const isKnown = workload === 'put' && writtenBytes > 0 && valueBytes > 0
+  return isKnown ? { diskBytesPerByte: rounded(writtenBytes / valueBytes, 1) } : {}
 }
 
 function benchRun(
@@ -80,7 +92,7 @@ function benchRun(
   { workload, connections, pace }: PlannedRun,
   result: LoadResult,
   serverCpuUs: number | null
-): BenchRun {
+): Omit<BenchRun, 'figures'> {
   const { operations, elapsedMs, cpuUs } = result
   return {
     system,
@@ -97,8 +109,7 @@ function benchRun(
     errors: result.errors,
     serverCpuUsPerOp: serverCpuUs === null ? null : rounded(serverCpuUs / operations, 2),
     clientCpuUsPerOp: rounded(cpuUs / operations, 2),
-    clientCores: rounded(cpuUs / 1_000 / elapsedMs, 2),
-    figures: {}
+    clientCores: rounded(cpuUs / 1_000 / elapsedMs, 2)
   }
 }
 

@@ -82,7 +82,7 @@ export interface BenchRun {
   readonly clientCpuUsPerOp: number
   /** CPU cores used by the busiest load process. With a single thread, 1 means that it is the bottleneck. */
   readonly clientCores: number
-  /** Further figures of the workload, whose names end with their unit; empty for plain operations. */
+  /** Further figures of the workload, whose names end with their unit. */
   readonly figures: Readonly<Record<string, number>>
 }
 

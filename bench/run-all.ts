@@ -30,7 +30,7 @@ export async function runWholeBench(
     const peer = await Peer.start(name)
     peers.push(peer)
     stops.push(() => peer.stop())
-    await fillPeer(peer, settings.store)
+    await fillPeer(peer, settings.store, settings.plan)
     await tryPeer(peer, settings)
   }
   // The baseline runs on this machine, so it is not comparable with nodes on other machines.

@@ -49,6 +49,7 @@ interface BenchOptions extends TlsOptions, LoginOptions {
   readonly thread: boolean
   readonly keys: string
   readonly valueSize: string
+  readonly fullLog?: boolean
   readonly quick?: boolean
   readonly json?: boolean
   readonly html?: string
@@ -99,6 +100,7 @@ export function bench(command: Command): void {
     .option('--no-thread', 'in the workloads pages and busy, run each node in the thread of its application')
     .option('--keys <number>', 'number of keys', '10000')
     .option('--value-size <size>', 'size of each value', '256B')
+    .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
     .option(
       '--peer <list>',
       `also measure these stores, alternating run by run: ${peerNames.join(', ')} (see bench/peers/README.md)`
@@ -169,17 +171,20 @@ function refuseUnwritable(html: string): void {
 
 interface Settings extends LoadShape {
   readonly lastBeginMs: number
+  readonly fullLog: boolean
   readonly plan: readonly PlannedRun[]
   readonly peers: readonly PeerName[]
 }
 
 function readSettings(options: BenchOptions): Settings {
-  const { quick = false, duration, workloads, inFlight, connections, rate } = options
-  const chosen = Object.entries({ duration, workloads, 'in-flight': inFlight, connections, rate })
+  const { quick = false, duration, workloads, inFlight, connections, rate, fullLog } = options
+  const chosen = Object.entries({ duration, workloads, 'in-flight': inFlight, connections, rate, 'full-log': fullLog })
   const conflict = chosen.find(([, value]) => value !== undefined)
   if (quick && conflict !== undefined) throw new UsageError(`--quick and --${conflict[0]} cannot be used together`)
   if (inFlight !== undefined && rate !== undefined)
     throw new UsageError('--in-flight and --rate cannot be used together')
+  if (fullLog === true && options.endpoints !== undefined)
+    throw new UsageError('--full-log would replace the history of a running cluster: remove it or --endpoints')
   const each = parseDuration(duration) ?? (quick ? quickMs : durationMs)
   if (each < durationMsMin)
     throw new UsageError(`--duration '${duration}' is too short: use at least ${durationMsMin}ms`)
@@ -203,7 +208,8 @@ function readSettings(options: BenchOptions): Settings {
   const lastBeginMs = quick && peers.length === 0 ? quickBeginMs : Number.POSITIVE_INFINITY
   const trialMs = quick ? quickTrialMs : Math.min(each, trialMsMax)
   const times = { warmUpMs: quick ? quickWarmUpMs : Math.min(each, warmUpMs), durationMs: each, trialMs, lastBeginMs }
-  return { plan, store, peers, watchers, latest: options.latest === true, kills, thread: options.thread, ...times }
+  const switches = { latest: options.latest === true, thread: options.thread, fullLog: fullLog === true }
+  return { plan, store, peers, watchers, kills, ...switches, ...times }
 }
 
 function readGrowth(grow: string, options: BenchOptions): Parameters<typeof runGrowth>[0] {
@@ -216,7 +222,8 @@ function readGrowth(grow: string, options: BenchOptions): Parameters<typeof runG
     workloads,
     'in-flight': inFlight,
     connections,
-    rate
+    rate,
+    'full-log': options.fullLog
   }
   const conflict = Object.entries(others).find(([, value]) => value !== undefined)
   if (conflict !== undefined) throw new UsageError(`--grow and --${conflict[0]} cannot be used together`)

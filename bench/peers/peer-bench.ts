@@ -1,7 +1,7 @@
 // Runs the same load against a peer, alternately with the product.
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as v from 'valibot'
-import { type LoadShape, trialShape } from '../measure.ts'
+import { diskFigures, type LoadShape, trialShape } from '../measure.ts'
 import type { PlannedRun } from '../plan.ts'
 import type { BenchRun, Ratio } from '../report.ts'
 import { measureBusy } from '../scenarios/busy.ts'
@@ -49,14 +49,21 @@ const Printed = v.object({
   delivery_p50_ms: v.number(),
   delivery_p99_ms: v.number(),
   missing: v.number(),
+  written_bytes: v.optional(v.number(), 0),
   in_flight_max: v.optional(v.number(), 0)
 })
 type Printed = v.InferOutput<typeof Printed>
 
-/** Writes the keys and ranges that the reads use. */
-export async function fillPeer(peer: Peer, { keys, valueBytes }: StoreSize): Promise<void> {
+/** Writes the keys that gets use, and the ranges if the plan reads any. */
+export async function fillPeer(
+  peer: Peer,
+  { keys, valueBytes }: StoreSize,
+  plan: readonly PlannedRun[]
+): Promise<void> {
   await peer.load({ workload: 'load', keys, val: valueBytes, c: 8 })
-  if (!peerKinds[peer.name].lacks.includes('range100')) await peer.load({ workload: 'loadscan', val: valueBytes, c: 8 })
+  const { lacks } = peerKinds[peer.name]
+  const readsRanges = plan.some(({ workload }) => workload.startsWith('range') && !lacks.includes(workload))
+  if (readsRanges) await peer.load({ workload: 'loadscan', val: valueBytes, c: 8 })
 }
 
 /**
@@ -95,7 +102,8 @@ export async function measurePeer(peer: Peer, run: PlannedRun, settings: LoadSha
     Printed,
     await peer.load(workload === 'watch' ? { ...load, ...times, watchers } : { ...load, ...times })
   )
-  return runOf(peer, run, printed, workload === 'watch' ? figuresOfWatch(printed, watchers) : {})
+  if (workload === 'watch') return runOf(peer, run, printed, figuresOfWatch(printed, watchers))
+  return runOf(peer, run, printed, diskFigures(run, printed.written_bytes, printed.ops * store.valueBytes))
 }
 
 function runOf(
