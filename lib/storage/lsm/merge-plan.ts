@@ -1,5 +1,9 @@
 // Chooses the next merge and what it reads, so that few tables are read for a key, little of the disk holds replaced
 // rows, and no merge needs much room.
+//
+// A tree of large rows merges later than one of small rows. A merge costs by the byte, whereas its benefit is that a
+// read searches fewer tables, and that search is cheap compared with the read of a large row. So the runs of such a
+// tree may take more space, and are merged with each other only when there are `runsMax` of them.
 import { type TreeLimits, treeLimits } from './limits.ts'
 import type { MergeSection } from './section.ts'
 import type { MergePlan, PartitionMerge, Run, TreePartition, TreeVersion } from './version.ts'
@@ -12,6 +16,8 @@ import type { MergePlan, PartitionMerge, Run, TreePartition, TreeVersion } from 
 const mergedPerWritten = 8
 /** The runs take at most this part of a large state. */
 const runsDivisor = 4
+/** The runs of a tree of large rows may take this multiple of `runsBytesMin`, but not more than those rows take. */
+const largeRowsFactor = 2
 /** In a large state, one merge of runs reads at most this part of what they may take. */
 const runMergeDivisor = 8
 /** A run is merged with the newer ones once they have this part of its size together. */
@@ -83,14 +89,18 @@ export class MergePlanner {
     const runs = mergeableRuns(version)
     const newerBytes = sum(partitions, newerWeight)
     const runsBytes = sum(runs, run => run.bytes)
-    const runsBytesMax = Math.max(runsBytesMin, (bytes - runsBytes) / runsDivisor)
+    const largeBytes = largeRowBytes(partitions, limits)
+    const allowedBytes = Math.max(runsBytesMin, Math.min(largeBytes, largeRowsFactor * runsBytesMin))
+    const runsBytesMax = Math.max(allowedBytes, (bytes - runsBytes) / runsDivisor)
     this.#draining = runsBytes > runsBytesMax
     const runMergeBytesMax = Math.max(runMergeBytesMin, runsBytesMax / runMergeDivisor)
     const isGarbage = runsBytes > 2 * newerBytes + runsBytesMin
     // Merges of partitions leave out corrupt ones, which may need all runs for ever.
     const isStuck = mostRuns(partitions) < runs.length
     const all = isGarbage && (isStuck || (!this.#draining && newerBytes <= runMergeBytesMax))
-    const count = all && runs.length > 1 ? runs.length : runsToMerge(runs, runMergeBytesMax, limits)
+    const isMostlyLarge = 2 * largeBytes > Math.max(runsBytesMin, bytes - runsBytes)
+    const waits = isMostlyLarge && version.runs.length < runsMax
+    const count = all && runs.length > 1 ? runs.length : waits ? 0 : runsToMerge(runs, runMergeBytesMax, limits)
     const ofRuns: MergePlan | null = count === 0 ? null : { kind: 'runs', count }
     // One merge of runs lets writes continue, while many partitions may be due, for example after many deletes.
     if (ofRuns !== null && version.runs.length >= runsMax) return ofRuns
@@ -130,6 +140,11 @@ function heaviestPartition(
     most = weight
   }
   return heaviest
+}
+
+/** The size of the base tables whose rows fill at least half a block on average. */
+function largeRowBytes(partitions: readonly TreePartition[], { blockBytes }: TreeLimits): number {
+  return sum(partitions, ({ baseBytes, baseRows }) => (2 * baseBytes >= baseRows * blockBytes ? baseBytes : 0))
 }
 
 function mostRuns(partitions: readonly TreePartition[]): number {

@@ -39,14 +39,18 @@ export interface RowSource {
 
 /** Writes the row at `at` and gives its end. `value` null: the row deletes the key. */
 export function writeRow(bytes: Buffer, at: number, key: Uint8Array, value: Uint8Array | null): number {
-  bytes.writeUInt16BE(key.length, at)
-  bytes.writeUInt32BE(value === null ? deletionLength : value.length, at + 2)
-  const keyAt = at + rowHeaderBytes
-  bytes.set(key, keyAt)
-  const valueAt = keyAt + key.length
+  const valueAt = writeRowKey(bytes, at, key, value === null ? deletionLength : value.length)
   if (value === null) return valueAt
   bytes.set(value, valueAt)
   return valueAt + value.length
+}
+
+/** Writes the header and the key of a row, and returns the offset of its value. */
+export function writeRowKey(bytes: Buffer, at: number, key: Uint8Array, valueLength: number): number {
+  bytes.writeUInt16BE(key.length, at)
+  bytes.writeUInt32BE(valueLength, at + 2)
+  bytes.set(key, at + rowHeaderBytes)
+  return at + rowHeaderBytes + key.length
 }
 
 /** Below this length a loop is faster than a call of `Buffer.compare`. */

@@ -87,3 +87,20 @@ t.test('runs are merged up to a part of the size of the state', async t => {
   t.equal(planFor(2_048 * mebibyte)?.kind, 'partitions')
   t.same(planFor(40_960 * mebibyte), { kind: 'runs', count: 13 })
 })
+
+t.test('a tree of large rows merges later than one of small rows', async t => {
+  const kindFor = (rowBytes: number, runs: number, runBytes: number) => {
+    const part = { runs, newerBytes: (runs * runBytes) / 32, baseRows: (8 * mebibyte) / rowBytes }
+    const version = versionOf(runs, runBytes, Array(32).fill(part), 256 * mebibyte + runs * runBytes)
+    return new MergePlanner().next(version)?.kind ?? null
+  }
+  t.same(
+    [4, 9].map(runs => kindFor(256, runs, 8 * mebibyte)),
+    ['runs', 'partitions']
+  )
+  t.same(
+    [4, 9, 12].map(runs => kindFor(65_536, runs, 8 * mebibyte)),
+    [null, null, 'runs']
+  )
+  t.equal(kindFor(65_536, 9, 16 * mebibyte), 'partitions', 'the space of the runs is still bounded')
+})

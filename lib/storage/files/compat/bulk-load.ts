@@ -33,7 +33,7 @@ export class BulkLoad {
     if (length > this.#row.length) this.#row = Buffer.allocUnsafeSlow(2 * length)
     writeRow(this.#row, 0, key, value)
     if (this.#writer !== null && this.#writer.bytes >= treeLimits.baseTableBytes) this.#endTable()
-    this.#writer ??= new TableWriter(this.#directory, this.#tables.length + 1, this.#storedOnce)
+    this.#writer ??= new TableWriter(this.#directory, this.#tables.length + 1, { storedOnce: this.#storedOnce })
     this.#writer.add(this.#row, 0, length)
   }
 
