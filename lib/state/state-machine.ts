@@ -183,8 +183,10 @@ export interface LogAccess {
    * Announces that the log will be compacted up to `base`, which is not above the last flushed record. The machine
    * first copies what it still needs of that part, then calls `done`; this may take time. After `done` it may be called
    * again before the log is compacted.
+   *
+   * `isForced` is true if nobody has asked for this compaction, as when the log has reached its limit.
    */
-  prepareCompaction?(base: Index, done: Done): void
+  prepareCompaction?(base: Index, done: Done, isForced?: boolean): void
   /** The machine no longer needs the log up to this index: it may be compacted even if there is enough disk space. */
   readonly released?: Index
 }

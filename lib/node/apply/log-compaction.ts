@@ -120,7 +120,7 @@ export class LogCompaction {
       done(false)
     })
     if (inner.prepareCompaction === undefined) prepared(null)
-    else inner.prepareCompaction(end.index, prepared)
+    else inner.prepareCompaction(end.index, prepared, end.index > this.#released)
   }
 
   #move(end: ChainedLogId, done: (compacted: boolean) => void): void {

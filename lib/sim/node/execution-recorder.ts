@@ -58,11 +58,11 @@ export function recordExecutions(
         if (error === null) observer.flushed(upTo)
         done(error)
       }),
-    prepareCompaction: (base, done) => {
+    prepareCompaction: (base, done, isForced) => {
       const { holdCompaction: hold } = recorded
       const prepared: Done = hold === null ? done : error => hold(() => done(error))
       if (machine.prepareCompaction === undefined) prepared(null)
-      else machine.prepareCompaction(base, prepared)
+      else machine.prepareCompaction(base, prepared, isForced)
     }
   }
   // The machine itself does everything else.

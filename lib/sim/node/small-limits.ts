@@ -47,6 +47,8 @@ export function drawSmallLimits(random: Random, ofStateOnly: boolean): SmallLimi
     sweepBytesMax: from(100, 1_000),
     preservedVersionsMax: from(1, 8),
     preservedBytesMax: from(50, 500),
+    savedCopyBytesMin: 100,
+    largeValueBytes: 4,
     versionsPerRowMax: from(1, 6),
     flushesAwaitedMax: from(1, 3),
     pruneMin: from(1, 8),

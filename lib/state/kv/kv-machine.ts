@@ -265,10 +265,10 @@ export class KvMachine implements StateMachine {
     findCompactionRevision(this.#parts, policy, done)
   }
 
-  prepareCompaction(base: Index, done: Done): void {
+  prepareCompaction(base: Index, done: Done, isForced = false): void {
     this.#hasHistorySpace(space => {
       if (!space) this.#compaction.dropBefore(this.#table.flushedRevision)
-      this.#compaction.prepareLogCompaction(base, done)
+      this.#compaction.prepareLogCompaction(base, isForced, done)
     })
   }
 

@@ -11,6 +11,10 @@ export const stateLimits = {
   preservedVersionsMax: 32_768,
   /** Bytes of preserved values in one write. */
   preservedBytesMax: 1_048_576,
+  /** A log compaction shortens the history only if that saves the copying of this many bytes of values. */
+  savedCopyBytesMin: 16_777_216,
+  /** From this size on, a flushed value stays in the cache only if its key is also read. */
+  largeValueBytes: 2_048,
   /** Versions in one history row. */
   versionsPerRowMax: 1_000,
   /**

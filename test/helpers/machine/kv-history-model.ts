@@ -9,6 +9,7 @@ import { type Block, type Index, type LogId, lastIndexOf } from '../../../lib/ra
 import type { ChangesQuery, KeyChange, Revision } from '../../../lib/state/kv/history/changes.ts'
 import { KvMachine, type KvOptions } from '../../../lib/state/kv/kv-machine.ts'
 import type { LogReader, Outcomes } from '../../../lib/state/state-machine.ts'
+import { type StateLimits, stateLimits } from '../../../lib/storage/rows/limits.ts'
 import { bytes, type Plain, plain, Records, text } from '../../state/kv/harness.ts'
 import { Model, plainEntry } from '../../state/kv/model.ts'
 import { SimDiskHarness } from '../log/sim-disk-harness.ts'
@@ -100,8 +101,9 @@ export class HistoryHarness {
   onBlock: (block: Block) => void = () => {}
   #blocks: { readonly block: Block; readonly commands: readonly Command[] }[] = []
 
-  constructor(seed = 1) {
-    this.harness = new SimDiskHarness(seed)
+  constructor(seed = 1, state: Partial<StateLimits> = {}) {
+    const limits = { state: { ...stateLimits, ...state }, log: {}, logRowsMax: Number.POSITIVE_INFINITY }
+    this.harness = new SimDiskHarness(seed, {}, { limits })
     const { time } = this.harness
     this.env = { ...time.env('n1'), now: () => (time.now += this.msPerLook) }
     this.log = new FakeLog(this.env)
@@ -198,8 +200,8 @@ export class HistoryHarness {
   }
 
   /** Compacts the log up to `base`, a record on disk, as a node does. */
-  cut(base: Index): void {
-    this.harness.call<void>(done => this.machine.prepareCompaction(base, done))
+  cut(base: Index, isForced = false): void {
+    this.harness.call<void>(done => this.machine.prepareCompaction(base, done, isForced))
     this.log.base = base
     this.machine.compacted(base)
   }

@@ -160,7 +160,7 @@ function perform(story: HistoryHarness, act: Act): void {
       const ends = story.log.ends.filter(end => end <= story.flushed.index)
       const end = ends[Math.floor((act.at / 1001) * ends.length)]
       if (end === undefined) return
-      story.cut(end)
+      story.cut(end, act.at % 2 === 0)
       // The compaction revision that a full disk has raised is durable with the next flush.
       return story.hasSpace ? undefined : story.flush()
     }
@@ -190,7 +190,7 @@ function perform(story: HistoryHarness, act: Act): void {
 void t.test('every readable revision equals that of the model', async () => {
   fc.assert(
     fc.property(fc.array(actArbitrary, { minLength: 10, maxLength: 60 }), fc.nat(), (acts, seed) => {
-      const story = new HistoryHarness(seed)
+      const story = new HistoryHarness(seed, { largeValueBytes: 3, savedCopyBytesMin: 1 })
       for (const act of acts) perform(story, act)
       story.flush()
       story.settle()

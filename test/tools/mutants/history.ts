@@ -98,8 +98,8 @@ export const history: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/state/kv/history/compaction.ts',
-        find: 'preserveBeforeLogCompaction(parts, this.#revision, base, prepared)',
-        replace: 'preserveBeforeLogCompaction(parts, this.#revision + 1, base, prepared)'
+        find: 'shortenHistory }, this.#revision, base, prepared)',
+        replace: 'shortenHistory }, this.#revision + 1, base, prepared)'
       }
     ],
     by: compactions

@@ -57,6 +57,9 @@ type Sweep = readonly [range: RowRange, isCompacted?: (key: Buffer) => boolean]
 /** A start reads a history of this size even if nothing shows that a sweep was interrupted. */
 const sweptAtStartBytesMax = 1_048_576
 
+/** The share of the remaining history that may be given up. A log at three quarters of its limit then keeps half. */
+const expendableShare = 1 / 3
+
 /** Keeps the history consistent with a log that is being compacted, and deletes what is no longer readable. */
 export class HistoryCompaction {
   readonly #newJob: () => RowSweepParts
@@ -141,7 +144,7 @@ export class HistoryCompaction {
    * A flush that runs now does not preserve the values that it replaces, so the rows are read after it. Later flushes
    * know the upcoming log base, and preserve these values themselves.
    */
-  prepareLogCompaction(base: Index, done: Done): void {
+  prepareLogCompaction(base: Index, isForced: boolean, done: Done): void {
     this.#raiseUpcomingLogBase(base)
     const isRetry = this.#hasFailed
     // What the disk refuses to read may be read in the next attempt.
@@ -152,9 +155,18 @@ export class HistoryCompaction {
     }
     const found = (flushes: FlushesAroundBase): void => {
       this.#updateCompactedRevision(base, flushes)
-      preserveBeforeLogCompaction(parts, this.#revision, base, prepared)
+      // A user who has asked for the compaction has also chosen how much history to keep.
+      const laterRevision = isForced ? this.#latestHistoryStart(flushes) : 0
+      const shortenHistory = (shortened: Done): void => this.#dropDurablyBefore(laterRevision, shortened)
+      preserveBeforeLogCompaction({ ...parts, laterRevision, shortenHistory }, this.#revision, base, prepared)
     }
     this.#look(parts, base, found, prepared)
+  }
+
+  /** The latest revision at which the history may begin after this compaction of the log. */
+  #latestHistoryStart({ above }: FlushesAroundBase): number {
+    if (above === 0) return 0
+    return above + Math.floor((this.#table.flushedRevision - above) * expendableShare)
   }
 
   /** The disk fills: log compaction does not preserve what stood before `revision`, that of the last flush. */
@@ -171,11 +183,20 @@ export class HistoryCompaction {
     const reason = this.#state.ended()
     if (reason !== null) return done(reason)
     if (this.#state.isFlushing) return this.#state.afterFlush(() => this.dropHistory(done))
-    const compacted = this.#table.flushedRevision
-    this.dropBefore(compacted)
+    this.#dropDurablyBefore(this.#table.flushedRevision, done)
+  }
+
+  /** Under load, one flush follows on the other. The second of them then writes the revision with its own head. */
+  #dropDurablyBefore(revision: number, done: Done): void {
+    const reason = this.#state.ended()
+    if (reason !== null) return done(reason)
+    this.dropBefore(revision)
+    if (this.#flushedRevision >= revision) return done(null)
+    if (this.#state.isFlushing) return this.#state.afterFlush(() => this.#dropDurablyBefore(revision, done))
     const batch = new RowBatch()
     try {
-      batch.put(headKey, writeHead({ ...readHead(this.#store.get(headKey)!), compacted }))
+      const head = readHead(this.#store.get(headKey)!)
+      batch.put(headKey, writeHead({ ...head, compacted: Math.max(head.compacted, revision) }))
     } catch (error) {
       return done(asStrettoError(error))
     }

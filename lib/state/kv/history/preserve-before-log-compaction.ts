@@ -1,5 +1,9 @@
 // Copies values from the log into their history rows, in the background, before the log is compacted. This is needed
 // for versions that were current at the compaction revision and have been replaced since.
+//
+// If an application keeps overwriting large values, that is a copy of nearly the whole state at each compaction. But
+// most of those versions were then replaced soon after the compaction revision, so only the oldest part of the history
+// needs them. `isShorteningWorthwhile` decides when that part is given up instead.
 import { isBytes } from '../../../base/bytes.ts'
 import { isCorruption } from '../../../base/data-loss.ts'
 import type { Done } from '../../../base/env.ts'
@@ -9,24 +13,45 @@ import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import type { Index } from '../../../raft/types.ts'
 import { RowBatch } from '../../../storage/lsm/batch.ts'
 import type { ReadErrorTest } from '../../../storage/lsm/table-cursor.ts'
-import { historyRange, type RowRange, revisionOfHistory, writePacked } from '../../../storage/rows/row-format.ts'
+import type { StateLimits } from '../../../storage/rows/limits.ts'
+import {
+  fieldsPerVersion,
+  historyRange,
+  type RowRange,
+  revisionOfHistory,
+  writePacked
+} from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import { type RowSweepParts, sweepRows } from '../table/row-sweep.ts'
 import type { Version } from '../table/version.ts'
 import { historyKeyText, lacksValue, newestUpTo, readHistory, versionFrom } from './history-rows.ts'
 import { byLogPosition, type RecordReader } from './record-reader.ts'
 
+/** The number of values from which their mean size is estimated. */
+const sampleSize = 32
+
 interface PreserveParts extends RowSweepParts {
   readonly records: RecordReader
   readonly passes: ReadErrorTest
   /** The last call has failed, so this one skips values that cannot be read. */
   readonly isRetry: boolean
+  /** The history may be shortened so that it begins at this revision; 0 if it must be kept. */
+  readonly laterRevision: number
+  /** Makes `laterRevision` the compaction revision, durably. */
+  readonly shortenHistory: (done: Done) => void
 }
 
 /** A history row, and the version in it whose value has to be preserved. */
 interface ValueToPreserve {
   readonly rowKey: Buffer
   readonly version: Version
+  /** The revision of the write that has replaced the version. */
+  readonly replacedAt: number
+}
+
+/** History is worth more than a little work, so it is given up only to save most copies, and many bytes. */
+function isShorteningWorthwhile(copies: number, saved: number, valueBytes: number, limits: StateLimits): boolean {
+  return saved > copies / 2 && saved * valueBytes >= limits.savedCopyBytesMin
 }
 
 /**
@@ -41,7 +66,7 @@ export function preserveBeforeLogCompaction(parts: PreserveParts, revision: numb
 
 class ValuePreserver {
   readonly #parts: PreserveParts
-  readonly #revision: number
+  #revision: number
   readonly #base: Index
   readonly #done: Done
 
@@ -56,35 +81,63 @@ class ValuePreserver {
     const { preservedVersionsMax } = this.#parts.store.limits
     const wanted: ValueToPreserve[] = []
     const find = (rowKey: Buffer, row: Buffer): false | 'stop' => {
-      const version = this.#wantedOf(rowKey, row)
-      if (version !== null) wanted.push({ rowKey: Buffer.from(rowKey), version })
+      const found = this.#wantedOf(rowKey, row)
+      if (found !== null) wanted.push(found)
       return wanted.length === preservedVersionsMax && 'stop'
     }
     sweepRows(this.#parts, range, find, error => {
       if (error !== null) return this.#done(error)
       const last = wanted.length === preservedVersionsMax ? wanted.at(-1)! : null
       wanted.sort((a, b) => byLogPosition(a.version, b.version))
-      this.#preserve(wanted, () => {
+      this.#shortenAndPreserve(wanted, () => {
         if (last === null) this.#sync()
         else this.run({ from: Buffer.concat([last.rowKey, Buffer.alloc(1)]), to: range.to })
       })
     })
   }
 
-  #wantedOf(rowKey: Uint8Array, row: Uint8Array): Version | null {
+  #wantedOf(rowKey: Uint8Array, row: Uint8Array): ValueToPreserve | null {
     if (revisionOfHistory(rowKey) <= this.#revision) return null
-    let version: Version
     try {
       const fields = readHistory(rowKey, row)
       const at = newestUpTo(fields, this.#revision)
       if (at === -1) return null
-      version = versionFrom(historyKeyText(rowKey), fields, at)
+      const version = versionFrom(historyKeyText(rowKey), fields, at)
+      if (!lacksValue(version) || version.index > this.#base) return null
+      const replacedAt = (fields[at + fieldsPerVersion] as number | undefined) ?? revisionOfHistory(rowKey)
+      return { rowKey: Buffer.from(rowKey), version, replacedAt }
     } catch (error) {
       // A later read of this row reports the corruption.
       asStrettoError(error)
       return null
     }
-    return lacksValue(version) && version.index <= this.#base ? version : null
+  }
+
+  /** Shortens the history if that is worthwhile, and preserves the values that it still needs. */
+  #shortenAndPreserve(wanted: readonly ValueToPreserve[], done: () => void): void {
+    const { laterRevision, shortenHistory, store } = this.#parts
+    const saved = wanted.filter(({ replacedAt }) => replacedAt <= laterRevision)
+    this.#estimateValueBytes(saved, valueBytes => {
+      if (!isShorteningWorthwhile(wanted.length, saved.length, valueBytes, store.limits))
+        return this.#preserve(wanted, done)
+      this.#revision = laterRevision
+      const needed = wanted.filter(({ replacedAt }) => replacedAt > laterRevision)
+      shortenHistory(error => (error === null ? this.#preserve(needed, done) : this.#done(error)))
+    })
+  }
+
+  /** History rows do not have the sizes of values, so a sample is read. Unreadable values count as empty. */
+  #estimateValueBytes(values: readonly ValueToPreserve[], done: (meanBytes: number) => void): void {
+    if (values.length === 0) return done(0)
+    const step = Math.ceil(values.length / sampleSize)
+    const sample = values.filter((_, at) => at % step === 0).map(({ version }) => version.copy())
+    let bytes = 0
+    const measure = (version: Version): boolean => {
+      bytes += Math.max(0, version.length)
+      version.dropValue()
+      return true
+    }
+    this.#parts.records.loadValues(sample, measure, () => this.#parts.whenFree(() => done(bytes / sample.length)))
   }
 
   /** `wanted` is in the order of the records. */
@@ -119,6 +172,8 @@ class ValuePreserver {
       const { rowKey, version } = wanted
       const row = readableRow(store, rowKey, passes)
       if (row !== undefined) batch.put(rowKey, withValue(rowKey, row, version))
+      // The list of versions lives until the end of the pass, and must not collect all values in memory.
+      version.dropValue()
       return true
     }
     inTurns(env, add, error => {
