@@ -1,7 +1,7 @@
 // A node uses the backup through another one: whom that one serves, what it does, and what it refuses.
 import { type Test, t } from 'tap'
 import type { ProbeOutcome } from '../../lib/backup/access/backup-access.ts'
-import { Newcomers } from '../../lib/backup/access/newcomers.ts'
+import { introduceWhileLeaderless, Newcomers } from '../../lib/backup/access/newcomers.ts'
 import { RelayClient } from '../../lib/backup/access/relay-client.ts'
 import { readRelayMessage, relayIdentity } from '../../lib/backup/access/relay-messages.ts'
 import { serveRelay } from '../../lib/backup/access/relay-server.ts'
@@ -38,6 +38,7 @@ async function relayed({ secret = 'the secret', url = 's3://simulated', outcome 
     store: withEncryption(bucket.reader(env), [new Uint8Array(32)], target => target.fill(1)),
     access: { outcome, probe: () => Promise.resolve() },
     newcomers: new Newcomers(env),
+    voters: () => [],
     signal: stop.signal
   })
   const { signal } = new AbortController()
@@ -120,4 +121,30 @@ void t.test('bytes that are no message are recognized', async t => {
   for (const bytes of [new Uint8Array(0), Uint8Array.of(9, 0, 0, 0, 1), ...['', '{', 'null', '1'].map(framed)])
     t.equal(readRelayMessage(bytes), null)
   t.same(readRelayMessage(framed('{}')), { header: {}, body: new Uint8Array(0) })
+})
+
+void t.test('a newcomer introduces itself to its seeds and all known voters, only while it has no leader', async t => {
+  const world = new Scheduler(1)
+  const env = world.env(new ProcessRun('all'), world.random('all'))
+  const network = new MemoryNetwork()
+  const { signal } = new AbortController()
+  const partsOf = (id: string, voter: string) => ({
+    net: new MemoryNet(network, env, id),
+    address: `${id}:7001`,
+    identity: relayIdentity(env, { id, peerSecret: Buffer.from('the secret') }),
+    voters: () => [`${voter}:7001`],
+    signal
+  })
+  const others = ['seed', 'voter-of-seed', 'voter-in-log'].map(id => {
+    const newcomers = new Newcomers(env)
+    const access = { outcome: cutOff, probe: () => Promise.resolve() }
+    serveRelay({ ...partsOf(id, 'voter-of-seed'), store: new MemoryBucket().reader(env), access, newcomers })
+    return newcomers
+  })
+  let hasLeader = false
+  void introduceWhileLeaderless({ ...partsOf('new', 'voter-in-log'), seeds: ['seed:7001'], hasLeader: () => hasLeader })
+  for (hasLeader of [false, true, false]) {
+    await world.runAsync(world.now + 20_000, () => false)
+    for (const { addresses } of others) t.strictSame(addresses, hasLeader ? [] : ['new:7001'])
+  }
 })

@@ -4,6 +4,7 @@
 import type { Env } from '../../base/env.ts'
 import type { Net } from '../../network/net.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
+import { isVoter } from '../../raft/membership.ts'
 import type { NodeId } from '../../raft/types.ts'
 import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -68,6 +69,10 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     ])
     return [...known].filter(each => each !== address)
   }
+  const voters = (): string[] => {
+    const membership = runtime()?.node.raft.status.membership
+    return membership?.members.filter(({ key }) => isVoter(membership, key)).map(member => member.address) ?? []
+  }
   client = new RelayClient({
     net,
     identity,
@@ -81,12 +86,13 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     access,
     open: until => client.route(openDirect(until), until),
     serve: () => {
-      serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, signal })
+      serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, voters, signal })
       void introduceWhileLeaderless({
         net: net(),
         address,
         identity,
         seeds,
+        voters,
         hasLeader: () => (runtime()?.node.raft.status.leader ?? null) !== null,
         signal
       })

@@ -1,18 +1,20 @@
-// Sends the address of a newcomer to its seeds. A newcomer is a node that no `--cluster` option lists, and its seeds
-// are the nodes that it asks for admission.
+// Sends the address of a newcomer to the nodes that may need it. A newcomer is a node that no `--cluster` option lists,
+// and its seeds are the nodes that it asks for admission.
 //
-// The newcomer may be the only node that can use the backup. The seeds must then use the backup through it
+// The newcomer may be the only node that can use the backup. The others must then use the backup through it
 // (`relay-client.ts`), for which they need its address. They cannot take the address from the membership in two cases:
 // before they have admitted the newcomer, and after a restart, because a node reads the backup before it opens its log.
 // If either case stops the cluster, the newcomer has no leader. So it introduces itself whenever it has none, with a
-// handshake that carries its address and opens no link.
+// handshake that carries its address.
+//
+// The voters need the backup most, and they may be former newcomers that no option names either. So a seed answers with
+// the addresses of the voters, and the newcomer introduces itself to those too.
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { Dialler } from '../../network/dialler.ts'
 import type { Identity } from '../../network/handshake.ts'
 import type { Net } from '../../network/net.ts'
-import type { LinkRefusal } from '../../protocol/peer.ts'
-import { relayPath } from './relay-messages.ts'
+import { type IntroductionAnswer, readRelayMessage, relayPath } from './relay-messages.ts'
 
 interface IntroductionParts {
   readonly net: Net
@@ -20,6 +22,8 @@ interface IntroductionParts {
   /** `host:port` of this node. */
   readonly address: string
   readonly seeds: readonly string[]
+  /** The addresses of the voters in the log of this node. */
+  readonly voters: () => readonly string[]
   readonly hasLeader: () => boolean
   readonly signal: AbortSignal
 }
@@ -27,7 +31,6 @@ interface IntroductionParts {
 /** A normal admission takes less time than this, so most nodes never send an introduction. */
 const introduceEveryMs = 3_000
 const rememberedMs = 4 * introduceEveryMs
-const handshakeOnly: LinkRefusal = { code: 'duplicate', text: 'only an introduction' }
 
 /** The nodes that have lately introduced themselves to this one. */
 export class Newcomers {
@@ -43,11 +46,9 @@ export class Newcomers {
     return [...this.#heardAt.keys()]
   }
 
-  /** Remembers the address, and returns the refusal with which the caller ends the handshake. */
-  add(address: string): LinkRefusal {
+  add(address: string): void {
     this.#forgetOld()
     this.#heardAt.set(address, this.#env.now())
-    return handshakeOnly
   }
 
   #forgetOld(): void {
@@ -57,28 +58,44 @@ export class Newcomers {
 
 /** Runs until the signal aborts, and never rejects. */
 export async function introduceWhileLeaderless(parts: IntroductionParts): Promise<void> {
-  const { net, identity, address, seeds, hasLeader, signal } = parts
+  const { net, identity, address, seeds, voters, hasLeader, signal } = parts
+  const diallers = new Map<string, Dialler>()
+  const votersBySeed = new Map<string, readonly string[]>()
   let isDue = false
-  const diallers = seeds.map(
-    seed =>
-      new Dialler(net, { ...identity, traits: { address } }, null, [seed + relayPath], {
-        isWanted: () => isDue,
-        admit: () => null,
-        checkProven: () => handshakeOnly,
-        proven: () => {
-          throw new Error('an introduction refuses every link')
-        },
-        failed: () => {}
-      })
-  )
-  while (diallers.length > 0) {
+  const diallerFor = (target: string): Dialler =>
+    new Dialler(net, { ...identity, traits: { address } }, null, [target + relayPath], {
+      isWanted: () => isDue,
+      admit: () => null,
+      checkProven: () => null,
+      proven: link => ({
+        open: () => {},
+        closed: () => {},
+        message: bytes => {
+          if (seeds.includes(target)) votersBySeed.set(target, votersIn(bytes))
+          link.close()
+        }
+      }),
+      failed: () => {}
+    })
+  while (seeds.length > 0 && !signal.aborted) {
     await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
-    if (signal.aborted) break
-    if (hasLeader()) continue
-    // Every introduction ends with a refusal, after which a dialler would retry if it were still wanted.
+    const isNeeded = !signal.aborted && !hasLeader()
+    const targets = new Set(isNeeded ? [seeds, voters(), ...votersBySeed.values()].flat() : [])
+    targets.delete(address)
+    for (const [target, dialler] of diallers) {
+      if (targets.has(target)) continue
+      dialler.stop()
+      diallers.delete(target)
+    }
+    for (const target of targets) if (!diallers.has(target)) diallers.set(target, diallerFor(target))
+    // A dialler retries for as long as it is wanted, and one attempt in each round is enough.
     isDue = true
-    for (const dialler of diallers) dialler.dial()
+    for (const dialler of diallers.values()) dialler.dial()
     isDue = false
   }
-  for (const dialler of diallers) dialler.stop()
+}
+
+function votersIn(bytes: Uint8Array): readonly string[] {
+  const { voters }: Partial<IntroductionAnswer> = readRelayMessage(bytes)?.header ?? {}
+  return Array.isArray(voters) ? voters.filter(each => typeof each === 'string') : []
 }

@@ -17,6 +17,12 @@ export interface RelayOffer {
   readonly isEmpty: boolean
 }
 
+/** The only message to a node that has dialled in order to introduce itself (`newcomers.ts`). */
+export interface IntroductionAnswer {
+  /** `host:port` of each voter that the server knows of. */
+  readonly voters: readonly string[]
+}
+
 /** A call of an `ObjectStore`. The body has the bytes of the object. */
 export interface RelayCall extends ListRange {
   readonly number: number
@@ -35,7 +41,10 @@ export interface RelayAnswer {
   readonly isCorrupt?: boolean
 }
 
-export function writeRelayMessage(header: RelayOffer | RelayCall | RelayAnswer, body?: Uint8Array): Uint8Array {
+export function writeRelayMessage(
+  header: RelayOffer | RelayCall | RelayAnswer | IntroductionAnswer,
+  body?: Uint8Array
+): Uint8Array {
   const text = jsonBytes(header)
   const length = new Uint8Array(4)
   writeU32(length, 0, text.length)

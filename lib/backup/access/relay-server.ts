@@ -23,17 +23,20 @@ interface RelayServerParts {
   readonly store: ObjectStore
   readonly access: Pick<BackupAccess, 'outcome' | 'probe'>
   readonly newcomers: Pick<Newcomers, 'add'>
+  /** The addresses of the voters in the log of this node. */
+  readonly voters: () => readonly string[]
   /** Ends the service. */
   readonly signal: AbortSignal
 }
 
 export function serveRelay(parts: RelayServerParts): void {
-  const { net, address, identity, newcomers, signal } = parts
+  const { net, address, identity, signal } = parts
   const accept = (link: Link): LinkHandler =>
     Handshake.accept(identity, link, {
       admit: () => null,
-      checkProven: hello => (hello.address === undefined ? null : newcomers.add(hello.address)),
-      proven: proven => serveLink(parts, proven),
+      checkProven: () => null,
+      proven: (proven, hello) =>
+        hello.address === undefined ? serveLink(parts, proven) : answerIntroduction(parts, proven, hello.address),
       failed: () => {}
     })
   // Listening fails only if the node is stopping and has closed its port, so the error needs no report.
@@ -43,6 +46,13 @@ export function serveRelay(parts: RelayServerParts): void {
     if (signal.aborted) close()
     else signal.addEventListener('abort', close)
   })
+}
+
+function answerIntroduction({ newcomers, voters }: RelayServerParts, link: Link, address: string): LinkHandler {
+  newcomers.add(address)
+  link.send(writeRelayMessage({ voters: voters() }))
+  link.close()
+  return { open: () => {}, closed: () => {}, message: () => {} }
 }
 
 function serveLink({ store, access }: RelayServerParts, link: Link): LinkHandler {

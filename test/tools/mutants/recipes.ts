@@ -41,8 +41,14 @@ export const recipes: readonly Mutant[] = [
   foundBy('restarted-nodes-find-an-unlisted-relay', 'IL1')(
     'introduces-itself-only-until-it-is-admitted',
     'lib/backup/access/newcomers.ts',
-    'if (hasLeader()) continue',
-    'if (hasLeader()) break'
+    '&& !hasLeader()',
+    '&& voters().length === 0'
+  ),
+  foundBy('unlisted-leader-finds-an-unlisted-relay', 'IL1')(
+    'introduces-itself-only-to-its-seeds',
+    'lib/backup/access/newcomers.ts',
+    ', ...votersBySeed.values()',
+    ''
   ),
   foundBy('relayed-node-writes-nothing-itself', 'IL1')(
     'writes-with-a-wrong-key',
