@@ -57,7 +57,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'undo',
-    summary: 'restore deleted keys from the history or the backup',
+    summary: 'restore deleted keys, or take back transactions',
     writes: true,
     load: async () => (await import('./undo.ts')).undo
   },

@@ -1,12 +1,13 @@
 // `stretto export`: prints keys and values as JSON lines, all at one revision, for `stretto import`.
 import type { Command } from 'commander'
+import type { Client } from '../lib/client/client.ts'
 import { endOfPrefix } from '../lib/client/encoding.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCodeOf } from './support/exit-code.ts'
 import { addKeyOption, type KeyOptions, keyOf } from './support/key-options.ts'
-import { outputDrained } from './support/print.ts'
+import { formatKey, outputDrained } from './support/print.ts'
 
 interface ExportOptions extends ClientOptions, KeyOptions {
   readonly after?: string
@@ -62,7 +63,20 @@ async function runExport(text: string, options: ExportOptions): Promise<void> {
       process.stdout.write(chunk)
     }
     if (leased > 0) process.stderr.write(`left out ${leased} ${leased === 1 ? 'key' : 'keys'} with a lease\n`)
+    if (range.atRevision !== undefined) await warnOfNewerKeys(db, prefix, range.atRevision)
   })
+}
+
+/** An import of an earlier state deletes nothing, so it would leave an index with both its old and its new entries. */
+async function warnOfNewerKeys(db: Client<Uint8Array>, prefix: Uint8Array, revision: number): Promise<void> {
+  for await (const { key, keyBytes, createRevision, leaseId } of db.range({ prefix, keysOnly: true })) {
+    if (createRevision <= revision || leaseId !== 0) continue
+    const fact = `keys such as '${formatKey(keyBytes ?? key)}' were created after revision ${revision}`
+    process.stderr.write(
+      `${fact}, and an import does not delete them: to take writes back, use 'stretto undo --writes'\n`
+    )
+    return
+  }
 }
 
 function bytesOf(text: string, options: KeyOptions): Uint8Array {

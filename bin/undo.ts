@@ -1,44 +1,61 @@
-// `stretto undo KEY`: puts deleted keys back into the running cluster, from its history or from its continuous backup.
+// `stretto undo KEY`: restores deleted keys or takes back transactions, from the history or the continuous backup.
 import type { Command } from 'commander'
 import type { ReadEarlierEntries } from '../lib/backup/restore/past-entries.ts'
 import type { RestoreLimit } from '../lib/backup/restore/restore-plan.ts'
+import type { ObjectStore } from '../lib/backup/stores/object-store.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
 import { endOfPrefix, type Key } from '../lib/client/encoding.ts'
 import { isCompacted } from '../lib/client/watch/key-changes.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
+import { ttlMsMin } from '../lib/protocol/kv/commands.ts'
 import type { KeyRange } from '../lib/protocol/kv/fields.ts'
 import { keyAfter } from '../lib/protocol/kv/watches.ts'
 import { keyText } from '../lib/storage/rows/row-format.ts'
 import { entriesInHistory } from '../lib/undo/history-entries.ts'
 import { PutBack, type PutBackOutcome } from '../lib/undo/put-back.ts'
+import { type UndoWritesTerms, undoWrites } from '../lib/undo/writes/undo-writes.ts'
 import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './support/backup-key-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
 import { readMoment } from './support/moment.ts'
 import { runOffline } from './support/offline-options.ts'
-import { formatBytes, outputOf, printJson, printLine, printValue } from './support/print.ts'
+import { formatKey, outputOf, printJson, printLine, printValue } from './support/print.ts'
+import { keptSummary, printUndo } from './support/print-undo.ts'
+import { createProgress } from './support/progress.ts'
 import { restoreProgress } from './support/restore-progress.ts'
 
 interface UndoOptions extends ClientOptions, RangeOptions, BackupKeyOptions {
   readonly revision?: string
   readonly at?: string
+  readonly writes?: boolean
+  readonly until?: string
+  readonly paged?: boolean
   readonly from?: string
   readonly ttl?: string
   readonly allJobs?: boolean
   readonly yes?: boolean
 }
 
+const backupAdvice = 'add --from with the URL of the continuous backup'
 const keysShown = 20
-const ttlMsMin = 1_000
+/** A run with fewer transactions ends too soon to need a progress bar. */
+const progressFrom = 10_000
+const progressLinesMax = 10
 
 export function undo(command: Command): void {
   command
     .argument('<key>', 'the key, or the start of the range')
-    .option('--revision <n>', 'the revision of the deletion, as printed by del')
-    .option('--at <time>', 'instead of --revision: a revision at which the keys existed, or with --from a time')
+    .option(
+      '--writes',
+      'take back whole transactions that have changed these keys (default: only restore deleted keys)'
+    )
+    .option('--revision <n>', 'the revision of the mistake, as printed by del or history')
+    .option('--at <time>', 'instead of --revision: the last revision before the mistake, or with --from a time')
+    .option('--until <time>', 'with --writes and --at: the last revision or time to take back (default: now)')
+    .option('--paged', 'with --writes: take back a very large transaction in several steps (default: keep it)')
     .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
     .option('--ttl <duration>', 'ttl for keys whose original ttl is not in the history (default: skip them)')
     .option('--all-jobs', 'also put back jobs that may have been completed since (default: skip them)')
@@ -48,7 +65,10 @@ export function undo(command: Command): void {
   addClientOptions(command, '1m')
   command.addHelpText(
     'after',
-    '\nExisting keys are never changed. Keys that were created again since, and completed jobs, do not return.'
+    `
+Without --writes, existing keys are never changed, and keys that were created again since do not return.
+With --writes, a transaction is taken back with all its keys, unless a later write that stays has changed one of them.
+Completed jobs and locks never return.`
   )
   command.action(runUndo)
 }
@@ -58,6 +78,9 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
   const limit = limitOf(options)
   const ttlMs = parseDuration(options.ttl)
   if (ttlMs !== undefined && ttlMs < ttlMsMin) throw new UsageError('--ttl must be at least 1s')
+  if (options.writes === true) return runUndoWrites(range, limit, ttlMs, options)
+  if (options.until !== undefined) throw new UsageError('--until requires --writes')
+  if (options.paged === true) throw new UsageError('--paged requires --writes')
   const { from, yes: writes = false, allJobs = false } = options
   const deletion = options.revision === undefined ? null : limit.revision! + 1
   await useClient(options, async db => {
@@ -67,12 +90,7 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
       use: (read: ReadEarlierEntries, revision: number) => Promise<T>
     ): Promise<T> => {
       if (from === undefined) return use(historyOf(db, moment.revision!), moment.revision!)
-      const { openBackupStore } = await import('../lib/backup/open-backup-store.ts')
-      const { withPastEntries } = await import('../lib/backup/restore/past-entries.ts')
-      const store = openBackupStore(from, backupKeysOf(options))
-      return runOffline(() =>
-        withPastEntries(store, moment, restoreProgress(), (read, { revision }) => use(read, revision))
-      )
+      return withBackupEntries(options, moment, use)
     }
     const readSurvivors = (): Promise<Set<string>> =>
       withEntries({ revision: deletion! }, async read => {
@@ -87,6 +105,104 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
   })
 }
 
+async function runUndoWrites(
+  range: KeyRange,
+  start: RestoreLimit,
+  ttlMs: number | undefined,
+  options: UndoOptions
+): Promise<void> {
+  if (options.allJobs === true)
+    throw new UsageError('--all-jobs and --writes cannot be used together: --writes brings no job back')
+  const { after, until } = await selectedRevisions(start, options)
+  const isPreview = options.yes !== true
+  const bar = await createProgress(progressLinesMax)
+  await useClient(options, async db => {
+    let hasBegun = false
+    const result = await undoWrites(db, {
+      from: keyText(range.from),
+      to: range.to === null ? null : keyText(range.to),
+      after,
+      until,
+      isPreview,
+      isPaged: options.paged,
+      ttlMs,
+      now: Date.now,
+      readBackup: options.from === undefined ? undefined : backupReader(db, options),
+      progress: (decided, selected) => {
+        hasBegun = !isPreview
+        if (hasBegun && selected >= progressFrom) bar.show(decided, selected, 'transactions')
+      }
+    })
+      .catch((error: unknown) => {
+        if (isCompacted(error) && options.from === undefined) throw withAdvice(error, backupAdvice)
+        throw hasBegun ? withAdvice(error, 'the undo is incomplete: run the same command again to continue') : error
+      })
+      .finally(bar.stop)
+    const { undone, alreadyUndone, internal, kept } = result.report
+    if (undone + alreadyUndone + internal + kept.length === 0)
+      throw new CommandError(
+        exitCode.notFound,
+        `no such key was changed after revision ${after} and up to revision ${result.until}`
+      )
+    printUndo({ ...result, after, isPreview }, outputOf(options))
+    if (kept.length > 0 && !isPreview) throw new CommandError(exitCode.failed, keptSummary(result.report))
+    if (kept.length > 0) note(keptSummary(result.report))
+    const end = until === undefined ? `--until ${result.until} ` : ''
+    if (isPreview) note(`nothing was changed: add ${end}--yes to take these transactions back`)
+  })
+}
+
+/** Finds the revisions between which `--writes` selects. Only a replay of the backup gives the revision of a time. */
+async function selectedRevisions(
+  start: RestoreLimit,
+  options: UndoOptions
+): Promise<Pick<UndoWritesTerms, 'after' | 'until'>> {
+  if (options.revision !== undefined) {
+    if (options.until !== undefined) throw new UsageError('--until requires --at: --revision selects one transaction')
+    return { after: start.revision!, until: start.revision! + 1 }
+  }
+  const revisionAt = async (moment: RestoreLimit): Promise<number> =>
+    moment.revision ?? (await withBackupEntries(options, moment, async (_, revision) => revision))
+  const end = options.until === undefined ? undefined : momentOf('--until', options.until, options)
+  const after = await revisionAt(start)
+  const until = end === undefined ? undefined : await revisionAt(end)
+  if (until !== undefined && until < after) throw new UsageError('--until must be later than --at')
+  return { after, until }
+}
+
+async function openBackup(options: UndoOptions): Promise<ObjectStore> {
+  const { openBackupStore } = await import('../lib/backup/open-backup-store.ts')
+  return openBackupStore(options.from!, backupKeysOf(options))
+}
+
+async function withBackupEntries<T>(
+  options: UndoOptions,
+  moment: RestoreLimit,
+  use: (read: ReadEarlierEntries, revision: number) => Promise<T>
+): Promise<T> {
+  const { withPastEntries } = await import('../lib/backup/restore/past-entries.ts')
+  const store = await openBackup(options)
+  return runOffline(() =>
+    withPastEntries(store, moment, restoreProgress(), (read, { revision }) => use(read, revision))
+  )
+}
+
+function backupReader(db: Client<Uint8Array>, options: UndoOptions): UndoWritesTerms['readBackup'] {
+  return async (selection, take) => {
+    const { readBackupTransactions } = await import('../lib/undo/writes/backup-reader.ts')
+    const store = await openBackup(options)
+    return runOffline(() => readBackupTransactions(store, db.clusterId!, selection, take, restoreProgress()))
+  }
+}
+
+function withAdvice(error: unknown, advice: string): CommandError {
+  return new CommandError(exitCodeOf(error), `${errorLine(error)}; ${advice}`)
+}
+
+function note(line: string): void {
+  process.stderr.write(`${line}\n`)
+}
+
 function keyRangeOf(key: Key, options: RangeOptions): KeyRange {
   const bounds = rangeOf(key, options)
   const from = Buffer.from(key)
@@ -94,14 +210,21 @@ function keyRangeOf(key: Key, options: RangeOptions): KeyRange {
   return { from, to: 'prefix' in bounds ? endOfPrefix(from) : Buffer.from(bounds.to) }
 }
 
-/** The moment at which the keys existed. */
-function limitOf({ revision, at, from }: UndoOptions): RestoreLimit {
+/** The last moment before the mistake. */
+function limitOf(options: UndoOptions): RestoreLimit {
+  const { revision, at } = options
   if ((revision === undefined) === (at === undefined))
     throw new UsageError("give either --revision or --at: 'stretto history KEY' shows the revision of a deletion")
-  const limit = at === undefined ? { revision: parseWholeNumber('--revision', revision, 2)! - 1 } : readMoment(at)
-  if (limit.revision === 0) throw new UsageError('--at needs a revision of at least 1')
+  return at === undefined
+    ? { revision: parseWholeNumber('--revision', revision, 2)! - 1 }
+    : momentOf('--at', at, options)
+}
+
+function momentOf(flag: string, text: string, { from }: UndoOptions): RestoreLimit {
+  const limit = readMoment(text, flag)
+  if (limit.revision === 0) throw new UsageError(`${flag} needs a revision of at least 1`)
   if (limit.time !== undefined && from === undefined)
-    throw new UsageError('a time in --at requires --from: the history has only revisions')
+    throw new UsageError(`a time in ${flag} requires --from: the history has only revisions`)
   return limit
 }
 
@@ -111,7 +234,7 @@ function historyOf(db: Client<Uint8Array>, atRevision: number): ReadEarlierEntri
       yield* entriesInHistory(db, range, atRevision)
     } catch (error) {
       if (!isCompacted(error)) throw error
-      throw new CommandError(exitCodeOf(error), `${errorLine(error)}; add --from with the URL of the continuous backup`)
+      throw withAdvice(error, backupAdvice)
     }
   }
 }
@@ -139,7 +262,7 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
     printJson({ written: writes, revision, ...counts, first: first.map(key => jsonOfBytes('key', key)) })
   else if (output === 'value') printValue(restored)
   else {
-    for (const key of first) printLine(formatBytes(key))
+    for (const key of first) printLine(formatKey(key))
     if (restored > first.length) printLine(`and ${restored - first.length} more`)
     const gone = superseded === 0 ? '' : `, ${superseded} were created again or completed`
     const others = `${kept} exist and are kept, ${expired} have expired since${gone}`
@@ -147,7 +270,6 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
       `${restored} ${restored === 1 ? 'key' : 'keys'} of revision ${revision} ${writes ? 'put back' : 'would be put back'}; ${others}`
     )
   }
-  const note = (line: string): void => void process.stderr.write(`${line}\n`)
   if (deletedLater > 0)
     note(`${deletedLater} keys were deleted by later changes, such as further pages: --at ${revision} includes them`)
   if (!writes && !putBack.knowsAllChanges)

@@ -38,9 +38,9 @@ const offsetPattern = /^(?:utc|gmt)?(?<sign>[+-])(?<hours>\d\d?)(?::?(?<minutes>
 type Parts = Readonly<Partial<Record<string, string>>>
 
 /** @throws UsageError */
-export function readMoment(text: string): RestoreLimit {
+export function readMoment(text: string, flag = '--at'): RestoreLimit {
   const refuse = (fault: string): never => {
-    throw new UsageError(`'${text.slice(0, textLengthMax)}' in --at ${fault}`)
+    throw new UsageError(`'${text.slice(0, textLengthMax)}' in ${flag} ${fault}`)
   }
   const plain = text.length > textLengthMax ? '' : text.trim().toLowerCase().replaceAll(/\s+/g, ' ')
   if (/^\d+$/.test(plain) && Number.isSafeInteger(Number(plain))) return { revision: Number(plain) }

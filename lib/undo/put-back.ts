@@ -16,6 +16,7 @@ import { GroupedJobs, putJob, roleOf } from '../queue/bulk/put-job.ts'
 import { claimPrefixes, splitQueueKey } from '../queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../queue/worker/registration.ts'
 import { keyBytes, keyText } from '../storage/rows/row-format.ts'
+import { livingLeases, restoredExpiry } from './restored-expiry.ts'
 
 /**
  * What becomes of an entry or a job. It is `kept` if its key exists, `deletedLater` if a change after the named one has
@@ -48,9 +49,6 @@ export interface PutBackTerms {
   readonly allJobs: boolean
 }
 
-/** The shortest ttl that a put accepts. */
-const ttlMsMin = 1_000
-
 /** One run of `undo`. Keys are strings with one character for each byte. */
 export class PutBack {
   /** False if the history lacks some of the changes since the revision of the entries. */
@@ -72,9 +70,7 @@ export class PutBack {
     await this.#readHistory()
     const { read, range } = this.#terms
     for await (const batch of batchesOf(withGroupsLast(read(range)))) {
-      const leaseIds = [...new Set(batch.map(({ leaseId }) => leaseId))].filter(id => id !== 0)
-      const leases = await Promise.all(leaseIds.map(id => this.#db.leases.ttl(id)))
-      const living = new Set(leaseIds.filter((_, at) => leases[at] !== null))
+      const living = await livingLeases(this.#db, batch)
       const plain = batch.filter(entry => roleOf(entry) === 'plain')
       yield* await Promise.all(plain.map(async entry => [entry, await this.#putEntry(entry, living)] as const))
       // The jobs follow, since a queue may have been paused. Their writes are sent in order, after all reads.
@@ -123,12 +119,9 @@ export class PutBack {
     if (this.#created.has(text)) return 'superseded'
     // The holder of a lock has lost it with its key. The key would only keep others waiting.
     if (leaseId !== 0 && reservedRangeOf(text) !== null && splitQueueKey(text) === null) return 'expired'
-    const isLeaseGone = leaseId !== 0 && !living.has(leaseId)
-    const leftMs = expiresAt === null ? ttlMs : Math.floor(expiresAt - Date.now())
-    if (isLeaseGone && leftMs === undefined) return 'unknownTtl'
-    if (isLeaseGone && leftMs! < ttlMsMin) return 'expired'
+    const expiry = restoredExpiry({ leaseId, expiresAt }, { living, now: Date.now(), ttlMs })
+    if (typeof expiry === 'string') return expiry
     if (!writes) return 'restored'
-    const expiry = isLeaseGone ? { ttl: leftMs } : { lease: leaseId === 0 ? undefined : leaseId }
     try {
       return (await putValue(this.#db, key, value, { ifAbsent: true, ...expiry })) ? 'restored' : 'kept'
     } catch (error) {

@@ -1,0 +1,78 @@
+// The receipt by which a later run recognizes the transactions that `undo --writes` itself has committed.
+//
+// Values alone cannot show that, since an application may also set a key back to an earlier value. So each transaction
+// of an undo puts a receipt under one fixed key. Later runs read the receipts from the history or the backup, which
+// means that the key itself need not stay.
+//
+// A receipt is this msgpack array:
+//   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...]].
+import { isBytes } from '../../base/bytes.ts'
+import { UsageError } from '../../base/usage-error.ts'
+import { reservedPrefix } from '../../client/reserved-keys.ts'
+import { malformedError, readList, readNumber } from '../../protocol/kv/fields.ts'
+import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
+import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
+import type { PastTransaction, UndoSelection } from './past-transaction.ts'
+
+/** The key lies among those of locks, because typed namespaces of earlier releases already leave these out. */
+export const receiptKey = `${reservedPrefix('lock', 'stretto-undo')}receipt`
+const format = 1
+
+/** A key has got back the entry that it had directly before this revision. */
+export type Rewind = readonly [key: string, revision: number]
+
+export interface UndoReceipt {
+  readonly selection: UndoSelection
+  /** The last revision that the run had read when it decided on this transaction. */
+  readonly decidedAt: number
+  readonly rewinds: readonly Rewind[]
+}
+
+export function packReceipt({ selection, decidedAt, rewinds }: UndoReceipt): Uint8Array {
+  const { from, to, after, until, isOpenEnded } = selection
+  const keys = rewinds.map(([key, revision]) => [keyBytes(key), revision])
+  return pack([
+    format,
+    keyBytes(from),
+    to === null ? null : keyBytes(to),
+    after,
+    until,
+    Number(isOpenEnded),
+    decidedAt,
+    keys
+  ])
+}
+
+/**
+ * Returns null for a transaction that no undo has committed.
+ * @throws UsageError if the receipt has an unknown format
+ */
+export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt | null {
+  const bytes = changes.find(({ key }) => key === receiptKey)?.value
+  if (bytes == null) return null
+  try {
+    const [version, from, to, after, until, isOpenEnded, decidedAt, keys] = readList(unpack(bytes), 'a receipt')
+    if (version !== format) throw malformedError('another format')
+    const range = { from: textOf(from), to: to === null ? null : textOf(to) }
+    const pairs = readList(keys, 'a receipt').map(pair => readList(pair, 'a receipt'))
+    return {
+      selection: { ...range, after: revisionOf(after), until: revisionOf(until), isOpenEnded: isOpenEnded === 1 },
+      decidedAt: revisionOf(decidedAt),
+      rewinds: pairs.map(([key, before]) => [textOf(key), revisionOf(before)])
+    }
+  } catch (cause) {
+    throw new UsageError(
+      `cannot read what the undo at revision ${revision} has taken back: use the release that ran it`,
+      { cause }
+    )
+  }
+}
+
+function textOf(field: MsgpackValue | undefined): string {
+  if (!isBytes(field)) throw malformedError('a key that is not binary')
+  return keyText(field)
+}
+
+function revisionOf(field: MsgpackValue | undefined): number {
+  return readNumber(field, 'a revision', 1)
+}

@@ -1,0 +1,31 @@
+// Sums up what a run of `undo --writes` has done, or what it would do.
+import type { SelectedTransaction } from './selected-transactions.ts'
+import type { KeptTransaction, UndoBatch, UndoDecision } from './undo-batch.ts'
+
+/** The result of a run. Keys have one character for each byte. */
+export class UndoReport {
+  /** Each selected transaction counts in exactly one of `undone`, `alreadyUndone`, `internal` and `kept`. */
+  undone = 0
+  alreadyUndone = 0
+  internal = 0
+  readonly kept: KeptTransaction[] = []
+  removedJobs = 0
+  untouchedJobs = 0
+  /** The value that each key gets. A key is deleted if it was `absent` before, or if its entry has `expired` since. */
+  readonly keys = new Map<string, Uint8Array | 'absent' | 'expired'>()
+  /** The keys of counters that go back although no transaction ties them to the records that use their numbers. */
+  readonly counters = new Set<string>()
+
+  add(transaction: SelectedTransaction, decision: UndoDecision, { expiryOf }: UndoBatch): void {
+    if (decision.kind === 'kept') this.kept.push(decision.kept)
+    else if (decision.kind !== 'page') this[decision.kind]++
+    if (decision.kind !== 'undone' && decision.kind !== 'page') return
+    this.removedJobs += decision.removedJobs
+    if (decision.kind === 'undone') this.untouchedJobs += decision.untouchedJobs
+    for (const { timeline, previous } of decision.writes) {
+      if (previous === null) this.keys.set(timeline.key, 'absent')
+      else this.keys.set(timeline.key, expiryOf(previous) === 'expired' ? 'expired' : previous.value)
+      if (transaction.isIncrement) this.counters.add(timeline.key)
+    }
+  }
+}

@@ -1,0 +1,132 @@
+// `undo --writes` in a simulated cluster, with jobs, locks, leases and quotas.
+import { t } from 'tap'
+import { op } from '../../lib/client/client.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { KeyTimeline } from '../../lib/undo/writes/key-timeline.ts'
+import { receiptKey } from '../../lib/undo/writes/receipt.ts'
+import { SimClients } from '../helpers/sim/sim-clients.ts'
+import { SimulatedUndo } from './simulated-undo.ts'
+
+async function start() {
+  const sim = await new SimClients(1, 1).awaitBootstrap()
+  const { db } = sim.client()
+  const revision = async (): Promise<number> => (await sim.end(db.read('any'))).revision
+  const values = async (): Promise<string[]> =>
+    (await sim.end(db.range({ prefix: 'k/' }).toArray())).map(({ value }) => value)
+  return { sim, db, undo: new SimulatedUndo(sim), revision, values }
+}
+
+t.test('a waiting job goes with its transaction, and a completed one neither blocks it nor returns', async t => {
+  const { sim, db, undo, values } = await start()
+  const queue = createQueue<string>(db.namespace('shop/'), 'mail')
+  const close = (id: string, options: object) =>
+    sim.end(
+      db.transact(async tx => {
+        tx.put(`k/${id}`, 'closed')
+        tx.in(queue).add(id, { id, ...options })
+      })
+    )
+  const ran: string[] = []
+  const work = async (): Promise<void> => {
+    const worker = queue.work(({ data }) => void ran.push(data))
+    await sim.rest(5_000)
+    await sim.end(worker.stop())
+  }
+  await close('sent', {})
+  await work()
+  await close('plain é', {})
+  await close('delayed', { delay: '1s' })
+  await close('grouped', { group: 'g' })
+  await close('alone', { group: 'h' })
+  await sim.end(queue.add('other', { group: 'g' }))
+  t.match(await undo.run({ prefix: 'k/', after: 1 }), { undone: 5, removedJobs: 4, untouchedJobs: 1 })
+  t.same(await values(), [])
+  await work()
+  await sim.end(queue.add('next', { group: 'h' }))
+  await work()
+  t.match(await undo.run({ prefix: '', after: 1 }), { undone: 0, alreadyUndone: 5 })
+  await work()
+  t.same(ran, ['sent', 'other', 'next'])
+})
+
+t.test('locks and repeating jobs stay as they are', async t => {
+  const { sim, db, undo, revision } = await start()
+  const released = await sim.end(db.lock('released'))
+  const after = await revision()
+  await sim.end(released.release())
+  await sim.end(db.lock('held'))
+  await sim.end(createQueue(db, 'q').add(1, { id: 'sweep', every: '1h' }))
+  const last = await revision()
+  t.match(await undo.run({ prefix: '', after, ttlMs: 5_000 }), { undone: 0, internal: last - after })
+  t.equal(await revision(), last)
+})
+
+t.test('a key returns to a living lease, needs a ttl for a lost one, and stays expired', async t => {
+  const { sim, db, undo, revision, values } = await start()
+  const lease = await sim.end(db.leases.grant({ ttl: '1h' }))
+  await sim.end(db.put('k/a', 'leased', { lease }))
+  await sim.end(db.put('k/b', 'session', { ttl: '1h' }))
+  await sim.end(db.put('k/c', '1', { ttl: '2s' }))
+  await sim.end(db.put('k/d', 'permanent'))
+  const after = await revision()
+  await sim.end(
+    Promise.all([db.put('k/a', 'x'), db.put('k/b', 'x'), db.increment('k/c'), db.put('k/d', 'x', { ttl: '1s' })])
+  )
+  await sim.rest(5_000)
+  t.match(await undo.run({ prefix: 'k/', after }), { undone: 3, kept: [{ reason: 'unknownTtl', key: 'k/b' }] })
+  t.equal((await sim.end(db.get('k/a')))?.leaseId, lease.id)
+  t.match(await undo.run({ prefix: 'k/', after, ttlMs: 2_000 }), { undone: 1, alreadyUndone: 3 })
+  t.same(await values(), ['leased', 'session', 'permanent'])
+  await sim.rest(5_000)
+  t.same(await values(), ['leased', 'permanent'])
+})
+
+t.test('a conflict ends when the later write is taken back, and keys may be binary', async t => {
+  const { sim, db, undo, values } = await start()
+  const key = Uint8Array.of(...Buffer.from('k/'), 0xff, 0)
+  for (const value of ['good', 'bad', 'good']) await sim.end(db.put(key, value))
+  const mistake = { prefix: 'k/', after: 2, until: 3 }
+  t.match(await undo.run(mistake), { undone: 0, kept: [{ revision: 3, changedAt: 4, key: 'k/\xff\0' }] })
+  await undo.run({ prefix: 'k/', after: 3, until: 4 })
+  t.same(await values(), ['bad'])
+  await undo.run(mistake)
+  t.same(await values(), ['good'])
+  t.equal(await sim.end(db.count({ prefix: '' })), 1, 'no receipt is left')
+})
+
+t.test('a quota stops the run between two transactions, and the next run continues', async t => {
+  const { sim, db, undo, values } = await start()
+  await sim.end(
+    db
+      .txn()
+      .then(...['a', 'b', 'c'].map(id => op.put(`k/${id}`, id)))
+      .commit()
+  )
+  await sim.end(db.deleteRange({ from: 'k/a', to: 'k/c' }))
+  await sim.end(db.delete('k/c'))
+  await sim.end(db.quotas.set('k/', { maxKeys: 2 }))
+  await t.rejects(undo.run({ prefix: 'k/', after: 2 }), { code: 'QUOTA_EXCEEDED' })
+  t.same(await values(), ['c'])
+  await sim.end(db.quotas.set('k/', { maxKeys: 3 }))
+  t.match(await undo.run({ prefix: 'k/', after: 2 }), { undone: 1, alreadyUndone: 1 })
+  t.same(await values(), ['a', 'b', 'c'])
+})
+
+t.test('a receipt of an unknown format is refused', async t => {
+  const { sim, db, undo } = await start()
+  await sim.end(db.put(receiptKey, 'x'))
+  await t.rejects(undo.run({ prefix: '', after: 1 }), /cannot read what the undo at revision 2/)
+})
+
+t.test('writes that an undo has not seen do not count as taken back', async t => {
+  const timeline = new KeyTimeline('key')
+  const writes = [2, 3, 4].map(revision => {
+    timeline.write(revision)
+    return timeline.newest!
+  })
+  timeline.rewind(5, 2, 2)
+  t.same(
+    writes.map(({ isInEffect }) => isInEffect),
+    [false, true, true]
+  )
+})
