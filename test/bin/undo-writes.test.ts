@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { op } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
-import { silentLog } from '../../lib/node/run/log.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -15,7 +14,6 @@ const start = (id: string) =>
     listen: '127.0.0.1:0',
     dataDir: join(directory, id),
     ephemeral: true,
-    log: silentLog,
     logMax: '1GiB',
     backupTo,
     timeout: '1m'
@@ -86,7 +84,7 @@ await t.test('the backup supplies times, ttls and conflicts, also across a resto
   await store.stop()
   store = await start('third')
   await store.db.put('b/record', 'bad')
-  t.match(await fromBackup(), { out: /"transactions":0,"keys":0,"alreadyUndone":2,/ })
+  t.match(await fromBackup(), { out: /"transactions":0,"keys":0,"alreadyUndone":2,/, err: /2 transactions cannot/ })
 })
 
 await t.test('a transaction whose undo is too large needs --paged', async t => {
