@@ -286,7 +286,8 @@ async function findOwnGeneration(
 async function foreignBackupError(store: ObjectStore, lineage: Lineage, owner: Generation): Promise<UsageError> {
   const end = (await listGeneration(store, lineage, owner)).ranges.at(-1)
   const time = end === undefined ? '' : ` of ${formatMoment(end.to)}`
-  return usageError`${store.url} contains a backup${time} of cluster ${owner.cluster}: add --restore-from-backup to begin with it, or choose another --backup-to`
+  const found = `${store.url} contains a backup${time} of cluster ${owner.cluster}`
+  return usageError`${found}: add --restore-from-backup to begin with it, or choose another --backup-to`
 }
 
 /** Resolves with true when the owner has stopped, or with false if a newer generation appears first. */
