@@ -51,6 +51,7 @@ t.test('a watch that asks for previous entries gets their values', async t => {
   story.apply([put('a', 'new')])
   story.settle()
   t.same(received, [large('old')])
+  t.equal(story.log.reads, 0, 'the watch does not fall back on the history')
 })
 
 t.test('the value of a key that is read stays in the cache when it is overwritten', async t => {
