@@ -9,7 +9,7 @@ import { keyText } from '../../storage/rows/row-format.ts'
 import type { PastChange, TakeTransaction } from './past-transaction.ts'
 
 /** A position in the history. Close it to end its watch. */
-export class HistoryReader {
+export class ClusterHistoryReader {
   /** All transactions up to this revision have been passed on. */
   reached: number
   readonly #db: Client<Uint8Array>

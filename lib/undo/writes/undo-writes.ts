@@ -16,7 +16,7 @@ import { isCompacted } from '../../client/watch/key-changes.ts'
 import { putOfAnySize } from '../../etcd/import/put-value.ts'
 import { keyBytes } from '../../storage/rows/row-format.ts'
 import { livingLeases, restoredExpiry } from '../restored-expiry.ts'
-import { HistoryReader } from './history-reader.ts'
+import { ClusterHistoryReader } from './history-reader.ts'
 import type { TakeTransaction, UndoSelection } from './past-transaction.ts'
 import { packReceipt, receiptKey } from './receipt.ts'
 import { type SelectedTransaction, SelectedTransactions } from './selected-transactions.ts'
@@ -61,7 +61,7 @@ export async function undoWrites(db: Client<Uint8Array>, terms: UndoWritesTerms)
     throw new UsageError(`revision ${Math.max(after, until)} does not exist yet: the cluster is at revision ${current}`)
   const selected = new SelectedTransactions({ from, to, after, until, isOpenEnded: terms.until === undefined })
   const take: TakeTransaction = transaction => selected.take(transaction)
-  const history = new HistoryReader(db, (await readBackup?.(selected.selection, take)) ?? after, take)
+  const history = new ClusterHistoryReader(db, (await readBackup?.(selected.selection, take)) ?? after, take)
   try {
     await history.readWithPrevious(until)
     const report = await new UndoRun(db, terms, selected, history).run()
@@ -91,10 +91,15 @@ class UndoRun {
   readonly #db: Client<Uint8Array>
   readonly #terms: UndoWritesTerms
   readonly #selected: SelectedTransactions
-  readonly #history: HistoryReader
+  readonly #history: ClusterHistoryReader
   #hasWritten = false
 
-  constructor(db: Client<Uint8Array>, terms: UndoWritesTerms, selected: SelectedTransactions, history: HistoryReader) {
+  constructor(
+    db: Client<Uint8Array>,
+    terms: UndoWritesTerms,
+    selected: SelectedTransactions,
+    history: ClusterHistoryReader
+  ) {
     this.#db = db
     this.#terms = terms
     this.#selected = selected
