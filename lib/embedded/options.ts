@@ -32,8 +32,9 @@ export interface EmbeddedOptions {
   /** Creates a new cluster only after `stretto init`. Use it for ephemeral disks without `backupTo`. */
   readonly waitForInit?: boolean | undefined
   /**
-   * `dataDir` ends with the process, as in a container without a volume. The cluster may then shrink to one instance.
-   * With `backupTo` it may also shrink to none, and the next instance restores the backup. Set it on all nodes.
+   * Declares that `dataDir` is lost when the process ends, as in a container without a volume. The cluster may then
+   * shrink to one instance. With `backupTo` it may also shrink to none, and the next instance restores the backup. Set
+   * it on all nodes.
    */
   readonly ephemeral?: boolean | undefined
   /** The failure domain of this node, such as `eu-west-1a`. The cluster spreads its votes over the zones. */

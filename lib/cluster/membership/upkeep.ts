@@ -51,7 +51,7 @@ interface MembershipUpkeepParts {
   readonly runtime: NodeRuntime
   readonly access: ClusterAccess
   readonly addresses: NamedAddresses
-  /** The addresses in `--cluster`, if this node is not in that list itself. */
+  /** The addresses in `--join`, or those in a `--cluster` list that does not include this node. */
   readonly seeds?: readonly string[]
   readonly standing: Standing
   /** Null unless the node is ephemeral and has a continuous backup. */
@@ -165,7 +165,7 @@ export class MembershipUpkeep {
   }
 
   /**
-   * Contacts one of the nodes in `--cluster` while none of them is a connected member. If they all restart with empty
+   * Contacts one of the `seeds` at a time while none of them is a connected member. If they all restart with empty
    * disks, they know nothing of the remaining members, and would otherwise create a second cluster.
    */
   async #probeSeeds(seeds: readonly string[]): Promise<void> {
