@@ -9,6 +9,8 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import { toPromise } from '../../lib/base/process/to-promise.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
+import { withLogDatabase } from '../../lib/storage/leveldb/create-database.ts'
+import { blockBound } from '../../lib/storage/log/block-index.ts'
 import { RowBatch } from '../../lib/storage/lsm/batch.ts'
 import { effectsKey, historyKey, writePacked } from '../../lib/storage/rows/row-format.ts'
 import { toOldState } from '../helpers/cluster/data-directories.ts'
@@ -192,7 +194,7 @@ t.test('a state in the format of an older release goes too', async t => {
   t.same(filesWith(cluster.directory, secret), [])
 })
 
-t.test('rows that the background compaction of the history has left are erased', async t => {
+t.test('rows and blocks that no background compaction would reach are erased', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, db] = [cluster.address('n1'), cluster.client()]
   const revision = await replaceSecret(db)
@@ -207,6 +209,13 @@ t.test('rows that the background compaction of the history has left are erased',
   await toPromise(done => store.open(done))
   await toPromise(done => store.write(rows, true, done))
   await toPromise(done => store.close(done))
+  // A truncated block that LevelDB has flushed together with its deletion.
+  await withLogDatabase(join(cluster.dataDir('n1'), 'log'), async level => {
+    const key = blockBound(1_000_000)
+    await level.batch().put(key, Buffer.from(secret)).del(key).write()
+    await level.compactRange(key, key)
+  })
+  t.match(filesWith(cluster.directory, secret).join(), '.ldb')
   await cluster.start('n1').ready()
   t.match(await erase(address, revision, ...patient), { code: 0 })
   t.same(filesWith(cluster.directory, secret), [])
