@@ -34,7 +34,11 @@ async function quietTime(): Promise<string> {
 await t.test('the preview shows keys and conflicts, and a conflict gives exit code 1', async t => {
   const { db } = store
   const { revision } = await db.txn().then(op.put('t/1', 'open'), op.put('open/1', '')).commit()
-  await db.txn().then(op.put('t/1', 'closed'), op.delete('open/1'), op.put('closed/1', '')).commit()
+  const closing = [op.put('t/1', 'closed'), op.delete('open/1'), op.put('closed/1', '')]
+  await db
+    .txn()
+    .then(...closing)
+    .commit()
   await db.increment('t/last')
   const last = await db.put('t/2', 'bad')
   await db.put('t/2', 'mended')

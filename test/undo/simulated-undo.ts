@@ -27,8 +27,8 @@ export class SimulatedUndo {
     const parts = { env, net: new MemoryNet(memoryNetwork, env, name) }
     const db = new Client<Uint8Array>(parts, endpoints, { valueEncoding: 'bytes', timeout: 60_000 })
     const range = { from: prefix, to: prefix === '' ? null : `${prefix.slice(0, -1)}0` }
-    const result = undoWrites(db, { ...range, isPreview: false, now: () => world.now, ...terms }).finally(() =>
-      db.close()
+    const result = undoWrites(db, { ...range, isPreview: false, now: () => world.now, ...terms }).finally(
+      () => void db.close()
     )
     const kill = (): void => {
       processRun.over = true

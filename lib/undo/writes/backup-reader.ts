@@ -75,7 +75,7 @@ async function ancestorsOf(store: ObjectStore, clusterId: string): Promise<Ances
     ancestors.push({ generation: parent, lastIndex: generation.parent.index })
     generation = parent
   }
-  return ancestors.reverse()
+  return ancestors.toReversed()
 }
 
 /** Plans the longest replay from the newest full backup at or before `revision`; null if there is no such backup. */
@@ -84,7 +84,7 @@ async function planFrom(
   ancestors: readonly Ancestor[],
   revision: number
 ): Promise<RestorePlan | null> {
-  for (const [at, first] of [...ancestors.entries()].reverse()) {
+  for (const [at, first] of [...ancestors.entries()].toReversed()) {
     const states = await listStates(store, first.generation)
     const state = states.findLast(each => each.revision <= revision && each.index <= first.lastIndex)
     if (state === undefined) continue

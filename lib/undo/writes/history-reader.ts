@@ -61,9 +61,8 @@ export class ClusterHistoryReader {
   }
 
   async #next(previous: boolean): Promise<Batch<Uint8Array>> {
-    this.#watch ??= this.#db
-      .watch({ prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw' })
-      [Symbol.asyncIterator]()
+    const terms = { prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw' } as const
+    this.#watch ??= this.#db.watch(terms)[Symbol.asyncIterator]()
     const next = await this.#watch.next()
     if (next.done === true) throw new StrettoError('STOPPED', 'the client was closed while it read the history')
     return next.value
