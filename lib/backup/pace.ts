@@ -88,6 +88,10 @@ export function shortWaits({ headMs, uploadMs }: BackupPace) {
     pendingHeadMs: headMs / 4,
     /** How often a leader tries to claim a generation while it waits for the previous owner to stop: 0.5 s. */
     claimRetryMs: headMs / 8,
+    /** How often a new cluster checks whether the previous owner has stopped: 1 s. */
+    ownerPollMs: headMs / 4,
+    /** How often a restoring node reports its progress to the other founders: 2 s. */
+    restoreMarkMs: headMs / 2,
     /** How often an embedded store that owns the backup looks for a request to hand it over: 2 s. */
     handoverPollMs: headMs / 2,
     /** How often a node checks whether it has won or lost the leadership: 0.25 s. */

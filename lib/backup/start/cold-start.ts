@@ -32,7 +32,7 @@ import {
   readLineageEnd
 } from '../objects/lineage.ts'
 import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
-import { type BackupPace, pauseAfterFaults } from '../pace.ts'
+import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
 import { highestRevision, planBranch, planNewest, type RestorePlan, stagesOf } from '../restore/restore-plan.ts'
@@ -301,7 +301,7 @@ async function awaitOwnerStopped(parts: ColdStartParts, watch: OwnerWatch, owner
     else if (state === 'running')
       report(parts, `${whose} still writes into ${store.url}: stop it, or choose another location for this one`)
     else report(parts, `the new cluster makes sure that ${whose} no longer writes into ${store.url}`)
-    await sleep(env, pace.headMs / 4, halt)
+    await sleep(env, shortWaits(pace).ownerPollMs, halt)
     if ((await readGeneration(store, owner.number + 1)) !== null) return false
   }
 }

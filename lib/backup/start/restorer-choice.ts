@@ -11,7 +11,7 @@ import { sleep } from '../../base/process/sleep.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { type RestoreMark, readRestoreMark, writeRestoreMark } from '../objects/lineage.ts'
-import { type BackupPace, intervals } from '../pace.ts'
+import { type BackupPace, intervals, shortWaits } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 
 interface RestorerChoiceParts {
@@ -68,7 +68,7 @@ export async function withRestoreMarks<T>(
   const repeatMark = async (): Promise<void> => {
     while (!ended.signal.aborted) {
       await mark(false)
-      await sleep(env, pace.headMs / 2, ended.signal).catch(() => {})
+      await sleep(env, shortWaits(pace).restoreMarkMs, ended.signal).catch(() => {})
     }
   }
   const marking = repeatMark()
