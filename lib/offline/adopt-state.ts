@@ -11,11 +11,11 @@ import { RowBatch } from '../storage/lsm/batch.ts'
 import {
   authKey,
   flushRowKey,
-  headKey,
-  readHead,
+  readStateHead,
+  stateHeadKey,
   writeFlushRow,
-  writeHead,
-  writePacked
+  writePacked,
+  writeStateHead
 } from '../storage/rows/row-format.ts'
 import { type MachineKind, type StateLocation, stateMachineOf } from './state-directory.ts'
 
@@ -54,8 +54,8 @@ async function adoptStore(location: StateLocation, options: AdoptionOptions): Pr
   const store = location.rows()
   await toPromise(done => store.open(done))
   try {
-    const row = store.get(headKey)
-    const head = row === undefined ? null : readHead(row)
+    const row = store.get(stateHeadKey)
+    const head = row === undefined ? null : readStateHead(row)
     const sidecar = head === null ? null : decodeSidecar(head.sidecar)
     if (head === null || sidecar === null) throw incomplete()
     const revision = Math.max(options.revision ?? 0, head.revision + revisionOffset)
@@ -63,7 +63,7 @@ async function adoptStore(location: StateLocation, options: AdoptionOptions): Pr
     const batch = new RowBatch()
     batch.put(flush, writeFlushRow(flush, last))
     const changed = { ...head, revision, compacted: revision, sidecar: adoptSidecar(sidecar, options) }
-    batch.put(headKey, writeHead(changed))
+    batch.put(stateHeadKey, writeStateHead(changed))
     if (users === 'removed') batch.del(authKey)
     if (users === 'lost') batch.put(authKey, writePacked(authKey, packOnlyRoot()))
     await toPromise(done => store.write(batch, true, done))

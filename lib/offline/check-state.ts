@@ -22,7 +22,7 @@ import { isTreeFile, type TreeManifest } from '../storage/lsm/manifest.ts'
 import { RangeCursor } from '../storage/lsm/range-cursor.ts'
 import type { TableDirectory } from '../storage/lsm/table-directory.ts'
 import { versionOf } from '../storage/lsm/version.ts'
-import { entryKeyText, headKey, readHead, rowKind, verifyRow } from '../storage/rows/row-format.ts'
+import { entryKeyText, readStateHead, rowKind, stateHeadKey, verifyRow } from '../storage/rows/row-format.ts'
 import { asDataFault, linkDatabase, linkTree } from './temporary-directory.ts'
 
 /** `other`: written by a machine of the application, which alone can read it. */
@@ -155,7 +155,7 @@ class StateReader {
   #count = 0
   #corrupt = 0
   #newer = false
-  #head: ReturnType<typeof readHead> | null = null
+  #head: ReturnType<typeof readStateHead> | null = null
   #headSeen = false
   readonly #flushChain = new FlushChain()
   readonly #leases = new LeaseTable()
@@ -179,7 +179,7 @@ class StateReader {
     this.#rows[kindName] = (this.#rows[kindName] ?? 0) + 1
     if (kind === rowKind.head) this.#headSeen = true
     try {
-      if (Buffer.compare(key, headKey) === 0) this.#head = readHead(row)
+      if (Buffer.compare(key, stateHeadKey) === 0) this.#head = readStateHead(row)
       else if (kind === rowKind.entry && this.#head?.isApplication !== true) this.#takeEntry(key, row)
       else if (kind === rowKind.flush) this.#flushChain.take(key, row)
       else if (kind === rowKind.lease) this.#takeLease(key, row)

@@ -10,7 +10,7 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink, SnapshotSource } from '../snapshot.ts'
-import { entryBounds, headKey, readHead, type StateHeader, writeHead } from './row-format.ts'
+import { entryBounds, readStateHead, type StateHeader, stateHeadKey, writeStateHead } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { RowSnapshotSink } from './snapshot-sink.ts'
 import { takeSnapshot } from './snapshot-source.ts'
@@ -120,7 +120,7 @@ export class DurableState {
       const reason = this.#ended ?? error
       if (reason !== null) return flushed(reason)
       if (next.done !== true) return next.value!(addRows)
-      batch.put(headKey, writeHead(memtable.head))
+      batch.put(stateHeadKey, writeStateHead(memtable.head))
       store.write(batch, true, flushed)
     }
     let lastTurn = 0
@@ -182,12 +182,12 @@ export function openedAt(head: StateHeader | null): {
 }
 
 function headOf(store: RowStore, isApplication: boolean): StateHeader | null {
-  const row = store.get(headKey)
+  const row = store.get(stateHeadKey)
   if (row === undefined) {
     if (store.isEmpty) return null
     throw new StrettoError('CORRUPT', 'the state is incomplete: a snapshot was not restored to its end')
   }
-  const head = readHead(row)
+  const head = readStateHead(row)
   if ((head.isApplication === true) === isApplication) return head
   const owner = isApplication ? 'the key-value store' : "an application's own machine"
   throw new StrettoError('BAD_REQUEST', `the state belongs to ${owner}, not to this machine`)

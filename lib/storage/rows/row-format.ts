@@ -97,9 +97,9 @@ export interface StateHeader {
   readonly isApplication?: boolean
 }
 
-export const headKey: Buffer = newRowKey(rowKind.head, 0)
+export const stateHeadKey: Buffer = newRowKey(rowKind.head, 0)
 
-export function writeHead(head: StateHeader): Uint8Array {
+export function writeStateHead(head: StateHeader): Uint8Array {
   const row = Buffer.allocUnsafe(headAt.sidecar + head.sidecar.length + crcBytes)
   writeU16(row, headAt.format, head.isApplication === true ? applicationFormat : stateFormat)
   writeU64(row, headAt.revision, head.revision)
@@ -108,19 +108,19 @@ export function writeHead(head: StateHeader): Uint8Array {
   writeU32(row, headAt.term, head.applied.term)
   writeU32(row, headAt.sidecarLength, head.sidecar.length)
   row.set(head.sidecar, headAt.sidecar)
-  return withChecksum(headKey, row)
+  return withChecksum(stateHeadKey, row)
 }
 
 /** @throws StrettoError CORRUPT, or BAD_REQUEST where a newer release has written it */
-export function readHead(row: Uint8Array): StateHeader {
-  const content = verifyRow(headKey, row)
+export function readStateHead(row: Uint8Array): StateHeader {
+  const content = verifyRow(stateHeadKey, row)
   const format = readU16(content, headAt.format)
   if (format > applicationFormat) {
     const text = `the state is written in format ${format}, and this version reads up to ${applicationFormat}: use a newer version`
     throw new StrettoError('BAD_REQUEST', text)
   }
-  if (format === 0 || content.length < headAt.sidecar) throw corruptRow(headKey)
-  if (headAt.sidecar + readU32(content, headAt.sidecarLength) !== content.length) throw corruptRow(headKey)
+  if (format === 0 || content.length < headAt.sidecar) throw corruptRow(stateHeadKey)
+  if (headAt.sidecar + readU32(content, headAt.sidecarLength) !== content.length) throw corruptRow(stateHeadKey)
   return {
     revision: readU64(content, headAt.revision),
     compacted: readU64(content, headAt.compacted),
@@ -217,7 +217,7 @@ export interface RowRange {
 
 const afterAll = Buffer.of(0, 1)
 
-export const allRows: RowRange = { from: headKey, to: afterAll }
+export const allRows: RowRange = { from: stateHeadKey, to: afterAll }
 export const historyRange: RowRange = { from: newRowKey(rowKind.history, 0), to: newRowKey(rowKind.effects, 0) }
 
 /** The rows that a snapshot contains beside the head: no history, no effects, and only the newest flush row. */

@@ -7,7 +7,7 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink } from '../snapshot.ts'
-import { headKey, readHead, type StateHeader, writeHead } from './row-format.ts'
+import { readStateHead, type StateHeader, stateHeadKey, writeStateHead } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { readSnapshotHistory } from './snapshot-history.ts'
 import { StreamReader } from './snapshot-stream.ts'
@@ -62,7 +62,7 @@ export class RowSnapshotSink implements SnapshotSink {
       }
       const batch = new RowBatch()
       try {
-        batch.put(headKey, history === undefined ? received.row : addHistory(batch, received.head, history))
+        batch.put(stateHeadKey, history === undefined ? received.row : addHistory(batch, received.head, history))
       } catch (error) {
         return done(this.#end(asStrettoError(error)), nothing)
       }
@@ -96,7 +96,7 @@ export class RowSnapshotSink implements SnapshotSink {
     const row = this.#reader.next()
     if (row === null) return false
     const [key, value] = row
-    if (this.#head === null) this.#head = { head: readHead(value), row: new Uint8Array(value) }
+    if (this.#head === null) this.#head = { head: readStateHead(value), row: new Uint8Array(value) }
     else batch.put(key, value)
     return true
   }
@@ -106,7 +106,7 @@ export class RowSnapshotSink implements SnapshotSink {
 function addHistory(batch: RowBatch, head: StateHeader, history: Uint8Array): Uint8Array {
   const { compacted, rows } = readSnapshotHistory(history)
   for (const [key, value] of rows) batch.put(key, value)
-  return writeHead({ ...head, compacted })
+  return writeStateHead({ ...head, compacted })
 }
 
 function notEmptyError(store: RowStore): StrettoError | null {

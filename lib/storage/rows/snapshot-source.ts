@@ -13,7 +13,14 @@ import type { LogId } from '../../raft/types.ts'
 import type { TreeView } from '../lsm/tree.ts'
 import type { SnapshotSource } from '../snapshot.ts'
 import type { StateLimits } from './limits.ts'
-import { headKey, readHead, type StateHeader, stateRowRanges, verifyRow, writeHead } from './row-format.ts'
+import {
+  readStateHead,
+  type StateHeader,
+  stateHeadKey,
+  stateRowRanges,
+  verifyRow,
+  writeStateHead
+} from './row-format.ts'
 import { streamEnd, streamHead, streamRow } from './snapshot-stream.ts'
 
 /** The first pass takes at most a third of the event loop. */
@@ -56,15 +63,18 @@ export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: Done<Ro
   }
   let head: StateHeader
   try {
-    const row = view.get(headKey)
+    const row = view.get(stateHeadKey)
     if (row === undefined) return fail(null)
-    head = readHead(row)
+    head = readStateHead(row)
   } catch (error) {
     return fail(asStrettoError(error))
   }
   const { env, ended, limits } = parts
-  const begin = concatBytes([streamHead, streamRow(headKey, writeHead({ ...head, compacted: head.revision }))])
-  const pages = pagesFrom(view, head, headKey, limits.snapshotPageBytes)
+  const begin = concatBytes([
+    streamHead,
+    streamRow(stateHeadKey, writeStateHead({ ...head, compacted: head.revision }))
+  ])
+  const pages = pagesFrom(view, head, stateHeadKey, limits.snapshotPageBytes)
   const checkpoints: Checkpoint[] = []
   let size = begin.length
   let hash = crc32(begin)
@@ -179,7 +189,7 @@ class RowSnapshotSource implements SnapshotSource {
     const { head, begin, end } = this.#measured
     if (checkpoint === null) yield begin
     const { snapshotPageBytes } = this.#parts.limits
-    const pages = pagesFrom(this.#view, head, checkpoint?.key ?? headKey, snapshotPageBytes)
+    const pages = pagesFrom(this.#view, head, checkpoint?.key ?? stateHeadKey, snapshotPageBytes)
     for (const { bytes } of pages) yield bytes
     yield end
   }

@@ -14,7 +14,7 @@ import { crc32 } from 'node:zlib'
 import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { rowHeaderBytes, writeRow } from '../lsm/row.ts'
-import { applicationFormat, headKey, isRowKey, type RowPair, verifyRow } from './row-format.ts'
+import { applicationFormat, isRowKey, type RowPair, stateHeadKey, verifyRow } from './row-format.ts'
 
 const streamFormat = 1
 const keyValueKind = 1
@@ -36,7 +36,7 @@ export function streamRow(key: Uint8Array, value: Uint8Array): Uint8Array {
  * its head row says so.
  */
 export function isApplicationStream(begin: Uint8Array): boolean {
-  const at = streamHead.length + rowHeaderBytes + headKey.length
+  const at = streamHead.length + rowHeaderBytes + stateHeadKey.length
   return begin.length >= at + 2 && readU16(begin, at) === applicationFormat
 }
 
@@ -160,7 +160,7 @@ export class StreamReader {
   /** The first row must be the head, and keys must ascend. */
   #checkKey(key: Uint8Array): void {
     const first = this.#rowCount === 0
-    const fits = first ? Buffer.compare(key, headKey) === 0 : Buffer.compare(this.#previousKey, key) < 0
+    const fits = first ? Buffer.compare(key, stateHeadKey) === 0 : Buffer.compare(this.#previousKey, key) < 0
     if (!fits || !isRowKey(key)) throw corruptSnapshotError('a row is out of order')
     this.#previousKey = key
   }

@@ -15,7 +15,7 @@ import {
   flushRowKey,
   historyKey,
   indexOfFlushRow,
-  readHead,
+  readStateHead,
   revisionOfFlushRow,
   revisionOfHistory,
   rowKind
@@ -96,7 +96,7 @@ class Story {
   }
 
   get headCompacted(): number {
-    return readHead(this.rowsOf(rowKind.head)[0]![1]).compacted
+    return readStateHead(this.rowsOf(rowKind.head)[0]![1]).compacted
   }
 
   /** At which the last version named in each row was replaced, in the order of keys. */

@@ -7,7 +7,7 @@ import { toHex } from '../../../lib/base/bytes.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { FlushChain } from '../../../lib/storage/files/flush-chain.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { flushRowKey, headKey, type StateHeader, writePacked } from '../../../lib/storage/rows/row-format.ts'
+import { flushRowKey, type StateHeader, stateHeadKey, writePacked } from '../../../lib/storage/rows/row-format.ts'
 import { createOldState, removeTables } from '../../helpers/machine/old-state.ts'
 import { rowsOf } from '../../helpers/machine/state-rows.ts'
 import { bytes, del, Harness, put, Records, temporaryDirectory } from './harness.ts'
@@ -136,7 +136,7 @@ async function opened(path: string, wal: string, content: Uint8Array, states: Re
 
 /** Head and entries on the disk. */
 function shownBy({ store }: Harness): string {
-  const rows = rowsOf(store, { from: headKey, to: Buffer.of(0, 0, 2) })
+  const rows = rowsOf(store, { from: stateHeadKey, to: Buffer.of(0, 0, 2) })
   return rows.map(([key, value]) => `${toHex(key)} ${toHex(value)}`).join('\n')
 }
 

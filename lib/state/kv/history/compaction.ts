@@ -15,14 +15,14 @@ import {
   effectsUpTo,
   flushRowsBelow,
   flushRowsUpTo,
-  headKey,
   historyRange,
   indexOfFlushRow,
   type RowRange,
-  readHead,
+  readStateHead,
   revisionOfFlushRow,
   revisionOfHistory,
-  writeHead
+  stateHeadKey,
+  writeStateHead
 } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import { type RowSweepParts, sweepRows } from '../table/row-sweep.ts'
@@ -195,8 +195,8 @@ export class HistoryCompaction {
     if (this.#state.isFlushing) return this.#state.afterFlush(() => this.#dropDurablyBefore(revision, done))
     const batch = new RowBatch()
     try {
-      const head = readHead(this.#store.get(headKey)!)
-      batch.put(headKey, writeHead({ ...head, compacted: Math.max(head.compacted, revision) }))
+      const head = readStateHead(this.#store.get(stateHeadKey)!)
+      batch.put(stateHeadKey, writeStateHead({ ...head, compacted: Math.max(head.compacted, revision) }))
     } catch (error) {
       return done(asStrettoError(error))
     }

@@ -16,12 +16,12 @@ import type { TableDirectory } from '../../lsm/table-directory.ts'
 import { versionOf } from '../../lsm/version.ts'
 import {
   corruptionMarker,
-  headKey,
   isFlushRow,
   isSoundRow,
   readFlushRow,
-  readHead,
+  readStateHead,
   type StateHeader,
+  stateHeadKey,
   writeFlushRow
 } from '../../rows/row-format.ts'
 import { storedOnce } from '../../rows/row-store.ts'
@@ -208,7 +208,7 @@ class OldRows {
       this.#flushes.take(key, row)
       return writeFlushRow(key, readFlushRow(key, row).last)
     }
-    if (this.#head === null && Buffer.compare(key, headKey) === 0) this.#head = readHead(row)
+    if (this.#head === null && Buffer.compare(key, stateHeadKey) === 0) this.#head = readStateHead(row)
     return isSoundRow(key, row) ? row : corruptionMarker
   }
 
