@@ -1,7 +1,7 @@
 // What the uploader of a node writes and reports, in virtual time.
 import { t } from 'tap'
 import { assembleContinuousBackup } from '../../lib/backup/continuous-backup.ts'
-import { listLogs } from '../../lib/backup/objects/catalog.ts'
+import { followLog, listLogs, listStates } from '../../lib/backup/objects/catalog.ts'
 import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
 import { logName } from '../../lib/backup/objects/object-names.ts'
 import { usualPace } from '../../lib/backup/pace.ts'
@@ -193,4 +193,21 @@ t.test('the last ephemeral voter does not close a backup that goes on beyond its
   await end(cluster.nodes[0]!.stop())
   t.equal(losses.length, 1)
   t.notOk([...bucket.objects.keys()].some(name => name.endsWith('/last-head')))
+})
+
+t.test('the log has the writes that directly precede a full backup', async t => {
+  const { store, clock, db, end } = await backedUp(1, false)
+  const generation = (await end(readLineage(store)))[0]!
+  const load = { isOver: false }
+  const writing = (async () => {
+    while (!load.isOver) await db.put('key', 'value')
+  })()
+  clock.offset += 25 * hourMs
+  const listed = () => end(listStates(store, generation))
+  while ((await listed()).length < 2) await end(db.put('other', 'value'))
+  load.isOver = true
+  await end(writing)
+  const [first, second] = await listed()
+  const logs = followLog(await end(listLogs(store, generation, first!.index)), first!)
+  t.ok(logs.at(-1)!.index >= second!.index)
 })

@@ -101,6 +101,8 @@ export class GenerationWriter {
   #logObjects = 0
   #isSendingState = false
   #isClosed = false
+  /** Resolves when all calls of `sendLog` so far have ended. */
+  #logUploads: Promise<unknown> = Promise.resolve()
 
   constructor(parts: GenerationWriterParts, runtime: NodeRuntime, generation: Generation) {
     this.#parts = parts
@@ -157,7 +159,14 @@ export class GenerationWriter {
    * cluster does not write many small objects.
    * @param time - Every write that was acknowledged before this time is among the records; 0 if no such time is known.
    */
-  async sendLog(applied: Index, times: RecordTimes, time: number): Promise<void> {
+  sendLog(applied: Index, times: RecordTimes, time: number): Promise<void> {
+    // A round and a full backup may call this concurrently, and must not both upload the same records.
+    const upload = this.#logUploads.then(() => this.#sendRecords(applied, times, time))
+    this.#logUploads = upload.catch(() => {})
+    return upload
+  }
+
+  async #sendRecords(applied: Index, times: RecordTimes, time: number): Promise<void> {
     const { store } = this.#parts
     while (this.#sent !== null && this.#sent.index < applied && !this.#isClosed) {
       const sent = this.#sent
@@ -186,8 +195,10 @@ export class GenerationWriter {
   /**
    * Uploads a full backup, and resolves with its position. Uploads of the log may continue meanwhile. `restorable`
    * relies on the full backup only after a survey has found all its parts.
+   * @param sendLogUpTo - Uploads the log up to the full backup first. After that survey the log continues from the
+   *   full backup, so earlier records that are not uploaded by then would be missing for good.
    */
-  async sendState(): Promise<Restorable> {
+  async sendState(sendLogUpTo?: (index: Index) => Promise<void>): Promise<Restorable> {
     const { env, machine, completed, wallTime } = this.#parts
     const backup = await freezeBackup(env, this.runtime, completed)
     this.#isSendingState = true
@@ -197,6 +208,7 @@ export class GenerationWriter {
       const end = { index, chain: await chainAt(this.runtime, index), time: 0 }
       const state = { ...end, time: wallTime(), revision: machine()?.revision() ?? 0, bytes: backup.size }
       if (this.needsState) this.#sent = end
+      else if (this.#sent!.index < index) await sendLogUpTo?.(index)
       await this.#sendParts(backup, stateDirectory(this.generation, state, env.random(0x1_0000_0000)))
       return { ...end, stateIndex: index }
     } finally {

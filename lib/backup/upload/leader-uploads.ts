@@ -128,7 +128,7 @@ export class LeaderUploads {
       case 'send-log':
         return this.#step(this.#sendLog(this.writer!))
       case 'send-state':
-        this.fullBackup = this.#job('full backup', this.writer!.sendState()).then(hasFailed => {
+        this.fullBackup = this.#job('full backup', this.#sendState(this.writer!)).then(hasFailed => {
           this.hasTriedFullBackup = true
           this.dispatch({ kind: 'state-ended', hasFailed })
         })
@@ -272,6 +272,15 @@ export class LeaderUploads {
     if (!heads.reported?.time && !this.#hasAnnounced) heads.schedule(0)
     this.#hasAnnounced = heads.lease !== null
     return { kind: 'log-sent' }
+  }
+
+  #sendState(writer: GenerationWriter): Promise<unknown> {
+    const { times, sampleClock } = this.#parts
+    return writer.sendState(index => {
+      sampleClock(this.runtime, replicatedIndex(this.runtime))
+      // A log that cannot be uploaded must not prevent the full backup, which makes the newest state restorable again.
+      return writer.sendLog(index, times, 0).catch(() => {})
+    })
   }
 
   #removeOld({ generation }: GenerationWriter): Promise<void> {
