@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { styleText } from 'node:util'
 import { formatText } from '../../lib/base/pasted-value.ts'
-import { tupleKeyText } from '../../lib/client/tuple-key-text.ts'
+import { tupleKeyText } from '../../lib/console/keys/tuple-key-text.ts'
 import { isEntry, jsonOfEntry, type PlainEntry, textOfBytes } from '../../lib/node/json-entry.ts'
 
 export { formatText } from '../../lib/base/pasted-value.ts'

@@ -1,7 +1,7 @@
 // Keys in the address of the page: as text, or in hexadecimal digits if they are not valid UTF-8.
 import type { Entry } from '../../client/client.ts'
-import { tupleKeyText } from '../../client/tuple-key-text.ts'
 import { textOrNull } from '../elements/format.ts'
+import { tupleKeyText } from './tuple-key-text.ts'
 
 export type StoredKey = string | Uint8Array
 

@@ -2,8 +2,8 @@
 import { equal } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { type KeyPart, tupleKey } from '../../lib/client/tuple-key.ts'
-import { tupleKeyText } from '../../lib/client/tuple-key-text.ts'
+import { type KeyPart, tupleKey } from '../../../lib/client/tuple-key.ts'
+import { tupleKeyText } from '../../../lib/console/keys/tuple-key-text.ts'
 
 const text = fc.string({
   unit: fc.constantFrom('\0', ' ', '#', '$', '/', '"', '20', '41', '9e', '~', 'é', '😀', 'bff0000000000000'),
