@@ -32,8 +32,7 @@ export function table<T>(rows: Store<T>, keyOf: (row: T) => string) {
   return { rows, archive: rows.namespace('old/'), save: (row: T) => rows.transact(tx => tx.put(keyOf(row), row)) }
 }
 export const byDate = table(db.sub('tickets/', Ticket), ticket => ticket.createdAt.toISOString())
-// @ts-expect-error: writes are still checked
-void byDate.rows.put('a', { createdAt: 1 })
+export const acceptsNumber: { createdAt: 1 } extends Parameters<typeof byDate.rows.put>[1] ? true : false = false
 `
 const settings = [
   { module: 'nodenext' },
