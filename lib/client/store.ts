@@ -103,7 +103,7 @@ import { type UpdateFunction, type UpdateOptions, type UpdateResult, update } fr
 const leaseNameMax = 20
 
 /**
- * The same type as `T`, but the compiler does not infer `T` from it. A generic function that takes a `Store<T>` thus
+ * This type equals `T`, but the compiler does not infer `T` from it. A generic function that takes a `Store<T>` thus
  * gets the output type of a schema as `T`, and not its wider input type. The built-in `NoInfer` needs TypeScript 5.4.
  */
 type NotInferred<T> = [T][T extends unknown ? 0 : never]
