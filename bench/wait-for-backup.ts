@@ -1,6 +1,6 @@
 // Measures what `waitForBackup` costs: puts of a single ephemeral instance with and without the option, in turn.
 //
-//   npx tsx bench/wait-for-copy.ts s3://BUCKET/PREFIX [turns, default 5] [seconds for each figure, default 4]
+//   npx tsx bench/wait-for-backup.ts s3://BUCKET/PREFIX [turns, default 5] [seconds for each figure, default 4]
 //
 // Uses the service that the variables of a node name, and leaves a small backup for each run below the prefix. Prints
 // one JSON line for each number of puts in flight, with the lowest, median and highest figure of all turns.
@@ -14,7 +14,7 @@ import { medianOf, rounded } from './measure.ts'
 
 const [url, turns = '5', seconds = '4'] = process.argv.slice(2)
 if (url?.startsWith('s3://') !== true || !(Number(turns) >= 1 && Number(seconds) > 0)) {
-  console.error('usage: npx tsx bench/wait-for-copy.ts s3://BUCKET/PREFIX [TURNS] [SECONDS]')
+  console.error('usage: npx tsx bench/wait-for-backup.ts s3://BUCKET/PREFIX [TURNS] [SECONDS]')
   process.exit(2)
 }
 
