@@ -1,9 +1,11 @@
 // Compares reloaded options with the active ones. Some changes apply immediately, and the others need a restart.
 import { isDeepStrictEqual } from 'node:util'
+import { currentName } from './former-names.ts'
 import type { ServerOptions } from './options.ts'
 
 /**
  * Field -> name on the command line. An option that is missing here does not compile, so that none changes unnoticed.
+ * Programs read these names in the log event `options`, so a renamed option keeps its former name here.
  */
 const names: Readonly<Record<keyof ServerOptions, string>> = {
   id: 'id',
@@ -25,11 +27,11 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   requireAuth: 'require-auth',
   memoryBytes: 'memory',
   logBytesMax: 'log-max',
-  backupTo: 'backup-to',
+  backupTo: 'copy-to',
   backupKeys: 'backup-key-file',
   keepMs: 'keep',
-  restoreFromBackup: 'restore-from-backup',
-  waitForBackup: 'wait-for-backup',
+  restoreFromBackup: 'restore-from-copy',
+  waitForBackup: 'wait-for-copy',
   history: 'history',
   ballastBytes: 'ballast',
   priority: 'priority',
@@ -82,6 +84,6 @@ function reloadedFrom(active: ServerOptions, read: ServerOptions): Partial<Reloa
 
 export function formatReload({ taken, needRestart }: ReloadResult): string {
   const now = taken.length === 0 ? 'no changes applied' : `applied ${taken.join(', ')}`
-  const later = needRestart.length === 0 ? '' : `; restart the node to apply ${needRestart.join(', ')}`
+  const later = needRestart.length === 0 ? '' : `; restart the node to apply ${needRestart.map(currentName).join(', ')}`
   return `options reloaded: ${now}${later}`
 }
