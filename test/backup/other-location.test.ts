@@ -17,6 +17,7 @@ void t.test('only a node with another location than its leader warns of it', asy
       dataDir: join(directory, id),
       listen: `127.0.0.1:${port++}`,
       ephemeral: true,
+      timeout: '1m',
       backupTo: pathToFileURL(join(directory, location)).href,
       ...(leader !== undefined && { join: [leader] }),
       log: {
