@@ -8,6 +8,8 @@ import { gatherReports } from './node-reports.ts'
 import { createProgress } from './progress.ts'
 
 const pollMs = 200
+/** What the releases without `/erase` answer. */
+const unknownPathErrors: ReadonlySet<unknown> = new Set(['unknown path', 'there is nothing at this path'])
 
 type Member = Pick<MemberStatus, 'id' | 'address' | 'incarnation'>
 
@@ -97,7 +99,7 @@ async function ask(
   try {
     const answer = await http.getJson(address, `/erase?revision=${revision}`, timeoutMs, 'POST')
     const { id, incarnation, state, percent, detail, error } = answer as ErasureReport & { readonly error?: string }
-    if (error === 'unknown path') return { ...unreachable, state: 'too-old', detail: 'upgrade it' }
+    if (unknownPathErrors.has(error)) return { ...unreachable, state: 'too-old', detail: 'upgrade it' }
     if (id === member.id && incarnation === member.incarnation) return { id, address, state, percent, detail }
     return { ...unreachable, detail: error ?? 'another node answers at this address' }
   } catch (error) {
