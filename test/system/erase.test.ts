@@ -90,6 +90,8 @@ t.test('values and names leave the files of voters and learners, under load and 
   t.equal((await idle.increment('count')).value, load.count + 1, 'each write counts once, and the session continues')
   for (const id of cluster.ids)
     t.equal((await cluster.clientOf(id).get('kept'))?.value, 'an old value that is still current')
+  // A flush of the last writes must not coincide with the removal of the directory.
+  await Promise.all([learner, ...cluster.ids.map(id => cluster.node(id))].map(node => node.stop()))
 })
 
 t.test('members that are stopped, too old or have set-aside files are named, and a later run erases them', async t => {
