@@ -1,4 +1,5 @@
 // Keeps a continuous backup in a directory, such as a mounted disk of another machine.
+import { randomUUID } from 'node:crypto'
 import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { toPromise } from '../../base/process/to-promise.ts'
@@ -10,7 +11,6 @@ import type { ListRange, ObjectStore } from './object-store.ts'
 const partial = '.part'
 /** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
 const entriesPerRead = 1_024
-let written = 0
 
 /** An `ObjectStore` whose objects are files below one directory. */
 export class DirectoryStore implements ObjectStore {
@@ -98,7 +98,8 @@ export class DirectoryStore implements ObjectStore {
     const file = join(this.#directory, name)
     const directory = dirname(file)
     await toPromise(done => makeDirectory(directory, done))
-    const part = `${file}-${process.pid}-${++written}${partial}`
+    // A process id would not be unique: threads share one, and in each container the first process has the id 1.
+    const part = `${file}-${randomUUID()}${partial}`
     try {
       const handle = await open(part, 'wx', 0o600)
       try {
