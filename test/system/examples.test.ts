@@ -6,6 +6,7 @@ import { t } from 'tap'
 import { freeBasePort } from '../helpers/cluster/free-base-port.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
+import { withoutStartProgress } from '../helpers/start-progress.ts'
 import { compile, root } from '../tools/runner/compile.ts'
 
 const said: Readonly<Record<string, string>> = {
@@ -60,9 +61,7 @@ function run(
       })
     }
     child.on('error', reject)
-    // A store reports on its start only if that takes long, as it can on a busy machine.
-    const progress = /^start(?:Store|Node): the node is (?:ready|not ready yet: .*)\n/gm
-    child.on('close', code => resolve({ code, out: out.replaceAll(progress, '') }))
+    child.on('close', code => resolve({ code, out: withoutStartProgress(out) }))
   })
 }
 

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Test } from 'tap'
+import { withoutStartProgress } from '../start-progress.ts'
 
 const root = fileURLToPath(new URL('../../..', import.meta.url))
 const execute = promisify(execFile)
@@ -77,7 +78,7 @@ export class FreshProject {
   async run(program: string, ...args: readonly string[]): Promise<string> {
     try {
       const { stdout, stderr } = await execute(process.execPath, [program, ...args], { cwd: this.directory })
-      return stdout + stderr
+      return stdout + withoutStartProgress(stderr)
     } catch (error) {
       const { stdout = '', stderr = '' } = error as { readonly stdout?: string; readonly stderr?: string }
       return `it failed: ${stdout}${stderr}`
