@@ -20,7 +20,7 @@ export interface BackupPace {
   readonly uploadMs: number
   /** The interval between two writes of the head. The bucket charges for each, also while the cluster is idle. */
   readonly headMs: number
-  /** The interval at which the leader looks for lost objects. It is multiplied by the pages that the listing has. */
+  /** The interval at which the leader looks for lost objects. After a listing of n pages, it waits n intervals. */
   readonly checkMs: number
   /** The interval between two removals of old objects. A full backup or a fault can cause an earlier one. */
   readonly retentionMs: number

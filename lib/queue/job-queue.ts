@@ -86,7 +86,7 @@ export interface CreateQueue {
  * const mails = createQueue<Mail>(db, 'mail')
  */
 export const createQueue: CreateQueue = <V, In>(db: QueueHome, name: string, described?: unknown): JobQueue<V, In> => {
-  // Strings have a method `sub` too.
+  // Checking for `sub` alone would accept a name in place of `db`, because strings have such a method too.
   if (typeof db !== 'object' || typeof db?.sub !== 'function')
     refuseInput('`createQueue` takes a client or a namespace, and then the name')
   const values = db.sub(reservedPrefix('jobqueue', name), (described ?? 'json') as Codec<V>)

@@ -62,7 +62,7 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const secrets = fingerprintsOf(takeover.secrets, cluster)
   const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd } as const
   const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, record, secrets)
-  // Another time means that the record comes from an earlier attempt of this node, and may name outdated data.
+  // If `time` differs, the record comes from an earlier attempt of this node, and may name outdated data.
   if (claimed.cluster !== cluster || claimed.time !== time) return null
   if (!(await isSilent()) || !(await confirm(claimed))) return null
   await writeUnusedHead(store, claimed, secrets, isEnd === true)

@@ -71,7 +71,7 @@ export class SurvivalWatch {
   async #giveWay(runtime: NodeRuntime, own: Generation, successor: string): Promise<Error | null> {
     const { store } = this.#parts
     const next = await readGeneration(store, own.number + 1)
-    // Version 0.3.0 ends a cluster with a generation that has no founders.
+    // Version 0.3.0 does not write `isEnd`. It marks such a generation by leaving `founders` empty.
     const isGivenUp = next?.isEnd === true || next?.founders === ''
     const isClosed = isGivenUp || (await isGenerationClosed(store, own, await readBackupHead(store, own)))
     await this.#save(runtime)

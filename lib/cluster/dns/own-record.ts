@@ -126,7 +126,7 @@ async function listedRecord(
     throw usageError`--id '${id!}' is not in --cluster, which lists ${ids}`
   }
   if (own !== undefined) return own
-  // The host of an SRV record may be called anything, such as the id of a task.
+  // An SRV record may know this machine by another name, such as the id of a task, so compare the addresses too.
   const local = machine.localAddresses()
   const isHere = async ({ address }: FoundMember): Promise<boolean> => {
     const { host } = parseAddress(address)

@@ -13,7 +13,7 @@ const firstRevision = 1
 export class JobImport {
   readonly #db: Client<Uint8Array>
   readonly #allJobs: boolean
-  /** By the prefix of the queue, as it was before the first of its jobs was imported. */
+  /** The history of each queue, by its prefix. It is read once, before the first job of that queue is imported. */
   readonly #histories = new Map<string, Promise<{ readonly jobs: JobHistory; readonly isWhole: boolean }>>()
 
   /** @param allJobs - Also imports the jobs that the cluster may have completed. */
@@ -30,7 +30,7 @@ export class JobImport {
     const { jobs, isWhole } = await history
     const trace = jobs.traceOf(prefix + rest)
     if (trace?.isCompleted === true) return 'completedJobs'
-    // It existed when the history was read, and a worker may have completed it since.
+    // The job existed when the history was read. If it has been completed since, writing it would run it twice.
     if (trace !== undefined && trace.recordDeletedAt === undefined) return 'kept'
     if ((trace?.isCompleted === 'maybe' || !isWhole) && !this.#allJobs)
       return (await this.#db.get(fromBinaryString(prefix + rest))) === null ? 'unclearJobs' : 'kept'

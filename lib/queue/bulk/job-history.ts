@@ -1,7 +1,7 @@
 // Follows jobs through the history of the store, to tell a job that was deleted from one that was completed.
 //
-// Both end with the deletion of the record. But only a claimed job can be completed, and a completion leaves the
-// registration of its worker alone, while the deletion of a whole queue takes it along.
+// Both end with the deletion of the record. But only a claimed job can be completed, and a completion keeps the
+// lock by which its worker is registered, whereas the deletion of a whole queue deletes that lock too.
 import type { ReplayedChange } from '../../client/watch/key-changes.ts'
 import {
   idOfPosition,
@@ -65,7 +65,7 @@ export class JobHistory {
         else trace.record = value
       } else if (isPositionKey(rest)) {
         const trace = this.#trace(prefix + jobKey(idOfPosition(rest)))
-        // A worker may still claim a position whose record is gone.
+        // A worker can claim a job whose record was already deleted. It runs nothing then, so the claim is ignored.
         if (value !== null && isClaimKey(rest) && (trace.recordDeletedAt ?? revision) < revision) continue
         if (value !== null) trace.worker = isClaimKey(rest) ? parseClaimKey(rest).worker : undefined
         trace.positionDeletedAt = value === null ? revision : undefined

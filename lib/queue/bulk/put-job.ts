@@ -28,8 +28,8 @@ interface StoredEntry {
 }
 
 /**
- * `job`: a record. `plain`: a key that stands alone, also a result and the settings of a group. `derived`: the other
- * keys of a queue.
+ * Says how a tool must write a key back. A `job` is a record, which `putJob` writes. A `plain` key is copied as it is,
+ * such as an application's key, a result or the settings of a group. The other keys of a queue are `derived`.
  */
 export function roleOf({ key, value }: StoredEntry): 'job' | 'plain' | 'derived' {
   const rest = splitQueueKey(toBinaryString(key))?.rest
@@ -69,7 +69,7 @@ export class GroupedJobs<Entry extends StoredEntry> {
     if (job?.group === undefined || job.position.startsWith(deadKey(''))) return false
     const priority = holdsGroup(job) ? frontPriority : (job.priority ?? 0)
     const rank = rankOf(priority, { time: job.time, order: 0 }) + job.position
-    // The bytes may be views into a whole page.
+    // The bytes are copied, because a view would keep the whole page of results in memory.
     this.#held.push({
       rank,
       entry: { ...entry, key: new Uint8Array(entry.key), value: new Uint8Array(entry.value) }
@@ -99,6 +99,6 @@ function moveOf(id: string, bytes: Uint8Array): Move {
   }
   const stamp = { time, order: orderOf(position) }
   const move = waitingMove(id, job, stamp, parseWaiting(position).isImmediate ? null : time, holdsGroup(job))
-  // The old position may have outlived the record.
+  // If only the record was deleted, its old position still exists. Delete it, or the job would have two.
   return move.writes.some(({ key }) => key === position) ? move : withWrites(move, [{ key: position, value: null }])
 }

@@ -25,7 +25,7 @@ export function describeFailure(thrown: unknown): Pick<JobHeader, 'stack'> & { r
       for (const next of [cause, ...(Array.isArray(errors) ? (errors as unknown[]) : [])])
         if (next !== undefined && next !== null && chain.size <= causesMax) chain.add(next)
     }
-    // A long message must not displace its causes.
+    // Each error gets an equal share of the length, so that a long message leaves room for its causes.
     const texts = Array.from(chain, each => textOf(each).slice(0, errorLengthMax / chain.size))
     const { stack } = Object(thrown) as { stack?: unknown }
     return {

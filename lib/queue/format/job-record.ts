@@ -96,7 +96,7 @@ export interface JobRecord extends JobHeader {
  * @internal
  */
 export interface Terms extends GroupLimits {
-  /** Above 0, the job must run alone. */
+  /** How many workers in a row were lost with this job. It may have crashed them, so above 0 it runs alone. */
   readonly losses?: number | undefined
   /** The ordered group that waits for this scheduled job. */
   readonly holds?: string | undefined
@@ -104,7 +104,7 @@ export interface Terms extends GroupLimits {
   readonly priority?: number | undefined
   /** The group of a scheduled or dead job. Version 0.3.0 writes neither it nor the priority. */
   readonly group?: string | undefined
-  /** The job has its place in a line by its due time, and not by its commit. */
+  /** The job was delayed, so an ordered group sorts it by its due time, and not by the revision that wrote it. */
   readonly wasDelayed?: boolean | undefined
   /** The job is a schedule, or a dead run of one that is retried. */
   readonly isRun?: boolean | undefined

@@ -45,7 +45,7 @@ export function nextRunTime(schedule: JobHeader, now: number): number {
   return regularAt + everyMs * Math.max(0, Math.floor((Math.max(now, plannedAt) - regularAt) / everyMs) + 1)
 }
 
-/** A schedule whose next run is made due before its time gets an extra run, and keeps the regular one. */
+/** Inserts an extra run of a schedule, as `runNow` does. The next regular run keeps its time. */
 export function withExtraRun(job: JobRecord, now: number): JobRecord {
   return job.everyMs && job.plannedAt === job.time ? { ...job, plannedAt: now, regularAt: job.time } : job
 }

@@ -233,7 +233,7 @@ export class JobTable {
         .if(cmp(pausedKey).absent())
         .then(...selections.map(selection => claimStep(selection, registration.name, readsRecords)))
         .commit({ fencing: registration.fencing })
-    // The data of the jobs can exceed what one transaction may read.
+    // If the records are too large to read in this transaction, the jobs are claimed first and read afterwards.
     const { responses, revision } = await commit().catch((error: unknown) => {
       if (!hasCode(error, 'TOO_LARGE')) throw error
       readsRecords = false
@@ -260,7 +260,7 @@ export class JobTable {
   /** False if the claim has ended before. Completions of one tick of the event loop share a transaction. */
   complete(claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
     const move = withWrites(completingMove(claim.id, claim.record, this.stamp()), result)
-    // A quota may refuse a value, which must not hold up the other completions.
+    // A completion that stores a value is sent alone, because a quota that refused it would refuse the whole batch.
     if (move.writes.some(({ value }) => value !== null)) return this.endClaim(claim, move)
     if (this.#completions.length === 0) this.env.defer(() => this.#sendCompletions())
     return new Promise(settle => this.#completions.push({ claim, move, settle }))

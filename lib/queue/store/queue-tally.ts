@@ -58,14 +58,14 @@ export class QueueTally {
 const bucketMsMin = 100
 const bucketsMax = 1_024
 
-/** Counts times in a bounded number of buckets, which become wider when there are too many, until it is empty again. */
+/** Counts times in buckets. To bound its memory, it widens the buckets when there are too many. */
 class TimeHistogram {
   total = 0
   #bucketMs = bucketMsMin
   /** Null while it is empty, because an empty map would take more memory than the rest of a tally. */
   #buckets: Map<number, number> | null = null
 
-  /** Too early by less than the width of a bucket; Infinity if it is empty. */
+  /** The earliest counted time, rounded down to the start of its bucket; Infinity if there is none. */
   get earliest(): number {
     return Math.min(...(this.#buckets?.keys() ?? [])) * this.#bucketMs
   }

@@ -63,7 +63,7 @@ export type Declaration = 'added' | 'updated' | 'unchanged' | 'taken'
 
 /** What one attempt of a transaction has staged for one queue. */
 interface Staged {
-  /** For each record that it has written, whether the id is free after it. */
+  /** For each job that this attempt has changed, whether its id is now free for a later `add`. */
   readonly freedIds: Map<string, boolean>
   readonly wakes: Wakes
   /**
@@ -78,7 +78,7 @@ interface Staged {
   assumedOrigin?: number
 }
 
-/** By attempt and by the prefix of the queue, because each call of `tx.in` makes a new view. */
+/** The staged changes by attempt and queue prefix. Each `tx.in` returns a new object, and all must share them. */
 const stagedByAttempt = new WeakMap<TransactionAttempt, Map<string, Staged>>()
 /** The lifetime of the key that notifies a worker of the removal of its job. A live worker sees it much sooner. */
 const noticeTtlMs = 10_000

@@ -107,7 +107,7 @@ async function stateOf({ store }: JobTable, group: string, revision: number, ans
   const line = inLineOrder(waiting.entries.map(entry => underSettings(candidateOf(entry), settings)))
   const state = { group, revision, status, line, isCut: waiting.more, running, rate: rate?.value, settings }
   try {
-    // A client of 0.2.1 removes a job without its `held/` key.
+    // A client of 0.2.1 leaves the `held/` key behind when it removes a job, so check that the job still exists.
     return [{ ...state, holder: held ? await store.get(held.value, { atRevision: revision }) : null }]
   } catch (error) {
     if (hasCode(error, 'COMPACTED')) return []

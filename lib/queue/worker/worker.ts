@@ -214,7 +214,7 @@ export class RunningWorker implements QueueWorker, Slots {
     const { jobs, left } = this.#context
     const follow = async (): Promise<void> => {
       for await (const _ of jobs.changes(registrationsPrefix, 'delete', signal)) {
-        // The worker to which this one has left jobs may be gone.
+        // A worker has ended, so the jobs that this one has left to others may have nobody else to run them.
         left.clear()
         for (let isSettled = false; !isSettled; ) {
           const { claims, mustLookAgain } = await findAbandoned(jobs, { signal })
