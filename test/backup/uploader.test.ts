@@ -196,18 +196,21 @@ t.test('the last ephemeral voter does not close a backup that goes on beyond its
 })
 
 t.test('the log has the writes that directly precede a full backup', async t => {
-  const { store, clock, db, end } = await backedUp(1, false)
+  const { cluster, store, clock, db, end } = await backedUp(3, false)
   const generation = (await end(readLineage(store)))[0]!
   const load = { isOver: false }
   const writing = (async () => {
     while (!load.isOver) await db.put('key', 'value')
   })()
   clock.offset += 25 * hourMs
+  // The next leader chooses the end of its upload, checks the backup, and only then freezes a state with more writes.
+  cluster.leader!.crash('killed')
   const listed = () => end(listStates(store, generation))
   while ((await listed()).length < 2) await end(db.put('other', 'value'))
   load.isOver = true
   await end(writing)
+  await cluster.runAsync(5_000)
   const [first, second] = await listed()
   const logs = followLog(await end(listLogs(store, generation, first!.index)), first!)
-  t.ok(logs.at(-1)!.index >= second!.index)
+  t.ok((logs.at(-1) ?? first!).index >= second!.index)
 })
