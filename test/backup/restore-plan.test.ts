@@ -4,6 +4,7 @@ import { t } from 'tap'
 import { claimGeneration, readBackupHead, readLineage, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
 import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
 import { DirectoryStore } from '../../lib/backup/stores/directory-store.ts'
+import { realEnv } from '../../lib/base/process/real-env.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { until } from '../helpers/time/awaited.ts'
 
@@ -15,7 +16,7 @@ t.test('the time until the next generation is restored only if the owner has clo
   await until('the backup is restorable', () => node.status().backup!.restorableUpTo !== null)
   await node.stop()
 
-  const store = new DirectoryStore(backupTo, join(directory, 'backup'))
+  const store = new DirectoryStore(backupTo, join(directory, 'backup'), realEnv())
   const [owner] = await readLineage(store)
   const head = (await readBackupHead(store, owner!))!
   const { index } = await planRestore(store, [owner!], {})

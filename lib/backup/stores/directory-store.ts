@@ -1,7 +1,7 @@
 // Keeps a continuous backup in a directory, such as a mounted disk of another machine.
-import { randomUUID } from 'node:crypto'
 import { link, open, opendir, readFile, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import type { Env } from '../../base/env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { makeDirectory, syncDirectory } from '../../storage/log/directory.ts'
@@ -16,10 +16,12 @@ const entriesPerRead = 1_024
 export class DirectoryStore implements ObjectStore {
   readonly url: string
   readonly #directory: string
+  readonly #env: Pick<Env, 'random'>
   /** The device and inode that the directory had when it was last seen with content; null before that. */
   #identity: string | null = null
 
-  constructor(url: string, directory: string) {
+  constructor(url: string, directory: string, env: Pick<Env, 'random'>) {
+    this.#env = env
     this.url = url
     this.#directory = resolve(directory)
   }
@@ -99,7 +101,7 @@ export class DirectoryStore implements ObjectStore {
     const directory = dirname(file)
     await toPromise(done => makeDirectory(directory, done))
     // A process id would not be unique: threads share one, and in each container the first process has the id 1.
-    const part = `${file}-${randomUUID()}${partial}`
+    const part = `${file}-${this.#env.random(0x1_0000_0000)}${partial}`
     try {
       const handle = await open(part, 'wx', 0o600)
       try {
