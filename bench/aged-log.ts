@@ -8,11 +8,11 @@ import { packCommand } from '../lib/protocol/kv/commands.ts'
 import { pack } from '../lib/protocol/msgpack.ts'
 import {
   blockHeaderBytes,
-  commandHeadBytes,
+  commandHeaderBytes,
   recordKind,
   recordOffset,
   sessionIdBytes,
-  writeCommandHead
+  writeCommandHeader
 } from '../lib/protocol/record.ts'
 import { type Block, endOfBlock } from '../lib/raft/types.ts'
 import { withLogDatabase } from '../lib/storage/leveldb/create-database.ts'
@@ -36,10 +36,10 @@ export function appendWrites(dataDir: string, { keys, valueBytes }: StoreSize, w
       const key = Buffer.from(keyOf(serial % keys))
       const proposal = pack(
         [packCommand({ op: 'put', key, value, ifRevision: null, previous: false })],
-        commandHeadBytes
+        commandHeaderBytes
       )
-      proposal.fill(0, 0, commandHeadBytes)
-      writeCommandHead(proposal, recordKind.command, { session, count: 1, serial, floor: serial - 1, notAfter: 0 }, 0)
+      proposal.fill(0, 0, commandHeaderBytes)
+      writeCommandHeader(proposal, recordKind.command, { session, count: 1, serial, floor: serial - 1, notAfter: 0 }, 0)
       last = cutBlock(0, last.term, endOfBlock(last), begunAt + serial * intervalMs, [proposal])
       if (blocks.push(last) < blocksPerBatch && serial < writes) continue
       await writeBlocks(level, blocks)

@@ -16,7 +16,13 @@ import {
 } from '../lib/protocol/client.ts'
 import { commandOp } from '../lib/protocol/kv/commands.ts'
 import { pack } from '../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, recordOffset, sessionIdBytes, writeCommandHead } from '../lib/protocol/record.ts'
+import {
+  commandHeaderBytes,
+  recordKind,
+  recordOffset,
+  sessionIdBytes,
+  writeCommandHeader
+} from '../lib/protocol/record.ts'
 
 export interface UnthrottledJob {
   /** `host:port` of the node, preferably the leader. */
@@ -132,9 +138,9 @@ class UnthrottledLink {
     // A new session for each window of serials: refused puts are never retried, and their serials
     // would block later ones.
     if (this.#session.length === 0 || this.#serial + putsInRecord > 2_048) this.#renewSession()
-    const record = concatBytes([new Uint8Array(commandHeadBytes), this.#commands])
+    const record = concatBytes([new Uint8Array(commandHeaderBytes), this.#commands])
     const head = { session: this.#session, count: putsInRecord, serial: this.#serial, floor: 0, notAfter: 0 }
-    writeCommandHead(record, recordKind.command, head, 5_000)
+    writeCommandHeader(record, recordKind.command, head, 5_000)
     writeU32(record, recordOffset.term, ++this.#number)
     this.#serial += putsInRecord
     this.#socket.send(record)

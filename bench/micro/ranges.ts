@@ -15,7 +15,7 @@ import { cutBlock, recordOffsets } from '../../lib/protocol/block.ts'
 import { clientFrameKind, framesOf, readControlFrame, readQueryFrame, writeWelcome } from '../../lib/protocol/client.ts'
 import { packCommand } from '../../lib/protocol/kv/commands.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, commandsIn, recordKind, writeCommandHead } from '../../lib/protocol/record.ts'
+import { commandHeaderBytes, commandsIn, recordKind, writeCommandHeader } from '../../lib/protocol/record.ts'
 import type { ChainedLogId } from '../../lib/raft/types.ts'
 import { clientServiceLimits } from '../../lib/server/clients/client-service-parts.ts'
 import { Scans } from '../../lib/server/clients/scans.ts'
@@ -46,10 +46,10 @@ async function write(written: readonly string[]): Promise<void> {
       return packCommand({ op: 'put', key: Buffer.from(key), value, ifRevision: null, previous: false })
     })
     const packed = pack(puts)
-    const record = new Uint8Array(commandHeadBytes + packed.length)
+    const record = new Uint8Array(commandHeaderBytes + packed.length)
     const head = { session: new Uint8Array(18), count: puts.length, serial: 1, floor: 0, notAfter: 0 }
-    writeCommandHead(record, recordKind.command, head, 0)
-    record.set(packed, commandHeadBytes)
+    writeCommandHeader(record, recordKind.command, head, 0)
+    record.set(packed, commandHeaderBytes)
     const block = cutBlock(0, 1, last, 1_000, [record])
     last = { term: 1, index: block.first, chain: block.chain }
     const at = recordOffsets(block)[0]!

@@ -2,7 +2,7 @@
 // nothing. Run: npx tsx bench/micro/replicated-machine.ts
 import { writeU64 } from '../../lib/base/bytes.ts'
 import { blockBytesMax, cutBlock } from '../../lib/protocol/block.ts'
-import { commandHeadBytes, recordKind, sessionIdBytes, writeCommandHead } from '../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, sessionIdBytes, writeCommandHeader } from '../../lib/protocol/record.ts'
 import { type Block, type ChainedLogId, logOrigin } from '../../lib/raft/types.ts'
 import { ReplicatedMachine } from '../../lib/state/replicated-machine.ts'
 import { type CommandBatch, type Outcomes, type StateMachine } from '../../lib/state/state-machine.ts'
@@ -76,10 +76,10 @@ function cutLog(load: Load): Block[] {
     writeU64(session, 0, 1)
     writeU64(session, 10, number % sessions)
     const turn = Math.floor(number / sessions)
-    const proposal = new Uint8Array(commandHeadBytes + Math.min(commands * commandBytes, 65_536))
+    const proposal = new Uint8Array(commandHeaderBytes + Math.min(commands * commandBytes, 65_536))
     const floor = Math.max(0, turn - inFlight) * commands
     const head = { session, count: commands, serial: turn * commands + 1, floor, notAfter: 0 }
-    writeCommandHead(proposal, recordKind.command, head, 0)
+    writeCommandHeader(proposal, recordKind.command, head, 0)
     proposals.push(proposal)
   }
   const blocks: Block[] = []

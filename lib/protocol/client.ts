@@ -54,7 +54,7 @@ export const clientSubprotocol = 'stretto.v1'
 export const clientKeepAlive = { pingMs: 5_000, silenceMs: 15_000 } as const
 const frameHeaderBytes = 8
 export const queryHeaderBytes = 32
-const appliedHeadBytes = 32
+const appliedHeaderBytes = 32
 /** Largest message from a client: the largest record, with some space for other frames. */
 export const clientMessageBytesMax = 2_097_152
 /** Largest message to a client: a response may hold a list of values of the largest size. */
@@ -299,7 +299,7 @@ export function writeWriteReply(reply: WriteReply): Uint8Array {
   const { each } = reply
   const frame = startFrame(
     clientFrameKind.applied,
-    appliedHeadBytes,
+    appliedHeaderBytes,
     each === null ? noBytes : pack(each.map(packOutcome))
   )
   frame[5] = each === null ? 0 : 1
@@ -311,8 +311,8 @@ export function writeWriteReply(reply: WriteReply): Uint8Array {
 }
 
 export function readWriteReply(frame: Uint8Array): WriteReply {
-  if (frame.length < appliedHeadBytes) throw malformed('applied')
-  const each = frame[5] === 0 ? null : unpack(frame.subarray(appliedHeadBytes))
+  if (frame.length < appliedHeaderBytes) throw malformed('applied')
+  const each = frame[5] === 0 ? null : unpack(frame.subarray(appliedHeaderBytes))
   if (each !== null && !Array.isArray(each)) throw malformed('applied')
   return {
     number: readU32(frame, 8),
@@ -407,15 +407,15 @@ export interface PageFrame {
   readonly body: Uint8Array
 }
 
-const pageHeadBytes = 12
+const pageHeaderBytes = 12
 
 /** Builds a page frame. If the `reserved` free bytes before `body` can hold the header, nothing is copied. */
 export function writePage({ number, last, body }: PageFrame, reserved = 0): Uint8Array {
   let frame: Uint8Array
-  if (reserved < pageHeadBytes) frame = startFrame(clientFrameKind.page, pageHeadBytes, body)
+  if (reserved < pageHeaderBytes) frame = startFrame(clientFrameKind.page, pageHeaderBytes, body)
   else {
-    frame = new Uint8Array(body.buffer, body.byteOffset - pageHeadBytes, pageHeadBytes + body.length)
-    frame.fill(0, 0, pageHeadBytes)
+    frame = new Uint8Array(body.buffer, body.byteOffset - pageHeaderBytes, pageHeaderBytes + body.length)
+    frame.fill(0, 0, pageHeaderBytes)
     beginFrame(frame, clientFrameKind.page)
   }
   frame[5] = last ? 1 : 0
@@ -424,16 +424,16 @@ export function writePage({ number, last, body }: PageFrame, reserved = 0): Uint
 }
 
 export function readPage(frame: Uint8Array): PageFrame {
-  if (frame.length < pageHeadBytes) throw malformed('page')
-  return { number: readU32(frame, 8), last: frame[5] === 1, body: frame.subarray(pageHeadBytes) }
+  if (frame.length < pageHeaderBytes) throw malformed('page')
+  return { number: readU32(frame, 8), last: frame[5] === 1, body: frame.subarray(pageHeaderBytes) }
 }
 
 const noBytes: Uint8Array = new Uint8Array(0)
 
-/** A frame of this kind: a head of `headBytes`, filled with zeros after the kind, and the body. */
-export function startFrame(kind: number, headBytes: number, body: Uint8Array = noBytes): Uint8Array {
-  const frame = beginFrame(allocPooled(headBytes + body.length), kind)
-  frame.set(body, headBytes)
+/** A frame of this kind: a header of `headerBytes`, filled with zeros after the kind, and the body. */
+export function startFrame(kind: number, headerBytes: number, body: Uint8Array = noBytes): Uint8Array {
+  const frame = beginFrame(allocPooled(headerBytes + body.length), kind)
+  frame.set(body, headerBytes)
   return frame
 }
 
@@ -449,11 +449,11 @@ export function packedFrame(kind: number, value: readonly MsgpackValue[]): Uint8
 }
 
 /**
- * Decodes the array that follows a header of `headBytes`.
+ * Decodes the array that follows a header of `headerBytes`.
  * @throws StrettoError BAD_REQUEST
  */
-export function unpackedFrame(frame: Uint8Array, headBytes = frameHeaderBytes): readonly MsgpackValue[] {
-  const value = unpack(frame.subarray(headBytes))
+export function unpackedFrame(frame: Uint8Array, headerBytes = frameHeaderBytes): readonly MsgpackValue[] {
+  const value = unpack(frame.subarray(headerBytes))
   if (!Array.isArray(value)) throw malformed('packed')
   return value as MsgpackValue[]
 }

@@ -41,7 +41,7 @@ export const blockHeaderBytes = 32
 export const inOrderFlag = 1
 
 export const recordHeaderBytes = 32
-export const commandHeadBytes = 76
+export const commandHeaderBytes = 76
 export const sessionIdBytes = 18
 /** Largest record: the request limit of 1.5 MiB and its header. */
 export const recordBytesMax = 1_638_400
@@ -82,7 +82,7 @@ export const proposalOffset = { flags: 5, number: 12, timeoutMs: 16 } as const
 
 export const commandOffset = { session: 32, count: 50, serial: 52, floor: 60, notAfter: 68, commands: 76 } as const
 
-interface CommandHead {
+interface CommandHeader {
   /** 18 bytes: opening time and random bits. */
   readonly session: Uint8Array
   readonly count: number
@@ -92,19 +92,19 @@ interface CommandHead {
 }
 
 /** Writes the header of a command or resolve proposal, whose commands fill `proposal` from byte 76 on. */
-export function writeCommandHead(proposal: Uint8Array, kind: number, head: CommandHead, timeoutMs: number): void {
+export function writeCommandHeader(proposal: Uint8Array, kind: number, header: CommandHeader, timeoutMs: number): void {
   beginFrame(proposal.fill(0, 0, recordHeaderBytes), kind)
   writeU64(proposal, proposalOffset.timeoutMs, timeoutMs)
-  proposal.set(head.session, commandOffset.session)
-  writeU16(proposal, commandOffset.count, head.count)
-  writeU64(proposal, commandOffset.serial, head.serial)
-  writeU64(proposal, commandOffset.floor, head.floor)
-  writeU64(proposal, commandOffset.notAfter, head.notAfter)
+  proposal.set(header.session, commandOffset.session)
+  writeU16(proposal, commandOffset.count, header.count)
+  writeU64(proposal, commandOffset.serial, header.serial)
+  writeU64(proposal, commandOffset.floor, header.floor)
+  writeU64(proposal, commandOffset.notAfter, header.notAfter)
 }
 
 /** Validates a proposal from a client before the leader stamps it. Returns the error, or null. */
 export function validateProposal(proposal: Uint8Array): string | null {
-  if (proposal.length < commandHeadBytes) return 'a record shorter than its head'
+  if (proposal.length < commandHeaderBytes) return 'a record shorter than its header'
   if (proposal.length > recordBytesMax) return 'a record above the limit'
   if (readU32(proposal, recordOffset.length) !== proposal.length) return 'a record whose length is not its own'
   const kind = proposal[recordOffset.kind]
@@ -115,11 +115,11 @@ export function validateProposal(proposal: Uint8Array): string | null {
 /** Validates the header of the command or resolve record at `at` of `bytes`. Returns the error, or null. */
 export function validateCommandRecord(bytes: Uint8Array, at: number, length: number): string | null {
   const kind = bytes[at + recordOffset.kind]
-  const headBytes = commandHeadBytes + (namesCaller(kind) ? callerBytes : 0)
-  if (length < headBytes) return 'a record shorter than its head'
+  const headerBytes = commandHeaderBytes + (namesCaller(kind) ? callerBytes : 0)
+  if (length < headerBytes) return 'a record shorter than its header'
   const count = readU16(bytes, at + commandOffset.count)
   if (count === 0 || count > commandCountMax) return 'a record with no commands or too many'
-  if (isResolveKind(kind) && length !== headBytes + 8 * count) return 'a resolve record of the wrong length'
+  if (isResolveKind(kind) && length !== headerBytes + 8 * count) return 'a resolve record of the wrong length'
   const serial = readU64(bytes, at + commandOffset.serial)
   if (!Number.isSafeInteger(serial + count)) return 'a serial beyond the exact range'
   const exact =
@@ -178,7 +178,7 @@ export function callerOf(bytes: Uint8Array, at: number): Caller | null {
 export function commandsIn(bytes: Uint8Array, at: number): Uint8Array {
   const end = at + readU32(bytes, at + recordOffset.length)
   const named = bytes[at + recordOffset.kind] === recordKind.userCommand
-  return bytes.subarray(at + commandHeadBytes, named ? end - callerBytes : end)
+  return bytes.subarray(at + commandHeaderBytes, named ? end - callerBytes : end)
 }
 
 /** The kind of state machine that commands belong to. */

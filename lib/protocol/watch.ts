@@ -20,9 +20,9 @@ import { EntryReader } from './kv/read-page.ts'
 import { pack } from './msgpack.ts'
 import { isCount } from './msgpack-value.ts'
 
-const watchHeadBytes = 16
-const eventsHeadBytes = 20
-const entriesHeadBytes = 12
+const watchHeaderBytes = 16
+const eventsHeaderBytes = 20
+const entriesHeaderBytes = 12
 
 export interface WatchFrame {
   readonly number: number
@@ -34,7 +34,7 @@ export interface WatchFrame {
 }
 
 export function writeWatch({ number, fresh, credit, body }: WatchFrame): Uint8Array {
-  const frame = startFrame(clientFrameKind.watch, watchHeadBytes, body)
+  const frame = startFrame(clientFrameKind.watch, watchHeaderBytes, body)
   frame[5] = fresh ? 1 : 0
   writeU32(frame, 8, number)
   writeU32(frame, 12, credit)
@@ -43,8 +43,8 @@ export function writeWatch({ number, fresh, credit, body }: WatchFrame): Uint8Ar
 
 /** @throws StrettoError BAD_REQUEST */
 export function readWatchFrame(frame: Uint8Array): WatchFrame {
-  if (frame.length < watchHeadBytes) throw malformed('watch')
-  const body = frame.subarray(watchHeadBytes)
+  if (frame.length < watchHeaderBytes) throw malformed('watch')
+  const body = frame.subarray(watchHeaderBytes)
   return { number: readU32(frame, 8), fresh: (frame[5]! & 1) !== 0, credit: readU32(frame, 12), body }
 }
 
@@ -71,10 +71,10 @@ export function writeEvents(
   receivers: readonly WatchRecipient[] | Uint8Array
 ): Uint8Array {
   const numbers = isBytes(receivers) ? receivers : packReceivers(receivers)
-  const frame = startFrame(clientFrameKind.events, eventsHeadBytes + changes.length, numbers)
+  const frame = startFrame(clientFrameKind.events, eventsHeaderBytes + changes.length, numbers)
   writeU64(frame, 8, revision)
   writeU32(frame, 16, changes.length)
-  frame.set(changes, eventsHeadBytes)
+  frame.set(changes, eventsHeaderBytes)
   return frame
 }
 
@@ -86,10 +86,10 @@ export function readEvents<Change>(
   frame: Uint8Array,
   readChanges: (bytes: Uint8Array) => readonly Change[]
 ): WatchEvents<Change> {
-  if (frame.length < eventsHeadBytes) throw malformed('watch')
-  const end = eventsHeadBytes + readU32(frame, 16)
+  if (frame.length < eventsHeaderBytes) throw malformed('watch')
+  const end = eventsHeaderBytes + readU32(frame, 16)
   if (end > frame.length) throw malformed('watch')
-  const changes = readChanges(frame.subarray(eventsHeadBytes, end))
+  const changes = readChanges(frame.subarray(eventsHeaderBytes, end))
   return { revision: readU64(frame, 8), changes, receivers: readReceivers(frame.subarray(end), changes.length) }
 }
 
@@ -128,7 +128,7 @@ interface WatchEntries {
 }
 
 export function writeEntries({ number, anew, last, body }: WatchEntries): Uint8Array {
-  const frame = startFrame(clientFrameKind.entries, entriesHeadBytes, body)
+  const frame = startFrame(clientFrameKind.entries, entriesHeaderBytes, body)
   frame[5] = (anew ? 1 : 0) | (last ? 2 : 0)
   writeU32(frame, 8, number)
   return frame
@@ -136,9 +136,9 @@ export function writeEntries({ number, anew, last, body }: WatchEntries): Uint8A
 
 /** @throws StrettoError BAD_REQUEST */
 export function readEntries(frame: Uint8Array): WatchEntries {
-  if (frame.length < entriesHeadBytes) throw malformed('watch')
+  if (frame.length < entriesHeaderBytes) throw malformed('watch')
   const flags = frame[5]!
-  const body = frame.subarray(entriesHeadBytes)
+  const body = frame.subarray(entriesHeaderBytes)
   return { number: readU32(frame, 8), anew: (flags & 1) !== 0, last: (flags & 2) !== 0, body }
 }
 

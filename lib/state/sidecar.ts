@@ -58,11 +58,11 @@ export interface StoredMembership {
 }
 
 export const settingNamePattern = /^[a-z][a-zA-Z0-9-]{0,62}$/
-const headBytes = 84
-const format1HeadBytes = 56
+const headerBytes = 84
+const format1HeaderBytes = 56
 const runningKnown = 1
 const hashRecordValueKnown = 2
-const sessionHeadBytes = sessionIdBytes + 18
+const sessionHeaderBytes = sessionIdBytes + 18
 /** The size of the user fields of a session, in format 3. */
 const userBytes = 16
 const serialRangeBytes = 16
@@ -73,7 +73,7 @@ export function encodeSidecar(sidecar: Sidecar): Uint8Array {
   const settings = [...sidecar.settings].toSorted(([a], [b]) => (a < b ? -1 : 1))
   const membership = sidecar.membership?.bytes.length ?? 0
   const hasUsers = sidecar.sessions.some(session => session.hasUser)
-  let length = headBytes + membership + (hasUsers ? userBytes * sidecar.sessions.length : 0)
+  let length = headerBytes + membership + (hasUsers ? userBytes * sidecar.sessions.length : 0)
   for (const [name, value] of settings) length += 6 + name.length + value.length
   for (const session of sidecar.sessions) length += sessionBytes(session)
   const bytes = new Uint8Array(length)
@@ -88,7 +88,7 @@ export function encodeSidecar(sidecar: Sidecar): Uint8Array {
   writeU32(bytes, 48, membership)
   writeU32(bytes, 52, sidecar.sessions.length)
   writeHash(bytes, sidecar.hash)
-  let at = headBytes
+  let at = headerBytes
   if (sidecar.membership !== null) bytes.set(sidecar.membership.bytes, at)
   at += membership
   for (const [name, value] of settings) {
@@ -121,17 +121,18 @@ export function machineVersionIn(bytes: Uint8Array): number {
 
 /** Decodes the bytes of `encodeSidecar`; null if they are invalid. The result does not refer to `bytes`. */
 export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
-  const head = headOf(bytes)
-  if (head === null || readU16(bytes, 2) !== 0) return null
-  const hash = head === headBytes ? readHash(bytes) : unknownHash
+  const header = headOf(bytes)
+  if (header === null || readU16(bytes, 2) !== 0) return null
+  const hash = header === headerBytes ? readHash(bytes) : unknownHash
   const index = readU64(bytes, 16)
   const time = readU64(bytes, 24)
   const minSessionOpenedAt = readU64(bytes, 32)
   const membershipIndex = readU64(bytes, 40)
   if (hash === null || ![index, time, minSessionOpenedAt, membershipIndex].every(Number.isSafeInteger)) return null
   const length = readU32(bytes, 48)
-  if ((length === 0) !== (membershipIndex === 0) || membershipIndex > index || head + length > bytes.length) return null
-  const cursor = { at: head + length }
+  if ((length === 0) !== (membershipIndex === 0) || membershipIndex > index || header + length > bytes.length)
+    return null
+  const cursor = { at: header + length }
   const settings = readSettings(bytes, cursor, readU32(bytes, 12))
   if (settings === null) return null
   const sessions = readSessions(bytes, cursor, readU32(bytes, 52))
@@ -140,7 +141,7 @@ export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
     applied: { term: readU32(bytes, 8), index },
     time,
     machineVersion: readU32(bytes, 4),
-    membership: length === 0 ? null : { index: membershipIndex, bytes: copyOf(bytes, head, length) },
+    membership: length === 0 ? null : { index: membershipIndex, bytes: copyOf(bytes, header, length) },
     settings,
     minSessionOpenedAt,
     hash,
@@ -152,8 +153,8 @@ export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
 function headOf(bytes: Uint8Array): number | null {
   if (bytes.length < 2) return null
   const format = readU16(bytes, 0)
-  const head = format === 1 ? format1HeadBytes : headBytes
-  return format >= 1 && format <= sidecarFormat && bytes.length >= head ? head : null
+  const header = format === 1 ? format1HeaderBytes : headerBytes
+  return format >= 1 && format <= sidecarFormat && bytes.length >= header ? header : null
 }
 
 function writeHash(bytes: Uint8Array, hash: StoredHash): void {
@@ -243,14 +244,14 @@ function readSessions(bytes: Uint8Array, cursor: Cursor, count: number): Session
 
 function readSession(bytes: Uint8Array, cursor: Cursor): Session | null {
   const at = cursor.at
-  if (at + sessionHeadBytes > bytes.length) return null
+  if (at + sessionHeaderBytes > bytes.length) return null
   const opened = readU64(bytes, at)
   const usedAt = readU64(bytes, at + sessionIdBytes)
   const floor = readU64(bytes, at + sessionIdBytes + 8)
   const count = readU16(bytes, at + sessionIdBytes + 16)
   if (!Number.isSafeInteger(usedAt) || !Number.isSafeInteger(floor) || opened > usedAt) return null
   const session = new Session(sessionId(bytes, at), opened, usedAt, floor)
-  cursor.at += sessionHeadBytes
+  cursor.at += sessionHeaderBytes
   let next = 1
   for (let number = 0; number < count; number++) {
     const range = readSerialRange(bytes, cursor, floor)
@@ -286,7 +287,7 @@ function readSerialRange(bytes: Uint8Array, cursor: Cursor, floor: number): Seri
 }
 
 function sessionBytes(session: Session): number {
-  let length = sessionHeadBytes + serialRangeBytes * session.serialRanges.length
+  let length = sessionHeaderBytes + serialRangeBytes * session.serialRanges.length
   for (const range of session.serialRanges) if (range.answer !== null) length += range.answer.length
   return length
 }
@@ -296,7 +297,7 @@ function writeSession(bytes: Uint8Array, start: number, session: Session): numbe
   writeU64(bytes, start + sessionIdBytes, session.usedAt)
   writeU64(bytes, start + sessionIdBytes + 8, session.floor)
   writeU16(bytes, start + sessionIdBytes + 16, session.serialRanges.length)
-  let at = start + sessionHeadBytes
+  let at = start + sessionHeaderBytes
   for (const range of session.serialRanges) {
     writeU16(bytes, at, range.serial - session.floor)
     writeU16(bytes, at + 2, range.count)

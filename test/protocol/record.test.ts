@@ -8,12 +8,12 @@ import { blockHeaderBytes, cutBlock, readBlock } from '../../lib/protocol/block.
 import { readMembership, writeMembership } from '../../lib/protocol/membership.ts'
 import { type MsgpackValue, msgpackDepthMax, pack, unpack } from '../../lib/protocol/msgpack.ts'
 import {
-  commandHeadBytes,
+  commandHeaderBytes,
   encodeProposal,
   recordKind,
   recordOffset,
   validateProposal,
-  writeCommandHead
+  writeCommandHeader
 } from '../../lib/protocol/record.ts'
 import type { Membership } from '../../lib/raft/types.ts'
 
@@ -93,9 +93,9 @@ t.test('arbitrary bytes are decoded as an allowed value, or refused with BAD_REQ
 const session = new Uint8Array(18).fill(7, 2)
 
 function proposeCommand(body: Uint8Array, serial = 1): Uint8Array {
-  const proposal = new Uint8Array(commandHeadBytes + body.length)
-  proposal.set(body, commandHeadBytes)
-  writeCommandHead(proposal, recordKind.command, { session, count: 1, serial, floor: 0, notAfter: 0 }, 5_000)
+  const proposal = new Uint8Array(commandHeaderBytes + body.length)
+  proposal.set(body, commandHeaderBytes)
+  writeCommandHeader(proposal, recordKind.command, { session, count: 1, serial, floor: 0, notAfter: 0 }, 5_000)
   return proposal
 }
 
@@ -120,7 +120,7 @@ t.test('a block contains its proposals with term, index and time', async t => {
         let at = blockHeaderBytes
         for (const [number, body] of bodies.entries()) {
           const record = stampOf(block.bytes, at)
-          t.match(record, { term, time, index: 42 + number, length: commandHeadBytes + body.length })
+          t.match(record, { term, time, index: 42 + number, length: commandHeaderBytes + body.length })
           at += record.length
         }
         t.equal(at, block.bytes.length)

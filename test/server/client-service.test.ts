@@ -28,7 +28,13 @@ import {
   writeQueryFrame
 } from '../../lib/protocol/client.ts'
 import { type MsgpackValue, pack } from '../../lib/protocol/msgpack.ts'
-import { recordKind, recordOffset, validateProposal, withCaller, writeCommandHead } from '../../lib/protocol/record.ts'
+import {
+  recordKind,
+  recordOffset,
+  validateProposal,
+  withCaller,
+  writeCommandHeader
+} from '../../lib/protocol/record.ts'
 import {
   readStageTimings,
   requestTimings,
@@ -913,7 +919,7 @@ t.test('answers for a closed link are dropped, and its scans are closed', async 
 t.test('a record of the size that the welcome allows is valid, also with the user of a login', t => {
   const record = new Uint8Array(welcomeOf('n1', null).requestBytesMax)
   const head = { session: new Uint8Array(18), count: 1, serial: 1, floor: 0, notAfter: 0 }
-  writeCommandHead(record, recordKind.command, head, 0)
+  writeCommandHeader(record, recordKind.command, head, 0)
   t.equal(validateProposal(record), null)
   t.equal(validateProposal(withCaller(record, { user: 1, credential: 1 })), null)
   t.end()

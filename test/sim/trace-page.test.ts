@@ -216,7 +216,7 @@ t.test('the event under the pointer is described, a click selects it, and Escape
   const browser = open(tracePage(run().recorded(), summary))
   browser.dispatch(null, 'keydown', { key: '0' })
   const tip = browser.element('tip')
-  const lane = browser.element('overlay')
+  const swimlane = browser.element('overlay')
   const told: string[] = []
   for (let y = 0; y < 600; y += 3) {
     browser.dispatch('overlay', 'pointermove', { clientX: pixelOf(12), clientY: y })
@@ -231,7 +231,7 @@ t.test('the event under the pointer is described, a click selects it, and Escape
   ]
   t.same([...new Set(told)], texts, 'from top to bottom')
   t.ok(
-    lane.texts.some(text => text.startsWith('12.000')),
+    swimlane.texts.some(text => text.startsWith('12.000')),
     'the time at the pointer'
   )
   const y = Array.from({ length: 600 }, (_, y) => y).find(y => {

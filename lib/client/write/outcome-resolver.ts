@@ -2,7 +2,7 @@
 import { writeU32, writeU64 } from '../../base/bytes.ts'
 import { codeOfNumber, type Fate } from '../../base/errors.ts'
 import { clientFrameKind, type ErrorReply, readWriteReply, type WriteReply } from '../../protocol/client.ts'
-import { commandHeadBytes, proposalOffset, writeCommandHead } from '../../protocol/record.ts'
+import { commandHeaderBytes, proposalOffset, writeCommandHeader } from '../../protocol/record.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CallRequest, type ClientContext, unexpectedReply } from '../connection/requests.ts'
 import { recordSeenIndex } from '../connection/seen-state.ts'
@@ -157,12 +157,12 @@ class ResolveRequest extends CallRequest {
     // A node that keeps silent for longer than it was asked to try is asked again.
     if (this.#isBackground) this.#repeatAfter(2 * backgroundTimeoutMs)
     const serials = this.#serials
-    const bytes = new Uint8Array(commandHeadBytes + 8 * serials.length)
-    for (const [at, serial] of serials.entries()) writeU64(bytes, commandHeadBytes + 8 * at, serial)
+    const bytes = new Uint8Array(commandHeaderBytes + 8 * serials.length)
+    for (const [at, serial] of serials.entries()) writeU64(bytes, commandHeaderBytes + 8 * at, serial)
     const { id: session, floor } = this.#session
-    const head = { session, count: serials.length, serial: serials[0]!, floor, notAfter: 0 }
+    const header = { session, count: serials.length, serial: serials[0]!, floor, notAfter: 0 }
     const timeoutMs = this.#isBackground ? backgroundTimeoutMs : remainingMs(this.deadline, now)
-    writeCommandHead(bytes, clientFrameKind.resolve, head, timeoutMs)
+    writeCommandHeader(bytes, clientFrameKind.resolve, header, timeoutMs)
     writeU32(bytes, proposalOffset.number, this.number)
     connection.send(bytes)
   }

@@ -11,13 +11,13 @@ import {
 } from '../../protocol/client.ts'
 import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
 import {
-  commandHeadBytes,
+  commandHeaderBytes,
   commandOffset,
   inOrderFlag,
   proposalOffset,
   recordBytesMax,
   sessionIdBytes,
-  writeCommandHead
+  writeCommandHeader
 } from '../../protocol/record.ts'
 import { requestTimings } from '../../protocol/timings.ts'
 import { BatchedCall, CallBatch } from '../connection/call-batch.ts'
@@ -198,10 +198,10 @@ export class WriteBatch extends CallBatch<PendingWrite> {
     for (const write of writes) this.add(write)
     this.record = pack(
       writes.map(({ command }) => command),
-      commandHeadBytes
+      commandHeaderBytes
     )
-    const head = { session: session.id, count: writes.length, serial, floor: session.floor, notAfter }
-    writeCommandHead(this.record, clientFrameKind.command, head, 0)
+    const header = { session: session.id, count: writes.length, serial, floor: session.floor, notAfter }
+    writeCommandHeader(this.record, clientFrameKind.command, header, 0)
     if (this.wantsTimings) requestTimings(this.record)
     this.register()
   }

@@ -1,6 +1,6 @@
 // What a connection sends. All frames of a turn leave in one write, which is most of what a short call costs.
 import type { Duplex } from 'node:stream'
-import { frameHeadBytes, writeFrameHead } from './frames.ts'
+import { frameHeaderBytes, writeFrameHeader } from './frames.ts'
 
 /** After the last byte the client has this time to end its side, too. */
 const lingerMs = 1_000
@@ -12,7 +12,7 @@ const pongMs = 10
 /** After this time the answer is sent alone. Most calls have been answered by then, and clients wait for seconds. */
 const lonePongMs = 100
 
-/** The head of a frame that has one already. */
+/** An empty header, for a frame that has its own already. */
 const none = -1
 
 /** Collects the outgoing frames of one connection, and writes them together. */
@@ -42,7 +42,7 @@ export class FrameOutput {
 
   /** Writes a frame whose payload is shared with other frames, or large. */
   writeFrame(type: number, flags: number, streamId: number, payload: Uint8Array): void {
-    this.#add((type << 8) | flags, streamId, payload, frameHeadBytes + payload.length)
+    this.#add((type << 8) | flags, streamId, payload, frameHeaderBytes + payload.length)
   }
 
   /** Writes the answer to a ping: with the first frames after `pongMs`, or alone after `lonePongMs`. */
@@ -84,7 +84,7 @@ export class FrameOutput {
     for (let position = 0; position < this.#payloads.length; position++) {
       const [kind, payload] = [this.#kinds[position]!, this.#payloads[position]!]
       if (kind !== none)
-        at = writeFrameHead(bytes, at, kind >> 8, kind & 0xff, this.#streamIds[position]!, payload.length)
+        at = writeFrameHeader(bytes, at, kind >> 8, kind & 0xff, this.#streamIds[position]!, payload.length)
       bytes.set(payload, at)
       at += payload.length
     }

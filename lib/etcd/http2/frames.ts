@@ -1,4 +1,4 @@
-// Frames of HTTP/2 (RFC 9113): a head of nine bytes, then the payload.
+// Frames of HTTP/2 (RFC 9113): a header of nine bytes, then the payload.
 
 export const frameType = {
   data: 0,
@@ -29,7 +29,7 @@ export type ErrorName = keyof typeof errorCodes
 
 /** Neither side sends larger payloads: it is the limit that all clients accept. */
 export const payloadBytesMax = 16_384
-export const frameHeadBytes = 9
+export const frameHeaderBytes = 9
 
 /** An error of the peer after which the connection cannot continue. */
 export class ConnectionError extends Error {
@@ -51,13 +51,13 @@ export interface Frame {
 }
 
 export function encodeFrame(type: number, flags: number, streamId: number, payload: Uint8Array): Buffer {
-  const frame = Buffer.allocUnsafe(frameHeadBytes + payload.length)
-  frame.set(payload, writeFrameHead(frame, 0, type, flags, streamId, payload.length))
+  const frame = Buffer.allocUnsafe(frameHeaderBytes + payload.length)
+  frame.set(payload, writeFrameHeader(frame, 0, type, flags, streamId, payload.length))
   return frame
 }
 
 /** Writes what stands before a payload of this length, and returns where the payload begins. */
-export function writeFrameHead(
+export function writeFrameHeader(
   into: Uint8Array,
   at: number,
   type: number,
@@ -74,7 +74,7 @@ export function writeFrameHead(
   into[at + 6] = streamId >>> 16
   into[at + 7] = streamId >>> 8
   into[at + 8] = streamId
-  return at + frameHeadBytes
+  return at + frameHeaderBytes
 }
 
 export function encodeReset(streamId: number, code: ErrorName): Buffer {
@@ -115,10 +115,10 @@ export class FrameSplitter {
   split(chunk: Buffer, handle: (frame: Frame) => void): void {
     const bytes = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
     let at = 0
-    while (bytes.length - at >= frameHeadBytes) {
+    while (bytes.length - at >= frameHeaderBytes) {
       const length = bytes.readUIntBE(at, 3)
       if (length > payloadBytesMax) throw new ConnectionError('frameSize', `a frame has ${length} bytes`)
-      const start = at + frameHeadBytes
+      const start = at + frameHeaderBytes
       if (start + length > bytes.length) break
       const streamId = bytes.readUInt32BE(at + 5) & 0x7fff_ffff
       const [type, flags] = [bytes[at + 3]!, bytes[at + 4]!]

@@ -116,12 +116,12 @@ const answered: AppendedProposal = { term: 0, index: 0, done: () => {}, bytes: 0
 /** Callers whose records are in the log of this leader and not applied yet, in order of index. */
 export class PendingProposals {
   #appended: AppendedProposal[] = []
-  #head = 0
+  #front = 0
   /** The total size of the pending records. Only this class changes it. */
   bytes = 0
 
   get count(): number {
-    return this.#appended.length - this.#head
+    return this.#appended.length - this.#front
   }
 
   get memory(): number {
@@ -139,14 +139,14 @@ export class PendingProposals {
    */
   take(index: Index, term: Term, gone: Refusal): WriteDone | null {
     for (;;) {
-      const appended = this.#appended[this.#head]
+      const appended = this.#appended[this.#front]
       if (appended === undefined || appended.index > index) return null
       // The entry holds the callback, and through it the client's message.
-      this.#appended[this.#head++] = answered
+      this.#appended[this.#front++] = answered
       this.bytes -= appended.bytes
-      if (this.#head > 1024 && this.#head * 2 > this.#appended.length) {
-        this.#appended = this.#appended.slice(this.#head)
-        this.#head = 0
+      if (this.#front > 1024 && this.#front * 2 > this.#appended.length) {
+        this.#appended = this.#appended.slice(this.#front)
+        this.#front = 0
       }
       if (appended.index === index && appended.term === term) return appended.done
       appended.done(gone)
@@ -156,9 +156,9 @@ export class PendingProposals {
 
   /** Refuses all, because this node no longer leads: the next leader may commit their records or truncate them. */
   refuseAll(reason: Refusal): void {
-    const all = this.#appended.slice(this.#head)
+    const all = this.#appended.slice(this.#front)
     this.#appended = []
-    this.#head = 0
+    this.#front = 0
     this.bytes = 0
     for (const appended of all) appended.done(reason)
   }

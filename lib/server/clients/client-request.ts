@@ -86,7 +86,7 @@ function firstOperation(bytes: Uint8Array, at: number): number {
   return bytes[next] ?? 0
 }
 
-/** The length in the head of an array; 1 if there is none, or if it is empty. */
+/** The length in the header of an array; 1 if there is none, or if it is empty. */
 function arrayLength(bytes: Uint8Array, at: number): number {
   const token = bytes[at] ?? 0
   if (token > 0x90 && token <= 0x9f) return token & 15

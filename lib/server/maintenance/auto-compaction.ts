@@ -13,12 +13,12 @@ import type { HistoryRetention } from '../../options/options.ts'
 import { packCommand } from '../../protocol/kv/commands.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import {
-  commandHeadBytes,
+  commandHeaderBytes,
   nodeCaller,
   recordKind,
   sessionIdBytes,
   withCaller,
-  writeCommandHead
+  writeCommandHeader
 } from '../../protocol/record.ts'
 
 /** At most three compactions a minute. */
@@ -101,12 +101,12 @@ export class AutoCompaction {
   #compactionProposal(revision: number, time: number): Uint8Array {
     const { env } = this.#parts
     const commands = pack([packCommand({ op: 'compact', revision })])
-    const proposal = new Uint8Array(commandHeadBytes + commands.length)
+    const proposal = new Uint8Array(commandHeaderBytes + commands.length)
     const session = new Uint8Array(sessionIdBytes)
     writeU64(session, 0, time)
     for (let at = 8; at < sessionIdBytes; at++) session[at] = env.random(256)
-    writeCommandHead(proposal, recordKind.command, { session, count: 1, serial: 1, floor: 0, notAfter: 0 }, timeoutMs)
-    proposal.set(commands, commandHeadBytes)
+    writeCommandHeader(proposal, recordKind.command, { session, count: 1, serial: 1, floor: 0, notAfter: 0 }, timeoutMs)
+    proposal.set(commands, commandHeaderBytes)
     return proposal
   }
 }

@@ -7,7 +7,7 @@
 import { equalBytes, writeU64 } from '../../base/bytes.ts'
 import type { CommandResult } from '../../protocol/command-result.ts'
 import { pack } from '../../protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, writeCommandHead } from '../../protocol/record.ts'
+import { commandHeaderBytes, recordKind, writeCommandHeader } from '../../protocol/record.ts'
 import type { Session } from '../../state/session.ts'
 import type { SessionTable } from '../../state/session-table.ts'
 
@@ -40,10 +40,10 @@ export function isStillStored({ session, serial }: StoredResult): boolean {
 
 /** Returns a resolve record that raises the floor of the session to the result. */
 export function acknowledgementOf({ session: { id }, serial }: StoredResult): Uint8Array {
-  const proposal = new Uint8Array(commandHeadBytes + 8)
+  const proposal = new Uint8Array(commandHeaderBytes + 8)
   const session = Uint8Array.from(id, character => character.charCodeAt(0))
-  writeCommandHead(proposal, recordKind.resolve, { session, count: 1, serial, floor: serial, notAfter: 0 }, 0)
-  writeU64(proposal, commandHeadBytes, serial)
+  writeCommandHeader(proposal, recordKind.resolve, { session, count: 1, serial, floor: serial, notAfter: 0 }, 0)
+  writeU64(proposal, commandHeaderBytes, serial)
   return proposal
 }
 

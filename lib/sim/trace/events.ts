@@ -126,7 +126,7 @@ export interface LeftOut {
 }
 
 export interface Recording {
-  /** In the order of their lanes. */
+  /** In the order of their swimlanes. */
   readonly nodes: readonly string[]
   /** The end of the run. */
   readonly until: number

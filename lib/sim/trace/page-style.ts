@@ -61,7 +61,7 @@ canvas { display: block; width: 100%; height: 100% } #frame canvas { position: a
   border-left: 3px solid var(--own, transparent); opacity: .62 }
 .row.in-view { opacity: 1 } .row.hovered { background: var(--ground) }
 .row.pinned { background: color-mix(in srgb, var(--accent) 18%, var(--card)) }
-.row .time { color: var(--quiet); min-width: 10ch; text-align: right } .row .lane { min-width: 3ch; font-weight: 600 }
+.row .time { color: var(--quiet); min-width: 10ch; text-align: right } .row .swimlane { min-width: 3ch; font-weight: 600 }
 .row .verb { color: var(--own, inherit); min-width: 9ch } .row.violation { font-weight: 700 }
 .row .what { overflow: hidden; text-overflow: ellipsis }
 #detail { flex: none; max-height: 45%; overflow: auto; padding: .6rem .8rem; border-top: 1px solid var(--line) }

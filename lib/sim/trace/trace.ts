@@ -25,7 +25,7 @@ export interface TraceStatus {
 }
 
 interface TraceOptions {
-  /** Ids or keys in the order of their lanes. Other nodes follow in the order of their first event. */
+  /** Ids or keys in the order of their swimlanes. Other nodes follow in the order of their first event. */
   readonly nodes: readonly MemberKey[]
   /**
    * Limit of messages and index changes. A quarter of it applies to calls, and to landmarks, which
@@ -36,7 +36,7 @@ interface TraceOptions {
 
 const traceEventsMax = 20_000
 
-/** Nodes are given by id or member key: all incarnations of a node share a lane. Times must not decrease. */
+/** Nodes are given by id or member key: all incarnations of a node share a swimlane. Times must not decrease. */
 export class Trace {
   readonly #traffic: EventBuffer
   readonly #calls: EventBuffer
@@ -189,7 +189,7 @@ export class Trace {
     return { number: this.#number++, at }
   }
 
-  /** The name of the lane of a node; adds the lane if it is new. */
+  /** The name of the swimlane of a node; adds the swimlane if it is new. */
   #name(key: MemberKey): string {
     const known = this.#names.get(key)
     if (known !== undefined) return known

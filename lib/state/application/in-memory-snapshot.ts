@@ -16,7 +16,7 @@ import type { StateFile } from './state-file.ts'
 
 const streamFormat = 1
 const memoryKind = 2
-const headAt = { format: 0, kind: 2, crc: 4, length: 8, saved: 16 } as const
+const headerAt = { format: 0, kind: 2, crc: 4, length: 8, saved: 16 } as const
 /** Bytes of the CRC that are computed in one turn: about half a millisecond. */
 const crcBytesPerTurn = 131_072
 
@@ -35,7 +35,7 @@ export class InMemorySnapshotSource implements SnapshotSource {
   readonly size: number
   readonly hash: number
   readonly #env: Pick<Env, 'defer'>
-  readonly #head: Uint8Array
+  readonly #header: Uint8Array
   #bytes: Uint8Array
   #closed = false
 
@@ -46,27 +46,29 @@ export class InMemorySnapshotSource implements SnapshotSource {
     env: Pick<Env, 'defer'>,
     done: (snapshot: InMemorySnapshotSource) => void
   ): void {
-    const head = new Uint8Array(headAt.saved)
-    writeU16(head, headAt.format, streamFormat)
-    writeU16(head, headAt.kind, memoryKind)
-    writeU64(head, headAt.length, bytes.length)
-    computeCrc(bytes, 0, crc32(head.subarray(headAt.length)), env, crc => {
-      writeU32(head, headAt.crc, crc)
-      computeCrc(bytes, 0, crc32(head), env, hash => done(new InMemorySnapshotSource(saved, [head, bytes], hash, env)))
+    const header = new Uint8Array(headerAt.saved)
+    writeU16(header, headerAt.format, streamFormat)
+    writeU16(header, headerAt.kind, memoryKind)
+    writeU64(header, headerAt.length, bytes.length)
+    computeCrc(bytes, 0, crc32(header.subarray(headerAt.length)), env, crc => {
+      writeU32(header, headerAt.crc, crc)
+      computeCrc(bytes, 0, crc32(header), env, hash =>
+        done(new InMemorySnapshotSource(saved, [header, bytes], hash, env))
+      )
     })
   }
 
   constructor(
     { last, sidecar }: SavedMachine,
-    [head, bytes]: readonly [head: Uint8Array, bytes: Uint8Array],
+    [header, bytes]: readonly [header: Uint8Array, bytes: Uint8Array],
     hash: number,
     env: Pick<Env, 'defer'>
   ) {
     this.last = last
     this.sidecar = sidecar
-    this.size = head.length + bytes.length
+    this.size = header.length + bytes.length
     this.hash = hash
-    this.#head = head
+    this.#header = header
     this.#bytes = bytes
     this.#env = env
   }
@@ -81,9 +83,9 @@ export class InMemorySnapshotSource implements SnapshotSource {
   }
 
   #part(start: number, end: number): Uint8Array {
-    const { length } = this.#head
+    const { length } = this.#header
     const part = this.#bytes.subarray(Math.max(0, start - length), Math.max(0, end - length))
-    return start < length ? concatBytes([this.#head.subarray(start, end), part]) : part
+    return start < length ? concatBytes([this.#header.subarray(start, end), part]) : part
   }
 
   close(): void {
@@ -126,10 +128,10 @@ export class InMemorySnapshotSink implements SnapshotSink {
 
   write(bytes: Uint8Array, done: Done): void {
     this.#pieces.push(new Uint8Array(bytes))
-    const whole = this.#pieces.length === 1 && bytes.length >= headAt.crc
+    const whole = this.#pieces.length === 1 && bytes.length >= headerAt.crc
     if (whole && !isMemorySnapshot(bytes)) this.#fault = invalidSnapshotError()
     // Refused at its first piece, a snapshot costs no transfer, and its sender pauses before it takes the next one.
-    else if (whole) this.#fault = this.#parts.refusalOf(bytes.subarray(headAt.saved))
+    else if (whole) this.#fault = this.#parts.refusalOf(bytes.subarray(headerAt.saved))
     this.#parts.env.defer(() => done(this.#fault))
   }
 
@@ -139,13 +141,13 @@ export class InMemorySnapshotSink implements SnapshotSink {
     this.#pieces = []
     if (this.#fault !== null) return this.#refuse(this.#fault, done)
     const whole =
-      stream.length >= headAt.saved &&
+      stream.length >= headerAt.saved &&
       isMemorySnapshot(stream) &&
-      readU64(stream, headAt.length) === stream.length - headAt.saved
+      readU64(stream, headerAt.length) === stream.length - headerAt.saved
     if (!whole) return this.#refuse(invalidSnapshotError(), done)
-    computeCrc(stream, headAt.length, 0, env, crc => {
-      const bytes = stream.subarray(headAt.saved)
-      const saved = crc === readU32(stream, headAt.crc) ? this.#parts.read(bytes) : null
+    computeCrc(stream, headerAt.length, 0, env, crc => {
+      const bytes = stream.subarray(headerAt.saved)
+      const saved = crc === readU32(stream, headerAt.crc) ? this.#parts.read(bytes) : null
       if (saved === null) return this.#refuse(invalidSnapshotError(), done)
       const refusal = this.#parts.refusalOf(bytes)
       if (refusal !== null) return this.#refuse(refusal, done)
@@ -161,7 +163,7 @@ export class InMemorySnapshotSink implements SnapshotSink {
 
 /** True if these first bytes belong to a snapshot of an in-memory machine, not to one of tables. */
 export function isMemorySnapshot(bytes: Uint8Array): boolean {
-  return readU16(bytes, headAt.format) === streamFormat && readU16(bytes, headAt.kind) === memoryKind
+  return readU16(bytes, headerAt.format) === streamFormat && readU16(bytes, headerAt.kind) === memoryKind
 }
 
 function invalidSnapshotError(): StrettoError {

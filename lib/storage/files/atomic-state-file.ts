@@ -8,7 +8,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { syncDirectory } from '../log/directory.ts'
 
 /** CRC-32 of the rest, before the value. */
-const headBytes = 4
+const headerBytes = 4
 /** What is checksummed and written in one turn: less than a millisecond. */
 const turnBytes = 1_048_576
 const readRetryMs = 1_000
@@ -46,11 +46,11 @@ export class AtomicStateFile {
         return done(new StrettoError('CORRUPT', text, { fate: 'unknown', cause: error }), null)
       }
       if (error) return done(error, null)
-      computeCrc(bytes, headBytes, 0, crc => {
-        if (bytes.length < headBytes || crc !== readU32(bytes, 0))
+      computeCrc(bytes, headerBytes, 0, crc => {
+        if (bytes.length < headerBytes || crc !== readU32(bytes, 0))
           return done(new StrettoError('CORRUPT', 'the saved machine is corrupt', { fate: 'unknown' }), null)
         // A killed process may leave a file whose name is not durable. The log may be compacted up to it from now on.
-        syncDirectory(dirname(this.#path), error => done(error, bytes.subarray(headBytes)))
+        syncDirectory(dirname(this.#path), error => done(error, bytes.subarray(headerBytes)))
       })
     })
   }
@@ -89,7 +89,7 @@ function writeSynced(path: string, pieces: readonly Uint8Array[], done: Done): v
     if (error) return done(error)
     const end = (fault: Error | null): void => close(fd, closed => done(fault ?? closed ?? null))
     let crc = 0
-    let length = headBytes
+    let length = headerBytes
     const writePart = (piece: number, from: number): void => {
       const part = pieces[piece]?.subarray(from, from + turnBytes)
       if (part === undefined) return writeHead()
@@ -102,9 +102,9 @@ function writeSynced(path: string, pieces: readonly Uint8Array[], done: Done): v
       })
     }
     const writeHead = (): void => {
-      const head = new Uint8Array(headBytes)
-      writeU32(head, 0, crc)
-      writeAll(fd, head, 0, error => (error === null ? fsync(fd, error => end(error)) : end(error)))
+      const header = new Uint8Array(headerBytes)
+      writeU32(header, 0, crc)
+      writeAll(fd, header, 0, error => (error === null ? fsync(fd, error => end(error)) : end(error)))
     }
     writePart(0, 0)
   })

@@ -49,15 +49,15 @@ export interface BaseRecord {
 }
 
 export function writeBase({ base, clusterId, format }: BaseRecord): Uint8Array {
-  const head = new Uint8Array(at.membership)
-  writeU16(head, at.format, format)
-  writeU64(head, at.index, base.index)
-  writeU32(head, at.term, base.term)
-  writeU32(head, at.chain, base.chain)
-  writeU32(head, at.version, base.machineVersion)
-  writeU32(head, at.state, base.state)
-  head.set(fromHex(clusterId)!, at.cluster)
-  const bytes = concatBytes([head, writeMembership(base.membership)])
+  const header = new Uint8Array(at.membership)
+  writeU16(header, at.format, format)
+  writeU64(header, at.index, base.index)
+  writeU32(header, at.term, base.term)
+  writeU32(header, at.chain, base.chain)
+  writeU32(header, at.version, base.machineVersion)
+  writeU32(header, at.state, base.state)
+  header.set(fromHex(clusterId)!, at.cluster)
+  const bytes = concatBytes([header, writeMembership(base.membership)])
   writeU32(bytes, at.crc, crc32(bytes.subarray(at.format)))
   return bytes
 }

@@ -4,9 +4,9 @@ import { type Block, type Index, lastIndexOf } from '../../raft/types.ts'
 
 /** Contiguous blocks up to the end of the log. */
 export class RecentBlocks {
-  /** The positions before `#head` are empty, so that a dropped block can be collected. */
+  /** The positions before `#front` are empty, so that a dropped block can be collected. */
   #blocks: (Block | undefined)[] = []
-  #head = 0
+  #front = 0
   #bytes = 0
 
   /** The memory that the blocks occupy. */
@@ -40,18 +40,18 @@ export class RecentBlocks {
 
   /** Drops the oldest blocks above `bytesMax`, but none after `limit`. */
   trim(bytesMax: number, limit: Index): void {
-    while (this.#bytes > bytesMax && lastIndexOf(this.#blocks[this.#head]!) <= limit) {
-      this.#bytes -= memoryOfBlock(this.#blocks[this.#head]!)
-      this.#blocks[this.#head++] = undefined
+    while (this.#bytes > bytesMax && lastIndexOf(this.#blocks[this.#front]!) <= limit) {
+      this.#bytes -= memoryOfBlock(this.#blocks[this.#front]!)
+      this.#blocks[this.#front++] = undefined
     }
-    if (2 * this.#head <= this.#blocks.length) return
-    this.#blocks = this.#blocks.slice(this.#head)
-    this.#head = 0
+    if (2 * this.#front <= this.#blocks.length) return
+    this.#blocks = this.#blocks.slice(this.#front)
+    this.#front = 0
   }
 
   /** The position of the last block that begins at or before `index`, or of the first block. */
   #positionOf(index: Index): number {
-    let low = this.#head
+    let low = this.#front
     let high = this.#blocks.length - 1
     // Most reads begin at the newest block.
     if (high >= low && this.#blocks[high]!.first <= index) return high

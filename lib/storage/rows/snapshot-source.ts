@@ -21,7 +21,7 @@ import {
   verifyRow,
   writeStateHead
 } from './row-format.ts'
-import { streamEnd, streamHead, streamRow } from './snapshot-stream.ts'
+import { streamEnd, streamHeader, streamRow } from './snapshot-stream.ts'
 
 /** The first pass takes at most a third of the event loop. */
 const measuringPace: Pace = { turnMs: 2, restMs: 4 }
@@ -71,7 +71,7 @@ export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: Done<Ro
   }
   const { env, ended, limits } = parts
   const begin = concatBytes([
-    streamHead,
+    streamHeader,
     streamRow(stateHeadKey, writeStateHead({ ...head, compacted: head.revision }))
   ])
   const pages = pagesFrom(view, head, stateHeadKey, limits.snapshotPageBytes)

@@ -23,7 +23,7 @@ const endBytes = rowHeaderBytes + countBytes + 4
 /** No valid row is larger: a greater length means corruption. */
 const rowBytesMax = 268_435_456
 
-export const streamHead: Uint8Array = Uint8Array.of(0, streamFormat, 0, keyValueKind)
+export const streamHeader: Uint8Array = Uint8Array.of(0, streamFormat, 0, keyValueKind)
 
 export function streamRow(key: Uint8Array, value: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(rowHeaderBytes + key.length + value.length)
@@ -36,7 +36,7 @@ export function streamRow(key: Uint8Array, value: Uint8Array): Uint8Array {
  * its head row says so.
  */
 export function isApplicationStream(begin: Uint8Array): boolean {
-  const at = streamHead.length + rowHeaderBytes + stateHeadKey.length
+  const at = streamHeader.length + rowHeaderBytes + stateHeadKey.length
   return begin.length >= at + 2 && readU16(begin, at) === applicationFormat
 }
 
@@ -56,7 +56,7 @@ export class StreamReader {
   #at = 0
   /** Pieces that follow `#bytes`, while they are too short for the next row. */
   #pieces: Uint8Array[] = []
-  #wanted = streamHead.length
+  #wanted = streamHeader.length
   #length = 0
   #begun = false
   #ended = false
@@ -133,7 +133,7 @@ export class StreamReader {
   }
 
   #begin(): boolean {
-    if (this.#lacks(streamHead.length)) return false
+    if (this.#lacks(streamHeader.length)) return false
     const format = readU16(this.#bytes, 0)
     const kind = readU16(this.#bytes, 2)
     if (kind !== keyValueKind || format === 0) throw corruptSnapshotError('it does not belong to a key-value machine')
@@ -141,7 +141,7 @@ export class StreamReader {
       const text = `the snapshot is in format ${format}, and this version reads up to ${streamFormat}: use a newer version`
       throw new StrettoError('BAD_REQUEST', text)
     }
-    this.#at = streamHead.length
+    this.#at = streamHeader.length
     this.#begun = true
     return true
   }

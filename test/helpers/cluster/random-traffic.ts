@@ -14,7 +14,7 @@ import {
 import { commandOp, operationOp } from '../../../lib/protocol/kv/commands.ts'
 import { queryOp } from '../../../lib/protocol/kv/queries.ts'
 import { type MsgpackValue, pack } from '../../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, sessionIdBytes, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, sessionIdBytes, writeCommandHeader } from '../../../lib/protocol/record.ts'
 
 const numbers = [0, 1, 2, 3, 33, 255, 4096, 2 ** 31, 2 ** 32, 2 ** 53 - 1, 2 ** 53, 2 ** 63, -1, 0.5, Number.NaN]
 /** None is an address, so that a node dials nobody. */
@@ -142,11 +142,11 @@ export class RandomTraffic {
     const txn = [commandOp.txn, this.#calls([1, 2, 3, 4]), this.#calls(operations), this.#calls(operations)]
     const commands = this.#random.chance(0.3) ? [txn] : this.#calls(operations)
     const packed = pack(commands)
-    const frame = new Uint8Array(commandHeadBytes + packed.length)
+    const frame = new Uint8Array(commandHeaderBytes + packed.length)
     const session = new Uint8Array(sessionIdBytes).fill(this.#random.below(256), 8)
     const head = { session, count: commands.length, serial: 1 + this.#random.below(9), floor: 0, notAfter: 0 }
-    writeCommandHead(frame, recordKind.command, head, 500)
-    frame.set(packed, commandHeadBytes)
+    writeCommandHeader(frame, recordKind.command, head, 500)
+    frame.set(packed, commandHeaderBytes)
     return frame
   }
 

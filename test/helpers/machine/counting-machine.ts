@@ -1,7 +1,7 @@
 // A state machine for tests, which lists every executed command, and proposals for it.
 import { writeU32 } from '../../../lib/base/bytes.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, writeCommandHeader } from '../../../lib/protocol/record.ts'
 import type { MemoryMachine } from '../../../lib/state/application/memory-machine.ts'
 
 /** A command is a text; executing it appends it to the list, and answers the list's length. */
@@ -41,13 +41,13 @@ export function proposalOf(commands: readonly string[], options: ProposalOptions
   const proposal = Uint8Array.from(
     pack(
       commands.map(command => Buffer.from(command)),
-      commandHeadBytes
+      commandHeaderBytes
     )
   )
   const id = new Uint8Array(18)
   id[7] = 1
   id[17] = session
-  writeCommandHead(
+  writeCommandHeader(
     proposal,
     recordKind.command,
     { session: id, count: commands.length, serial, floor, notAfter: 0 },

@@ -2,7 +2,7 @@
 
 import { type QueryFrame, writeQueryFrame } from '../../../lib/protocol/client.ts'
 import { type MsgpackValue, pack } from '../../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, sessionIdBytes, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, sessionIdBytes, writeCommandHeader } from '../../../lib/protocol/record.ts'
 import { packReadRequest } from './pack-read-request.ts'
 
 const encoder = new TextEncoder()
@@ -10,10 +10,10 @@ const encoder = new TextEncoder()
 /** A proposal of these commands, as `packCommand` gives them. */
 export function commandFrame(...commands: MsgpackValue[]): Uint8Array {
   const packed = pack(commands)
-  const frame = new Uint8Array(commandHeadBytes + packed.length)
+  const frame = new Uint8Array(commandHeaderBytes + packed.length)
   const head = { session: new Uint8Array(sessionIdBytes), count: commands.length, serial: 1, floor: 0, notAfter: 0 }
-  frame.set(packed, commandHeadBytes)
-  writeCommandHead(frame, recordKind.command, head, 0)
+  frame.set(packed, commandHeaderBytes)
+  writeCommandHeader(frame, recordKind.command, head, 0)
   return frame
 }
 

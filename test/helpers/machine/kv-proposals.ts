@@ -3,12 +3,12 @@ import { toHex } from '../../../lib/base/bytes.ts'
 import { packCommand } from '../../../lib/protocol/kv/commands.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import {
-  commandHeadBytes,
+  commandHeaderBytes,
   inOrderFlag,
   recordKind,
   recordOffset,
   sessionIdBytes,
-  writeCommandHead
+  writeCommandHeader
 } from '../../../lib/protocol/record.ts'
 import { del, increment, put } from '../../state/kv/harness.ts'
 import { type VersionOneCommand } from './kv-writes.ts'
@@ -34,10 +34,10 @@ export class Proposals {
     const id = new Uint8Array(sessionIdBytes)
     id[sessionIdBytes - 1] = session
     const packed = pack(Array.from({ length: count }, () => packCommand(this.#command())))
-    const bytes = new Uint8Array(commandHeadBytes + packed.length)
-    writeCommandHead(bytes, recordKind.command, { session: id, count, serial, floor: 0, notAfter: 0 }, 0)
+    const bytes = new Uint8Array(commandHeaderBytes + packed.length)
+    writeCommandHeader(bytes, recordKind.command, { session: id, count, serial, floor: 0, notAfter: 0 }, 0)
     if (inOrder) bytes[recordOffset.flags] = inOrderFlag
-    bytes.set(packed, commandHeadBytes)
+    bytes.set(packed, commandHeaderBytes)
     const proposal = { bytes, session: toHex(id), serial, count, inOrder }
     this.#all.push(proposal)
     return proposal

@@ -6,11 +6,11 @@ import { cutBlock } from '../../../lib/protocol/block.ts'
 import type { RecordResult } from '../../../lib/protocol/command-result.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
 import {
-  commandHeadBytes,
+  commandHeaderBytes,
   encodeProposal,
   recordKind,
   sessionIdBytes,
-  writeCommandHead
+  writeCommandHeader
 } from '../../../lib/protocol/record.ts'
 import type { Block, ChainedLogId } from '../../../lib/raft/types.ts'
 import type { CommandContext, QueryContext } from '../../../lib/state/application/command-execution.ts'
@@ -47,16 +47,16 @@ export interface CommandRecord {
 export function commandProposal(record: CommandRecord): Uint8Array {
   const { session, serial, commands, floor = 0, notAfter = 0 } = record
   const body = pack(commands.map(textBytes))
-  const proposal = new Uint8Array(commandHeadBytes + body.length)
-  proposal.set(body, commandHeadBytes)
-  writeCommandHead(proposal, recordKind.command, { session, count: commands.length, serial, floor, notAfter }, 0)
+  const proposal = new Uint8Array(commandHeaderBytes + body.length)
+  proposal.set(body, commandHeaderBytes)
+  writeCommandHeader(proposal, recordKind.command, { session, count: commands.length, serial, floor, notAfter }, 0)
   return proposal
 }
 
 export function resolveProposal(session: Uint8Array, serials: readonly number[], floor = 0): Uint8Array {
-  const proposal = new Uint8Array(commandHeadBytes + 8 * serials.length)
-  serials.forEach((serial, number) => writeU64(proposal, commandHeadBytes + 8 * number, serial))
-  writeCommandHead(proposal, recordKind.resolve, { session, count: serials.length, serial: 0, floor, notAfter: 0 }, 0)
+  const proposal = new Uint8Array(commandHeaderBytes + 8 * serials.length)
+  serials.forEach((serial, number) => writeU64(proposal, commandHeaderBytes + 8 * number, serial))
+  writeCommandHeader(proposal, recordKind.resolve, { session, count: serials.length, serial: 0, floor, notAfter: 0 }, 0)
   return proposal
 }
 

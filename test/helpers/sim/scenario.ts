@@ -1,7 +1,7 @@
 // Runs a directed scenario in a simulated cluster, with the steps that scenarios have in common.
 import { writeU64 } from '../../../lib/base/bytes.ts'
 import type { WriteResult } from '../../../lib/node/write-result.ts'
-import { commandHeadBytes, commandOffset, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { commandHeaderBytes, commandOffset, recordKind, writeCommandHeader } from '../../../lib/protocol/record.ts'
 import type { Envelope } from '../../../lib/raft/message.ts'
 import { type Block, type Index, lastIndexOf, type Membership } from '../../../lib/raft/types.ts'
 import type { ClusterObserver } from '../../../lib/sim/checks/observer.ts'
@@ -287,10 +287,10 @@ const nothing = new Uint8Array(0)
 
 /** A record that resolves this serial: a command that was not applied is cancelled. */
 export function resolveOf(session: number, serial: number): Uint8Array {
-  const proposal = new Uint8Array(commandHeadBytes + 8)
+  const proposal = new Uint8Array(commandHeaderBytes + 8)
   const like = proposalOf([], { session, serial })
   const id = like.slice(commandOffset.session, commandOffset.count)
-  writeCommandHead(proposal, recordKind.resolve, { session: id, count: 1, serial, floor: 0, notAfter: 0 }, 5_000)
+  writeCommandHeader(proposal, recordKind.resolve, { session: id, count: 1, serial, floor: 0, notAfter: 0 }, 5_000)
   writeU64(proposal, commandOffset.commands, serial)
   return proposal
 }

@@ -8,9 +8,9 @@ export function traceLines(recording: Recording): string[] {
   const notices = leftOutLines(recording).map(line => `# ${line}`)
   const moments = momentsOf(recording)
   const timeWidth = timeText(recording.until).length
-  const laneWidth = moments.reduce((width, { lane }) => Math.max(width, lane.length), 0)
-  const lines = moments.map(({ at, lane, verb, text }) => {
-    const columns = [timeText(at).padStart(timeWidth), lane.padEnd(laneWidth), verb.padEnd(verbWidth), text]
+  const laneWidth = moments.reduce((width, { swimlane }) => Math.max(width, swimlane.length), 0)
+  const lines = moments.map(({ at, swimlane, verb, text }) => {
+    const columns = [timeText(at).padStart(timeWidth), swimlane.padEnd(laneWidth), verb.padEnd(verbWidth), text]
     return plain(columns.join('  ').trimEnd())
   })
   return [...notices, ...lines]

@@ -2,7 +2,7 @@
 import type { Test } from 'tap'
 import type { Done } from '../../../lib/base/env.ts'
 import { cutBlock } from '../../../lib/protocol/block.ts'
-import { blockHeaderBytes, commandHeadBytes, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { blockHeaderBytes, commandHeaderBytes, recordKind, writeCommandHeader } from '../../../lib/protocol/record.ts'
 import type { Block, LogId } from '../../../lib/raft/types.ts'
 import type { CommandBatch, Outcomes, Source, StateMachine } from '../../../lib/state/state-machine.ts'
 import type { SnapshotSource } from '../../../lib/storage/snapshot.ts'
@@ -72,14 +72,14 @@ export class Driver {
 
   /** The next batch, with one record of these commands. */
   next(bytes: Uint8Array, count: number, skip: readonly boolean[] | null = null): CommandBatch {
-    const proposal = new Uint8Array(commandHeadBytes + bytes.length)
-    proposal.set(bytes, commandHeadBytes)
+    const proposal = new Uint8Array(commandHeaderBytes + bytes.length)
+    proposal.set(bytes, commandHeaderBytes)
     const head = { session: new Uint8Array(18), count, serial: this.#index * 100 + 1, floor: 0, notAfter: 0 }
-    writeCommandHead(proposal, recordKind.command, head, 0)
+    writeCommandHeader(proposal, recordKind.command, head, 0)
     const block: Block = cutBlock(0, 3, { term: 3, index: this.#index, chain: 0 }, 1000 + this.#index, [proposal])
     this.#index++
     const at = blockHeaderBytes
-    const commands = block.bytes.subarray(at + commandHeadBytes)
+    const commands = block.bytes.subarray(at + commandHeaderBytes)
     return { index: this.#index, time: 1000 + this.#index, kind: 'command', commands, count, skip, block, at }
   }
 

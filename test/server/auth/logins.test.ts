@@ -5,7 +5,7 @@ import { realEnv } from '../../../lib/base/process/real-env.ts'
 import { cutBlock } from '../../../lib/protocol/block.ts'
 import { type Command, packCommand } from '../../../lib/protocol/kv/commands.ts'
 import { pack } from '../../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, writeCommandHead } from '../../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, writeCommandHeader } from '../../../lib/protocol/record.ts'
 import { type Block, type ChainedLogId, lastIndexOf } from '../../../lib/raft/types.ts'
 import { ConnectionLogin } from '../../../lib/server/auth/connection-login.ts'
 import { Logins } from '../../../lib/server/auth/logins.ts'
@@ -45,10 +45,10 @@ class LaggingNode {
 
   log(...commands: Command[]): void {
     const packed = pack(commands.map(packCommand))
-    const proposal = new Uint8Array(commandHeadBytes + packed.length)
+    const proposal = new Uint8Array(commandHeaderBytes + packed.length)
     const head = { session: new Uint8Array(18), count: commands.length, serial: 1, floor: 0, notAfter: 0 }
-    writeCommandHead(proposal, recordKind.command, head, 0)
-    proposal.set(packed, commandHeadBytes)
+    writeCommandHeader(proposal, recordKind.command, head, 0)
+    proposal.set(packed, commandHeaderBytes)
     this.blocks.push(cutBlock(0, 1, this.tail, 1_000, [proposal]))
   }
 }

@@ -9,12 +9,12 @@ import { packScan, type ReadRequest, type Scan } from '../../../lib/protocol/kv/
 import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import {
   type Caller,
-  commandHeadBytes,
+  commandHeaderBytes,
   commandsIn,
   encodeProposal,
   recordKind,
   withCaller,
-  writeCommandHead
+  writeCommandHeader
 } from '../../../lib/protocol/record.ts'
 import type { Block, ChainedLogId, LogId } from '../../../lib/raft/types.ts'
 import { KvMachine, type KvOptions } from '../../../lib/state/kv/kv-machine.ts'
@@ -79,10 +79,10 @@ export class Records {
     const proposals = records.map(commands => {
       if (options.expiry === true) return encodeProposal(recordKind.expiry, new Uint8Array(0))
       const packed = pack(commands)
-      const proposal = new Uint8Array(commandHeadBytes + packed.length)
+      const proposal = new Uint8Array(commandHeaderBytes + packed.length)
       const head = { session: new Uint8Array(18), count: commands.length, serial: 1, floor: 0, notAfter: 0 }
-      writeCommandHead(proposal, recordKind.command, head, 0)
-      proposal.set(packed, commandHeadBytes)
+      writeCommandHeader(proposal, recordKind.command, head, 0)
+      proposal.set(packed, commandHeaderBytes)
       return options.caller === undefined ? proposal : withCaller(proposal, options.caller)
     })
     const block = cutBlock(0, this.#previous.term, this.#previous, this.#time++, proposals)

@@ -25,7 +25,7 @@ import {
   writeStateHead
 } from '../../../lib/storage/rows/row-format.ts'
 import type { RowStore } from '../../../lib/storage/rows/row-store.ts'
-import { StreamReader, streamEnd, streamHead, streamRow } from '../../../lib/storage/rows/snapshot-stream.ts'
+import { StreamReader, streamEnd, streamHeader, streamRow } from '../../../lib/storage/rows/snapshot-stream.ts'
 import type { SnapshotSource } from '../../../lib/storage/snapshot.ts'
 import { SimDiskHarness } from '../../helpers/log/sim-disk-harness.ts'
 import { rowsOf } from '../../helpers/machine/state-rows.ts'
@@ -43,7 +43,7 @@ const sampleRows: readonly RowPair[] = [
 ]
 
 function streamOf(rows: readonly RowPair[]): Uint8Array {
-  const begin = Buffer.concat([streamHead, ...rows.map(([key, value]) => streamRow(key, value))])
+  const begin = Buffer.concat([streamHeader, ...rows.map(([key, value]) => streamRow(key, value))])
   return Buffer.concat([begin, streamEnd(rows.length, crc32(begin))])
 }
 
@@ -126,7 +126,7 @@ void t.test('invalid sequences of rows are refused', async t => {
   writeU16(other, 2, 2)
   t.throws(() => readStream(other, [50]), { code: 'CORRUPT' }, 'another kind of machine')
   const huge = new Uint8Array(streamOf(sampleRows))
-  writeU32(huge, streamHead.length + 2, 0x7fffffff)
+  writeU32(huge, streamHeader.length + 2, 0x7fffffff)
   t.throws(() => readStream(huge, [50]), { code: 'CORRUPT' }, 'a row of two gigabytes is not waited for')
 })
 

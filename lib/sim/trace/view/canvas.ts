@@ -3,6 +3,9 @@
 import { paintArrows } from './arrows.ts'
 import type { CanvasContext } from './dom-types.ts'
 import { indexText, timeText } from './event-list.ts'
+import { axisHeight, callHeight, faultHeight, gutter, type Scene, segmentOf, xOf } from './layout.ts'
+import { nodeAt } from './model.ts'
+import { paintNodes } from './nodes.ts'
 import {
   clipToTimeArea,
   paintAxis,
@@ -12,10 +15,7 @@ import {
   paintNotes,
   paintUpright,
   paintViolations
-} from './lanes.ts'
-import { axisHeight, callHeight, faultHeight, gutter, type Scene, segmentOf, xOf } from './layout.ts'
-import { nodeAt } from './model.ts'
-import { paintNodes } from './nodes.ts'
+} from './swimlanes.ts'
 
 export function paintStage(pen: CanvasContext, scene: Scene): void {
   const { width, height, nodes, calls, rows } = scene.layout
@@ -127,13 +127,13 @@ function paintHighlight(pen: CanvasContext, scene: Scene, index: number, alpha: 
       pen.arc(segment.x2, segment.y2, 3.5, 0, 2 * Math.PI)
     }
   } else if (event.kind === 'call' || event.kind === 'fault') {
-    const lanes = event.kind === 'call' ? layout.calls : layout.rows
-    const lane = lanes.find(({ spans }) => spans.spans.some(span => span.event === index))
+    const swimlanes = event.kind === 'call' ? layout.calls : layout.rows
+    const swimlane = swimlanes.find(({ spans }) => spans.spans.some(span => span.event === index))
     const height = event.kind === 'call' ? callHeight : faultHeight
-    if (lane !== undefined) pen.rect(x, lane.y, Math.max(3, xOf(scene, until) - x), height - 1)
+    if (swimlane !== undefined) pen.rect(x, swimlane.y, Math.max(3, xOf(scene, until) - x), height - 1)
     const node = event.kind === 'call' && event.node !== null ? layout.yOf.get(event.node) : undefined
-    if (lane !== undefined && node !== undefined) {
-      pen.moveTo(x, lane.y)
+    if (swimlane !== undefined && node !== undefined) {
+      pen.moveTo(x, swimlane.y)
       pen.lineTo(x, node)
     }
   } else if ('node' in event && event.node !== null && layout.yOf.has(event.node)) {

@@ -6,7 +6,7 @@ export interface Moment {
   readonly at: number
   readonly number: number
   /** A node, `c3` for the third client, or nothing for all of them. */
-  readonly lane: string
+  readonly swimlane: string
   readonly verb: string
   readonly text: string
   /** Index of its event in the recording. */
@@ -24,7 +24,9 @@ export function momentsOf(recording: Recording): Moment[] {
 
 function momentsOfEvent(event: TraceEvent, index: number): Moment[] {
   const { at, number } = event
-  const one = (lane: string, verb: string, text: string): Moment[] => [{ at, number, lane, verb, text, event: index }]
+  const one = (swimlane: string, verb: string, text: string): Moment[] => [
+    { at, number, swimlane, verb, text, event: index }
+  ]
   switch (event.kind) {
     case 'message':
       return momentsOfMessage(event, index)
@@ -53,39 +55,40 @@ function momentsOfMessage(event: TracedMessage, index: number): Moment[] {
   const { at, number, from, to, fate, until, untilNumber } = event
   const text = event.copy ? `${event.text} (a copy)` : event.text
   if (until === null || untilNumber === null) {
-    return [{ at, number, lane: from, verb: 'sends', text: `${text} (not seen to arrive)`, event: index }]
+    return [{ at, number, swimlane: from, verb: 'sends', text: `${text} (not seen to arrive)`, event: index }]
   }
   const lost = `${text} (${event.why})`
-  const sent = { at, number, lane: from, verb: 'sends', text, event: index }
-  if (fate === 'dropped' && until === at) return [{ at, number, lane: from, verb: 'loses', text: lost, event: index }]
+  const sent = { at, number, swimlane: from, verb: 'sends', text, event: index }
+  if (fate === 'dropped' && until === at)
+    return [{ at, number, swimlane: from, verb: 'loses', text: lost, event: index }]
   const end =
     fate === 'dropped'
       ? { verb: 'misses', text: lost }
       : { verb: 'receives', text: `${text} (after ${timeText(until - at)})` }
-  const ended = { at: until, number: untilNumber, lane: to, ...end, event: index }
+  const ended = { at: until, number: untilNumber, swimlane: to, ...end, event: index }
   // The network made the copy, so it has no sender.
   return event.copy ? [ended] : [sent, ended]
 }
 
 function momentsOfCall(event: TracedCall, index: number): Moment[] {
   const { at, number, until, untilNumber, text, node } = event
-  const lane = `c${event.process}`
+  const swimlane = `c${event.process}`
   const called = node === null ? text : `${text} -> ${node}`
-  const begin = { at, number, lane, verb: 'calls', text: called, event: index }
+  const begin = { at, number, swimlane, verb: 'calls', text: called, event: index }
   if (until === null || untilNumber === null) return [{ ...begin, text: `${called} (open at the end)` }]
   const ended = `${text}${event.answer === '' ? '' : `: ${event.answer}`} (after ${timeText(until - at)})`
-  return [begin, { at: until, number: untilNumber, lane, verb: event.outcome ?? 'info', text: ended, event: index }]
+  return [begin, { at: until, number: untilNumber, swimlane, verb: event.outcome ?? 'info', text: ended, event: index }]
 }
 
 function momentsOfFault(event: TracedFault, index: number): Moment[] {
   const { at, number, until } = event
   const text = faultText(event)
-  const lane = event.nodes.length === 1 ? event.nodes[0]! : ''
-  const begin = { at, number, lane, verb: 'fault', text, event: index }
+  const swimlane = event.nodes.length === 1 ? event.nodes[0]! : ''
+  const begin = { at, number, swimlane, verb: 'fault', text, event: index }
   // Its end is not an event, so it comes after the other events of that time.
   return until === null
     ? [begin]
-    : [begin, { at: until, number: Number.MAX_SAFE_INTEGER, lane, verb: 'over', text, event: index }]
+    : [begin, { at: until, number: Number.MAX_SAFE_INTEGER, swimlane, verb: 'over', text, event: index }]
 }
 
 export function faultText({ what, text, nodes }: TracedFault): string {

@@ -58,7 +58,7 @@ function boxAt(scene: Scene, x: number, y: number): number {
   // Two pixels wide, so that short events can be hit.
   const from = timeOf(scene, x - 2)
   const to = timeOf(scene, x + 2)
-  const call = layout.calls.find(lane => y >= lane.y && y < lane.y + callHeight)
+  const call = layout.calls.find(swimlane => y >= swimlane.y && y < swimlane.y + callHeight)
   if (call !== undefined) return spansWithin(call.spans, from, to)[0]?.event ?? -1
   const row = layout.rows.find(each => y >= each.y && y < each.y + faultHeight)
   if (row !== undefined) return spansWithin(row.spans, from, to)[0]?.event ?? -1

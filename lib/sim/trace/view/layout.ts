@@ -37,7 +37,7 @@ export interface Scene {
   readonly matches: ReadonlySet<number> | null
 }
 
-/** Width of the left column with the names of the lanes, in pixels. */
+/** Width of the left column with the names of the swimlanes, in pixels. */
 export const gutter = 138
 export const margin = 14
 export const axisHeight = 26
@@ -100,8 +100,8 @@ export function segmentOf(scene: Scene, { from, to, of }: Spanned<TracedMessage>
   if (of.fate === 'delivered') return { x1, y1, x2, y2 }
   if (of.fate === 'dropped' && to > from) return { x1, y1, x2, y2: y2 - 9 * down }
   // Short arrows of one broadcast differ in length, so that their crosses do not overlap.
-  const lanes = Math.abs(target - source) / Math.abs(layout.nodes[1]!.y - layout.nodes[0]!.y)
-  return { x1, y1, x2: x1 + 3 + 2 * lanes, y2: y1 + (10 + 6 * lanes) * down }
+  const swimlanes = Math.abs(target - source) / Math.abs(layout.nodes[1]!.y - layout.nodes[0]!.y)
+  return { x1, y1, x2: x1 + 3 + 2 * swimlanes, y2: y1 + (10 + 6 * swimlanes) * down }
 }
 
 /** Distance of a point from a segment. */

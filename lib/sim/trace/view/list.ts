@@ -39,7 +39,7 @@ export function momentsMatching(model: TraceModel, filters: Filters, search: str
   return model.moments.filter(moment => {
     if (!isShown(model.recording.events[moment.event]!, filters)) return false
     if (words.length === 0) return true
-    const whole = `${timeText(moment.at)} ${moment.lane} ${moment.verb} ${moment.text}`.toLowerCase()
+    const whole = `${timeText(moment.at)} ${moment.swimlane} ${moment.verb} ${moment.text}`.toLowerCase()
     return words.every(word => whole.includes(word))
   })
 }
@@ -120,7 +120,7 @@ export class MomentList {
     row.title = moment.text
     row.append(
       this.#cell('time', timeText(moment.at)),
-      this.#cell('lane', moment.lane),
+      this.#cell('swimlane', moment.swimlane),
       this.#cell('verb', moment.verb),
       this.#cell('what', moment.text)
     )

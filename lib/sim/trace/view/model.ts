@@ -55,7 +55,7 @@ export interface TraceModel {
   readonly moments: readonly Moment[]
   readonly nodes: readonly NodeLine[]
   readonly messages: Spans<TracedMessage>
-  /** The calls of each process by its number. Overlapping calls have separate lanes. */
+  /** The calls of each process by its number. Overlapping calls have separate swimlanes. */
   readonly calls: readonly { readonly process: number; readonly spans: Spans<TracedCall> }[]
   /** Faults that overlap stand in different rows. */
   readonly faults: readonly Spans<TracedFault>[]

@@ -15,13 +15,13 @@ const token = { array32: 0xdd, null: 0xc0, bin8: 0xc4, u8: 0xcc, f64: 0xcb }
 const entryToken = 0x96
 const shortTextToken = 0xa0
 const arrayHeaderBytes = 5
-/** Free bytes before the page, for the head of the frame that carries it. */
+/** Free bytes before the page, for the header of the frame that carries it. */
 export const reservedBytes = 16
 /** What an entry takes besides key and value: about, and at most. */
 const entryBytes = 28
 const entryBytesMax = 1 + 5 + 5 + 4 * 9 + 1 + 20
 /** The beginning of a page: its array and revision. */
-const headBytes = reservedBytes + arrayHeaderBytes + 9
+const headerBytes = reservedBytes + arrayHeaderBytes + 9
 /** Space for the first entries where their number is unknown. */
 const firstBytes = 16_384
 /** Up to this length a loop is faster than the copy of a view. */
@@ -38,7 +38,7 @@ interface PageOptions {
 /** Encodes entries into one page of a scan. */
 export class PageWriter implements EntryPage {
   readonly #options: PageOptions
-  #bytes = Buffer.allocUnsafe(headBytes)
+  #bytes = Buffer.allocUnsafe(headerBytes)
   #at = reservedBytes + arrayHeaderBytes
   #values = 1
   /** About how large the page is. */
@@ -169,11 +169,11 @@ export class PageWriter implements EntryPage {
   #grow(needed: number): void {
     const { bytesMax, entriesMax } = this.#options
     // The others are probably about as large as the first.
-    const first = entriesMax === Number.POSITIVE_INFINITY ? firstBytes : headBytes + entriesMax * needed
+    const first = entriesMax === Number.POSITIVE_INFINITY ? firstBytes : headerBytes + entriesMax * needed
     const wanted = this.empty ? first : 4 * this.#bytes.length
     // Small entries can take more than `#size` counts, and then many follow: the page is not copied for each of them.
     const least = this.empty ? needed : needed + (needed >>> 3)
-    const larger = Buffer.allocUnsafeSlow(Math.max(least, Math.min(wanted, bytesMax + headBytes + entryBytesMax)))
+    const larger = Buffer.allocUnsafeSlow(Math.max(least, Math.min(wanted, bytesMax + headerBytes + entryBytesMax)))
     larger.set(this.#bytes.subarray(0, this.#at))
     this.#bytes = larger
   }

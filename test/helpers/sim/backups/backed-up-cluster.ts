@@ -2,7 +2,7 @@
 // that client was told.
 import { packCommand } from '../../../../lib/protocol/kv/commands.ts'
 import { pack } from '../../../../lib/protocol/msgpack.ts'
-import { commandHeadBytes, recordKind, writeCommandHead } from '../../../../lib/protocol/record.ts'
+import { commandHeaderBytes, recordKind, writeCommandHeader } from '../../../../lib/protocol/record.ts'
 import type { Index } from '../../../../lib/raft/types.ts'
 import { BackedUpNode, type BackupWorld, type ManualStart } from './backed-up-node.ts'
 
@@ -95,9 +95,9 @@ export class BackedUpCluster {
         ? key
         : packCommand({ op: 'put', key, value: key, ifRevision: null, previous: false })
     })
-    const proposal = Uint8Array.from(pack(commands, commandHeadBytes))
+    const proposal = Uint8Array.from(pack(commands, commandHeaderBytes))
     const session = new Uint8Array(18).fill(1, 7, 8).fill(this.number, 17)
-    writeCommandHead(
+    writeCommandHeader(
       proposal,
       recordKind.command,
       { session, count, serial, floor: Math.max(0, serial - 100), notAfter: 0 },
