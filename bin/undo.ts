@@ -33,6 +33,7 @@ interface UndoOptions extends ClientOptions, RangeOptions, BackupKeyOptions {
   readonly writes?: boolean
   readonly until?: string
   readonly paged?: boolean
+  readonly allCounters?: boolean
   readonly from?: string
   readonly ttl?: string
   readonly allJobs?: boolean
@@ -56,6 +57,7 @@ export function undo(command: Command): void {
     .option('--at <time>', 'instead of --revision: the last revision before the mistake, or with --from a time')
     .option('--until <time>', 'with --writes and --at: the last revision or time to take back (default: now)')
     .option('--paged', 'with --writes: take back a very large transaction in several steps (default: keep it)')
+    .option('--all-counters', 'with --writes: also set back counters whose ids may be in use (default: keep them)')
     .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
     .option('--ttl <duration>', 'ttl for keys whose original ttl is not in the history (default: skip them)')
     .option('--all-jobs', 'also put back jobs that may have been completed since (default: skip them)')
@@ -81,6 +83,7 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
   if (options.writes === true) return runUndoWrites(range, limit, ttlMs, options)
   if (options.until !== undefined) throw new UsageError('--until requires --writes')
   if (options.paged === true) throw new UsageError('--paged requires --writes')
+  if (options.allCounters === true) throw new UsageError('--all-counters requires --writes')
   const { from, yes: writes = false, allJobs = false } = options
   const deletion = options.revision === undefined ? null : limit.revision! + 1
   await useClient(options, async db => {
@@ -125,6 +128,7 @@ async function runUndoWrites(
       until,
       isPreview,
       isPaged: options.paged,
+      allCounters: options.allCounters,
       ttlMs,
       now: Date.now,
       readBackup: options.from === undefined ? undefined : backupReader(db, options),

@@ -25,6 +25,10 @@ export function printUndo(undo: PrintedUndo, output: Output): void {
 export function keptSummary({ kept }: UndoReport): string {
   const explanations: Record<KeptTransaction['reason'], string> = {
     conflict: 'a later write that stays has changed the same key',
+    counterInUse:
+      'a later write that stays may use an id from a counter (if none does, select its key alone or add --all-counters)',
+    counterSetBack:
+      'records would return without their counter (also select the undo of the counter, or add --all-counters)',
     unknownTtl: 'the history does not have the ttl of a key (add --from URL, or --ttl)',
     tooLarge: 'the undo does not fit into one transaction (add --paged)'
   }
@@ -73,6 +77,8 @@ function printText({ report, after, until, isPreview }: PrintedUndo): void {
 function keptLine({ revision, reason, key, changedAt, isPartial }: KeptTransaction): string {
   const reasons = {
     conflict: `${shownKey(key)} was changed again at revision ${changedAt}`,
+    counterInUse: `${shownKey(key)} may have issued an id that revision ${changedAt} uses`,
+    counterSetBack: `the counter ${shownKey(key)} was set back at revision ${changedAt}`,
     unknownTtl: `the earlier ttl of ${shownKey(key)} is unknown`,
     tooLarge: `the undo of ${shownKey(key)} and its other keys does not fit into one transaction`
   }
@@ -92,8 +98,7 @@ function notesOf({ report, until, isRepeated }: PrintedUndo): string[] {
       `left out ${counted(untouchedJobs, 'job')}: only the addition of a job that still waits can be taken back`,
     expired > 0 && `the earlier ttl has run out for ${counted(expired, 'key')}: such keys are deleted and not restored`,
     counter !== undefined &&
-      `warning: ${shownKey(counter)} was incremented outside of a transaction and goes back${others}: ` +
-        'if it issues ids, it may issue those of remaining records again'
+      `the counter ${shownKey(counter)} goes back${others}: if it issues ids, it will issue the same ones again`
   ].filter(note => note !== false)
 }
 

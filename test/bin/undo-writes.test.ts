@@ -46,10 +46,14 @@ await t.test('the preview shows keys and conflicts, and a conflict gives exit co
   t.match(await run('export', 'open/', '--at-revision', revision), { code: 0, err: /^$/ })
   const span = ['--at', revision, '--until', last.revision]
   const preview = await undo('t/', ...span, '-o', 'table')
-  t.match(preview, { code: 0, out: /put +t\/1 +open\n/, err: /t\/last was incremented.*nothing was changed/s })
+  t.match(preview, { code: 0, out: /put +t\/1 +open\n/, err: /key alone.*--all-counters.*nothing was changed/s })
   t.match(preview.out, `keep    revision ${last.revision}: t/2 was changed again at revision ${last.revision + 1}`)
-  t.match(preview.out, '2 transactions with 4 keys would be taken back')
-  t.match(await undo('t/', ...span, '--yes'), { code: 1, out: /"transactions":2,/, err: /1 transaction cannot/ })
+  t.match(preview.out, `t/last may have issued an id that revision ${last.revision + 1} uses`)
+  t.match(preview.out, '1 transaction with 3 keys would be taken back')
+  t.match(await undo('t/', ...span, '--yes'), { code: 1, out: /"transactions":1,/, err: /1 transaction cannot/ })
+  t.same(await valuesOf(''), ['', 'open', 'mended', '1'])
+  t.match(await undo('t/', ...span, '--all-counters'), { out: /"transactions":1,/, err: /t\/last goes back/ })
+  t.match(await run('undo', 't/last', '--writes', ...span, '--yes'), { code: 0, out: /"transactions":1,/ })
   t.same(await valuesOf(''), ['', 'open', 'mended'])
 })
 
@@ -65,6 +69,7 @@ await t.test('bad input gets one line', async t => {
     [['--at', 1], 3, 'no such key was changed']
   ] as const)
     t.match(await undo('none/', ...args), { code, err: new RegExp(`^.*${text}.*\n$`) })
+  t.match(await run('undo', 'k', '--at', 1, '--all-counters'), { code: 2, err: /requires --writes/ })
   t.match(await run('undo', 'k', '--at', 1, '--until', 2), { code: 2, err: /requires --writes/ })
 })
 

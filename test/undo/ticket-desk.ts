@@ -4,6 +4,7 @@ import type { Client } from '../../lib/client/client.ts'
 
 export type DeskState = ReadonlyMap<string, string>
 
+/** `a/` raises its counter in the transaction that creates a ticket, and `b/` in a separate write before it. */
 export const tenants = ['a/', 'b/']
 
 /** Creates, changes or deletes a ticket in one transaction. Few values exist, so keys often return to earlier ones. */
@@ -11,9 +12,11 @@ export async function changeTicket(db: Client, random: Random): Promise<void> {
   const tenant = tenants[random.below(tenants.length)]!
   const [isNew, isDeletion, age] = [random.chance(0.25), random.chance(0.15), random.below(4)]
   const [status, seat] = [random.chance(0.5) ? 'open' : 'closed', random.below(20)]
+  const counter = `${tenant}ids/last`
+  const drawn = isNew && tenant === 'b/' ? (await db.increment(counter, 1 + random.below(2))).value : null
   await db.transact(async tx => {
-    const last = Number((await tx.get(`${tenant}last-id`))?.value ?? 0)
-    const key = `${tenant}tickets/${isNew ? last + 1 : last - age}`
+    const last = Number((await tx.get(counter))?.value ?? 0)
+    const key = `${tenant}tickets/${isNew ? (drawn ?? last + 1) : last - age}`
     const [old, holder] = await tx.getMany([key, `seats/${seat}`])
     if (old == null && !isNew) return
     const value = `${status} ${holder == null ? seat : 'none'}`
@@ -22,7 +25,7 @@ export async function changeTicket(db: Client, random: Random): Promise<void> {
     for (const entry of after) if (!before.includes(entry)) tx.put(entry, key)
     if (isDeletion) tx.delete(key)
     else tx.put(key, value)
-    if (isNew) tx.put(`${tenant}last-id`, String(last + 1))
+    if (isNew && drawn === null) tx.put(counter, String(last + 1))
   })
 }
 
@@ -32,7 +35,8 @@ export function deskFault(state: DeskState): string | null {
   for (const [key, value] of state) {
     const [, tenant, id] = /^(\w\/)tickets\/(\d+)$/.exec(key) ?? []
     if (id === undefined) continue
-    if (Number(id) > Number(state.get(`${tenant}last-id`) ?? 0)) return `the counter would issue the id of ${key} again`
+    if (Number(id) > Number(state.get(`${tenant}ids/last`) ?? 0))
+      return `the counter would issue the id of ${key} again`
     for (const entry of indexKeysOf(key, value))
       if (!entries.delete(entry) || state.get(entry) !== key) return `${entry} does not point to ${key}`
   }

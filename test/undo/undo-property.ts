@@ -17,7 +17,7 @@ interface Commit {
   readonly state: DeskState
 }
 
-const prefixes = ['', 'seats/', 'by-status/closed/', ...tenants.map(tenant => `${tenant}tickets/`)]
+const prefixes = ['', 'seats/', 'by-status/closed/', 'b/', 'b/ids/', ...tenants.map(tenant => `${tenant}tickets/`)]
 
 /** Returns how many transactions were taken back and kept in the rounds that are compared with the model. */
 export async function checkUndoProperty(seed: number): Promise<{ undone: number; kept: number }> {
@@ -51,7 +51,8 @@ class Trial {
 
   async compareWithModel(): Promise<void> {
     const after = await this.#write(4)
-    const until = await this.#write(16)
+    // The span may end between an increment and the ticket that uses its number.
+    const until = Math.max(after, (await this.#write(16)) - this.#random.below(2))
     const last = await this.#write(3)
     const terms = { prefix: this.#prefix(), after, until: this.#random.chance(0.5) ? until : undefined }
     const expected = modelOf(this.#commits, terms)
@@ -169,14 +170,17 @@ class Trial {
 function modelOf(commits: readonly Commit[], { prefix, after, until = commits.length }: SimulatedTerms) {
   const result = { state: new Map(commits.at(-1)!.state), kept: [] as number[], undone: 0 }
   const staying = new Set<string>()
+  let doesPutStay = false
   for (let revision = commits.length - 1; revision > after; revision--) {
-    const { keys } = commits[revision]!
+    const { keys, state } = commits[revision]!
+    const isIncrement = keys.every(key => key.endsWith('/ids/last'))
     const isSelected = revision <= until && keys.some(key => key.startsWith(prefix))
-    if (isSelected && !keys.some(key => staying.has(key))) {
+    if (isSelected && !keys.some(key => staying.has(key)) && !(isIncrement && doesPutStay)) {
       for (const key of keys) setOrDelete(result.state, key, commits[revision - 1]!.state.get(key) ?? null)
       result.undone++
     } else {
       for (const key of keys) staying.add(key)
+      doesPutStay ||= keys.some(key => state.has(key))
       if (isSelected) result.kept.push(revision)
     }
   }

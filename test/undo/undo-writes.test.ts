@@ -112,6 +112,45 @@ t.test('a quota stops the run between two transactions, and the next run continu
   t.same(await values(), ['a', 'b', 'c'])
 })
 
+t.test('an increment stays as long as a later put does, even outside of the selection', async t => {
+  const { sim, db, undo, values } = await start()
+  await sim.end(db.increment('k/last', 50))
+  await sim.end(db.put('tickets/50', 'open'))
+  await sim.end(db.increment('k/last'))
+  await sim.end(db.put('k/51', 'open'))
+  await sim.end(db.lock('no record'))
+  const mistake = { prefix: 'k/', after: 1, until: 5 }
+  const kept = [{ revision: 2, reason: 'counterInUse', key: 'k/last', changedAt: 3 }]
+  t.match(await undo.run(mistake), { undone: 2, kept })
+  t.same(await values(), ['50'])
+  await undo.run({ prefix: 'tickets/', after: 2 })
+  t.match(await undo.run(mistake), { undone: 1, alreadyUndone: 2 })
+  t.same(await values(), [])
+})
+
+t.test('a job keeps an increment until it is completed', async t => {
+  const { sim, db, undo } = await start()
+  const queue = createQueue<number>(db, 'create-ticket')
+  await sim.end(queue.add((await sim.end(db.increment('k/last'))).value))
+  t.match(await undo.run({ prefix: 'k/', after: 1 }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
+  queue.work(() => {})
+  await sim.rest(5_000)
+  t.match(await undo.run({ prefix: 'k/', after: 1 }), { undone: 1 })
+})
+
+t.test('reversing an undo brings no record back without its counter', async t => {
+  const { sim, db, undo, revision, values } = await start()
+  await sim.end(db.increment('ids/last'))
+  await sim.end(db.put('k/1', 'open'))
+  await undo.run({ prefix: '', after: 1 })
+  const end = await revision()
+  const kept = [{ revision: 4, reason: 'counterSetBack', key: 'ids/last', changedAt: 5 }]
+  for (const until of [4, end]) t.match(await undo.run({ prefix: 'k/', after: 3, until }), { undone: 0, kept })
+  t.match(await undo.run({ prefix: '', after: 3, until: end }), { undone: 2 })
+  t.same(await values(), ['open'])
+  t.match(await undo.run({ prefix: 'ids/', after: end }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
+})
+
 t.test('a receipt of an unknown format is refused', async t => {
   const { sim, db, undo } = await start()
   await sim.end(db.put(receiptKey, 'x'))

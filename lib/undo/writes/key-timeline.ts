@@ -12,7 +12,7 @@ export interface TimelineWrite {
   isInEffect: boolean
 }
 
-/** The timeline of a key, which begins with the first selected transaction that has changed it. */
+/** The timeline of a key, which begins with the first of its writes that the run follows. */
 export class KeyTimeline {
   /** The key, with one character for each byte. */
   readonly key: string

@@ -5,13 +5,15 @@
 // means that the key itself need not stay.
 //
 // A receipt is this msgpack array:
-//   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...]].
+//   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...], raised | null, lowered | null].
+// The last two are the keys of a counter that the transaction has raised, and of one that it has set back.
 import { isBytes } from '../../base/bytes.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { reservedPrefix } from '../../client/reserved-keys.ts'
 import { malformedError, readList, readNumber } from '../../protocol/kv/fields.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
+import type { CounterKeys } from './counter-rule.ts'
 import type { PastTransaction, UndoSelection } from './past-transaction.ts'
 
 /** The key lies among those of locks, because typed namespaces of earlier releases already leave these out. */
@@ -26,20 +28,23 @@ export interface UndoReceipt {
   /** The last revision that the run had read when it decided on this transaction. */
   readonly decidedAt: number
   readonly rewinds: readonly Rewind[]
+  readonly counters: CounterKeys
 }
 
-export function packReceipt({ selection, decidedAt, rewinds }: UndoReceipt): Uint8Array {
+export function packReceipt({ selection, decidedAt, rewinds, counters }: UndoReceipt): Uint8Array {
   const { from, to, after, until, isOpenEnded } = selection
   const keys = rewinds.map(([key, revision]) => [keyBytes(key), revision])
   return pack([
     format,
     keyBytes(from),
-    to === null ? null : keyBytes(to),
+    bytesOrNull(to),
     after,
     until,
     Number(isOpenEnded),
     decidedAt,
-    keys
+    keys,
+    bytesOrNull(counters.raised),
+    bytesOrNull(counters.lowered)
   ])
 }
 
@@ -51,14 +56,16 @@ export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt |
   const bytes = changes.find(({ key }) => key === receiptKey)?.value
   if (bytes == null) return null
   try {
-    const [version, from, to, after, until, isOpenEnded, decidedAt, keys] = readList(unpack(bytes), 'a receipt')
+    const fields = readList(unpack(bytes), 'a receipt')
+    const [version, from, to, after, until, isOpenEnded, decidedAt, keys, raised, lowered] = fields
     if (version !== format) throw malformedError('another format')
-    const range = { from: textOf(from), to: to === null ? null : textOf(to) }
+    const range = { from: textOf(from), to: textOrNull(to) }
     const pairs = readList(keys, 'a receipt').map(pair => readList(pair, 'a receipt'))
     return {
       selection: { ...range, after: revisionOf(after), until: revisionOf(until), isOpenEnded: isOpenEnded === 1 },
       decidedAt: revisionOf(decidedAt),
-      rewinds: pairs.map(([key, before]) => [textOf(key), revisionOf(before)])
+      rewinds: pairs.map(([key, before]) => [textOf(key), revisionOf(before)]),
+      counters: { raised: textOrNull(raised), lowered: textOrNull(lowered) }
     }
   } catch (cause) {
     throw new UsageError(
@@ -66,6 +73,14 @@ export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt |
       { cause }
     )
   }
+}
+
+function bytesOrNull(key: string | null): Uint8Array | null {
+  return key === null ? null : keyBytes(key)
+}
+
+function textOrNull(field: MsgpackValue | undefined): string | null {
+  return field === null ? null : textOf(field)
 }
 
 function textOf(field: MsgpackValue | undefined): string {

@@ -2,6 +2,7 @@
 //
 // It holds the entries that the selected transactions have replaced, because the writes of the undo may push them out
 // of the history. Of other transactions it keeps only the revisions at which they have changed one of those keys.
+// After a selected increment, it also follows the puts to other keys, as `counter-rule.ts` requires.
 import { encodeText } from '../../client/encoding.ts'
 import { reservedRangeOf } from '../../client/reserved-keys.ts'
 import type { LeaseId } from '../../protocol/kv/fields.ts'
@@ -10,13 +11,12 @@ import { decodeJob, isMalformed } from '../../queue/format/job-record.ts'
 import { splitQueueKey } from '../../queue/format/queue-keys.ts'
 import { isRun } from '../../queue/format/schedule-times.ts'
 import { keyText } from '../../storage/rows/row-format.ts'
-import { KeyTimeline, type TimelineWrite } from './key-timeline.ts'
+import { type CounterKeys, CounterRule, type FollowedWrite, isIncrement } from './counter-rule.ts'
+import { KeyTimeline } from './key-timeline.ts'
 import type { PastChange, PastTransaction, ReplacedEntry, UndoSelection } from './past-transaction.ts'
 import { receiptKey, receiptOf, type UndoReceipt } from './receipt.ts'
 
-export interface SelectedWrite {
-  readonly timeline: KeyTimeline
-  readonly write: TimelineWrite
+export interface SelectedWrite extends FollowedWrite {
   /** The entry that an undo restores; null if it deletes the key. */
   readonly previous: ReplacedEntry | null
 }
@@ -29,12 +29,15 @@ export interface SelectedTransaction {
   readonly addedJobs: readonly (readonly SelectedWrite[])[]
   /** The number of jobs that it has changed in a way that is never taken back, such as a completion. */
   readonly otherJobs: number
-  /** True if it has done nothing but add 1 to a number, as a counter of ids does. */
-  readonly isIncrement: boolean
+  /** The counters that it has changed apart from the records that may use their numbers. */
+  readonly counters: CounterKeys
+  /** True if an undo has committed it. */
+  readonly isUndo: boolean
 }
 
-/** A counter has no more characters than this. */
-const numberLengthMax = 17
+const noCounters: CounterKeys = { raised: null, lowered: null }
+/** Limits the memory for puts that are not selected. Further ones count as staying, even if they are taken back. */
+const otherPutsMax = 100_000
 
 /** The transactions of a selection. Pass every transaction after `selection.after` to `take`, in order. */
 export class SelectedTransactions {
@@ -43,7 +46,10 @@ export class SelectedTransactions {
   list: SelectedTransaction[] = []
   /** The leases that have expired while a followed key was attached to them. */
   readonly expiredLeases = new Set<LeaseId>()
+  readonly counterRule = new CounterRule()
   readonly #timelines = new Map<string, KeyTimeline>()
+  #hasIncrement = false
+  #otherPuts = 0
 
   constructor(selection: UndoSelection) {
     this.selection = selection
@@ -55,11 +61,15 @@ export class SelectedTransactions {
     if (receipt !== null && revision <= this.selection.until) this.#adoptEnd(receipt.selection)
     if (receipt !== null && !this.#isOrdinaryWrite(revision, receipt)) {
       for (const [key, target] of receipt.rewinds) this.#timelines.get(key)?.rewind(revision, target, receipt.decidedAt)
+      if (!isSameCommand(receipt.selection, this.selection)) this.counterRule.reconsiderPuts()
     } else if (!isExpiry) {
       const written = receipt === null ? transaction : withAbsentKeys(transaction, receipt)
       for (const { key } of written.changes) this.#timelines.get(key)?.write(revision)
-      if (this.#isSelected(written)) this.#select(written)
+      const isSelected = this.#isSelected(written)
+      if (this.#hasIncrement) this.#notePuts(written, isSelected)
+      if (isSelected) this.#select(written, receipt)
     }
+    if (receipt !== null) this.#noteReset(revision, receipt)
     for (const { key, value, leaseId } of changes) {
       const timeline = this.#timelines.get(key)
       if (timeline === undefined) continue
@@ -72,9 +82,8 @@ export class SelectedTransactions {
 
   /** A repeated command without an end must not take back what the application has written since its first run. */
   #adoptEnd(earlier: UndoSelection): void {
-    const { from, to, after, isOpenEnded } = this.selection
-    if (!isOpenEnded || !earlier.isOpenEnded || earlier.from !== from || earlier.to !== to || earlier.after !== after)
-      return
+    const { isOpenEnded } = this.selection
+    if (!isOpenEnded || !earlier.isOpenEnded || !isSameCommand(earlier, this.selection)) return
     this.selection = earlier
     this.list = this.list.filter(({ revision }) => revision <= earlier.until)
   }
@@ -92,33 +101,63 @@ export class SelectedTransactions {
     )
   }
 
-  #select({ revision, changes }: PastTransaction): void {
+  #notePuts({ revision, changes }: PastTransaction, isSelected: boolean): void {
+    for (const { key, value } of changes) {
+      const isJob = isJobRecord(key)
+      if (value === null || (!isJob && reservedRangeOf(key) !== null)) continue
+      const followed = isSelected || ++this.#otherPuts <= otherPutsMax ? this.#followKey(revision, key) : null
+      this.counterRule.addPut({ revision, followed, isJob })
+    }
+  }
+
+  #noteReset(revision: number, receipt: UndoReceipt): void {
+    const key = receipt.counters.lowered
+    if (key === null) return
+    const target = Math.min(...receipt.rewinds.map(([, before]) => before))
+    const followed = this.#isOrdinaryWrite(revision, receipt) ? this.#followKey(revision, key) : null
+    this.counterRule.resets.push({ revision, followed, key, target })
+  }
+
+  #select({ revision, changes }: PastTransaction, receipt: UndoReceipt | null): void {
     const follow = (change: PastChange): SelectedWrite => this.#follow(revision, change)
     const reserved = new Map(changes.filter(({ key }) => reservedRangeOf(key) !== null).map(each => [each.key, each]))
-    const records = [...reserved.values()].filter(({ key }) => isRecordKey(splitQueueKey(key)?.rest ?? ''))
+    const records = [...reserved.values()].filter(({ key }) => isJobRecord(key))
     const addedJobs = records.flatMap(record => {
       const position = reserved.get(positionOfAddedJob(record) ?? '')
       return position?.previous === null ? [[follow(record), follow(position)]] : []
     })
     const writes = changes.filter(({ key }) => !reserved.has(key)).map(follow)
-    const isIncrement = changes.length === 1 && addsOne(changes[0]!)
-    this.list.push({ revision, writes, addedJobs, otherJobs: records.length - addedJobs.length, isIncrement })
+    const hasOnlyIncrements = reserved.size === 0 && changes.every(isIncrement)
+    const counters = receipt?.counters ?? (hasOnlyIncrements ? { raised: changes[0]!.key, lowered: null } : noCounters)
+    this.#hasIncrement ||= counters.raised !== null
+    const otherJobs = records.length - addedJobs.length
+    this.list.push({ revision, writes, addedJobs, otherJobs, counters, isUndo: receipt !== null })
   }
 
   #follow(revision: number, { key, previous }: PastChange): SelectedWrite {
+    const { timeline, write } = this.#followKey(revision, key)
+    // The value may be a view into a whole message. Small buffers share a pool, which needs the least memory.
+    return { timeline, write, previous: previous && { ...previous, value: Buffer.from(previous.value) } }
+  }
+
+  #followKey(revision: number, key: string): FollowedWrite {
     let timeline = this.#timelines.get(key)
     if (timeline === undefined) {
       timeline = new KeyTimeline(key)
       timeline.write(revision)
       this.#timelines.set(key, timeline)
     }
-    // The value may be a view into a whole message. Small buffers share a pool, which needs the least memory.
-    return {
-      timeline,
-      write: timeline.newest!,
-      previous: previous && { ...previous, value: Buffer.from(previous.value) }
-    }
+    return { timeline, write: timeline.newest! }
   }
+}
+
+/** Compares everything but the end of the span. */
+function isSameCommand(one: UndoSelection, other: UndoSelection): boolean {
+  return one.from === other.from && one.to === other.to && one.after === other.after
+}
+
+function isJobRecord(key: string): boolean {
+  return isRecordKey(splitQueueKey(key)?.rest ?? '')
 }
 
 /**
@@ -139,9 +178,4 @@ function positionOfAddedJob({ key, value, previous }: PastChange): string | null
   const job = previous === null && value !== null ? decodeJob(value) : null
   if (job === null || isMalformed(job) || isRun(job) || job.isHolder === true) return null
   return splitQueueKey(key)!.prefix + keyText(encodeText(job.position))
-}
-
-function addsOne({ value, previous, leaseId }: PastChange): boolean {
-  const numberOf = (bytes: Uint8Array): number => (bytes.length > numberLengthMax ? Number.NaN : Number(keyText(bytes)))
-  return value !== null && leaseId === 0 && numberOf(value) === (previous === null ? 0 : numberOf(previous.value)) + 1
 }

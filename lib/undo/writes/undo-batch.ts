@@ -2,28 +2,29 @@
 //
 // The rule: a transaction is taken back only if, for each of its keys, its write is the newest one that is in effect.
 // Transactions are decided newest first. One that is kept stays the newest write of its keys, so the same rule also
-// keeps the older transactions that share a key with it.
+// keeps the older transactions that share a key with it. `counter-rule.ts` adds a rule for counters of ids.
 import { commandBytesMax } from '../../client/write/write-batch.ts'
 import { keyBytesMax } from '../../protocol/kv/fields.ts'
 import type { RestoredExpiry } from '../restored-expiry.ts'
+import type { CounterKeys, CounterObstacle, FindCounterObstacle, FollowedWrite } from './counter-rule.ts'
 import type { KeyTimeline, TimelineWrite } from './key-timeline.ts'
 import type { ReplacedEntry } from './past-transaction.ts'
 import type { SelectedTransaction, SelectedWrite } from './selected-transactions.ts'
 
 /** A transaction has 10,000 steps, of which each key needs two. It can grant 4,096 leases, and a key may need one. */
 const keysMax = 4_000
-/** The rest is for the receipt, which includes the bounds of the selected range. */
-const bytesMax = commandBytesMax - 2 * keyBytesMax - 1_024
+/** The rest is for the receipt, which includes the bounds of the selected range and the keys of two counters. */
+const bytesMax = commandBytesMax - 4 * keyBytesMax - 1_024
 /** An upper bound for the numbers and headers that the undo of one key adds to a transaction. */
 const encodingBytes = 80
 
 /** A selected transaction that is not taken back. */
 export interface KeptTransaction {
   readonly revision: number
-  readonly reason: 'conflict' | 'unknownTtl' | 'tooLarge'
+  readonly reason: 'conflict' | 'unknownTtl' | 'tooLarge' | CounterObstacle['reason']
   /** A key to which the reason applies, with one character for each byte. */
   readonly key: string
-  /** For a conflict: the revision of the newest write to that key that is kept. */
+  /** For a conflict or a counter: the revision of the later write that stays. */
   readonly changedAt?: number
   /** True if a run in pages has taken back some of its keys. */
   readonly isPartial: boolean
@@ -69,12 +70,20 @@ export class UndoBatch {
   /** For each key, the oldest write that the batch takes back. The key gets the entry that this write has replaced. */
   readonly oldest = new Map<KeyTimeline, SelectedWrite>()
   readonly expiryOf: (entry: ReplacedEntry) => RestoredExpiry
+  /** The counters that this batch changes, for its receipt. */
+  counters: CounterKeys = { raised: null, lowered: null }
   readonly #isPaged: boolean
+  readonly #findCounterObstacle: FindCounterObstacle
 
   /** @param isPaged - Allows the batch to take back a part of a transaction that is too large for it. */
-  constructor(expiryOf: (entry: ReplacedEntry) => RestoredExpiry, isPaged: boolean) {
+  constructor(
+    expiryOf: (entry: ReplacedEntry) => RestoredExpiry,
+    isPaged: boolean,
+    findCounterObstacle: FindCounterObstacle
+  ) {
     this.expiryOf = expiryOf
     this.#isPaged = isPaged
+    this.#findCounterObstacle = findCounterObstacle
   }
 
   /** Decides the next older transaction, and adds its writes if they can be taken back. */
@@ -96,6 +105,8 @@ export class UndoBatch {
     }
     const changed = writes.find(write => !isNewest(write))
     if (changed !== undefined) return keep('conflict', changed)
+    const obstacle = this.#findCounterObstacle(transaction, write => this.#takesBack(write))
+    if (obstacle !== null) return { kind: 'kept', kept: { revision: transaction.revision, ...obstacle, isPartial } }
     const withoutTtl = writes.find(({ previous }) => previous !== null && this.expiryOf(previous) === 'unknownTtl')
     if (withoutTtl !== undefined) return keep('unknownTtl', withoutTtl)
     const space = new TransactionSpace()
@@ -105,8 +116,15 @@ export class UndoBatch {
     if (!isWhole && !this.#isPaged) return keep('tooLarge', first)
 
     for (const write of [...fitting, ...fittingJobs.flat()]) this.oldest.set(write.timeline, write)
+    const { raised, lowered } = transaction.counters
+    this.counters = { raised: lowered ?? this.counters.raised, lowered: raised ?? this.counters.lowered }
     const untouchedJobs = transaction.otherJobs + jobs.length - waitingJobs.length
     return { kind: isWhole ? 'undone' : 'page', writes: fitting, removedJobs: fittingJobs.length, untouchedJobs }
+  }
+
+  #takesBack({ timeline, write }: FollowedWrite): boolean {
+    const undone = this.oldest.get(timeline)
+    return undone !== undefined && undone.write.revision <= write.revision
   }
 
   /** The newest write to a key that is in effect once the batch has been committed. */

@@ -22,10 +22,11 @@ export class UndoReport {
     if (decision.kind !== 'undone' && decision.kind !== 'page') return
     this.removedJobs += decision.removedJobs
     if (decision.kind === 'undone') this.untouchedJobs += decision.untouchedJobs
+    const { raised } = transaction.counters
     for (const { timeline, previous } of decision.writes) {
       if (previous === null) this.keys.set(timeline.key, 'absent')
       else this.keys.set(timeline.key, expiryOf(previous) === 'expired' ? 'expired' : previous.value)
-      if (transaction.isIncrement) this.counters.add(timeline.key)
+      if (raised === timeline.key || (raised !== null && !transaction.isUndo)) this.counters.add(timeline.key)
     }
   }
 }

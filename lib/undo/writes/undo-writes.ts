@@ -30,6 +30,8 @@ export interface UndoWritesTerms extends Pick<UndoSelection, 'from' | 'to' | 'af
   readonly isPreview: boolean
   /** Takes back a transaction in several steps if its undo is too large for one. */
   readonly isPaged?: boolean | undefined
+  /** Takes transactions back even if a counter may then issue an id that is in use. */
+  readonly allCounters?: boolean | undefined
   /** The ttl for entries whose remaining time is unknown, in milliseconds. Without it, their transactions are kept. */
   readonly ttlMs?: number | undefined
   /** The wall clock, in milliseconds since 1970. */
@@ -143,13 +145,14 @@ class UndoRun {
   }
 
   async #emptyBatchFor(transactions: readonly SelectedTransaction[]): Promise<UndoBatch> {
-    const { now, ttlMs, isPaged = false } = this.#terms
+    const { now, ttlMs, isPaged = false, allCounters = false } = this.#terms
     const entries = transactions.flatMap(({ writes }) => writes.flatMap(({ previous }) => previous ?? []))
     const terms = { living: await livingLeases(this.#db, entries), now: now(), ttlMs }
-    const { expiredLeases } = this.#selected
+    const { expiredLeases, counterRule, selection } = this.#selected
     return new UndoBatch(
       entry => (expiredLeases.has(entry.leaseId) ? 'expired' : restoredExpiry(entry, terms)),
-      isPaged
+      isPaged,
+      allCounters ? () => null : counterRule.beginBatch(selection)
     )
   }
 
@@ -174,7 +177,7 @@ class UndoRun {
     return hasSucceeded
   }
 
-  async #send({ oldest, expiryOf }: UndoBatch, decidedAt: number): Promise<boolean> {
+  async #send({ oldest, expiryOf, counters }: UndoBatch, decidedAt: number): Promise<boolean> {
     const writes = [...oldest.values()]
     const unchanged = writes.map(({ timeline }) => cmp(keyBytes(timeline.key)).modRevision.eq(timeline.modRevision))
     const operations = writes.map(({ timeline, previous }) => {
@@ -184,9 +187,8 @@ class UndoRun {
       return typeof expiry === 'string' ? op.delete(key) : putOfAnySize(key, previous.value, expiry)
     })
     const rewinds = writes.map(({ timeline, write }) => [timeline.key, write.revision] as const)
-    const receipt = op.put(receiptKey, packReceipt({ selection: this.#selected.selection, decidedAt, rewinds }), {
-      ttl: receiptTtl
-    })
+    const { selection } = this.#selected
+    const receipt = op.put(receiptKey, packReceipt({ selection, decidedAt, rewinds, counters }), { ttl: receiptTtl })
     const { succeeded } = await this.#db
       .txn()
       .if(...unchanged)

@@ -15,6 +15,7 @@ export const undo: readonly Mutant[] = [
     'changed = writes.slice(0, 1).find('
   ),
   inUndo('undo-conflicts-with-its-own-batch', 'undo-batch.ts', 'undone.write.replaced', 'timeline.newest'),
+  inUndo('undo-sets-back-a-counter-in-use', 'counter-rule.ts', 'putAt > revision', 'putAt < 0'),
   inUndo('undo-commits-without-comparisons', 'undo-writes.ts', '.if(...unchanged)', '.if()'),
   inUndo(
     'undo-leaves-keys-outside-the-prefix',
