@@ -117,7 +117,11 @@ await t.test('a user who may not read all keys is refused', async t => {
   const { revision } = await store.db.txn().then(op.put('own/1', ''), op.put('index/1', '')).commit()
   await auth.addRole('own')
   await auth.grantPermission('own', 'readwrite', { prefix: 'own/' })
-  for (const name of ['root', 'own']) {
+  await auth.addRole('operator')
+  await auth.grantPermission('operator', 'read', { prefix: '' })
+  for (const prefix of ['own/', 'index/']) await auth.grantPermission('operator', 'write', { prefix })
+  await run('role', 'grant-permission', 'operator', 'write', 'stretto-undo')
+  for (const name of ['root', 'own', 'operator']) {
     await auth.addUser(name, 'secret')
     await auth.grantRole(name, name)
   }
@@ -128,7 +132,7 @@ await t.test('a user who may not read all keys is refused', async t => {
       env: { STRETTO_PASSWORD: 'secret' }
     })
   t.match(await as('own'), { code: 7, err: /permission to read all keys/ })
-  t.match(await as('root'), { code: 0, out: /"keys":2,/ })
+  t.match(await as('operator'), { code: 0, out: /"keys":2,/ })
 })
 
 await store.stop()

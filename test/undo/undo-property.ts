@@ -86,6 +86,8 @@ class Trial {
     if (isKilled) first.kill()
     await sim.end(Promise.all([writing, this.#undo.start(terms).result, isKilled || ended]))
     crashed?.start()
+    // The receipt of a killed run would otherwise expire in a later round, which counts revisions.
+    await sim.end(this.#db.delete(receiptKey))
     await this.#observe()
     const written = new Set<string>()
     for (const { keys, isUndo, state } of this.#commits.slice(terms.until + 1)) {

@@ -107,6 +107,8 @@ t.test('a quota stops the run between two transactions, and the next run continu
   await sim.end(db.quotas.set('k/', { maxKeys: 2 }))
   await t.rejects(undo.run({ prefix: 'k/', after: 2 }), { code: 'QUOTA_EXCEEDED' })
   t.same(await values(), ['c'])
+  await sim.rest(3_000)
+  t.equal(await sim.end(db.count({ prefix: receiptKey })), 0, 'no receipt keeps the names of keys from being erased')
   await sim.end(db.quotas.set('k/', { maxKeys: 3 }))
   t.match(await undo.run({ prefix: 'k/', after: 2 }), { undone: 1, alreadyUndone: 1 })
   t.same(await values(), ['a', 'b', 'c'])

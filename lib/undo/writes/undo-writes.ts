@@ -52,8 +52,11 @@ export interface UndoWritesResult {
 
 /** Batches grow from one transaction to this size, and shrink when the application changes their keys meanwhile. */
 const batchKeysMax = 1_024
-/** The cluster removes the last receipt of an interrupted run after this time. */
-const receiptTtl = '1m'
+/**
+ * The cluster removes the last receipt of an interrupted run after this time. It is the shortest possible ttl, because a
+ * receipt contains names of keys, which a physical compaction cannot erase while it exists.
+ */
+const receiptTtl = '1s'
 
 /** @throws UsageError; StrettoError, such as COMPACTED, PERMISSION_DENIED and QUOTA_EXCEEDED */
 export async function undoWrites(db: Client<Uint8Array>, terms: UndoWritesTerms): Promise<UndoWritesResult> {
