@@ -64,7 +64,8 @@ export class ClusterHistoryReader {
     const terms = { prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw' } as const
     this.#watch ??= this.#db.watch(terms)[Symbol.asyncIterator]()
     const next = await this.#watch.next()
-    if (next.done === true) throw new StrettoError('STOPPED', 'the client was closed while it read the history')
+    if (next.done === true)
+      throw new StrettoError('STOPPED', 'the client was closed while it read the history', { fate: 'not-applied' })
     return next.value
   }
 

@@ -5,7 +5,8 @@
 // means that the key itself need not stay.
 //
 // A receipt is this msgpack array:
-//   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...], raised | null, lowered | null].
+//   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...],
+//    raised | null, lowered | null].
 // The last two are the keys of a counter that the transaction has raised, and of one that it has set back.
 import { isBytes } from '../../base/bytes.ts'
 import { UsageError } from '../../base/usage-error.ts'

@@ -53,8 +53,8 @@ export interface UndoWritesResult {
 /** Batches grow from one transaction to this size, and shrink when the application changes their keys meanwhile. */
 const batchKeysMax = 1_024
 /**
- * The cluster removes the last receipt of an interrupted run after this time. It is the shortest possible ttl, because a
- * receipt contains names of keys, which a physical compaction cannot erase while it exists.
+ * The cluster removes the last receipt of an interrupted run after this time. It is the shortest possible ttl, because
+ * a receipt contains names of keys, which a physical compaction cannot erase while it exists.
  */
 const receiptTtl = '1s'
 
