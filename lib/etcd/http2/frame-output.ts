@@ -12,7 +12,7 @@ const pongMs = 10
 /** After this time the answer is sent alone. Most calls have been answered by then, and clients wait for seconds. */
 const lonePongMs = 100
 
-/** An empty header, for a frame that has its own already. */
+/** Marks a frame whose bytes already include its header. */
 const none = -1
 
 /** Collects the outgoing frames of one connection, and writes them together. */
