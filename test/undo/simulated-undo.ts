@@ -16,7 +16,11 @@ export class SimulatedUndo {
     this.#sim = sim
   }
 
-  start({ prefix, ...terms }: SimulatedTerms): {
+  /** @param afterRead - Stalls the run each time that it has learned the current revision. */
+  start(
+    { prefix, ...terms }: SimulatedTerms,
+    afterRead?: () => Promise<void>
+  ): {
     readonly result: Promise<UndoWritesResult>
     readonly kill: () => void
   } {
@@ -26,6 +30,8 @@ export class SimulatedUndo {
     const env = world.env(processRun, world.random(name))
     const parts = { env, net: new MemoryNet(memoryNetwork, env, name) }
     const db = new Client<Uint8Array>(parts, endpoints, { valueEncoding: 'bytes', timeout: 60_000 })
+    const read = db.read.bind(db)
+    if (afterRead !== undefined) Object.assign(db, { read: (key: string) => read(key).finally(afterRead) })
     const range = { from: prefix, to: prefix === '' ? null : `${prefix.slice(0, -1)}0` }
     const result = undoWrites(db, { ...range, isPreview: false, now: () => world.now, ...terms }).finally(
       () => void db.close()

@@ -171,3 +171,19 @@ t.test('writes that an undo has not seen do not count as taken back', async t =>
     [false, true, true]
   )
 })
+
+t.test('a stalled run does not bring back a key whose creation another run has taken back', async t => {
+  for (const stallsAt of [1, 2]) {
+    const { sim, db, undo, values } = await start()
+    await sim.end(db.put('k/a', 'created'))
+    const { revision: until } = await sim.end(db.delete('k/a'))
+    let reads = 0
+    const stall = async (): Promise<void> => {
+      if (++reads === stallsAt) await undo.start({ prefix: 'k/', after: 1, until }).result
+    }
+    const { report } = await sim.end(undo.start({ prefix: 'k/', after: until - 1, until }, stall).result)
+    t.match(report, { undone: 0, alreadyUndone: 1 })
+    t.same(await values(), [])
+    t.equal(await sim.end(db.get(receiptKey)), null)
+  }
+})

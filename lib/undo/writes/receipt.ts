@@ -55,7 +55,7 @@ export function packReceipt({ selection, decidedAt, rewinds, counters }: UndoRec
  */
 export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt | null {
   const bytes = changes.find(({ key }) => key === receiptKey)?.value
-  if (bytes == null) return null
+  if (bytes == null || bytes.length === 0) return null
   try {
     const fields = readList(unpack(bytes), 'a receipt')
     const [version, from, to, after, until, isOpenEnded, decidedAt, keys, raised, lowered] = fields

@@ -7,6 +7,8 @@
 // Invariants:
 // - A commit takes back only whole transactions, unless the user allows pages. So a run may end after any commit.
 // - A commit compares the revision of each of its keys, so it never overwrites an entry that the decision has not seen.
+// - An absent key has no revision that would show whether another run has taken back its deletion and its creation
+//   meanwhile. So a commit with such a key also compares the revision of the receipt, which every other run changes.
 // - The history alone says what has been taken back (`receipt.ts`). A run learns of its own commits in the same way as
 //   of those of an earlier or a concurrent run, so a repeated run needs no saved state.
 import { StrettoError } from '../../base/errors.ts'
@@ -57,6 +59,8 @@ const batchKeysMax = 1_024
  * a receipt contains names of keys, which a physical compaction cannot erase while it exists.
  */
 const receiptTtl = '1s'
+/** An empty receipt names no keys, and must outlast the next decision even on a slow machine. */
+const emptyReceiptTtl = '1h'
 
 /** @throws UsageError; StrettoError, such as COMPACTED, PERMISSION_DENIED and QUOTA_EXCEEDED */
 export async function undoWrites(db: Client<Uint8Array>, terms: UndoWritesTerms): Promise<UndoWritesResult> {
@@ -98,6 +102,8 @@ class UndoRun {
   readonly #selected: SelectedTransactions
   readonly #history: ClusterHistoryReader
   #hasWritten = false
+  /** The revision of the receipt when the history was last read; 0 if there was none. */
+  #receiptRevision = 0
 
   constructor(
     db: Client<Uint8Array>,
@@ -161,16 +167,28 @@ class UndoRun {
 
   /** Returns false if a key or a lease has changed since the decision, so that the batch must be decided again. */
   async #commit(batch: UndoBatch): Promise<boolean> {
+    const hasAbsentKey = [...batch.oldest.keys()].some(({ modRevision }) => modRevision === 0)
+    const receiptRevision = hasAbsentKey ? this.#receiptRevision : null
+    if (receiptRevision === 0) {
+      // Another run could write a receipt and delete it again unnoticed, so there has to be one to compare.
+      await this.#db.put(receiptKey, new Uint8Array(0), { ttl: emptyReceiptTtl })
+      this.#hasWritten = true
+      await this.#catchUp()
+      return false
+    }
     const decidedAt = this.#history.reached
     let hasSucceeded: boolean | null = null
     try {
-      hasSucceeded = await this.#send(batch, decidedAt)
+      hasSucceeded = await this.#send(batch, decidedAt, receiptRevision)
     } catch (error) {
       // After SESSION_EXPIRED the answer is lost, but the history shows whether the batch was applied.
       if (!(error instanceof StrettoError) || !['LEASE_NOT_FOUND', 'SESSION_EXPIRED'].includes(error.code)) throw error
     }
     await this.#catchUp()
-    if (hasSucceeded === false && [...batch.oldest.keys()].every(({ changedAt }) => changedAt <= decidedAt))
+    const hasChanged =
+      (hasAbsentKey && receiptRevision !== this.#receiptRevision) ||
+      [...batch.oldest.keys()].some(({ changedAt }) => changedAt > decidedAt)
+    if (hasSucceeded === false && !hasChanged)
       throw new StrettoError(
         'CORRUPT',
         'the keys of the cluster do not match the writes that were read: check the backup'
@@ -180,9 +198,14 @@ class UndoRun {
     return hasSucceeded
   }
 
-  async #send({ oldest, expiryOf, counters }: UndoBatch, decidedAt: number): Promise<boolean> {
+  async #send(
+    { oldest, expiryOf, counters }: UndoBatch,
+    decidedAt: number,
+    receiptRevision: number | null
+  ): Promise<boolean> {
     const writes = [...oldest.values()]
     const unchanged = writes.map(({ timeline }) => cmp(keyBytes(timeline.key)).modRevision.eq(timeline.modRevision))
+    if (receiptRevision !== null) unchanged.push(cmp(receiptKey).modRevision.eq(receiptRevision))
     const operations = writes.map(({ timeline, previous }) => {
       const key = keyBytes(timeline.key)
       if (previous === null) return op.delete(key)
@@ -201,6 +224,8 @@ class UndoRun {
   }
 
   async #catchUp(): Promise<void> {
-    await this.#history.read((await this.#db.read(receiptKey)).revision)
+    const { entry, revision } = await this.#db.read(receiptKey)
+    this.#receiptRevision = entry?.modRevision ?? 0
+    await this.#history.read(revision)
   }
 }
