@@ -95,7 +95,7 @@ export class TypeComparison {
 
   #compare(old: Type, now: Type, use: Use, path: string): Findings {
     if (old.id === now.id) return none
-    const meant = this.#defaults.get(now.id)
+    const meant = this.#defaults.get(now.id) ?? this.#equalParameter(now)
     if (meant !== undefined) return this.#compare(old, meant, use, path)
     if (!isObject(old) || !isObject(now)) return this.#compareOnce(old, now, use, path)
     const key = `${old.id} ${now.id} ${use}`
@@ -105,6 +105,13 @@ export class TypeComparison {
     const findings = this.#compareOnce(old, now, use, path)
     this.#compared.set(key, findings)
     return findings
+  }
+
+  /** Returns `V` for an alias such as `NotInferred<V>`, if the compiler accepts each of the two for the other. */
+  #equalParameter(type: Type): Type | undefined {
+    if ((type.flags & TypeFlags.IndexedAccess) === 0) return undefined
+    const parameters = type.getAliasTypeArguments().filter(each => each.isTypeParameter())
+    return parameters.find(each => this.#accepts(each, type, 'read') && this.#accepts(each, type, 'given'))
   }
 
   #compareOnce(old: Type, now: Type, use: Use, path: string): Findings {

@@ -31,6 +31,7 @@ export const tickets: Store<{ createdAt: Date }> = db.sub('tickets/', Ticket)
 export function table<T>(rows: Store<T>, keyOf: (row: T) => string) {
   return { rows, archive: rows.namespace('old/'), save: (row: T) => rows.transact(tx => tx.put(keyOf(row), row)) }
 }
+export const spelledOut = <T,>(short: Store<T>, long: Store<T, T>): [Store<T, T>, Store<T>] => [short, long]
 export const byDate = table(db.sub('tickets/', Ticket), ticket => ticket.createdAt.toISOString())
 export const acceptsNumber: { createdAt: 1 } extends Parameters<typeof byDate.rows.put>[1] ? true : false = false
 `
