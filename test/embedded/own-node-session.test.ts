@@ -47,7 +47,8 @@ t.test('many reads at once, large values, signals and the end of the store', asy
   const { db } = store
   const keys = Array.from({ length: 300 }, (_, at) => `large/${at}`)
   const value = 'x'.repeat(100_000)
-  await Promise.all(keys.map(key => db.put(key, value)))
+  // A slow machine would refuse 30 MB of writes at once as overload.
+  for (const key of keys) await db.put(key, value)
   t.equal(await db.get('absent', session), null)
   const metrics = async (): Promise<string> => await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
   t.match(await metrics(), /^stretto_request_seconds_count\{operation="get",outcome="ok"\} 1$/m)
