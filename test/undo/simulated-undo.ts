@@ -31,7 +31,8 @@ export class SimulatedUndo {
     const parts = { env, net: new MemoryNet(memoryNetwork, env, name) }
     const db = new Client<Uint8Array>(parts, endpoints, { valueEncoding: 'bytes', timeout: 60_000 })
     const read = db.read.bind(db)
-    if (afterRead !== undefined) Object.assign(db, { read: (key: string) => read(key).finally(afterRead) })
+    if (afterRead !== undefined)
+      Object.assign(db, { read: (key: string) => read(key).then(result => afterRead().then(() => result)) })
     const range = { from: prefix, to: prefix === '' ? null : `${prefix.slice(0, -1)}0` }
     const result = undoWrites(db, { ...range, isPreview: false, now: () => world.now, ...terms }).finally(
       () => void db.close()

@@ -91,7 +91,12 @@ t.test('runs are merged up to a part of the size of the state', async t => {
 t.test('a tree of large rows merges later than one of small rows', async t => {
   const kindFor = (rowBytes: number, runs: number, runBytes: number) => {
     const part = { runs, newerBytes: (runs * runBytes) / 32, baseRows: (8 * mebibyte) / rowBytes }
-    const version = versionOf(runs, runBytes, Array(32).fill(part), 256 * mebibyte + runs * runBytes)
+    const version = versionOf(
+      runs,
+      runBytes,
+      Array.from({ length: 32 }, () => part),
+      256 * mebibyte + runs * runBytes
+    )
     return new MergePlanner().next(version)?.kind ?? null
   }
   t.same(
