@@ -15,7 +15,7 @@ function repository(t: Test, changelog: string): { readonly cwd: string; readonl
     'package-lock.json':
       '{ "version": "0.2.0", "packages": { "": { "version": "0.2.0" }, "ws": { "version": "8.0.0" } } }\n',
     'CHANGELOG.md': changelog,
-    test: { compat: { 'released-program.ts': "const released = [\n  'f7437fb'\n]\n" } }
+    test: { system: { compat: { 'released-program.ts': "const released = [\n  'f7437fb'\n]\n" } } }
   })
   const git = (...args: string[]): string => execFileSync('git', args, { cwd, encoding: 'utf8' }).trim()
   git('init', '--quiet')
