@@ -8,6 +8,7 @@
 //   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...],
 //    raised | null, lowered | null].
 // The last two are the keys of a counter that the transaction has raised, and of one that it has set back.
+// An empty value takes nothing back. It only gives the key a revision that the next transaction can compare.
 import { isBytes } from '../../base/bytes.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { reservedPrefix } from '../../client/reserved-keys.ts'
