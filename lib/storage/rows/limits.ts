@@ -13,7 +13,7 @@ export const stateLimits = {
   preservedBytesMax: 1_048_576,
   /** A log compaction shortens the history only if that saves the copying of this many bytes of values. */
   savedCopyBytesMin: 16_777_216,
-  /** From this size on, a flushed value stays in the cache only if its key is also read. */
+  /** From this size on, the cache is selective about values: it prefers those of keys that are read often. */
   largeValueBytes: 2_048,
   /** Versions in one history row. */
   versionsPerRowMax: 1_000,

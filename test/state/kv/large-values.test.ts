@@ -1,9 +1,10 @@
-// What the store saves for large values: reads of replaced values, and copies of them into the history.
+// What the store saves for large values: reads from disk, and copies into the cache and into the history.
 import { t } from 'tap'
 import { packWatch, readChanges } from '../../../lib/protocol/kv/watches.ts'
-import { unpack } from '../../../lib/protocol/msgpack.ts'
+import { type MsgpackValue, pack, unpack } from '../../../lib/protocol/msgpack.ts'
 import { StateTable } from '../../../lib/state/kv/table/state-table.ts'
 import { HistoryHarness } from '../../helpers/machine/kv-history-model.ts'
+import { packReadRequest } from '../../helpers/machine/pack-read-request.ts'
 import { bytes, del, plain, put, text } from './harness.ts'
 
 const large = (name: string): string => name.padEnd(100, '.')
@@ -63,6 +64,50 @@ t.test('the value of a key that is read stays in the cache when it is overwritte
   t.match(story.get('a', 0), { value: large('new') })
   t.equal(reads().length, 0)
 })
+
+const manyKeys = Array.from({ length: 64 }, (_, at) => `key${at}`)
+
+/** The cache of the harness has room for about four of these values. */
+function withFullCache(): HistoryHarness {
+  const story = new HistoryHarness(1, { largeValueBytes: 100 })
+  story.apply(manyKeys.map(key => put(key, large(key))))
+  story.flush()
+  return story
+}
+
+t.test('a get reads its entry from disk once, also if the cache does not keep it', async t => {
+  const story = withFullCache()
+  const reads = t.capture(StateTable.prototype, 'read', StateTable.prototype.read)
+  for (const key of [...manyKeys, 'absent']) t.same(story.get(key, 0), story.model.get(key, story.model.revision))
+  t.equal(reads().length, manyKeys.length + 1)
+})
+
+for (const flushes of [false, true]) {
+  t.test(`a long query sees a write to a key that it has loaded${flushes ? ', also after a flush' : ''}`, async t => {
+    const story = withFullCache()
+    const gets = manyKeys.map(key => packReadRequest({ op: 'get', key: bytes(key), atRevision: 0 }))
+    const { defer } = story.env
+    const loads = t.capture(StateTable.prototype, 'load', StateTable.prototype.load)
+    let nextTurn: (() => void) | undefined
+    let answer: MsgpackValue[] = []
+    story.env.defer = callback =>
+      nextTurn === undefined && loads().length > 0 ? (nextTurn = callback) : defer(callback)
+    story.msPerLook = 4
+    story.machine.query(pack(gets), (_, packed) => (answer = unpack(packed) as MsgpackValue[]))
+    story.settle()
+    t.same(answer, [], 'the query waits for its second turn')
+    story.apply([put('key0', large('new')), del('key1')])
+    if (flushes) story.flush()
+    nextTurn!()
+    story.settle()
+    const { revision } = story.model
+    t.equal(answer[0], revision)
+    t.same(
+      answer.slice(1).map(plain),
+      manyKeys.map(key => story.model.get(key, revision))
+    )
+  })
+}
 
 const hotKeys = Array.from({ length: 10 }, (_, at) => `hot${at}`)
 

@@ -51,6 +51,26 @@ void t.test('the cache copies values, stays within its limit, and keeps recently
   t.ok(cache.bytes <= 102_000, 'also when everything is read all the time')
 })
 
+void t.test('a full cache admits few large values, but soon that of a key which is read regularly', async t => {
+  const value = 'v'.repeat(4_000)
+  const cache = new RowCache(400_000)
+  let keys = 0
+  const isAdmitted = (key = `k${keys++}`, text = value): boolean => {
+    cache.putRead(versionOf(key, 1, text))
+    return cache.getMetadata(key)!.holdsValue
+  }
+  const admittedOf = (length: number): number => Array.from({ length }, () => isAdmitted()).filter(Boolean).length
+  t.equal(admittedOf(90), 90, 'all values are admitted while there is room')
+  const admitted = admittedOf(800)
+  t.ok(admitted > 80 && admitted < 120, `${admitted} of 800 scattered reads`)
+  for (let between = 0; between < 10; between++) {
+    t.ok(isAdmitted(`small${between}`, 'v'))
+    let reads = 1
+    for (; reads < 30 && !isAdmitted(`hot${between}`); reads++) admittedOf(between)
+    t.ok(reads < 30, `${reads} reads of the key, with ${between} others between them`)
+  }
+})
+
 void t.test('cached values of any size are intact, and need no more memory than they count for', async () => {
   const lengths = fc.array(fc.oneof(fc.nat(40), fc.nat(2_000), fc.nat(20_000)), { maxLength: 400 })
   fc.assert(

@@ -65,6 +65,10 @@ class Query {
   /** The next request to load, and the size of the values so far. */
   #next = 0
   #bytes = 0
+  /** For each get of a current entry, the version that was loaded. The cache may not have kept it. */
+  readonly #loadedVersions: (Version | null)[] = []
+  /** The revision of the last flush when the query arrived. */
+  readonly #flushedRevision: number
   /** Versions at earlier revisions, by the number of the request. */
   #historicalVersions: ReadonlyMap<number, Version | null> = new Map()
 
@@ -75,6 +79,7 @@ class Query {
     this.#requests = decodeReadRequests(request)
     this.#keys = this.#requests.map(each => (each.op === 'get' ? keyText(each.key) : null))
     this.#done = done
+    this.#flushedRevision = parts.table.flushedRevision
     let counts = 0
     for (const each of this.#requests) if (each.op === 'count') counts++
     if (counts > countsMax) throw new StrettoError('TOO_LARGE', `a query has at most ${countsMax} counts; split it`)
@@ -97,7 +102,9 @@ class Query {
     if (this.#next === this.#requests.length || ended() !== null) return false
     const request = this.#requests[this.#next]!
     const key = this.#keys[this.#next++]!
-    if (request.op === 'get' && request.atRevision === 0) this.#bytes += table.load(key)?.length ?? 0
+    const version = request.op === 'get' && request.atRevision === 0 ? table.load(key) : null
+    this.#loadedVersions.push(version)
+    this.#bytes += version?.length ?? 0
     if (this.#bytes > answerBytesMax) throw answerTooLargeError(answerBytesMax)
     return this.#next < this.#requests.length
   }
@@ -170,7 +177,12 @@ class Query {
   }
 
   #versionAt(number: number, atRevision: number): Version | null {
-    return atRevision === 0 ? this.#parts.table.get(this.#keys[number]!) : this.#historicalVersions.get(number)!
+    if (atRevision !== 0) return this.#historicalVersions.get(number)!
+    const { table } = this.#parts
+    const key = this.#keys[number]!
+    // The key may have been written since it was loaded. Until a flush ends, the memtables show every such write.
+    if (table.flushedRevision !== this.#flushedRevision) return table.get(key)
+    return table.findUnflushed(key) ?? this.#loadedVersions[number]!
   }
 
   #count(answer: MsgpackValue[]): void {
