@@ -20,7 +20,7 @@ export const treeLimits = {
    * read visits all of them.
    */
   runMergeBytesMin: 167_772_160,
-  /** Size of a block, unless a single row is larger. */
+  /** Size of a block, unless a single row is larger. The format allows no more than this. */
   blockBytes: 4_096,
   /** The first read of a cursor; each further one is twice as long, up to the second limit. */
   readBytesMin: 16_384,

@@ -22,6 +22,8 @@ export interface BlockReadOptions {
   readonly memory?: BlockMemory
   /** Skips the blocks whose read fails with such an error. Older rows with the same keys may appear in their place. */
   readonly passes?: ReadErrorTest
+  /** Newer tables that are merged with this one. Large rows that they replace are left out, and are not even read. */
+  readonly newer?: readonly SortedTable[]
   readonly limits?: TreeLimits
 }
 
@@ -37,6 +39,7 @@ export class TableCursor implements RowSource {
   readonly #cache: BlockCache | null
   readonly #memory: BlockMemory | null
   readonly #passes: ReadErrorTest
+  readonly #isReplaced: ((block: number) => boolean) | null
   /** The blocks of the range that have not been entered yet: from the first up to but not including the second. */
   #firstBlock: number
   #endBlock: number
@@ -52,7 +55,7 @@ export class TableCursor implements RowSource {
   #endRow = 0
 
   constructor(table: SortedTable, range: SortedTableRange, reverse: boolean, options: BlockReadOptions = {}) {
-    const { cache = null, memory = cache, passes = () => false, limits = treeLimits } = options
+    const { cache = null, memory = cache, passes = () => false, newer, limits = treeLimits } = options
     this.#readBytes = limits.readBytesMin
     this.#readBytesMax = limits.readBytesMax
     this.#cache = cache
@@ -61,6 +64,7 @@ export class TableCursor implements RowSource {
     this.#range = range
     this.#reverse = reverse
     this.#passes = passes
+    this.#isReplaced = newer === undefined ? null : block => table.isReplaced(block, newer)
     const [first, end] = this.#blocksOf(range)
     this.#firstBlock = first
     this.#endBlock = end
@@ -92,6 +96,7 @@ export class TableCursor implements RowSource {
   #enterBlock(): void {
     const { from, to } = this.#range
     const number = this.#reverse ? --this.#endBlock : this.#firstBlock++
+    if (this.#isReplaced?.(number) === true) return
     const block = this.#read(number)
     if (block === null) return
     this.#block = block
@@ -117,7 +122,7 @@ export class TableCursor implements RowSource {
     if (span === null || number < span.first || number >= span.end) {
       span = this.#reverse
         ? this.#table.readBackwards(this.#firstBlock, number + 1, this.#readBytes, this.#memory)
-        : this.#table.readForwards(number, this.#endBlock, this.#readBytes, this.#memory)
+        : this.#table.readForwards(number, this.#endBlock, this.#readBytes, this.#memory, this.#isReplaced)
       this.#span = span
       this.#readBytes = Math.min(this.#readBytesMax, 2 * this.#readBytes)
     }

@@ -8,6 +8,8 @@ import { StrettoError } from '../../base/errors.ts'
 /** A block ends with the offset of each row, the number of rows, and its CRC. */
 export const blockTailBytes = 8
 export const rowOffsetBytes = 4
+/** A longer block has a single row: rows share a block only up to 4 KiB, and a row is longer than its offset. */
+export const sharedBlockBytesMax = 8_192
 /** An entry of the index: u16 length of the first key of the block, u64 its offset, the key. */
 export const indexHeaderBytes = 10
 /** Added to the first byte of the offset if the tail contains a copy of the block. */

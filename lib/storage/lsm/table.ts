@@ -6,7 +6,14 @@ import type { BlockCache, CachedBlocks } from './block-cache.ts'
 import { mayContain } from './bloom-filter.ts'
 import { compareToKey, deletionLength, rowHeaderBytes, valueLengthAt } from './row.ts'
 import type { FileReader, TableDirectory } from './table-directory.ts'
-import { blockTailBytes, checksum, corruptTable, rowOffsetBytes, tableName } from './table-format.ts'
+import {
+  blockTailBytes,
+  checksum,
+  corruptTable,
+  rowOffsetBytes,
+  sharedBlockBytesMax,
+  tableName
+} from './table-format.ts'
 import { readFrom, readPart, readTail, type TableTail, tableReadError } from './table-tail.ts'
 
 interface Contents extends TableTail {
@@ -128,6 +135,19 @@ export class SortedTable {
     return this.#open().index.firstKey(number)
   }
 
+  /**
+   * True if the indexes alone show that the block has a single row, and that one of the `newer` tables replaces it. A
+   * large row begins a block, so its key is in the index of its table.
+   */
+  isReplaced(number: number, newer: readonly SortedTable[]): boolean {
+    if (this.#open().index.bytesBetween(number, number + 1) <= sharedBlockBytesMax) return false
+    const key = this.firstKey(number)
+    return newer.some(table => {
+      const block = table.blockOf(key)
+      return block >= 0 && table.firstKey(block).equals(key)
+    })
+  }
+
   /** A block that is in the cache. */
   cached(number: number): RowBlock | undefined {
     const block = this.#cached.get(number)
@@ -137,12 +157,18 @@ export class SortedTable {
 
   /**
    * Reads blocks from `first` up to but not including `end`: as many as fit into `bytesMax`, but at least one. They are
-   * read into `memory` if it is given.
+   * read into `memory` if it is given. The read ends before a block for which `isUnwanted` is true.
    */
-  readForwards(first: number, end: number, bytesMax: number, memory: BlockMemory | null = null): BlockSpan {
+  readForwards(
+    first: number,
+    end: number,
+    bytesMax: number,
+    memory: BlockMemory | null = null,
+    isUnwanted: ((block: number) => boolean) | null = null
+  ): BlockSpan {
     const { index } = this.#open()
     let last = first + 1
-    while (last < end && index.bytesBetween(first, last + 1) <= bytesMax) last++
+    while (last < end && index.bytesBetween(first, last + 1) <= bytesMax && isUnwanted?.(last) !== true) last++
     return this.#readSpan(first, last, first, memory)
   }
 
