@@ -15,18 +15,18 @@ export function textOf(bytes: Uint8Array): string {
 /** Reads text that arrives in parts. */
 export class TextReader {
   /** The first byte is held back, because it alone does not determine the encoding. */
-  #head = new Uint8Array(0)
+  #beginning = new Uint8Array(0)
   #encoding = ''
   #decoder: Decoder | null = null
   #lines = 1
 
   /** The text of the next bytes. @throws SyntaxError that says in one line why they are no text */
   read(part: Uint8Array, isLast = false): string {
-    const bytes = this.#head.length === 0 ? part : new Uint8Array([...this.#head, ...part])
-    this.#head = new Uint8Array(0)
+    const bytes = this.#beginning.length === 0 ? part : new Uint8Array([...this.#beginning, ...part])
+    this.#beginning = new Uint8Array(0)
     if (this.#decoder === null) {
       if (bytes.length < 2 && !isLast) {
-        this.#head = bytes.slice()
+        this.#beginning = bytes.slice()
         return ''
       }
       if (bytes[0] === 0x1f && bytes[1] === 0x8b)

@@ -11,11 +11,11 @@ import { RowBatch } from '../storage/lsm/batch.ts'
 import {
   authKey,
   flushRowKey,
-  readStateHead,
-  stateHeadKey,
+  readStateHeader,
+  stateHeaderKey,
   writeFlushRow,
   writePacked,
-  writeStateHead
+  writeStateHeader
 } from '../storage/rows/row-format.ts'
 import { type MachineKind, type StateLocation, stateMachineOf } from './state-directory.ts'
 
@@ -48,22 +48,22 @@ export function adoptState(location: StateLocation, options: AdoptionOptions): P
   return options.kind === 'key-value' ? adoptStore(location, options) : adoptApplication(location, options)
 }
 
-/** The rows stay as they are, but for the head: all history before the new revision is compacted. */
+/** The rows stay as they are, but for the header: all history before the new revision is compacted. */
 async function adoptStore(location: StateLocation, options: AdoptionOptions): Promise<AdoptedState> {
   const { last, users } = options
   const store = location.rows()
   await toPromise(done => store.open(done))
   try {
-    const row = store.get(stateHeadKey)
-    const head = row === undefined ? null : readStateHead(row)
-    const sidecar = head === null ? null : decodeSidecar(head.sidecar)
-    if (head === null || sidecar === null) throw incomplete()
-    const revision = Math.max(options.revision ?? 0, head.revision + revisionOffset)
+    const row = store.get(stateHeaderKey)
+    const header = row === undefined ? null : readStateHeader(row)
+    const sidecar = header === null ? null : decodeSidecar(header.sidecar)
+    if (header === null || sidecar === null) throw incomplete()
+    const revision = Math.max(options.revision ?? 0, header.revision + revisionOffset)
     const flush = flushRowKey(revision)
     const batch = new RowBatch()
     batch.put(flush, writeFlushRow(flush, last))
-    const changed = { ...head, revision, compacted: revision, sidecar: adoptSidecar(sidecar, options) }
-    batch.put(stateHeadKey, writeStateHead(changed))
+    const changed = { ...header, revision, compacted: revision, sidecar: adoptSidecar(sidecar, options) }
+    batch.put(stateHeaderKey, writeStateHeader(changed))
     if (users === 'removed') batch.del(authKey)
     if (users === 'lost') batch.put(authKey, writePacked(authKey, packOnlyRoot()))
     await toPromise(done => store.write(batch, true, done))

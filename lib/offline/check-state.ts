@@ -22,7 +22,7 @@ import { isTreeFile, type TreeManifest } from '../storage/lsm/manifest.ts'
 import { RangeCursor } from '../storage/lsm/range-cursor.ts'
 import type { TableDirectory } from '../storage/lsm/table-directory.ts'
 import { versionOf } from '../storage/lsm/version.ts'
-import { entryKeyText, readStateHead, rowKind, stateHeadKey, verifyRow } from '../storage/rows/row-format.ts'
+import { entryKeyText, readStateHeader, rowKind, stateHeaderKey, verifyRow } from '../storage/rows/row-format.ts'
 import { asDataFault, linkDatabase, linkTree } from './temporary-directory.ts'
 
 /** `other`: written by a machine of the application, which alone can read it. */
@@ -48,7 +48,7 @@ export interface StateCheck {
 
 /** The names of the kinds of rows, as reports print them. */
 const kindNames: Readonly<Record<keyof typeof rowKind, string>> = {
-  head: 'head',
+  header: 'head',
   entry: 'entries',
   history: 'history',
   effects: 'effects',
@@ -155,8 +155,8 @@ class StateReader {
   #count = 0
   #corrupt = 0
   #newer = false
-  #head: ReturnType<typeof readStateHead> | null = null
-  #headSeen = false
+  #header: ReturnType<typeof readStateHeader> | null = null
+  #headerSeen = false
   readonly #flushChain = new FlushChain()
   readonly #leases = new LeaseTable()
   #leaseSum: LeaseTable['sum'] = { count: 0, sum: 0 }
@@ -177,10 +177,10 @@ class StateReader {
     const kind = key[kindAt]
     const kindName = nameOfKind.get(kind) ?? (kind === undefined ? 'unknown' : `kind${kind}`)
     this.#rows[kindName] = (this.#rows[kindName] ?? 0) + 1
-    if (kind === rowKind.head) this.#headSeen = true
+    if (kind === rowKind.header) this.#headerSeen = true
     try {
-      if (Buffer.compare(key, stateHeadKey) === 0) this.#head = readStateHead(row)
-      else if (kind === rowKind.entry && this.#head?.isApplication !== true) this.#takeEntry(key, row)
+      if (Buffer.compare(key, stateHeaderKey) === 0) this.#header = readStateHeader(row)
+      else if (kind === rowKind.entry && this.#header?.isApplication !== true) this.#takeEntry(key, row)
       else if (kind === rowKind.flush) this.#flushChain.take(key, row)
       else if (kind === rowKind.lease) this.#takeLease(key, row)
       else if (kind === rowKind.leaseKey) this.#takeLeaseKey(key, row)
@@ -220,39 +220,39 @@ class StateReader {
   }
 
   end(name: string): StateCheck {
-    const head = this.#head
+    const header = this.#header
     if (this.#corrupt > rowFindingsMax) this.addFinding(`${this.#corrupt} rows of the state are corrupt in total`)
-    if (this.#count > 0 && this.#corrupt === this.#count && !this.#headSeen) {
+    if (this.#count > 0 && this.#corrupt === this.#count && !this.#headerSeen) {
       return { ...blank, name, kind: 'other', applied: null }
     }
-    if (head === null && this.#count > 0 && !this.#headSeen) this.addFinding('the state has lost its head row')
-    if (head === null) {
+    if (header === null && this.#count > 0 && !this.#headerSeen) this.addFinding('the state has lost its header row')
+    if (header === null) {
       const isSound = this.#findings.length === 0
       const applied = isSound ? logOrigin : null
       const newer = this.#newer
       return { ...blank, name, kind: 'key-value', applied, rows: this.#rows, findings: this.#findings, isSound, newer }
     }
-    const isApplication = head.isApplication === true
-    const hole = isApplication ? null : this.#flushChain.check(head)
+    const isApplication = header.isApplication === true
+    const hole = isApplication ? null : this.#flushChain.check(header)
     if (hole !== null) this.addFinding(hole.message)
     if (!isApplication) this.#findLeaseFaults()
-    const sidecar = decodeSidecar(head.sidecar)
-    const later = newerSidecar(head.sidecar)
+    const sidecar = decodeSidecar(header.sidecar)
+    const later = newerSidecar(header.sidecar)
     if (later !== null) this.addFinding(later.message)
     else if (
       sidecar === null ||
-      sidecar.applied.index !== head.applied.index ||
-      sidecar.applied.term !== head.applied.term
+      sidecar.applied.index !== header.applied.index ||
+      sidecar.applied.term !== header.applied.term
     )
       this.addFinding('the sessions do not belong to the state')
-    if (this.#revisionMax > head.revision || this.#indexMax > head.applied.index)
+    if (this.#revisionMax > header.revision || this.#indexMax > header.applied.index)
       this.addFinding('the state holds entries that are newer than its revision')
     return {
       name,
       kind: isApplication ? 'embedded' : 'key-value',
-      applied: head.applied,
-      revision: head.revision,
-      compactedRevision: head.compacted,
+      applied: header.applied,
+      revision: header.revision,
+      compactedRevision: header.compacted,
       sidecar,
       rows: this.#rows,
       bytes: 0,

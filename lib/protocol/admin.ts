@@ -31,7 +31,7 @@ import { incarnationPattern, nodeIdPattern } from './membership.ts'
 import { type MsgpackValue, pack, unpack } from './msgpack.ts'
 import { isCount } from './msgpack-value.ts'
 
-const headBytes = 16
+const headerBytes = 16
 const addressBytesMax = 300
 
 /** A membership change that an operator can request. */
@@ -148,7 +148,7 @@ export interface Plan {
 }
 
 export function writeAdminFrame({ number, timeoutMs, isRetry, request }: AdminFrame): Uint8Array {
-  const frame = startFrame(clientFrameKind.admin, headBytes, pack(request))
+  const frame = startFrame(clientFrameKind.admin, headerBytes, pack(request))
   frame[5] = isRetry ? 1 : 0
   writeU32(frame, 8, number)
   writeU32(frame, 12, timeoutMs)
@@ -157,8 +157,8 @@ export function writeAdminFrame({ number, timeoutMs, isRetry, request }: AdminFr
 
 /** @throws StrettoError BAD_REQUEST */
 export function readAdminFrame(frame: Uint8Array): AdminFrame {
-  if (frame.length < headBytes) throw malformed('admin')
-  const request = unpackedFrame(frame, headBytes)
+  if (frame.length < headerBytes) throw malformed('admin')
+  const request = unpackedFrame(frame, headerBytes)
   return { number: readU32(frame, 8), timeoutMs: readU32(frame, 12), isRetry: (frame[5]! & 1) === 1, request }
 }
 

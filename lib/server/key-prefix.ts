@@ -9,6 +9,6 @@ const slash = 0x2f
 export function prefixOf(key: Uint8Array | null): string {
   const end = key === null ? 0 : key.lastIndexOf(slash) + 1
   if (key === null || end === 0) return ''
-  const head = key.subarray(0, Math.min(end, prefixBytesMax))
-  return Buffer.from(head.buffer, head.byteOffset, head.length).toString('utf8').slice(0, prefixCharactersMax)
+  const prefix = key.subarray(0, Math.min(end, prefixBytesMax))
+  return Buffer.from(prefix.buffer, prefix.byteOffset, prefix.length).toString('utf8').slice(0, prefixCharactersMax)
 }

@@ -44,11 +44,11 @@ export interface StateHashComparison {
 
 const hashFormat = 1
 const beginsFlag = 1
-const headBytes = 16
+const headerBytes = 16
 const keyBytesMax = 255
 
 export function hashRecord({ resets, voters, comparedIndex, votes }: HashRecord): Uint8Array {
-  let length = headBytes
+  let length = headerBytes
   for (const { from } of votes) length += 5 + from.length
   const body = new Uint8Array(length)
   writeU16(body, 0, hashFormat)
@@ -56,7 +56,7 @@ export function hashRecord({ resets, voters, comparedIndex, votes }: HashRecord)
   writeU16(body, 4, voters)
   writeU16(body, 6, votes.length)
   writeU64(body, 8, comparedIndex)
-  let at = headBytes
+  let at = headerBytes
   for (const { from, value } of votes) {
     assert(from.length <= keyBytesMax, 'a member key is a short text', { from })
     writeU32(body, at, value)
@@ -70,11 +70,11 @@ export function hashRecord({ resets, voters, comparedIndex, votes }: HashRecord)
 /** Decodes the hash record of `length` bytes at `start`; null for an unknown format. */
 export function readHashRecord(bytes: Uint8Array, start: number, length: number): HashRecord | null {
   const body = bytes.subarray(start + recordHeaderBytes, start + length)
-  if (body.length < headBytes || readU16(body, 0) !== hashFormat) return null
+  if (body.length < headerBytes || readU16(body, 0) !== hashFormat) return null
   const of = readU64(body, 8)
   if (!Number.isSafeInteger(of)) return null
   const votes: StateHashVote[] = []
-  let at = headBytes
+  let at = headerBytes
   for (let number = readU16(body, 6); number > 0; number--) {
     const end = at + 5 + (body[at + 4] ?? 0)
     if (end > body.length) return null

@@ -121,7 +121,7 @@ export function machineVersionIn(bytes: Uint8Array): number {
 
 /** Decodes the bytes of `encodeSidecar`; null if they are invalid. The result does not refer to `bytes`. */
 export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
-  const header = headOf(bytes)
+  const header = headerBytesOf(bytes)
   if (header === null || readU16(bytes, 2) !== 0) return null
   const hash = header === headerBytes ? readHash(bytes) : unknownHash
   const index = readU64(bytes, 16)
@@ -150,7 +150,7 @@ export function decodeSidecar(bytes: Uint8Array): Sidecar | null {
 }
 
 /** Header length of a format that this release can read; null for any other. */
-function headOf(bytes: Uint8Array): number | null {
+function headerBytesOf(bytes: Uint8Array): number | null {
   if (bytes.length < 2) return null
   const format = readU16(bytes, 0)
   const header = format === 1 ? format1HeaderBytes : headerBytes

@@ -281,9 +281,9 @@ t.test('blocks have up to 256 KiB or one record, and keep the order', async t =>
 
 t.test('the limit of a block includes its header', async t => {
   const harness = new Harness()
-  const headBytes = proposal(100_000).length - 100_000
+  const headerBytes = proposal(100_000).length - 100_000
   for (let number = 0; number < 2; number++) {
-    const half = proposal(blockBytesMax / 2 - headBytes)
+    const half = proposal(blockBytesMax / 2 - headerBytes)
     t.equal(half.length, blockBytesMax / 2, 'two of them fit but for the header')
     harness.take(half)
   }

@@ -23,7 +23,7 @@ import { blockKey } from '../../lib/storage/log/block-index.ts'
 import { FileSlots } from '../../lib/storage/log/metadata/file-slots.ts'
 import { type MetadataStore, openMetadata } from '../../lib/storage/log/metadata/metadata-store.ts'
 import { RowBatch } from '../../lib/storage/lsm/batch.ts'
-import { entryKey, readStateHead, stateHeadKey, writeStateHead } from '../../lib/storage/rows/row-format.ts'
+import { entryKey, readStateHeader, stateHeaderKey, writeStateHeader } from '../../lib/storage/rows/row-format.ts'
 import { connectOnly } from '../helpers/client/single-node-client.ts'
 import { corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
 import {
@@ -337,12 +337,12 @@ t.test(
 async function markAsDiverged(directory: string): Promise<void> {
   const state = createStateFiles(join(directory, 'state-1'))
   await toPromise(done => state.open(done))
-  const head = readStateHead(state.get(stateHeadKey)!)
-  const sidecar = decodeSidecar(head.sidecar)!
+  const header = readStateHeader(state.get(stateHeaderKey)!)
+  const sidecar = decodeSidecar(header.sidecar)!
   const { index } = sidecar.applied
   const hash = { ...sidecar.hash, hashRecordIndex: index, divergedAt: index }
   const batch = new RowBatch()
-  batch.put(stateHeadKey, writeStateHead({ ...head, sidecar: encodeSidecar({ ...sidecar, hash }) }))
+  batch.put(stateHeaderKey, writeStateHeader({ ...header, sidecar: encodeSidecar({ ...sidecar, hash }) }))
   await toPromise(done => state.write(batch, true, done))
   await toPromise(done => state.close(done))
 }

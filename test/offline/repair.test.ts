@@ -26,7 +26,7 @@ import { memberKey } from '../../lib/raft/types.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { type BaseRecord, readBase, writeBase } from '../../lib/storage/log/base-record.ts'
 import { baseKey, readBlockKey } from '../../lib/storage/log/block-index.ts'
-import { stateHeadKey } from '../../lib/storage/rows/row-format.ts'
+import { stateHeaderKey } from '../../lib/storage/rows/row-format.ts'
 import { changeLog, corruptionOldBlock, removeOldBlock } from '../helpers/cluster/corrupt-log.ts'
 import {
   copyOf,
@@ -353,10 +353,10 @@ t.test('data of a later version are not treated as corruption, and not changed',
   const directory = copyOf(t, whole)
   const store = createStateFiles(join(directory, 'state-1'))
   await toPromise(done => store.open(done))
-  const row = store.get(stateHeadKey)!
+  const row = store.get(stateHeaderKey)!
   writeU16(row, 0, 3)
-  writeU32(row, row.length - 4, crc32(row.subarray(0, -4), crc32(stateHeadKey)))
-  await putRow(store, stateHeadKey, row)
+  writeU32(row, row.length - 4, crc32(row.subarray(0, -4), crc32(stateHeaderKey)))
+  await putRow(store, stateHeaderKey, row)
   await toPromise(done => store.close(done))
   t.match((await inspectDirectory(directory)).findings.join('\n'), /written in format 3.*use a newer version/)
   const before = pictureOf(directory)

@@ -41,7 +41,7 @@ function sample(): Sidecar {
 
 const golden = new URL('golden/sidecar.v2.txt', import.meta.url)
 const goldenBefore = new URL('golden/sidecar.v1.txt', import.meta.url)
-const headBytes = 84
+const headerBytes = 84
 
 t.test('format 2 is unchanged', async t => {
   if (process.env['UPDATE'] !== undefined) {
@@ -118,7 +118,7 @@ t.test('decoded values do not share memory with the input', async t => {
 
 t.test('other bytes are refused', async t => {
   const good = encodeSidecar(sample())
-  const sessionsAt = headBytes + 12 + (6 + 7 + 2) + (6 + 10 + 1)
+  const sessionsAt = headerBytes + 12 + (6 + 7 + 2) + (6 + 10 + 1)
   const fullAt = sessionsAt + 36
   const runsAt = fullAt + 36
   const cases: readonly [string, (bytes: Uint8Array) => void][] = [
@@ -140,9 +140,9 @@ t.test('other bytes are refused', async t => {
     ['a value at no hash record', bytes => bytes.fill(0, 64, 80)],
     ['more sessions', bytes => writeU32(bytes, 52, 3)],
     ['fewer sessions', bytes => writeU32(bytes, 52, 1)],
-    ['a setting with an odd name', bytes => bytes.set(textBytes('A'), headBytes + 12 + 6)],
-    ['settings out of order', bytes => bytes.set(textBytes('z'), headBytes + 12 + 6)],
-    ['a name beyond the end', bytes => writeU16(bytes, headBytes + 12, 0xffff)],
+    ['a setting with an odd name', bytes => bytes.set(textBytes('A'), headerBytes + 12 + 6)],
+    ['settings out of order', bytes => bytes.set(textBytes('z'), headerBytes + 12 + 6)],
+    ['a name beyond the end', bytes => writeU16(bytes, headerBytes + 12, 0xffff)],
     ['a session used before it was opened', bytes => writeU64(bytes, fullAt + 18, 1999)],
     ['a session twice', bytes => bytes.copyWithin(fullAt, sessionsAt, sessionsAt + 18)],
     ['an inexact floor', bytes => writeU32(bytes, fullAt + 26, 0x20_0000)],

@@ -20,7 +20,7 @@ export interface FetchCall {
 }
 
 /** Status and headers come first, then the body in pieces, so that the caller sees the progress of a slow download. */
-type FetchAnswer = { readonly head: ResponseInit } | Uint8Array | 'end' | { readonly error: SentError }
+type FetchAnswer = { readonly response: ResponseInit } | Uint8Array | 'end' | { readonly error: SentError }
 
 const statusesWithoutBody = new Set([204, 205, 304])
 
@@ -67,7 +67,7 @@ export function createPortFetch(post: (call: FetchCall) => void): typeof fetch {
         if (answer === 'end') end(null)
         else if (isBytes(answer)) pieces.enqueue(answer)
         else if ('error' in answer) end(fromSentError(answer.error))
-        else resolve(new Response(statusesWithoutBody.has(answer.head.status!) ? null : body, answer.head))
+        else resolve(new Response(statusesWithoutBody.has(answer.response.status!) ? null : body, answer.response))
       }
       signal?.addEventListener('abort', abort)
       port.on('message', receive)
@@ -84,7 +84,7 @@ export async function answerFetch({ url, init, port }: FetchCall): Promise<void>
   const post = (answer: FetchAnswer): void => port.postMessage(answer, [])
   try {
     const { status, headers, body } = await fetchVerified(url, overHttp1({ ...init, signal: request.signal }))
-    post({ head: { status, headers: [...headers] } })
+    post({ response: { status, headers: [...headers] } })
     // Each piece gets a buffer of its own, because a port would copy the whole buffer that it is a view of.
     for await (const piece of body ?? []) post(new Uint8Array(piece))
     post('end')

@@ -51,10 +51,10 @@ export class ProtobufMessage<T extends object> {
 
   /**
    * Absent fields and those that hold their default are left out.
-   * The message begins after `headBytes`, which the caller fills.
+   * The message begins after `headerBytes`, which the caller fills.
    */
-  encode(value: Partial<T>, headBytes = 0): Buffer {
-    const writer = new Writer(headBytes)
+  encode(value: Partial<T>, headerBytes = 0): Buffer {
+    const writer = new Writer(headerBytes)
     this.write(writer, value)
     return writer.end()
   }
@@ -227,8 +227,8 @@ class Writer {
   #bytes = workspace
   #length: number
 
-  constructor(headBytes: number) {
-    this.#length = headBytes
+  constructor(headerBytes: number) {
+    this.#length = headerBytes
   }
 
   end(): Buffer {

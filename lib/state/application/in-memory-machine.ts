@@ -32,7 +32,7 @@ import type { MemoryMachine } from './memory-machine.ts'
 import type { StateFile } from './state-file.ts'
 
 const stateFileFormat = 1
-const headBytes = 28
+const headerBytes = 28
 /** States up to this size are copied, which is cheap. For larger ones, `save` must return bytes that do not change. */
 const copiedBytesMax = 1_048_576
 /** `save` stops the node. So the next one waits for this many times as long: the log has the commands until then. */
@@ -117,7 +117,7 @@ class MemoryMachineAdapter implements StateMachine {
     }
     const version = Math.max(active, readU16(bytes, 2))
     try {
-      this.#machine.load(new Uint8Array(bytes.subarray(headBytes + sidecar.length)), { version })
+      this.#machine.load(new Uint8Array(bytes.subarray(headerBytes + sidecar.length)), { version })
       return null
     } catch (cause) {
       return new Error(`the machine cannot load its saved state: ${textOfThrown(cause)}`, { cause })
@@ -167,14 +167,14 @@ class MemoryMachineAdapter implements StateMachine {
     const { saved, newerForm } = result
     this.#flushPauseMs = restsPerSave * (this.#env.now() - begun)
     const state = saved.length > copiedBytesMax ? saved : new Uint8Array(saved)
-    const bytes = new Uint8Array(headBytes + sidecar.length)
+    const bytes = new Uint8Array(headerBytes + sidecar.length)
     writeU16(bytes, 0, stateFileFormat)
     writeU16(bytes, 2, newerForm)
     writeU32(bytes, 4, upTo.term)
     writeU64(bytes, 8, upTo.index)
     writeU64(bytes, 16, this.#execution.revision)
     writeU32(bytes, 24, sidecar.length)
-    bytes.set(sidecar, headBytes)
+    bytes.set(sidecar, headerBytes)
     this.#unflushedBytes = 0
     this.#savedBytes = state.length
     const repaired = this.#repaired
@@ -232,12 +232,12 @@ class MemoryMachineAdapter implements StateMachine {
 
 /** Returns null if `bytes` are not a saved machine. */
 function readSaved(bytes: Uint8Array): SavedMachine | null {
-  if (bytes.length < headBytes || readU16(bytes, 0) !== stateFileFormat) return null
+  if (bytes.length < headerBytes || readU16(bytes, 0) !== stateFileFormat) return null
   if (readU16(bytes, 2) > applicationVersionMax) return null
   const sidecarBytes = readU32(bytes, 24)
-  if (bytes.length < headBytes + sidecarBytes) return null
+  if (bytes.length < headerBytes + sidecarBytes) return null
   const last = { term: readU32(bytes, 4), index: readU64(bytes, 8) }
-  return { last, sidecar: bytes.subarray(headBytes, headBytes + sidecarBytes) }
+  return { last, sidecar: bytes.subarray(headerBytes, headerBytes + sidecarBytes) }
 }
 
 /**
@@ -245,7 +245,7 @@ function readSaved(bytes: Uint8Array): SavedMachine | null {
  * kept unread instead.
  */
 function unknownFormError(bytes: Uint8Array, versionMax: number): StrettoError | null {
-  if (bytes.length < headBytes || machineVersionIn(bytes.subarray(headBytes)) > versionMax) return null
+  if (bytes.length < headerBytes || machineVersionIn(bytes.subarray(headerBytes)) > versionMax) return null
   const form = readU16(bytes, 2)
   return form > versionMax ? new UnknownStateVersion(form, versionMax) : null
 }

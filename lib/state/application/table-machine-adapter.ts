@@ -101,10 +101,10 @@ class TableMachineAdapter implements TableStateMachine {
   }
 
   open(done: Parameters<StateMachine['open']>[0]): void {
-    this.#state.open(true, (error, head) => {
+    this.#state.open(true, (error, header) => {
       this.#isOpen = error === null
-      if (head !== null) this.#execution.revision = head.revision
-      done(error, openedAt(head))
+      if (header !== null) this.#execution.revision = header.revision
+      done(error, openedAt(header))
     })
   }
 
@@ -128,8 +128,8 @@ class TableMachineAdapter implements TableStateMachine {
   flush(upTo: LogId, sidecar: Uint8Array, done: Done): void {
     const batch = new RowBatch()
     const rows = addRows(this.#rows.freeze(), batch)
-    const head = { revision: this.#execution.revision, compacted: 0, applied: upTo, sidecar, isApplication: true }
-    this.#state.flush({ batch, rows, head }, error => {
+    const header = { revision: this.#execution.revision, compacted: 0, applied: upTo, sidecar, isApplication: true }
+    this.#state.flush({ batch, rows, header }, error => {
       if (error === null) this.#rows.flushed()
       else this.#execution.stop()
       done(error)

@@ -132,10 +132,10 @@ export class KvMachine implements StateMachine {
   }
 
   open(done: Parameters<StateMachine['open']>[0]): void {
-    this.#state.open(false, (error, head) => {
-      if (head === null) return done(error, openedAt(null))
-      this.#compaction.opened(head.compacted)
-      loadState(this.#parts, head, error => done(error, openedAt(head)))
+    this.#state.open(false, (error, header) => {
+      if (header === null) return done(error, openedAt(null))
+      this.#compaction.opened(header.compacted)
+      loadState(this.#parts, header, error => done(error, openedAt(header)))
     })
   }
 
@@ -235,11 +235,11 @@ export class KvMachine implements StateMachine {
     this.#state.flush(memtable, error => {
       if (error !== null) this.#fail(error)
       else {
-        table.flushed(memtable.head)
-        this.#compaction.onFlushed(memtable.head.compacted, table.requestedCompaction)
+        table.flushed(memtable.header)
+        this.#compaction.onFlushed(memtable.header.compacted, table.requestedCompaction)
       }
       done(error)
-      flushed(error, memtable.head.compacted)
+      flushed(error, memtable.header.compacted)
     })
   }
 

@@ -67,15 +67,15 @@ export interface BackupHeader {
 }
 
 export function writeBackupHeader(header: BackupHeader): Uint8Array {
-  const head = new Uint8Array(headerOffset.membership)
-  writeU64(head, headerOffset.made, header.madeAt)
-  writeU64(head, headerOffset.index, header.last.index)
-  writeU32(head, headerOffset.term, header.last.term)
-  writeU32(head, headerOffset.version, header.machineVersion)
-  writeU64(head, headerOffset.size, header.size)
-  writeU32(head, headerOffset.hash, header.hash)
-  head.set(fromHex(header.clusterId)!, headerOffset.cluster)
-  const bytes = concatBytes([head, writeMembership(header.membership)])
+  const fields = new Uint8Array(headerOffset.membership)
+  writeU64(fields, headerOffset.made, header.madeAt)
+  writeU64(fields, headerOffset.index, header.last.index)
+  writeU32(fields, headerOffset.term, header.last.term)
+  writeU32(fields, headerOffset.version, header.machineVersion)
+  writeU64(fields, headerOffset.size, header.size)
+  writeU32(fields, headerOffset.hash, header.hash)
+  fields.set(fromHex(header.clusterId)!, headerOffset.cluster)
+  const bytes = concatBytes([fields, writeMembership(header.membership)])
   writeBackupPrefix(bytes, format, crc32(bytes.subarray(headerOffset.made)))
   return bytes
 }

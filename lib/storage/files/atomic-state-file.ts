@@ -92,7 +92,7 @@ function writeSynced(path: string, pieces: readonly Uint8Array[], done: Done): v
     let length = headerBytes
     const writePart = (piece: number, from: number): void => {
       const part = pieces[piece]?.subarray(from, from + turnBytes)
-      if (part === undefined) return writeHead()
+      if (part === undefined) return writeHeader()
       if (part.length === 0) return writePart(piece + 1, 0)
       crc = crc32(part, crc)
       writeAll(fd, part, length, error => {
@@ -101,7 +101,7 @@ function writeSynced(path: string, pieces: readonly Uint8Array[], done: Done): v
         else end(error)
       })
     }
-    const writeHead = (): void => {
+    const writeHeader = (): void => {
       const header = new Uint8Array(headerBytes)
       writeU32(header, 0, crc)
       writeAll(fd, header, 0, error => (error === null ? fsync(fd, error => end(error)) : end(error)))

@@ -2,8 +2,8 @@
 //
 // A flush is one record of LevelDB's write-ahead log, and LevelDB drops a corrupt record without an error but applies
 // the later ones: a state with a flush missing in the middle would look intact. So each flush row names the flush
-// before it, and the head names the newest one. Only the last flush may be missing: the result is an earlier state. The
-// chain begins at the last row that names no predecessor.
+// before it, and the header names the newest one. Only the last flush may be missing: the result is an earlier state.
+// The chain begins at the last row that names no predecessor.
 import { StrettoError } from '../../base/errors.ts'
 import { type FlushRow, readFlushRow, revisionOfFlushRow, type StateHeader } from '../rows/row-format.ts'
 
@@ -30,7 +30,7 @@ export class FlushChain {
     this.#newestRevision = revisionOfFlushRow(key)
   }
 
-  /** The error for a state with these flushes and this head; null if none is missing. */
+  /** The error for a state with these flushes and this header; null if none is missing. */
   check({ revision }: StateHeader): StrettoError | null {
     if (this.#missing > 0) return missingFlushError(this.#missing)
     const before = this.#oldest?.previous ?? 0

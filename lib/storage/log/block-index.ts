@@ -126,9 +126,9 @@ export class LogBlockIndex {
   #start: ChainedLogId
   /** Log id of the last record; `start` for an empty log. Only this class changes it. */
   tail: ChainedLogId
-  /** The rows in use are [head, end). */
+  /** The rows in use are [firstRow, end). */
   #rows = new Uint8Array(rowsMin * rowBytes)
-  #head = 0
+  #firstRow = 0
   #end = 0
   #bytes = 0
   #condensed: Index = 0
@@ -161,7 +161,7 @@ export class LogBlockIndex {
 
   get blocks(): number {
     let blocks = 0
-    for (let row = this.#head; row < this.#end; row++) blocks += this.#blocks(row)
+    for (let row = this.#firstRow; row < this.#end; row++) blocks += this.#blocks(row)
     return blocks
   }
 
@@ -170,8 +170,8 @@ export class LogBlockIndex {
     return this.#condensed
   }
 
-  get head(): number {
-    return this.#head
+  get firstRow(): number {
+    return this.#firstRow
   }
 
   get end(): number {
@@ -209,15 +209,15 @@ export class LogBlockIndex {
 
   /** Log id of the record before the block in `row`. */
   beforeOf(row: number): ChainedLogId {
-    return row === this.#head ? this.#start : this.idOf(row - 1)
+    return row === this.#firstRow ? this.#start : this.idOf(row - 1)
   }
 
   /** The row of the block that contains `index`, or -1. */
   rowOf(index: Index): number {
-    const head = this.#head
-    const count = this.#end - head
-    if (count === 0 || index < this.#first(head) || index > this.#last(this.#end - 1)) return -1
-    return head + partitionPoint(count, at => this.#first(head + at) <= index) - 1
+    const firstRow = this.#firstRow
+    const count = this.#end - firstRow
+    if (count === 0 || index < this.#first(firstRow) || index > this.#last(this.#end - 1)) return -1
+    return firstRow + partitionPoint(count, at => this.#first(firstRow + at) <= index) - 1
   }
 
   /** Log id of the record at `index` if it is the last of a row or the start; else null. */
@@ -244,7 +244,7 @@ export class LogBlockIndex {
     const { index } = this.tail
     let left = this.#bytes
     let end = this.#start
-    for (let row = this.#head; row < this.#end && this.#last(row) <= limit; row++) {
+    for (let row = this.#firstRow; row < this.#end && this.#last(row) <= limit; row++) {
       if (left <= bytes && index - end.index <= records) break
       left -= this.#length(row)
       end = this.idOf(row)
@@ -262,7 +262,7 @@ export class LogBlockIndex {
   /** The first record of each term. */
   terms(): LogId[] {
     const terms: LogId[] = []
-    for (let row = this.#head; row < this.#end; row++) {
+    for (let row = this.#firstRow; row < this.#end; row++) {
       const { term, first } = this.infoOf(row)
       if (terms.at(-1)?.term !== term) terms.push({ term, index: first })
     }
@@ -282,15 +282,17 @@ export class LogBlockIndex {
 
   /** Removes the rows above `index`, the end of a row. */
   truncateAfter(index: Index): void {
-    while (this.#end > this.#head && this.#last(this.#end - 1) > index) this.#bytes -= this.#length(--this.#end)
+    while (this.#end > this.#firstRow && this.#last(this.#end - 1) > index) this.#bytes -= this.#length(--this.#end)
     this.#condensed = Math.min(this.#condensed, index)
     this.tail = this.beforeOf(this.#end)
   }
 
   /** Removes the blocks up to `start`, the last record of a block; the index then begins after `start`. */
   dropThrough(start: ChainedLogId): void {
-    while (this.#head < this.#end && this.#last(this.#head) <= start.index) this.#bytes -= this.#length(this.#head++)
-    if (this.#head < this.#end && this.#first(this.#head) <= start.index) this.#beginSpanAfter(this.#head, start.index)
+    while (this.#firstRow < this.#end && this.#last(this.#firstRow) <= start.index)
+      this.#bytes -= this.#length(this.#firstRow++)
+    if (this.#firstRow < this.#end && this.#first(this.#firstRow) <= start.index)
+      this.#beginSpanAfter(this.#firstRow, start.index)
     this.#start = start
     this.tail = this.beforeOf(this.#end)
   }
@@ -321,7 +323,7 @@ export class LogBlockIndex {
     let end = next
     for (; next < this.#end && this.#last(next) < limit; next++) {
       this.#condensed = this.#last(next)
-      if (end > this.#head && this.#mayJoin(end - 1, next, limits)) this.#join(end - 1, next)
+      if (end > this.#firstRow && this.#mayJoin(end - 1, next, limits)) this.#join(end - 1, next)
       else this.#rows.copyWithin(end++ * rowBytes, next * rowBytes, (next + 1) * rowBytes)
     }
     this.#rows.copyWithin(end * rowBytes, next * rowBytes, this.#end * rowBytes)
@@ -330,11 +332,11 @@ export class LogBlockIndex {
 
   /** The rows up to `condensed`, as a view that is valid until the next change. */
   get condensedRows(): Uint8Array {
-    return this.#rows.subarray(this.#head * rowBytes, this.#firstUncondensed * rowBytes)
+    return this.#rows.subarray(this.#firstRow * rowBytes, this.#firstUncondensed * rowBytes)
   }
 
   get #firstUncondensed(): number {
-    return this.#condensed <= this.#start.index ? this.#head : this.rowOf(this.#condensed) + 1
+    return this.#condensed <= this.#start.index ? this.#firstRow : this.rowOf(this.#condensed) + 1
   }
 
   #mayJoin(row: number, next: number, { blocksMax, bytesMax }: SpanLimits): boolean {
@@ -378,10 +380,10 @@ export class LogBlockIndex {
 
   /** Makes space at the end: copies the rows to the front of a new array for twice as many rows as are in use. */
   #move(): void {
-    const rows = this.#rows.subarray(this.#head * rowBytes, this.#end * rowBytes)
+    const rows = this.#rows.subarray(this.#firstRow * rowBytes, this.#end * rowBytes)
     this.#rows = new Uint8Array(Math.max(rowsMin * rowBytes, 2 * rows.length))
     this.#rows.set(rows)
-    this.#end -= this.#head
-    this.#head = 0
+    this.#end -= this.#firstRow
+    this.#firstRow = 0
   }
 }

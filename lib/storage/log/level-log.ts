@@ -261,7 +261,7 @@ export class LevelLog implements Log {
   /** Removes all blocks: those above the new base in the same batch as the base, the others later. */
   #discardBlocks(base: LogStart, operations: LevelOperation[]): void {
     const blockIndex = this.#blockIndex
-    for (let row = blockIndex.head; row < blockIndex.end; row++) {
+    for (let row = blockIndex.firstRow; row < blockIndex.end; row++) {
       if (blockIndex.idOf(row).index > base.index) operations.push({ type: 'del', key: blockIndex.keyOf(row) })
     }
     blockIndex.truncateAfter(blockIndex.start.index)

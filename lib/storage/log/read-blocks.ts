@@ -44,12 +44,12 @@ function getBlocks(
   done: Done<VerifyBlocks>
 ): void {
   const keys: Uint8Array[] = []
-  const head = blockIndex.rowOf(from)
-  let { chain } = blockIndex.beforeOf(head)
+  const firstRow = blockIndex.rowOf(from)
+  let { chain } = blockIndex.beforeOf(firstRow)
   let bytes = 0
-  for (let row = head; row < blockIndex.end && blockIndex.idOf(row).index <= upTo; row++) {
+  for (let row = firstRow; row < blockIndex.end && blockIndex.idOf(row).index <= upTo; row++) {
     bytes += blockIndex.infoOf(row).length
-    if (row > head && (bytes > bytesMax || keys.length === blocksMax || blockIndex.isSpan(row))) break
+    if (row > firstRow && (bytes > bytesMax || keys.length === blocksMax || blockIndex.isSpan(row))) break
     keys.push(blockIndex.keyOf(row))
   }
   toCallback(level.getMany(keys), (error, values) =>

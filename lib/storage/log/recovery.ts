@@ -244,7 +244,7 @@ export class Recovery {
   #verify(): void {
     const covered = this.#covered
     const blockIndex = this.#blockIndex
-    let row = covered < this.#base.index + 1 ? blockIndex.head : blockIndex.rowOf(covered)
+    let row = covered < this.#base.index + 1 ? blockIndex.firstRow : blockIndex.rowOf(covered)
     if (row === -1) row = blockIndex.end
     this.#unverified = row === blockIndex.end ? blockIndex.tail.index : blockIndex.beforeOf(row).index
     if (row === blockIndex.end) return this.#verifyTermStarts()
@@ -279,7 +279,7 @@ export class Recovery {
   #verifyTermStarts(): void {
     const blockIndex = this.#blockIndex
     const rows: number[] = []
-    for (let row = blockIndex.head; row < blockIndex.end && blockIndex.idOf(row).index <= this.#unverified; row++) {
+    for (let row = blockIndex.firstRow; row < blockIndex.end && blockIndex.idOf(row).index <= this.#unverified; row++) {
       if (blockIndex.infoOf(row).hasMembership || blockIndex.beginsTerm(row)) rows.push(row)
     }
     const found: MembershipAt[] = []

@@ -10,7 +10,7 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import type { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink, SnapshotSource } from '../snapshot.ts'
-import { entryBounds, readStateHead, type StateHeader, stateHeadKey, writeStateHead } from './row-format.ts'
+import { entryBounds, readStateHeader, type StateHeader, stateHeaderKey, writeStateHeader } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { RowSnapshotSink } from './snapshot-sink.ts'
 import { takeSnapshot } from './snapshot-source.ts'
@@ -23,13 +23,13 @@ const restedMsMax = 50
 /** What has to happen before further rows are added: calls `goOn` when it has. */
 export type FlushPause = (goOn: Done) => void
 
-/** The rows of a frozen memtable, and the head that is written with them. */
+/** The rows of a frozen memtable, and the header that is written with them. */
 export interface MemtableRows {
   readonly batch: RowBatch
   /** Adds them to the batch, one or few in each step. */
   readonly rows: Iterator<FlushPause | undefined, void>
   /** Read after the last row. */
-  readonly head: StateHeader
+  readonly header: StateHeader
 }
 
 interface DurableStateParts {
@@ -62,20 +62,20 @@ export class DurableState {
   }
 
   /**
-   * Returns the head, null if the state is empty. CORRUPT if it is corrupt or incomplete, BAD_REQUEST if a newer
+   * Returns the header, null if the state is empty. CORRUPT if it is corrupt or incomplete, BAD_REQUEST if a newer
    * release or a machine of the other kind has written it.
    */
   open(isApplication: boolean, done: Done<StateHeader | null>): void {
     const { store } = this.#parts
     store.open(error => {
       if (error !== null) return done(error, null)
-      let head: StateHeader | null
+      let header: StateHeader | null
       try {
-        head = headOf(store, isApplication)
+        header = headerOf(store, isApplication)
       } catch (error) {
         return done(asStrettoError(error), null)
       }
-      done(null, head)
+      done(null, header)
     })
   }
 
@@ -96,7 +96,7 @@ export class DurableState {
   }
 
   /**
-   * One atomic, durable step from the state before the memtable to the state at its head.
+   * One atomic, durable step from the state before the memtable to the state at its header.
    * The machine stops if it fails.
    */
   flush(memtable: MemtableRows, done: Done): void {
@@ -120,7 +120,7 @@ export class DurableState {
       const reason = this.#ended ?? error
       if (reason !== null) return flushed(reason)
       if (next.done !== true) return next.value!(addRows)
-      batch.put(stateHeadKey, writeStateHead(memtable.head))
+      batch.put(stateHeaderKey, writeStateHeader(memtable.header))
       store.write(batch, true, flushed)
     }
     let lastTurn = 0
@@ -173,22 +173,22 @@ export class DurableState {
   }
 }
 
-/** What `StateMachine.open` gives; `head` null: the state is empty. */
-export function openedAt(head: StateHeader | null): {
+/** What `StateMachine.open` gives; `header` null: the state is empty. */
+export function openedAt(header: StateHeader | null): {
   readonly durable: LogId
   readonly sidecar: Uint8Array | null
 } {
-  return { durable: head?.applied ?? logOrigin, sidecar: head?.sidecar ?? null }
+  return { durable: header?.applied ?? logOrigin, sidecar: header?.sidecar ?? null }
 }
 
-function headOf(store: RowStore, isApplication: boolean): StateHeader | null {
-  const row = store.get(stateHeadKey)
+function headerOf(store: RowStore, isApplication: boolean): StateHeader | null {
+  const row = store.get(stateHeaderKey)
   if (row === undefined) {
     if (store.isEmpty) return null
     throw new StrettoError('CORRUPT', 'the state is incomplete: a snapshot was not restored to its end')
   }
-  const head = readStateHead(row)
-  if ((head.isApplication === true) === isApplication) return head
+  const header = readStateHeader(row)
+  if ((header.isApplication === true) === isApplication) return header
   const owner = isApplication ? 'the key-value store' : "an application's own machine"
   throw new StrettoError('BAD_REQUEST', `the state belongs to ${owner}, not to this machine`)
 }

@@ -7,7 +7,7 @@
 // Every key begins with  0 u16 group, 0 today · 2 u8 kind of row.
 // Every value ends with a u32 CRC-32 over the whole key of the row and the value up to there; each read verifies it.
 //
-//   kind 0  head           one row, replaced by each flush; the whole flush is one atomic, synced batch
+//   kind 0  header         one row, replaced by each flush; the whole flush is one atomic, synced batch
 //             value          0 u16 format (at this position in every later format, as is the CRC at the end)
 //                            2 u64 revision of the store · 10 u64 compaction revision, 0 before the first compaction
 //                           18 u64 index and 26 u32 term of the last record contained · 30 u32 length of the sidecar
@@ -63,7 +63,7 @@ const stateFormat = 1
 export const applicationFormat = 2
 
 export const rowKind = {
-  head: 0,
+  header: 0,
   entry: 1,
   history: 2,
   effects: 3,
@@ -80,7 +80,7 @@ const rowKindMax = rowKind.quotas
 export const rowKeyPrefixBytes = 3
 /** Length of the CRC at the end of each value. */
 export const crcBytes = 4
-const headAt = { format: 0, revision: 2, compacted: 10, index: 18, term: 26, sidecarLength: 30, sidecar: 34 } as const
+const headerAt = { format: 0, revision: 2, compacted: 10, index: 18, term: 26, sidecarLength: 30, sidecar: 34 } as const
 
 /** The number of fields that each version has in a history row. */
 export const fieldsPerVersion = 6
@@ -97,35 +97,35 @@ export interface StateHeader {
   readonly isApplication?: boolean
 }
 
-export const stateHeadKey: Buffer = newRowKey(rowKind.head, 0)
+export const stateHeaderKey: Buffer = newRowKey(rowKind.header, 0)
 
-export function writeStateHead(head: StateHeader): Uint8Array {
-  const row = Buffer.allocUnsafe(headAt.sidecar + head.sidecar.length + crcBytes)
-  writeU16(row, headAt.format, head.isApplication === true ? applicationFormat : stateFormat)
-  writeU64(row, headAt.revision, head.revision)
-  writeU64(row, headAt.compacted, head.compacted)
-  writeU64(row, headAt.index, head.applied.index)
-  writeU32(row, headAt.term, head.applied.term)
-  writeU32(row, headAt.sidecarLength, head.sidecar.length)
-  row.set(head.sidecar, headAt.sidecar)
-  return withChecksum(stateHeadKey, row)
+export function writeStateHeader(header: StateHeader): Uint8Array {
+  const row = Buffer.allocUnsafe(headerAt.sidecar + header.sidecar.length + crcBytes)
+  writeU16(row, headerAt.format, header.isApplication === true ? applicationFormat : stateFormat)
+  writeU64(row, headerAt.revision, header.revision)
+  writeU64(row, headerAt.compacted, header.compacted)
+  writeU64(row, headerAt.index, header.applied.index)
+  writeU32(row, headerAt.term, header.applied.term)
+  writeU32(row, headerAt.sidecarLength, header.sidecar.length)
+  row.set(header.sidecar, headerAt.sidecar)
+  return withChecksum(stateHeaderKey, row)
 }
 
 /** @throws StrettoError CORRUPT, or BAD_REQUEST where a newer release has written it */
-export function readStateHead(row: Uint8Array): StateHeader {
-  const content = verifyRow(stateHeadKey, row)
-  const format = readU16(content, headAt.format)
+export function readStateHeader(row: Uint8Array): StateHeader {
+  const content = verifyRow(stateHeaderKey, row)
+  const format = readU16(content, headerAt.format)
   if (format > applicationFormat) {
     const text = `the state is written in format ${format}, and this version reads up to ${applicationFormat}: use a newer version`
     throw new StrettoError('BAD_REQUEST', text)
   }
-  if (format === 0 || content.length < headAt.sidecar) throw corruptRow(stateHeadKey)
-  if (headAt.sidecar + readU32(content, headAt.sidecarLength) !== content.length) throw corruptRow(stateHeadKey)
+  if (format === 0 || content.length < headerAt.sidecar) throw corruptRow(stateHeaderKey)
+  if (headerAt.sidecar + readU32(content, headerAt.sidecarLength) !== content.length) throw corruptRow(stateHeaderKey)
   return {
-    revision: readU64(content, headAt.revision),
-    compacted: readU64(content, headAt.compacted),
-    applied: { index: readU64(content, headAt.index), term: readU32(content, headAt.term) },
-    sidecar: new Uint8Array(content.subarray(headAt.sidecar)),
+    revision: readU64(content, headerAt.revision),
+    compacted: readU64(content, headerAt.compacted),
+    applied: { index: readU64(content, headerAt.index), term: readU32(content, headerAt.term) },
+    sidecar: new Uint8Array(content.subarray(headerAt.sidecar)),
     ...(format === applicationFormat && { isApplication: true })
   }
 }
@@ -217,14 +217,14 @@ export interface RowRange {
 
 const afterAll = Buffer.of(0, 1)
 
-export const allRows: RowRange = { from: stateHeadKey, to: afterAll }
+export const allRows: RowRange = { from: stateHeaderKey, to: afterAll }
 export const historyRange: RowRange = { from: newRowKey(rowKind.history, 0), to: newRowKey(rowKind.effects, 0) }
 
-/** The rows that a snapshot contains beside the head: no history, no effects, and only the newest flush row. */
-export function stateRowRanges(head: StateHeader): readonly RowRange[] {
+/** The rows that a snapshot contains beside the header: no history, no effects, and only the newest flush row. */
+export function stateRowRanges(header: StateHeader): readonly RowRange[] {
   return [
     { from: newRowKey(rowKind.entry, 0), to: historyRange.from },
-    { from: flushRowKey(head.revision), to: afterAll }
+    { from: flushRowKey(header.revision), to: afterAll }
   ]
 }
 

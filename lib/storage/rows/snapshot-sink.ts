@@ -1,4 +1,4 @@
-// Writes a received snapshot into an empty state, row by row. The head is written last, so that a partial snapshot is
+// Writes a received snapshot into an empty state, row by row. The header is written last, so that a partial snapshot is
 // never taken for a state.
 import { assert } from '../../base/assert.ts'
 import type { Done, Env } from '../../base/env.ts'
@@ -7,7 +7,7 @@ import { inTurns } from '../../base/in-turns.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'
 import { RowBatch } from '../lsm/batch.ts'
 import type { SnapshotSink } from '../snapshot.ts'
-import { readStateHead, type StateHeader, stateHeadKey, writeStateHead } from './row-format.ts'
+import { readStateHeader, type StateHeader, stateHeaderKey, writeStateHeader } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 import { readSnapshotHistory } from './snapshot-history.ts'
 import { StreamReader } from './snapshot-stream.ts'
@@ -25,7 +25,7 @@ interface RestoreParts {
 export class RowSnapshotSink implements SnapshotSink {
   readonly #parts: RestoreParts
   readonly #reader = new StreamReader()
-  #head: { readonly head: StateHeader; readonly row: Uint8Array } | null = null
+  #header: { readonly header: StateHeader; readonly row: Uint8Array } | null = null
   #opened = false
   #busy = false
   /** The error of this call and all later ones: the restored state is incomplete. */
@@ -56,17 +56,17 @@ export class RowSnapshotSink implements SnapshotSink {
 
   end(done: Done<{ readonly last: LogId; readonly sidecar: Uint8Array }>, history?: Uint8Array): void {
     this.#begin(error => {
-      const received = this.#head
+      const received = this.#header
       if (error !== null || received === null || !this.#reader.ended) {
         return done(this.#end(error ?? new StrettoError('CORRUPT', 'the snapshot is incomplete')), nothing)
       }
       const batch = new RowBatch()
       try {
-        batch.put(stateHeadKey, history === undefined ? received.row : addHistory(batch, received.head, history))
+        batch.put(stateHeaderKey, history === undefined ? received.row : addHistory(batch, received.header, history))
       } catch (error) {
         return done(this.#end(asStrettoError(error)), nothing)
       }
-      const { applied, sidecar } = received.head
+      const { applied, sidecar } = received.header
       this.#parts.store.write(batch, true, error => done(this.#end(error), { last: applied, sidecar }))
     })
   }
@@ -96,17 +96,17 @@ export class RowSnapshotSink implements SnapshotSink {
     const row = this.#reader.next()
     if (row === null) return false
     const [key, value] = row
-    if (this.#head === null) this.#head = { head: readStateHead(value), row: new Uint8Array(value) }
+    if (this.#header === null) this.#header = { header: readStateHeader(value), row: new Uint8Array(value) }
     else batch.put(key, value)
     return true
   }
 }
 
-/** Adds the rows of the history to the batch, and returns the head that makes them readable. */
-function addHistory(batch: RowBatch, head: StateHeader, history: Uint8Array): Uint8Array {
+/** Adds the rows of the history to the batch, and returns the header that makes them readable. */
+function addHistory(batch: RowBatch, header: StateHeader, history: Uint8Array): Uint8Array {
   const { compacted, rows } = readSnapshotHistory(history)
   for (const [key, value] of rows) batch.put(key, value)
-  return writeStateHead({ ...head, compacted })
+  return writeStateHeader({ ...header, compacted })
 }
 
 function notEmptyError(store: RowStore): StrettoError | null {

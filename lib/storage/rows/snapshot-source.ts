@@ -2,7 +2,7 @@
 //
 // It reads a view taken between two flushes, so it contains exactly the last durable state. History and effects are
 // left out: they refer to positions in this node's log, and the log of the receiver begins after the snapshot.
-// Therefore the compaction revision in the head is the revision of the snapshot itself.
+// Therefore the compaction revision in the header is the revision of the snapshot itself.
 import { crc32 } from 'node:zlib'
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
@@ -14,12 +14,12 @@ import type { TreeView } from '../lsm/tree.ts'
 import type { SnapshotSource } from '../snapshot.ts'
 import type { StateLimits } from './limits.ts'
 import {
-  readStateHead,
+  readStateHeader,
   type StateHeader,
-  stateHeadKey,
+  stateHeaderKey,
   stateRowRanges,
   verifyRow,
-  writeStateHead
+  writeStateHeader
 } from './row-format.ts'
 import { streamEnd, streamHeader, streamRow } from './snapshot-stream.ts'
 
@@ -43,8 +43,8 @@ interface Checkpoint {
 
 /** The result of the first pass. */
 interface SnapshotMeasurements {
-  readonly head: StateHeader
-  /** The stream up to the end of the head row. */
+  readonly header: StateHeader
+  /** The stream up to the end of the header row. */
   readonly begin: Uint8Array
   readonly checkpoints: readonly Checkpoint[]
   readonly end: Uint8Array
@@ -61,20 +61,20 @@ export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: Done<Ro
     view.close()
     done(error, null)
   }
-  let head: StateHeader
+  let header: StateHeader
   try {
-    const row = view.get(stateHeadKey)
+    const row = view.get(stateHeaderKey)
     if (row === undefined) return fail(null)
-    head = readStateHead(row)
+    header = readStateHeader(row)
   } catch (error) {
     return fail(asStrettoError(error))
   }
   const { env, ended, limits } = parts
   const begin = concatBytes([
     streamHeader,
-    streamRow(stateHeadKey, writeStateHead({ ...head, compacted: head.revision }))
+    streamRow(stateHeaderKey, writeStateHeader({ ...header, compacted: header.revision }))
   ])
-  const pages = pagesFrom(view, head, stateHeadKey, limits.snapshotPageBytes)
+  const pages = pagesFrom(view, header, stateHeaderKey, limits.snapshotPageBytes)
   const checkpoints: Checkpoint[] = []
   let size = begin.length
   let hash = crc32(begin)
@@ -94,7 +94,7 @@ export function takeSnapshot(view: TreeView, parts: SnapshotParts, done: Done<Ro
     const fault = ended() ?? error
     if (fault !== null) return fail(fault)
     const end = streamEnd(rowCount, hash)
-    const whole = { head, begin, checkpoints, end, size: size + end.length, hash: crc32(end, hash) }
+    const whole = { header, begin, checkpoints, end, size: size + end.length, hash: crc32(end, hash) }
     done(null, new RowSnapshotSource(view, parts, whole))
   }
   inTurns(env, measure, measured, measuringPace)
@@ -120,11 +120,11 @@ class RowSnapshotSource implements SnapshotSource {
   }
 
   get last(): LogId {
-    return this.#measured.head.applied
+    return this.#measured.header.applied
   }
 
   get sidecar(): Uint8Array {
-    return this.#measured.head.sidecar
+    return this.#measured.header.sidecar
   }
 
   get size(): number {
@@ -186,10 +186,10 @@ class RowSnapshotSource implements SnapshotSource {
 
   /** The stream from the checkpoint on, null for its beginning. */
   *#chunksFrom(checkpoint: Checkpoint | null): Generator<Uint8Array, void> {
-    const { head, begin, end } = this.#measured
+    const { header, begin, end } = this.#measured
     if (checkpoint === null) yield begin
     const { snapshotPageBytes } = this.#parts.limits
-    const pages = pagesFrom(this.#view, head, checkpoint?.key ?? stateHeadKey, snapshotPageBytes)
+    const pages = pagesFrom(this.#view, header, checkpoint?.key ?? stateHeaderKey, snapshotPageBytes)
     for (const { bytes } of pages) yield bytes
     yield end
   }
@@ -202,14 +202,14 @@ interface Page {
 }
 
 /**
- * The stream after the head row, from the row `key` on. A page ends with the row that exceeds `pageBytes`.
+ * The stream after the header row, from the row `key` on. A page ends with the row that exceeds `pageBytes`.
  * @throws StrettoError CORRUPT if a row is corrupt
  */
-function* pagesFrom(view: TreeView, head: StateHeader, key: Buffer, pageBytes: number): Generator<Page, void> {
+function* pagesFrom(view: TreeView, header: StateHeader, key: Buffer, pageBytes: number): Generator<Page, void> {
   let firstKey = key
   let rows: Uint8Array[] = []
   let length = 0
-  for (const { from, to } of stateRowRanges(head)) {
+  for (const { from, to } of stateRowRanges(header)) {
     const cursor = view.cursor({ from: Buffer.compare(from, key) < 0 ? key : from, to }, false)
     while (cursor.next()) {
       verifyRow(cursor.key, cursor.value)

@@ -1,8 +1,8 @@
-// The stream of bytes of a key-value snapshot, format 1: a head, rows of the state as they are on disk, and an end.
+// The stream of bytes of a key-value snapshot, format 1: a header, rows of the state as they are on disk, and an end.
 //
 //    0  u16  format, 1
 //    2  u16  kind of machine, 1 (2: saved whole, see `state/application/in-memory-snapshot.ts`)
-//    4       the rows, in the order of their keys and the head row first, each as in a table (`storage/lsm/row.ts`):
+//    4       the rows, in the order of their keys and the header row first, each as in a table (`storage/lsm/row.ts`):
 //            u16 length of the key, u32 length of the value, the key, the value
 //            u16 zero, u32 12: the end, which no row can look like
 //            u64 number of rows
@@ -14,7 +14,7 @@ import { crc32 } from 'node:zlib'
 import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { rowHeaderBytes, writeRow } from '../lsm/row.ts'
-import { applicationFormat, isRowKey, type RowPair, stateHeadKey, verifyRow } from './row-format.ts'
+import { applicationFormat, isRowKey, type RowPair, stateHeaderKey, verifyRow } from './row-format.ts'
 
 const streamFormat = 1
 const keyValueKind = 1
@@ -33,10 +33,10 @@ export function streamRow(key: Uint8Array, value: Uint8Array): Uint8Array {
 
 /**
  * Whether the stream, which begins with these bytes, has the tables of an application: the format of
- * its head row says so.
+ * its header row says so.
  */
 export function isApplicationStream(begin: Uint8Array): boolean {
-  const at = streamHeader.length + rowHeaderBytes + stateHeadKey.length
+  const at = streamHeader.length + rowHeaderBytes + stateHeaderKey.length
   return begin.length >= at + 2 && readU16(begin, at) === applicationFormat
 }
 
@@ -157,10 +157,10 @@ export class StreamReader {
     this.#ended = true
   }
 
-  /** The first row must be the head, and keys must ascend. */
+  /** The first row must be the header, and keys must ascend. */
   #checkKey(key: Uint8Array): void {
     const first = this.#rowCount === 0
-    const fits = first ? Buffer.compare(key, stateHeadKey) === 0 : Buffer.compare(this.#previousKey, key) < 0
+    const fits = first ? Buffer.compare(key, stateHeaderKey) === 0 : Buffer.compare(this.#previousKey, key) < 0
     if (!fits || !isRowKey(key)) throw corruptSnapshotError('a row is out of order')
     this.#previousKey = key
   }

@@ -5,7 +5,7 @@ import { keyValueMachines } from '../../../lib/sim/node/machines.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { readEntryRow } from '../../../lib/state/kv/table/entry-row.ts'
 import { manifestName } from '../../../lib/storage/lsm/manifest.ts'
-import { entryKey, stateHeadKey } from '../../../lib/storage/rows/row-format.ts'
+import { entryKey, stateHeaderKey } from '../../../lib/storage/rows/row-format.ts'
 import { incrementsOf } from '../../helpers/machine/increment-proposals.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 import { rowsOnDisk } from '../../helpers/sim/state-image.ts'
@@ -40,6 +40,6 @@ function flushWatch(state: DirectoryImage, version: number, withHead: boolean): 
     const rows = rowsOnDisk(state)
     const row = rows.find(([key]) => key.equals(entryKey('a')))
     const isThere = row !== undefined && readEntryRow('a', row[1]).version === version
-    return isThere && (!withHead || rows.some(([key]) => key.equals(stateHeadKey)))
+    return isThere && (!withHead || rows.some(([key]) => key.equals(stateHeaderKey)))
   }
 }

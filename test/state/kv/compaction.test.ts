@@ -15,7 +15,7 @@ import {
   flushRowKey,
   historyKey,
   indexOfFlushRow,
-  readStateHead,
+  readStateHeader,
   revisionOfFlushRow,
   revisionOfHistory,
   rowKind
@@ -96,7 +96,7 @@ class Story {
   }
 
   get headCompacted(): number {
-    return readStateHead(this.rowsOf(rowKind.head)[0]![1]).compacted
+    return readStateHeader(this.rowsOf(rowKind.header)[0]![1]).compacted
   }
 
   /** At which the last version named in each row was replaced, in the order of keys. */
@@ -475,7 +475,7 @@ function checkRows(compacted: Story, complete: Story, base: number): void {
         return key[2] === rowKind.entry
     }
   }
-  const found = compacted.rows().filter(([key]) => key[2] !== rowKind.head)
+  const found = compacted.rows().filter(([key]) => key[2] !== rowKind.header)
   // Only the keys: history rows of `compacted` also contain the values that its log no longer has.
   assert.deepEqual(keysOf(found), keysOf(complete.rows().filter(stays)))
   const others = ([key]: RowPair): boolean => key[2] !== rowKind.history

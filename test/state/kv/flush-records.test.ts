@@ -7,7 +7,7 @@ import { toHex } from '../../../lib/base/bytes.ts'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { FlushChain } from '../../../lib/storage/files/flush-chain.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { flushRowKey, type StateHeader, stateHeadKey, writePacked } from '../../../lib/storage/rows/row-format.ts'
+import { flushRowKey, type StateHeader, stateHeaderKey, writePacked } from '../../../lib/storage/rows/row-format.ts'
 import { createOldState, removeTables } from '../../helpers/machine/old-state.ts'
 import { rowsOf } from '../../helpers/machine/state-rows.ts'
 import { bytes, del, Harness, put, Records, temporaryDirectory } from './harness.ts'
@@ -94,22 +94,22 @@ void t.test('after a flipped bit in a write-ahead file the state is one that was
 /** Of each record of LevelDB's write-ahead file: its check value, length, type, and some of its content. */
 function offsetsIn(wal: Uint8Array): number[] {
   const blockBytes = 32_768
-  const headBytes = 7
+  const headerBytes = 7
   const offsets: number[] = []
-  for (let at = 0; at + headBytes < wal.length; ) {
+  for (let at = 0; at + headerBytes < wal.length; ) {
     const left = blockBytes - (at % blockBytes)
-    if (left < headBytes) at += left
+    if (left < headerBytes) at += left
     const length = wal[at + 4]! + 256 * wal[at + 5]!
     offsets.push(
       at,
       at + 4,
       at + 5,
       at + 6,
-      at + headBytes,
-      at + headBytes + (length >> 1),
-      at + headBytes + length - 1
+      at + headerBytes,
+      at + headerBytes + (length >> 1),
+      at + headerBytes + length - 1
     )
-    at += headBytes + length
+    at += headerBytes + length
   }
   return offsets.filter((at, number) => at < wal.length && (number % 8 === 0 || number >= offsets.length - 4))
 }
@@ -136,7 +136,7 @@ async function opened(path: string, wal: string, content: Uint8Array, states: Re
 
 /** Head and entries on the disk. */
 function shownBy({ store }: Harness): string {
-  const rows = rowsOf(store, { from: stateHeadKey, to: Buffer.of(0, 0, 2) })
+  const rows = rowsOf(store, { from: stateHeaderKey, to: Buffer.of(0, 0, 2) })
   return rows.map(([key, value]) => `${toHex(key)} ${toHex(value)}`).join('\n')
 }
 

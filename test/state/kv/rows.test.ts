@@ -27,11 +27,11 @@ import {
   entryKeyText,
   flushRowKey,
   historyKey,
-  readStateHead,
-  stateHeadKey,
+  readStateHeader,
+  stateHeaderKey,
   verifyRow,
   writePacked,
-  writeStateHead
+  writeStateHeader
 } from '../../../lib/storage/rows/row-format.ts'
 import { putRow, rowsOf } from '../../helpers/machine/state-rows.ts'
 import { bytes, del, Harness, increment, put, Records, temporaryDirectory, text } from './harness.ts'
@@ -55,7 +55,7 @@ const head = { revision: 0x1_0000_0005, compacted: 4, applied: { index: 78, term
 function rowLines(): string {
   const version = sampleVersion()
   const rows: [string, Uint8Array, (key: Uint8Array) => Uint8Array][] = [
-    ['head', stateHeadKey, () => writeStateHead(head)],
+    ['head', stateHeaderKey, () => writeStateHeader(head)],
     ['entry', entryKey(version.key), key => writeEntry(key, version)],
     ['history', historyKey(version.key, 260), key => writePacked(key, [250, 9, 2, 0, 70, 1, 260, 0, 0, 0, 71, 0])],
     ['effects', effectsKey(77), key => writePacked(key, [259, [1, 0, bytes('42')]])],
@@ -80,7 +80,7 @@ void t.test('a row is decoded as it was encoded', async t => {
   t.same(read, original)
   t.equal(text(value), text(written))
   t.equal(entryKeyText(key), version.key)
-  const { sidecar, ...rest } = readStateHead(writeStateHead(head))
+  const { sidecar, ...rest } = readStateHeader(writeStateHeader(head))
   t.same(rest, { revision: head.revision, compacted: 4, applied: head.applied })
   t.equal(text(sidecar), 'sidecar')
   const { id } = sampleLease
@@ -119,9 +119,9 @@ void t.test('a flipped bit, a missing end and a row under another key are detect
     if (!corrupt(() => verifyRow(key, row.subarray(0, length)))) t.fail(`cut to ${length}`)
   }
   t.ok(corrupt(() => verifyRow(entryKey('kez'), row)))
-  const headRow = Buffer.from(writeStateHead(head))
+  const headRow = Buffer.from(writeStateHeader(head))
   headRow[4]! ^= 1
-  t.ok(corrupt(() => readStateHead(headRow)))
+  t.ok(corrupt(() => readStateHeader(headRow)))
 })
 
 void t.test('rows are ordered by key and revision', async t => {
@@ -153,11 +153,11 @@ void t.test('a state of a later format is refused with a message that says so', 
   const directory = temporaryDirectory()
   t.teardown(directory.remove)
   let harness = await new Harness(directory.path).open()
-  await putRow(harness.store, stateHeadKey, sealed(bytes('\0\x03whatever it holds')))
+  await putRow(harness.store, stateHeaderKey, sealed(bytes('\0\x03whatever it holds')))
   await harness.close()
   harness = new Harness(directory.path)
   await t.rejects(harness.open(), { code: 'BAD_REQUEST', message: /format 3.*reads up to 2.*newer version/ })
-  await putRow(harness.store, stateHeadKey, bytes('torn'))
+  await putRow(harness.store, stateHeaderKey, bytes('torn'))
   await harness.close()
   harness = new Harness(directory.path)
   await t.rejects(harness.open(), { code: 'CORRUPT' })
@@ -167,7 +167,7 @@ void t.test('a state of a later format is refused with a message that says so', 
 /** A head row with this content and the CRC that it asks for. */
 function sealed(content: Uint8Array): Uint8Array {
   const crc = Buffer.alloc(4)
-  crc.writeUInt32BE(crc32(content, crc32(stateHeadKey)))
+  crc.writeUInt32BE(crc32(content, crc32(stateHeaderKey)))
   return Buffer.concat([content, crc])
 }
 

@@ -20,9 +20,9 @@ import {
   flushRowKey,
   historyKey,
   type RowPair,
-  stateHeadKey,
+  stateHeaderKey,
   writePacked,
-  writeStateHead
+  writeStateHeader
 } from '../../../lib/storage/rows/row-format.ts'
 import type { RowStore } from '../../../lib/storage/rows/row-store.ts'
 import { StreamReader, streamEnd, streamHeader, streamRow } from '../../../lib/storage/rows/snapshot-stream.ts'
@@ -37,7 +37,7 @@ const golden = new URL('golden/snapshot-1.txt', import.meta.url)
 const head = { revision: 9, compacted: 9, applied: { index: 7, term: 2 }, sidecar: bytes('sidecar') }
 const firstKey = entryKey('a\0\xff')
 const sampleRows: readonly RowPair[] = [
-  [stateHeadKey, writeStateHead(head)],
+  [stateHeaderKey, writeStateHeader(head)],
   [firstKey, writePacked(firstKey, ['an', 'entry'])],
   [flushRowKey(9), writePacked(flushRowKey(9), [7, 2, 5])]
 ]
@@ -283,7 +283,7 @@ void t.test('a snapshot with a corrupt row fails, when it is created or read', a
   await promised<void>(done => machine.flush(log.last, bytes('s'), done))
   const { revision } = machine
   const sent: [string, Uint8Array][] = [
-    ['the head', stateHeadKey],
+    ['the head', stateHeaderKey],
     ['an entry', entryKey('a')],
     ['the generation', flushRowKey(revision)]
   ]
@@ -293,7 +293,7 @@ void t.test('a snapshot with a corrupt row fails, when it is created or read', a
     spoiler.spoiled = null
     const source = await freeze(machine)
     const whole = await readAll(source)
-    if (key !== stateHeadKey) {
+    if (key !== stateHeaderKey) {
       spoiler.spoiled = key
       await t.rejects(readAll(source), { code: 'CORRUPT' }, `${name}, later`)
       spoiler.spoiled = null

@@ -100,7 +100,7 @@ t.test('the block index behaves like an array', async t => {
         bytes: { length }
       } of model)
         bytes += length
-      if (index.bytes !== bytes || index.end - index.head !== model.length) return false
+      if (index.bytes !== bytes || index.end - index.firstRow !== model.length) return false
       if (recent.bytes !== model.reduce((sum, each) => sum + memoryOfBlock(each), 0)) return false
       const probe = model[number % Math.max(1, model.length)]
       if (probe === undefined) continue

@@ -551,14 +551,14 @@ let storedHardState: HardState = { term: 0, vote: null }`
     invariant: 'IA3',
     also: [],
     patches: [
-      without('lib/storage/rows/durable-state.ts', 'batch.put(stateHeadKey, writeStateHead(memtable.head))'),
+      without('lib/storage/rows/durable-state.ts', 'batch.put(stateHeaderKey, writeStateHeader(memtable.header))'),
       {
         file: 'lib/storage/rows/durable-state.ts',
         find: 'store.write(batch, true, flushed)',
         replace: `store.write(batch, true, error => {
         if (error !== null) return flushed(error)
         const last = new (batch.constructor as new () => RowBatch)()
-        last.put(stateHeadKey, writeStateHead(memtable.head))
+        last.put(stateHeaderKey, writeStateHeader(memtable.header))
         store.write(last, true, flushed)
       })`
       }

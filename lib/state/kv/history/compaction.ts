@@ -18,11 +18,11 @@ import {
   historyRange,
   indexOfFlushRow,
   type RowRange,
-  readStateHead,
+  readStateHeader,
   revisionOfFlushRow,
   revisionOfHistory,
-  stateHeadKey,
-  writeStateHead
+  stateHeaderKey,
+  writeStateHeader
 } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import { type RowSweepParts, sweepRows } from '../table/row-sweep.ts'
@@ -106,7 +106,7 @@ export class HistoryCompaction {
     }
   }
 
-  /** Sets the compaction revision that the head contains when the machine is opened. */
+  /** Sets the compaction revision that the header contains when the machine is opened. */
   opened(revision: number): void {
     this.#revision = revision
     this.#flushedRevision = revision
@@ -177,7 +177,7 @@ export class HistoryCompaction {
 
   /**
    * Refuses reads below the last flush, even after a crash.
-   * It waits for a running flush, so as not to overwrite its head.
+   * It waits for a running flush, so as not to overwrite its header.
    */
   dropHistory(done: Done): void {
     const reason = this.#state.ended()
@@ -186,7 +186,7 @@ export class HistoryCompaction {
     this.#dropDurablyBefore(this.#table.flushedRevision, done)
   }
 
-  /** Under load, one flush follows on the other. The second of them then writes the revision with its own head. */
+  /** Under load, one flush follows on the other. The second of them then writes the revision with its own header. */
   #dropDurablyBefore(revision: number, done: Done): void {
     const reason = this.#state.ended()
     if (reason !== null) return done(reason)
@@ -195,8 +195,8 @@ export class HistoryCompaction {
     if (this.#state.isFlushing) return this.#state.afterFlush(() => this.#dropDurablyBefore(revision, done))
     const batch = new RowBatch()
     try {
-      const head = readStateHead(this.#store.get(stateHeadKey)!)
-      batch.put(stateHeadKey, writeStateHead({ ...head, compacted: Math.max(head.compacted, revision) }))
+      const header = readStateHeader(this.#store.get(stateHeaderKey)!)
+      batch.put(stateHeaderKey, writeStateHeader({ ...header, compacted: Math.max(header.compacted, revision) }))
     } catch (error) {
       return done(asStrettoError(error))
     }
@@ -212,7 +212,7 @@ export class HistoryCompaction {
   }
 
   /**
-   * A flush has written a head with the compaction revision `revision`. `requested`: revision of the last compact
+   * A flush has written a header with the compaction revision `revision`. `requested`: revision of the last compact
    * command, 0 for none.
    */
   onFlushed(revision: number, requested: number): void {

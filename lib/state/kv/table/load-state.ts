@@ -25,19 +25,19 @@ interface LoadParts {
 }
 
 /** CORRUPT if the state is corrupt or incomplete. May call `done` inside the call. */
-export function loadState({ store, env, table }: LoadParts, head: StateHeader, done: Done): void {
+export function loadState({ store, env, table }: LoadParts, header: StateHeader, done: Done): void {
   try {
-    loadTables(store, table, head)
+    loadTables(store, table, header)
   } catch (error) {
     return done(asStrettoError(error))
   }
   loadLeases(store, env, table.leases, done)
 }
 
-function loadTables(store: RowStore, table: StateTable, head: StateHeader): void {
-  table.revision = head.revision
-  table.flushedRevision = head.revision
-  table.compacted = head.compacted
+function loadTables(store: RowStore, table: StateTable, header: StateHeader): void {
+  table.revision = header.revision
+  table.flushedRevision = header.revision
+  table.compacted = header.compacted
   const compaction = store.get(requestedCompactionKey)
   if (compaction !== undefined) table.requestedCompaction = readRequestedCompaction(compaction)
   const users = store.get(authKey)

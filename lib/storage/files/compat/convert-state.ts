@@ -19,9 +19,9 @@ import {
   isFlushRow,
   isSoundRow,
   readFlushRow,
-  readStateHead,
+  readStateHeader,
   type StateHeader,
-  stateHeadKey,
+  stateHeaderKey,
   writeFlushRow
 } from '../../rows/row-format.ts'
 import { storedOnce } from '../../rows/row-store.ts'
@@ -200,7 +200,7 @@ async function contentOf(directory: TableDirectory, manifest: TreeManifest): Pro
 /** The rows of LevelDB, converted to those of the tables: flush rows no longer name the flush before. */
 class OldRows {
   readonly #flushes = new FlushChain()
-  #head: StateHeader | null = null
+  #header: StateHeader | null = null
 
   /** @throws StrettoError CORRUPT; BAD_REQUEST if a newer release has written the row */
   convert(key: Uint8Array, row: Uint8Array): Uint8Array {
@@ -208,13 +208,13 @@ class OldRows {
       this.#flushes.take(key, row)
       return writeFlushRow(key, readFlushRow(key, row).last)
     }
-    if (this.#head === null && Buffer.compare(key, stateHeadKey) === 0) this.#head = readStateHead(row)
+    if (this.#header === null && Buffer.compare(key, stateHeaderKey) === 0) this.#header = readStateHeader(row)
     return isSoundRow(key, row) ? row : corruptionMarker
   }
 
   /** @throws StrettoError CORRUPT if a flush is missing */
   end(): void {
-    const fault = this.#head === null ? null : this.#flushes.check(this.#head)
+    const fault = this.#header === null ? null : this.#flushes.check(this.#header)
     if (fault !== null) throw fault
   }
 }
