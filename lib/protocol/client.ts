@@ -378,8 +378,9 @@ export interface QueryReply {
   readonly body: Uint8Array
 }
 
-export function writeQueryReply(reply: QueryReply): Uint8Array {
-  const frame = startFrame(clientFrameKind.answered, queryHeaderBytes, reply.body)
+/** @param reserved - The number of free bytes before the body in its buffer. */
+export function writeQueryReply(reply: QueryReply, reserved = 0): Uint8Array {
+  const frame = frameAround(clientFrameKind.answered, queryHeaderBytes, reply.body, reserved)
   frame[5] = consistencies.indexOf(reply.consistency)
   writeU32(frame, 8, reply.number)
   writeU32(frame, 12, reply.term)
@@ -409,15 +410,9 @@ export interface PageFrame {
 
 const pageHeaderBytes = 12
 
-/** Builds a page frame. If the `reserved` free bytes before `body` can hold the header, nothing is copied. */
+/** @param reserved - The number of free bytes before the body in its buffer. */
 export function writePage({ number, last, body }: PageFrame, reserved = 0): Uint8Array {
-  let frame: Uint8Array
-  if (reserved < pageHeaderBytes) frame = startFrame(clientFrameKind.page, pageHeaderBytes, body)
-  else {
-    frame = new Uint8Array(body.buffer, body.byteOffset - pageHeaderBytes, pageHeaderBytes + body.length)
-    frame.fill(0, 0, pageHeaderBytes)
-    beginFrame(frame, clientFrameKind.page)
-  }
+  const frame = frameAround(clientFrameKind.page, pageHeaderBytes, body, reserved)
   frame[5] = last ? 1 : 0
   writeU32(frame, 8, number)
   return frame
@@ -435,6 +430,13 @@ export function startFrame(kind: number, headerBytes: number, body: Uint8Array =
   const frame = beginFrame(allocPooled(headerBytes + body.length), kind)
   frame.set(body, headerBytes)
   return frame
+}
+
+/** Like `startFrame`, but if the `reserved` free bytes before `body` can hold the header, nothing is copied. */
+function frameAround(kind: number, headerBytes: number, body: Uint8Array, reserved: number): Uint8Array {
+  if (reserved < headerBytes) return startFrame(kind, headerBytes, body)
+  const frame = new Uint8Array(body.buffer, body.byteOffset - headerBytes, headerBytes + body.length)
+  return beginFrame(frame.fill(0, 0, headerBytes), kind)
 }
 
 /** Writes the length and the kind. */

@@ -68,6 +68,11 @@ export interface StateMachine
    * users; null or absent if it is unknown.
    */
   query(request: Uint8Array, done: Done<Uint8Array>, time?: number, caller?: Caller | null): void
+  /**
+   * Every answer of `query` has this many free bytes before it in its buffer. The node may write the header of a frame
+   * there, which saves a copy of the answer.
+   */
+  readonly answerReservedBytes?: number
   /** Opens a stream of pages over the current state; later calls of `apply` do not change what the reader sees. */
   scan(request: Uint8Array, caller?: Caller | null): Source
   /** Atomically makes the state and the sidecar durable. `upTo` is the last record applied when it is called. */

@@ -128,6 +128,21 @@ const frames: Readonly<Record<string, Kind<never>>> = {
   page: kind(fc.record({ number: u32, last: fc.boolean(), body: bytes }), client.writePage, client.readPage)
 }
 
+t.test('an answer with reserved bytes before it becomes a frame without a copy', async t => {
+  for (const reserved of [0, 31, 32]) {
+    const buffer = new Uint8Array(60).fill(7)
+    const reply = { number: 5, consistency: 'stale', term: 2, index: 70, ageMs: 9, body: buffer.subarray(40) } as const
+    const expected = client.writeQueryReply(reply)
+    const frame = client.writeQueryReply(reply, reserved)
+    t.same([...frame], [...expected])
+    t.equal(frame.buffer === buffer.buffer, reserved === 32)
+    t.ok(
+      buffer.subarray(0, 40 - reserved).every(byte => byte === 7),
+      'only reserved bytes are overwritten'
+    )
+  }
+})
+
 t.test('a page with reserved bytes before it becomes a frame without a copy', async t => {
   for (const reserved of [0, 11, 12, 16]) {
     const buffer = new Uint8Array(40).fill(7)

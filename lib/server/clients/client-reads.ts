@@ -134,7 +134,8 @@ export class ClientReads {
       if (error === null) {
         load.recordResultSize(body.length, query)
         const { term } = node.raft.status
-        const frame = writeQueryReply({ number, consistency, term, index: node.applied, ageMs, body })
+        const reply = { number, consistency, term, index: node.applied, ageMs, body }
+        const frame = writeQueryReply(reply, machine.answerReservedBytes)
         writeWindowHint(frame, times)
         outbox.add(frame)
       } else this.#connection.refuse(number, error)

@@ -42,7 +42,7 @@ import { collectRecentHistory } from './history/recent-history.ts'
 import { RecordReader } from './history/record-reader.ts'
 import { findCompactionRevision, type RetentionPolicy } from './history/retention.ts'
 import { VersionLookup } from './history/version-lookup.ts'
-import { answerQuery } from './queries/query.ts'
+import { answerQuery, answerReservedBytes } from './queries/query.ts'
 import { openScan, openScanFor, restartingError, type ScanParts } from './queries/scan.ts'
 import { type HasHistorySpace, MemtableFlush } from './table/flush.ts'
 import { loadState } from './table/load-state.ts'
@@ -76,6 +76,7 @@ export const kvDefaults: KvOptions & { readonly scanBytesMax: number } = {
 /** The state machine of the key-value store. */
 export class KvMachine implements StateMachine {
   readonly owner = 'key-value'
+  readonly answerReservedBytes = answerReservedBytes
   readonly versionMax = kvVersionMax
   /** The steps with which `stretto compact --physical` removes old values from the state. */
   readonly erasure: StateErasure

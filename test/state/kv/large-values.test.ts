@@ -82,6 +82,22 @@ t.test('a get reads its entry from disk once, also if the cache does not keep it
   t.equal(reads().length, manyKeys.length + 1)
 })
 
+t.test('the bytes that are reserved before an answer belong to no other answer', async t => {
+  const story = withFullCache()
+  const get = { op: 'get', key: bytes('key0'), atRevision: 0 } as const
+  const count = { op: 'count', from: bytes(''), to: null, atRevision: 0 } as const
+  const queries = [get, count, get, get].map(request => pack([packReadRequest(request)]))
+  const answers = queries.map(query => story.harness.call<Uint8Array>(done => story.machine.query(query, done)))
+  const before = answers.map(answer => [...answer])
+  const { answerReservedBytes } = story.machine
+  for (const { buffer, byteOffset } of answers)
+    new Uint8Array(buffer, byteOffset - answerReservedBytes, answerReservedBytes).fill(0xc1)
+  t.same(
+    answers.map(answer => [...answer]),
+    before
+  )
+})
+
 for (const flushes of [false, true]) {
   t.test(`a long query sees a write to a key that it has loaded${flushes ? ', also after a flush' : ''}`, async t => {
     const story = withFullCache()

@@ -2,6 +2,7 @@
 import type { Done } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import { inTurns, type Pace } from '../../../base/in-turns.ts'
+import { queryHeaderBytes } from '../../../protocol/client.ts'
 import { type AuthQuery, packPermission } from '../../../protocol/kv/auth.ts'
 import type { LeaseQuery } from '../../../protocol/kv/lease-queries.ts'
 import { decodeReadRequests, type ReadRequest } from '../../../protocol/kv/queries.ts'
@@ -27,6 +28,9 @@ const countsMax = 64
 /** Entries that are not in memory are read from disk, so that a query may take long. */
 const pace: Pace = { turnMs: 4, stepsPerLook: 16 }
 const countedAtOnce = 1000
+
+/** Free bytes before an answer, for the header of the frame that carries it. */
+export const answerReservedBytes = queryHeaderBytes
 
 const noAnswer = new Uint8Array(0)
 
@@ -173,7 +177,7 @@ class Query {
       return this.#done(asStrettoError(error), noAnswer)
     }
     if (this.#requests.some(({ op }) => op === 'count')) this.#count(answer)
-    else this.#done(null, pack(answer))
+    else this.#done(null, packAnswer(answer))
   }
 
   #versionAt(number: number, atRevision: number): Version | null {
@@ -204,7 +208,7 @@ class Query {
     const cursor = cursors[next]
     if (cursor === null || cursor === undefined) {
       this.#parts.table.closeView(view)
-      return this.#done(null, pack(answer))
+      return this.#done(null, packAnswer(answer))
     }
     let count = 0
     const take = (): boolean => ++count > 0
@@ -219,6 +223,10 @@ class Query {
     }
     visitEntries(this.#parts, cursor, () => countedAtOnce, take, counted)
   }
+}
+
+function packAnswer(answer: MsgpackValue): Uint8Array {
+  return pack(answer, answerReservedBytes).subarray(answerReservedBytes)
 }
 
 /** `time`: cluster time in milliseconds, as known to this node. */
