@@ -59,6 +59,17 @@ t.test('a directory', async t => {
   t.ok(await mounted.get('mark'))
 })
 
+t.test('stores with the same process id do not share temporary files', async t => {
+  const url = `file://${t.testdir({})}`
+  const texts = ['a', 'bb', 'ccc', 'dddd']
+  const created = await Promise.all(texts.map(text => openObjectStore(url, {}).create('owner', bytesOf(text))))
+  const stored = Buffer.from((await openObjectStore(url, {}).get('owner'))!).toString()
+  t.strictSame(
+    texts.filter((_, at) => created[at]),
+    [stored]
+  )
+})
+
 t.test('a bucket', { skip: withoutS3 }, async t => {
   const server = await S3Server.start(t.testdir({}))
   t.teardown(() => server.stop())
