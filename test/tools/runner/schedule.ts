@@ -2,7 +2,7 @@
 import { type Duration, type Durations, durationOf } from './durations.ts'
 
 /** Each job of the rotation is due once in this many days. */
-export const turns = 5
+export const turns = 7
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
 
