@@ -21,10 +21,12 @@ interface Terms {
   readonly url?: string
   /** What the probes of the other node find. */
   readonly outcome?: ProbeOutcome
+  /** The number of nodes without access between the two. Each node knows only the address of the next one. */
+  readonly between?: number
 }
 
 /** Resolves when the node with expired credentials has had the time to find the other one. */
-async function relayed({ secret = 'the secret', url = 's3://simulated', outcome = able }: Terms = {}) {
+async function relayed({ secret = 'the secret', url = 's3://simulated', outcome = able, between = 0 }: Terms = {}) {
   const world = new Scheduler(1)
   const env = world.env(new ProcessRun('both'), world.random('both'))
   const network = new MemoryNetwork()
@@ -38,15 +40,29 @@ async function relayed({ secret = 'the secret', url = 's3://simulated', outcome 
     store: withEncryption(bucket.reader(env), [new Uint8Array(32)], target => target.fill(1)),
     access: { outcome, probe: () => Promise.resolve() },
     newcomers: new Newcomers(env),
-    voters: () => [],
+    others: () => [],
     signal: stop.signal
   })
   const { signal } = new AbortController()
+  const chain = [...Array.from({ length: between }, (_, at) => `10.0.1.${at}:7001`), address]
+  for (let at = 0; at < between; at++) {
+    serveRelay({
+      net: new MemoryNet(network, env, `m${at}`),
+      address: chain[at]!,
+      identity: identityOf(`m${at}`, 'the secret'),
+      store: bucket.reader(env),
+      access: { outcome: cutOff, probe: () => Promise.resolve() },
+      newcomers: new Newcomers(env),
+      others: () => [chain[at + 1]!],
+      signal
+    })
+  }
   const client = new RelayClient({
     net: () => new MemoryNet(network, env, 'n2'),
     identity: identityOf('n2', secret),
     url,
-    addresses: () => Promise.resolve([address]),
+    address: '10.0.0.2:7001',
+    addresses: () => Promise.resolve([chain[0]!]),
     hasCluster: () => true,
     warn: () => {},
     signal
@@ -58,9 +74,11 @@ async function relayed({ secret = 'the secret', url = 's3://simulated', outcome 
   const pass = (): Promise<void> => world.runAsync(world.now + 1_000, () => false)
   const settled = async <T>(call: Promise<T>): Promise<T> => (await Promise.allSettled([call, pass()]), call)
   await pass()
-  client.onProbe(cutOff)
-  await new Promise(resolve => setImmediate(resolve))
-  await pass()
+  for (let probes = 0; probes <= between; probes++) {
+    client.onProbe(cutOff)
+    await new Promise(resolve => setImmediate(resolve))
+    await pass()
+  }
   return { client, store, bucket, settled, pass, stop }
 }
 
@@ -123,26 +141,32 @@ void t.test('bytes that are no message are recognized', async t => {
   t.same(readRelayMessage(framed('{}')), { header: {}, body: new Uint8Array(0) })
 })
 
-void t.test('a newcomer introduces itself to its seeds and all known voters, only while it has no leader', async t => {
+void t.test('a node finds a relay whose address only other nodes know', async t => {
+  const { store, settled } = await relayed({ between: 3 })
+  t.equal(await settled(store.create(ownerName(1), Uint8Array.of(7))), true)
+})
+
+void t.test('a newcomer introduces itself to its seeds and its voters, only while it has no leader', async t => {
   const world = new Scheduler(1)
   const env = world.env(new ProcessRun('all'), world.random('all'))
   const network = new MemoryNetwork()
   const { signal } = new AbortController()
-  const partsOf = (id: string, voter: string) => ({
+  const partsOf = (id: string) => ({
     net: new MemoryNet(network, env, id),
     address: `${id}:7001`,
     identity: relayIdentity(env, { id, peerSecret: Buffer.from('the secret') }),
-    voters: () => [`${voter}:7001`],
+    voters: () => ['voter:7001'],
+    others: () => [],
     signal
   })
-  const others = ['seed', 'voter-of-seed', 'voter-in-log'].map(id => {
+  const others = ['seed', 'voter'].map(id => {
     const newcomers = new Newcomers(env)
     const access = { outcome: cutOff, probe: () => Promise.resolve() }
-    serveRelay({ ...partsOf(id, 'voter-of-seed'), store: new MemoryBucket().reader(env), access, newcomers })
+    serveRelay({ ...partsOf(id), store: new MemoryBucket().reader(env), access, newcomers })
     return newcomers
   })
   let hasLeader = false
-  void introduceWhileLeaderless({ ...partsOf('new', 'voter-in-log'), seeds: ['seed:7001'], hasLeader: () => hasLeader })
+  void introduceWhileLeaderless({ ...partsOf('new'), seeds: ['seed:7001'], hasLeader: () => hasLeader })
   for (hasLeader of [false, true, false]) {
     await world.runAsync(world.now + 20_000, () => false)
     for (const { addresses } of others) t.strictSame(addresses, hasLeader ? [] : ['new:7001'])

@@ -112,3 +112,46 @@ t.test('the first owner of a bucket keeps its lease and hands over, although its
   t.equal(violation?.message, undefined)
   t.match(lines.join('\n'), /hands the backup over/, 'the case still provokes that')
 })
+
+t.test('an unlisted learner with expired credentials finds an unlisted relay, and so learns of its end', async t => {
+  const { violation, lines } = await runPlatform({
+    seed: 212604,
+    voters: 3,
+    instances: 1,
+    syncMsMax: 21,
+    delayMsMax: 4,
+    listsOnlyHealthy: false,
+    reuseChance: 0.7,
+    newSortFirst: false,
+    waitForInit: false,
+    losesFounder: false,
+    namesZones: false,
+    readers: 0,
+    isEphemeral: true,
+    steps: [],
+    isEmbedded: false,
+    isListed: true,
+    waitsForCopy: false,
+    storm: {
+      generations: 0,
+      stateMs: 0,
+      restoreMs: 0,
+      limitsWrites: false,
+      leavesAddressDead: false,
+      events: [
+        { kind: 'start', count: 1, afterMs: 580 },
+        { kind: 'cut-zone', ms: 2106, afterMs: 416 },
+        { kind: 'cut-zone', ms: 29672, afterMs: 2475 },
+        { kind: 'kill', who: 'leader', afterMs: 3382 },
+        { kind: 'start', count: 2, defect: 'credentials', afterMs: 6234 },
+        { kind: 'suspend', who: 'one', ms: 4304, isUnlisted: true, afterMs: 3914 },
+        { kind: 'kill', who: 'leader', afterMs: 161 },
+        { kind: 'start', count: 1, afterMs: 227 },
+        { kind: 'expire-credentials', who: 'all', afterMs: 10016 }
+      ]
+    },
+    isEncrypted: true
+  })
+  t.equal(violation?.message, undefined)
+  t.match(lines.join('\n'), /n33652: this node uses .* through the node at n38137/, 'the case still provokes that')
+})

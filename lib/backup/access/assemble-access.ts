@@ -60,14 +60,9 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
   const { net, address, seeds } = relay
   const newcomers = new Newcomers(env)
   const identity = relayIdentity(env, options)
-  const addresses = async (): Promise<string[]> => {
+  const others = (): string[] => {
     const members = runtime()?.node.raft.status.membership.members ?? []
-    const known = new Set([
-      ...(await relay.namedAddresses()),
-      ...newcomers.addresses,
-      ...members.map(member => member.address)
-    ])
-    return [...known].filter(each => each !== address)
+    return [...newcomers.addresses, ...members.map(member => member.address)]
   }
   const voters = (): string[] => {
     const membership = runtime()?.node.raft.status.membership
@@ -77,7 +72,8 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     net,
     identity,
     url: store.url,
-    addresses,
+    address,
+    addresses: async () => [...(await relay.namedAddresses()), ...others()],
     hasCluster: () => runtime() !== null,
     warn,
     signal
@@ -86,7 +82,7 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     access,
     open: until => client.route(openDirect(until), until),
     serve: () => {
-      serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, voters, signal })
+      serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, others, signal })
       void introduceWhileLeaderless({
         net: net(),
         address,

@@ -7,14 +7,14 @@
 // If either case stops the cluster, the newcomer has no leader. So it introduces itself whenever it has none, with a
 // handshake that carries its address.
 //
-// The voters need the backup most, and they may be former newcomers that no option names either. So a seed answers with
-// the addresses of the voters, and the newcomer introduces itself to those too.
+// It sends that introduction to its seeds, and to the voters in its log in case the seeds are gone. All other nodes get
+// the address from these, when they ask them for a relay.
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { Dialler } from '../../network/dialler.ts'
 import type { Identity } from '../../network/handshake.ts'
 import type { Net } from '../../network/net.ts'
-import { type IntroductionAnswer, readRelayMessage, relayPath } from './relay-messages.ts'
+import { relayPath } from './relay-messages.ts'
 
 interface IntroductionParts {
   readonly net: Net
@@ -60,27 +60,20 @@ export class Newcomers {
 export async function introduceWhileLeaderless(parts: IntroductionParts): Promise<void> {
   const { net, identity, address, seeds, voters, hasLeader, signal } = parts
   const diallers = new Map<string, Dialler>()
-  const votersBySeed = new Map<string, readonly string[]>()
   let isDue = false
   const diallerFor = (target: string): Dialler =>
     new Dialler(net, { ...identity, traits: { address } }, null, [target + relayPath], {
       isWanted: () => isDue,
       admit: () => null,
       checkProven: () => null,
-      proven: link => ({
-        open: () => {},
-        closed: () => {},
-        message: bytes => {
-          if (seeds.includes(target)) votersBySeed.set(target, votersIn(bytes))
-          link.close()
-        }
-      }),
+      // The other node closes the link as soon as it has the address.
+      proven: link => ({ open: () => {}, closed: () => {}, message: () => link.close() }),
       failed: () => {}
     })
   while (seeds.length > 0 && !signal.aborted) {
     await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
     const isNeeded = !signal.aborted && !hasLeader()
-    const targets = new Set(isNeeded ? [seeds, voters(), ...votersBySeed.values()].flat() : [])
+    const targets = new Set(isNeeded ? [...seeds, ...voters()] : [])
     targets.delete(address)
     for (const [target, dialler] of diallers) {
       if (targets.has(target)) continue
@@ -93,9 +86,4 @@ export async function introduceWhileLeaderless(parts: IntroductionParts): Promis
     for (const dialler of diallers.values()) dialler.dial()
     isDue = false
   }
-}
-
-function votersIn(bytes: Uint8Array): readonly string[] {
-  const { voters }: Partial<IntroductionAnswer> = readRelayMessage(bytes)?.header ?? {}
-  return Array.isArray(voters) ? voters.filter(each => typeof each === 'string') : []
 }

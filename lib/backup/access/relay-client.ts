@@ -4,6 +4,9 @@
 // it cannot even admit the instance that brings working ones. And a node that cannot read the backup never learns that
 // its cluster has ended. Through the other node, its relay, such a node renews the lease and uploads as usual.
 //
+// To find a relay, the node dials the addresses that it knows. A node that cannot help answers with the addresses that
+// it knows in turn. So the search also reaches a node that is known only to others, whatever the role of either is.
+//
 // The probes of the node's own access (`backup-access.ts`) bypass the relay and keep failing. So a new node with wrong
 // credentials does not become ready, and the leader moves votes to members with access
 // (`node/health/backup-health.ts`).
@@ -21,6 +24,7 @@ import {
   type RelayAnswer,
   type RelayCall,
   type RelayOffer,
+  type RelayReferral,
   readRelayMessage,
   relayPath,
   writeRelayMessage
@@ -30,7 +34,9 @@ interface RelayClientParts {
   readonly net: () => Net
   readonly identity: Identity
   readonly url: string
-  /** Resolves with `host:port` of all other nodes that this one knows of. Never rejects. */
+  /** `host:port` of this node. */
+  readonly address: string
+  /** Resolves with `host:port` of all nodes that this one knows of. Never rejects. */
   readonly addresses: () => Promise<readonly string[]>
   /**
    * Whether this node belongs to a cluster. If so, it refuses a relay that finds the location empty, because that relay
@@ -55,6 +61,8 @@ export class RelayClient {
   readonly #parts: RelayClientParts
   /** The handshakes in progress, and the links that have passed theirs, by address. */
   readonly #contacts = new Map<string, { close(): void }>()
+  /** For each node that could not help, the addresses with which it has answered last. */
+  readonly #referrals = new Map<string, readonly string[]>()
   /** The `reject` functions of the direct calls to the store that have no answer yet. */
   readonly #directCalls = new Set<(error: Error) => void>()
   #relay: RelayLink | null = null
@@ -102,15 +110,26 @@ export class RelayClient {
     this.#relay = null
     for (const contact of this.#contacts.values()) contact.close()
     this.#contacts.clear()
+    this.#referrals.clear()
   }
 
   /** Dials the next few addresses in round-robin order, so that repeated calls reach all of them. */
-  #dialSome(addresses: readonly string[]): void {
+  #dialSome(known: readonly string[]): void {
     if (!this.#isWanted || this.#relay !== null) return
+    const addresses = this.#withReferrals(known)
     for (let left = Math.min(dialsMax, addresses.length); left > 0; left--) {
       const address = addresses[this.#dials++ % addresses.length]!
       if (!this.#contacts.has(address)) this.#dial(address)
     }
+  }
+
+  /** Follows the referrals from the known addresses on. It forgets those of nodes that nobody names any more. */
+  #withReferrals(known: readonly string[]): string[] {
+    const reached = new Set(known)
+    for (const address of reached) for (const other of this.#referrals.get(address) ?? []) reached.add(other)
+    for (const address of this.#referrals.keys()) if (!reached.has(address)) this.#referrals.delete(address)
+    reached.delete(this.#parts.address)
+    return [...reached]
   }
 
   #dial(address: string): void {
@@ -132,6 +151,7 @@ export class RelayClient {
         link = proven
         const relay: RelayLink = new RelayLink(url, address, proven, {
           offered: offer => (this.#accepts(offer) ? this.#use(relay) : contact.close()),
+          referred: others => this.#referrals.set(address, others),
           closed: () => {
             if (this.#relay === relay) this.#relay = null
             contact.close()
@@ -163,6 +183,7 @@ export class RelayClient {
 
 interface RelayLinkOwner {
   offered(offer: RelayOffer): void
+  referred(others: readonly string[]): void
   closed(): void
 }
 
@@ -202,6 +223,8 @@ class RelayLink implements LinkHandler {
     const message = readRelayMessage(bytes)
     if (message === null) return this.#link.close()
     if ('url' in message.header) return this.#owner.offered(message.header as RelayOffer)
+    const { others }: Partial<RelayReferral> = message.header
+    if (Array.isArray(others)) return this.#owner.referred(others.filter(each => typeof each === 'string'))
     const answer = message.header as RelayAnswer
     this.#calls.get(answer.number)?.(answer, message.body)
   }

@@ -17,10 +17,10 @@ export interface RelayOffer {
   readonly isEmpty: boolean
 }
 
-/** The only message to a node that has dialled in order to introduce itself (`newcomers.ts`). */
-export interface IntroductionAnswer {
-  /** `host:port` of each voter that the server knows of. */
-  readonly voters: readonly string[]
+/** The only message of a server that cannot use the backup either. */
+export interface RelayReferral {
+  /** `host:port` of the members and newcomers that the server knows, which the client can try instead. */
+  readonly others: readonly string[]
 }
 
 /** A call of an `ObjectStore`. The body has the bytes of the object. */
@@ -42,7 +42,7 @@ export interface RelayAnswer {
 }
 
 export function writeRelayMessage(
-  header: RelayOffer | RelayCall | RelayAnswer | IntroductionAnswer,
+  header: RelayOffer | RelayCall | RelayAnswer | RelayReferral,
   body?: Uint8Array
 ): Uint8Array {
   const text = jsonBytes(header)

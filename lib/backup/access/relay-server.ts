@@ -23,8 +23,8 @@ interface RelayServerParts {
   readonly store: ObjectStore
   readonly access: Pick<BackupAccess, 'outcome' | 'probe'>
   readonly newcomers: Pick<Newcomers, 'add'>
-  /** The addresses of the voters in the log of this node. */
-  readonly voters: () => readonly string[]
+  /** The addresses of the members and newcomers that this node knows. */
+  readonly others: () => readonly string[]
   /** Ends the service. */
   readonly signal: AbortSignal
 }
@@ -36,7 +36,7 @@ export function serveRelay(parts: RelayServerParts): void {
       admit: () => null,
       checkProven: () => null,
       proven: (proven, hello) =>
-        hello.address === undefined ? serveLink(parts, proven) : answerIntroduction(parts, proven, hello.address),
+        hello.address === undefined ? serveLink(parts, proven) : acceptIntroduction(parts, proven, hello.address),
       failed: () => {}
     })
   // Listening fails only if the node is stopping and has closed its port, so the error needs no report.
@@ -48,20 +48,20 @@ export function serveRelay(parts: RelayServerParts): void {
   })
 }
 
-function answerIntroduction({ newcomers, voters }: RelayServerParts, link: Link, address: string): LinkHandler {
+function acceptIntroduction({ newcomers }: RelayServerParts, link: Link, address: string): LinkHandler {
   newcomers.add(address)
-  link.send(writeRelayMessage({ voters: voters() }))
   link.close()
   return { open: () => {}, closed: () => {}, message: () => {} }
 }
 
-function serveLink({ store, access }: RelayServerParts, link: Link): LinkHandler {
+function serveLink({ store, access, others }: RelayServerParts, link: Link): LinkHandler {
   const offer = async (): Promise<void> => {
     // A successful probe may be old, so test again. A failed one is recent, because failed probes are retried.
     if ((access.outcome?.kind ?? 'able') === 'able') await access.probe()
     const { outcome } = access
-    if (outcome?.kind === 'able') link.send(writeRelayMessage({ url: store.url, isEmpty: outcome.isEmpty }))
-    else link.close()
+    if (outcome?.kind === 'able') return link.send(writeRelayMessage({ url: store.url, isEmpty: outcome.isEmpty }))
+    link.send(writeRelayMessage({ others: others() }))
+    link.close()
   }
   void offer()
   return {

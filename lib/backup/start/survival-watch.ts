@@ -60,7 +60,7 @@ export class SurvivalWatch {
     const hasLeader = leader !== null || isOnlyVoter(membership, self)
     try {
       if (tenure?.name === 'replaced') return await this.#giveWay(runtime, tenure.generation, tenure.successor)
-      if (tenure?.name === 'owner' && !hasLeader) return await this.#watchHeader(runtime, tenure.generation, isDeserted)
+      if (tenure?.name === 'owner' && !hasLeader) return await this.#watchHead(runtime, tenure.generation, isDeserted)
       this.#watch = null
     } catch (error) {
       if (!halt.aborted) warn(`this node cannot tell whether its cluster is over: ${errorText(error)}`)
@@ -79,7 +79,7 @@ export class SurvivalWatch {
     return end(runtime, isClosed ? clusterEndedError(own.cluster) : clusterReplacedError(own.cluster, successor))
   }
 
-  async #watchHeader(runtime: NodeRuntime, own: Generation, isDeserted: () => Promise<boolean>): Promise<Error | null> {
+  async #watchHead(runtime: NodeRuntime, own: Generation, isDeserted: () => Promise<boolean>): Promise<Error | null> {
     const { store, env, pace, options, uploader, wallTime, warn } = this.#parts
     // The first call without a leader sends no request, because a normal election is over before the next call.
     if (this.#watch === null) {

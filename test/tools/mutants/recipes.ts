@@ -45,10 +45,10 @@ export const recipes: readonly Mutant[] = [
     '&& voters().length === 0'
   ),
   foundBy('unlisted-leader-finds-an-unlisted-relay', 'IL1')(
-    'introduces-itself-only-to-its-seeds',
-    'lib/backup/access/newcomers.ts',
-    ', ...votersBySeed.values()',
-    ''
+    'ignores-the-addresses-that-other-nodes-know',
+    relay,
+    'this.#referrals.set(address, others)',
+    'others'
   ),
   foundBy('relayed-node-writes-nothing-itself', 'IL1')(
     'writes-with-a-wrong-key',
