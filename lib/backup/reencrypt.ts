@@ -39,8 +39,8 @@ export async function reencryptObjects(
   const owner = (await readLineage(store)).at(-1)
   if (owner === undefined) throw new UsageError(`${url} has no backup: check the URL`)
   const head = headName(owner)
-  const headerBytes = await raw.get(head)
-  if (headerBytes === null || !isWrittenWith(key, head, headerBytes))
+  const headBytes = await raw.get(head)
+  if (headBytes === null || !isWrittenWith(key, head, headBytes))
     throw new UsageError(`the cluster does not write ${url} with the first key yet: start all nodes with it first`)
   const data: string[][] = []
   // Other objects under the prefix may belong to somebody else.
