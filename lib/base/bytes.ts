@@ -76,20 +76,16 @@ export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   return whole
 }
 
-const hexDigits = '0123456789abcdef'
-
 export function toHex(bytes: Uint8Array): string {
   let text = ''
-  for (const byte of bytes) text += hexDigits[byte >>> 4]! + hexDigits[byte & 15]!
+  for (const byte of bytes) text += byte.toString(16).padStart(2, '0')
   return text
 }
 
 /** Decodes lower-case hexadecimal text; null for any other text. */
 export function fromHex(text: string): Uint8Array | null {
   if (text.length % 2 !== 0 || !/^[0-9a-f]*$/.test(text)) return null
-  const bytes = new Uint8Array(text.length / 2)
-  for (let at = 0; at < bytes.length; at++) bytes[at] = Number.parseInt(text.slice(2 * at, 2 * at + 2), 16)
-  return bytes
+  return new Uint8Array(text.length / 2).map((_, at) => Number(`0x${text.slice(2 * at, 2 * at + 2)}`))
 }
 
 const chunkBytes = 16_384

@@ -36,6 +36,7 @@ import { reservedRangeOf } from '../reserved-keys.ts'
 import { type Entry, withDecodedValue, withKeyBytes } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, rawNamespace, readAll, readSnapshot, snapshotRequirements } from '../store-requests.ts'
+import { notAnIntegerText } from '../write/error-text.ts'
 import type { OptimisticRetry } from '../write/optimistic-retry.ts'
 import { checkTxnSize, leastBytesOf } from './encode-txn.ts'
 import { type Op, op } from './operations.ts'
@@ -306,7 +307,7 @@ function sumOf(name: string, stored: Uint8Array | null | undefined, by: number):
   const before = Number(text)
   if (String(before) === text && [before, before + by].every(Number.isSafeInteger))
     return encodeText(String(before + by))
-  refuseInput(`the value of ${quote(name)} is not an integer, or the result would exceed ${Number.MAX_SAFE_INTEGER}`)
+  refuseInput(notAnIntegerText(quote(name)))
 }
 
 function toEntry(entry: RawEntry, namespace: Namespace): Entry<unknown> {

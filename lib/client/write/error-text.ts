@@ -93,7 +93,11 @@ function badRequestText(fields: readonly MsgpackValue[]): string {
   const [op, key] = fields
   const counts = op === commandOp.increment || op === commandOp.min || op === commandOp.max
   if (!counts) return 'it changes a key more than once, changes a value that is not an integer, or is malformed'
-  return `the value of ${shown(key)} is not an integer, or the result would exceed ${Number.MAX_SAFE_INTEGER}`
+  return notAnIntegerText(shown(key))
+}
+
+export function notAnIntegerText(quotedKey: string): string {
+  return `the value of ${quotedKey} is not an integer, or the result would exceed ${Number.MAX_SAFE_INTEGER}`
 }
 
 function tooLargeText(fields: readonly MsgpackValue[]): string {

@@ -280,8 +280,9 @@ export function packCommand(command: Command | TxnOperation): MsgpackValue {
       return [operationOp.get, command.key]
     case 'range': {
       const { from, to, limit, reverse, keysOnly, countOnly } = command
-      const { reverse: r, keysOnly: k, countOnly: c } = rangeFlag
-      return [operationOp.range, from, to, limit, (reverse ? r : 0) | (keysOnly ? k : 0) | (countOnly ? c : 0)]
+      const flags =
+        (reverse ? rangeFlag.reverse : 0) | (keysOnly ? rangeFlag.keysOnly : 0) | (countOnly ? rangeFlag.countOnly : 0)
+      return [operationOp.range, from, to, limit, flags]
     }
   }
 }
