@@ -351,14 +351,15 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
           read: decodeRevision,
           namespace: this.storeNamespace,
           command,
-          contentBytes: name.length + bytes.length
+          contentBytes: name.length + bytes.length,
+          ownValue: bytes
         })
       }
       rejectUnknownOptions(options, knownOptions.put)
       const { sessionClient, storeNamespace } = this
       const bytes = storeNamespace.value(value)
       if (!conditionOf(options) || !storeNamespace.codec.hasMetUnknownFields?.())
-        return this.#putBytes(key, bytes, options)
+        return this.#putBytes(key, bytes, options, bytes)
       const attempts = new OptimisticRetry(sessionClient, options)
       return this.#getBytes(key, attempts.options).then(entry => {
         const stored = entry?.modRevision === options.ifRevision ? entry?.value : null
@@ -371,7 +372,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
     return new Store<Uint8Array>(this.sessionClient, this.storeNamespace.raw()).get(key, options)
   }
 
-  #putBytes(key: Key, bytes: Uint8Array, options: PutOptions): Promise<PutResult<V>> {
+  #putBytes(key: Key, bytes: Uint8Array, options: PutOptions, ownValue?: Uint8Array): Promise<PutResult<V>> {
     const { previous = false } = options
     const command: PutCommand = {
       op: 'put',
@@ -383,7 +384,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
       fencing: fencingOf(options)
     }
     const read = previous || options.ttl !== undefined ? putDecoder(this.storeNamespace, previous) : decodeRevision
-    return this.#write(read, command, bytes.length, options)
+    return this.#write(read, command, bytes.length, options, ownValue)
   }
 
   /**
@@ -518,11 +519,12 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
     read: ResultDecoder,
     command: PutCommand | DeleteCommand | NumberCommand | AppendCommand,
     valueBytes: number,
-    options: ChangeOptions | undefined
+    options: ChangeOptions | undefined,
+    ownValue?: Uint8Array
   ): Promise<never> {
     const contentBytes = command.key.length + valueBytes
     return this.sessionClient.sendWrite(
-      { read, namespace: this.storeNamespace, command: packCommand(command), contentBytes },
+      { read, namespace: this.storeNamespace, command: packCommand(command), contentBytes, ownValue },
       options
     )
   }

@@ -32,7 +32,7 @@ export interface ClientNet {
   readonly login?: () => { readonly token?: string; readonly password?: string }
 }
 
-export type ClientLink = Pick<Link, 'send' | 'close' | 'bytesReceived'>
+export type ClientLink = Pick<Link, 'send' | 'close' | 'bytesReceived' | 'free'>
 
 export interface ClientLinkHandler extends Pick<LinkHandler, 'message' | 'closed'> {
   open(link: ClientLink): void
@@ -52,6 +52,11 @@ export interface Link {
   readonly certificate?: CertifiedIdentity | null | undefined
   /** Takes ownership of the message. Does nothing once the link is closed. */
   send(bytes: Uint8Array): void
+  /**
+   * Frees the memory of bytes that this side has finished with: a message that has left this side, a value that was
+   * copied into it, or a message that has been read. A link that shares its messages with the other side lacks this.
+   */
+  free?(bytes: Uint8Array): void
   /** Bytes that the operating system has not accepted yet. */
   readonly buffered: number
   /** Bytes that have arrived, including those of a message that is not complete yet; absent if unknown. */

@@ -4,9 +4,10 @@ import fc from 'fast-check'
 import { t } from 'tap'
 import { WebSocket } from 'ws'
 import { StrettoError } from '../../lib/base/errors.ts'
+import { realEnv } from '../../lib/base/process/real-env.ts'
 import { Handshake, type Identity } from '../../lib/network/handshake.ts'
 import type { Link, LinkHandler } from '../../lib/network/net.ts'
-import { urgentRequestsMax } from '../../lib/network/peer-link.ts'
+import { PeerLink, urgentRequestsMax } from '../../lib/network/peer-link.ts'
 import type { MemberQuestion } from '../../lib/protocol/member-question.ts'
 import {
   type Hello,
@@ -712,4 +713,18 @@ t.test('invalid and oversized frames on a real port close their link, and the me
   await one.stop()
   await two.stop()
   await rig.end()
+})
+
+t.test('a frame is freed only if the operating system has taken all of it', async t => {
+  const sent: Uint8Array[] = []
+  const freed: Uint8Array[] = []
+  const link = { buffered: 0, send: sent.push.bind(sent), free: freed.push.bind(freed) }
+  const [from, to] = [keyOf('n1'), keyOf('n2')]
+  const options = { env: realEnv(), self: from, queueBytesMax: 100, requestsMax: 1 }
+  const peer = new PeerLink(options, {} as never, link as never, { from: to, protocol: [1, 4] } as never, from)
+  peer.send({ from, to, term: 1, message: hello(1) })
+  link.buffered = 1
+  peer.send({ from, to, term: 1, message: hello(2) })
+  t.equal(sent.length, 2)
+  t.same(freed, [sent[0]])
 })

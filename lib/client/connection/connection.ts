@@ -111,22 +111,25 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     if (!this.#closed) this.#outbox.push(frame)
   }
 
+  /** See `Link.free`. Nobody may use the bytes afterwards. */
+  free(bytes: Uint8Array): void {
+    this.#link.free?.(bytes)
+  }
+
   flush(): void {
     if (!this.#open || this.#closed || this.#outbox.length === 0) return
-    const frames = this.#outbox
-    this.#outbox = []
-    let from = 0
+    let frames: Uint8Array[] = []
     let bytes = 0
-    for (let at = 0; at < frames.length; at++) {
-      const { length } = frames[at]!
-      if (bytes > 0 && bytes + length > messageBytesMax) {
-        this.#sendTogether(frames, from, at)
-        from = at
+    for (const frame of this.#outbox.splice(0)) {
+      if (bytes > 0 && bytes + frame.length > messageBytesMax) {
+        this.#sendTogether(frames)
+        frames = []
         bytes = 0
       }
-      bytes += length
+      frames.push(frame)
+      bytes += frame.length
     }
-    this.#sendTogether(frames, from, frames.length)
+    this.#sendTogether(frames)
   }
 
   /** Closes the link and notifies the owner synchronously. */
@@ -232,7 +235,7 @@ export class Connection extends WheelTimer implements ClientLinkHandler {
     this.#owner.closed(this, reason)
   }
 
-  #sendTogether(frames: readonly Uint8Array[], from: number, to: number): void {
-    this.#link.send(to - from === 1 ? frames[from]! : concatBytes(frames.slice(from, to)))
+  #sendTogether(frames: readonly Uint8Array[]): void {
+    this.#link.send(frames.length === 1 ? frames[0]! : concatBytes(frames))
   }
 }

@@ -207,6 +207,8 @@ class ReadBatch extends CallBatch<PendingRead> {
     this.backoff.answered()
     this.lane.flow.answered(this, now, readWindowHint(frame))
     this.end()
+    // All other results are copies, whereas an undecoded response still refers to the frame.
+    if (!this.calls.some(({ kind }) => kind === 'packed')) from.free(frame)
   }
 
   /** One read may be invalid, or the responses may be too large together. */

@@ -46,6 +46,8 @@ export interface WriteRequest {
   readonly command: MsgpackValue
   /** Bytes of the keys and values in the command. */
   readonly contentBytes: number
+  /** A value in the command that nothing else refers to. It is freed when the write has been answered. */
+  readonly ownValue?: Uint8Array | undefined
 }
 
 /** What the writes of a batch have in common. Times are in milliseconds of the Env's clock. */
@@ -65,12 +67,14 @@ export class PendingWrite extends BatchedCall {
   readonly read: ResultDecoder
   readonly namespace: Namespace | null
   readonly command: MsgpackValue
+  readonly ownValue: Uint8Array | undefined
 
-  constructor({ read, namespace, command, contentBytes }: WriteRequest) {
+  constructor({ read, namespace, command, contentBytes, ownValue }: WriteRequest) {
     super(contentBytes + commandOverheadBytes)
     this.read = read
     this.namespace = namespace
     this.command = command
+    this.ownValue = ownValue
   }
 
   /** It was executed, and its response holds only the revision. Returns the same as `settleWith`. */
@@ -206,10 +210,6 @@ export class WriteBatch extends CallBatch<PendingWrite> {
     this.register()
   }
 
-  get lastSerial(): number {
-    return this.content.serial + this.calls.length - 1
-  }
-
   override get isAwaited(): boolean {
     return !this.abandoned
   }
@@ -231,12 +231,15 @@ export class WriteBatch extends CallBatch<PendingWrite> {
     path.send(this.record)
   }
 
-  override answered(frame: Uint8Array): void {
+  override answered(frame: Uint8Array, from: Connection): void {
     if (frame[4] !== clientFrameKind.applied) throw unexpectedReply()
     const applied = readWriteReply(frame)
     if (applied.each !== null && applied.each.length !== this.calls.length) throw unexpectedReply()
     this.setTimings()
     this.#owner.applied(this, applied, readWindowHint(frame))
+    // After several attempts, the answer may belong to an earlier one, and the last may still wait to be sent.
+    if (this.attempts === 1) from.free(this.record)
+    for (const { ownValue } of this.calls) if (ownValue !== undefined) from.free(ownValue)
   }
 
   protected override wait(): void {

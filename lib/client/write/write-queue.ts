@@ -123,7 +123,7 @@ export class WriteQueue implements WriteOwner {
   /** The last entry of `queued`, while further writes may join it. */
   #joinable: QueuedWrites | null = null
   /** Batches in the order of their serials. The first one is not done. */
-  #batches: WriteBatch[] = []
+  readonly #batches: WriteBatch[] = []
   #flightBytes = 0
   #session: ClientSession | null = null
   #sessionWelcome: Welcome | null = null
@@ -331,11 +331,11 @@ export class WriteQueue implements WriteOwner {
     let count = 0
     for (const first of this.#batches) {
       if (!first.done) break
-      first.content.session.floor = first.lastSerial
+      const { session, serial, writes } = first.content
+      session.floor = serial + writes.length - 1
       count++
     }
-    if (count === this.#batches.length) this.#batches = []
-    else if (count > 0) this.#batches.splice(0, count)
+    this.#batches.splice(0, count)
     if (this.queued.waiting.size > 0 || this.isPaused) this.#context.scheduleTurn()
   }
 }

@@ -9,6 +9,7 @@ import type { MessagePort } from 'node:worker_threads'
 import { isBytes } from '../../base/bytes.ts'
 import { type Cancel, type Done, type Env, failCallback } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
+import { freeBytes } from '../../base/process/free-bytes.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { Queue } from '../../base/queue.ts'
 import type { ClientLink, ClientLinkHandler, Closed, Link } from '../../network/net.ts'
@@ -61,6 +62,10 @@ export class PortClientLink implements ClientLink, OwnReads {
 
   send(bytes: Uint8Array): void {
     if (this.#state === 'open') this.#post(withoutSurroundings(bytes))
+  }
+
+  free(bytes: Uint8Array): void {
+    freeBytes(bytes)
   }
 
   answerOwn(frame: Uint8Array, done: Done<QueryReply | null>): boolean {
