@@ -17,6 +17,14 @@ const withoutCron = {
   }
 }
 
+/** Replaces the module that loads the addon for checksums. `expression` is the code that gives its function. */
+const crc32Addon = expression => ({
+  name: 'addon for CRC-32',
+  setup({ onLoad }) {
+    onLoad({ filter: /crc32-addon\.ts$/ }, () => ({ contents: `export const loadCrc32Addon = () => ${expression}` }))
+  }
+})
+
 // The console: a page that the nodes serve.
 const page = await build({
   entryPoints: { console: 'lib/console/main.tsx', style: 'lib/console/console.css' },
@@ -27,8 +35,6 @@ const page = await build({
   format: 'esm',
   jsx: 'automatic',
   jsxImportSource: 'preact',
-  // The check of a backup is that of the program.
-  alias: { 'node:zlib': './lib/base/crc32.ts' },
   plugins: [withoutCron],
   minify: true,
   metafile: true,
@@ -59,6 +65,8 @@ const {
   platform: 'node',
   target: 'node20.19',
   format: 'cjs',
+  // This thread runs from a string, so it has no place from which it could find a package.
+  plugins: [crc32Addon('undefined')],
   minifyWhitespace: true,
   lineLimit: 120,
   logLevel: 'warning'
@@ -93,7 +101,7 @@ const inserted = {
   }
 }
 
-const library = await buildLibrary([inserted])
+const library = await buildLibrary([inserted, crc32Addon("installedAddon('@node-rs/crc32')?.crc32")])
 writeBundledPackages([page.metafile, library], 'dist/BUNDLED.md')
 
 // Only the queue has code of another package, croner, which the library has too.

@@ -1,8 +1,8 @@
 // Reads and checks a backup file: its encryption, its header, its completeness, and the snapshot in it.
 import { createHash, randomFillSync } from 'node:crypto'
 import { type FileHandle, open } from 'node:fs/promises'
-import { crc32 } from 'node:zlib'
 import { concatBytes, readU32 } from '../base/bytes.ts'
+import { crc32 } from '../base/checksum/crc32.ts'
 import { StrettoError } from '../base/errors.ts'
 import { type BackupSource, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { type BackupHeader, backupTrailerBytes } from '../storage/backup/backup-format.ts'

@@ -7,7 +7,7 @@
 // filled at the end, with the metadata last.
 import { mkdir, readdir, rename, rm, rmdir } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../base/checksum/crc32.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import { type BootstrappedCluster, clusterIdOf } from '../network/bootstrap.ts'

@@ -13,9 +13,10 @@
 //   24  u32  number of records
 //   28  u32  chain value of the block before
 //   32       the records, back to back
-import { crc32 } from 'node:zlib'
+
 import { assert } from '../base/assert.ts'
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.ts'
+import { crc32 } from '../base/checksum/crc32.ts'
 import type { Block, ChainedLogId, Membership, Term } from '../raft/types.ts'
 import { readMembership } from './membership.ts'
 import { blockHeaderBytes, recordBytesMax, recordHeaderBytes, recordKind, recordOffset } from './record.ts'

@@ -1,7 +1,8 @@
 // Creates a backup of a running cluster: a frozen state of one node that contains every write
 // acknowledged before the call.
-import { crc32 } from 'node:zlib'
+
 import { writeU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'

@@ -1,6 +1,6 @@
 // What a data directory remembers about the continuous backup. Each mark is an empty subdirectory, which earlier
 // releases ignore.
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { readClusterOrigin } from '../../state/cluster-origin.ts'

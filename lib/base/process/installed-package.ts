@@ -56,6 +56,15 @@ function privateInstance(load: NodeJS.Require, name: string): unknown {
   }
 }
 
+/** Loads an optional addon. Returns undefined in a bundle, and if the addon is missing or cannot be loaded. */
+export function installedAddon(name: string): unknown {
+  try {
+    return isBundled ? undefined : createRequire(__filename)(name)
+  } catch {
+    return undefined
+  }
+}
+
 export function installedLevel(): unknown {
   try {
     return isBundled ? require('level') : createRequire(__filename)('level')

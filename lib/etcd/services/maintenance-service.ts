@@ -1,6 +1,6 @@
 // etcd's Maintenance service: the state of the node, backups, and the transfer of leadership.
 import { createHash } from 'node:crypto'
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { type EtcdMethods, type Send, streaming, unary } from '../endpoint.ts'
 import { knownError, unsupported } from '../errors.ts'
 import { etcdVersion, headerOf, keyBytesOf, memberIdOf, type NodeView, presentHeaderOf } from '../node-view.ts'

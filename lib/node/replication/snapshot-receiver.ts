@@ -1,6 +1,7 @@
 // Receives a snapshot, beside the active state, on a follower that is far behind or has lost its state.
-import { crc32 } from 'node:zlib'
+
 import { concatBytes, writeU64 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import type { ChunkAnswer } from '../../network/transport.ts'

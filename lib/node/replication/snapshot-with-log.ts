@@ -2,7 +2,7 @@
 //
 // A deploy may replace every member by one that has joined with a snapshot. Watches that are a little behind resume
 // there only if the recent changes have come along, and a new leader continues the backup from its log.
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type RecentLog, writeRecentLog } from '../../protocol/recent-log.ts'

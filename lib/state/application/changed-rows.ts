@@ -1,6 +1,7 @@
 // The rows that have changed since the last flush.
-import { crc32 } from 'node:zlib'
+
 import { readU32, writeU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { StateLimits } from '../../storage/rows/limits.ts'
 import { type KeyedMemtable, OrderedKeys } from '../../storage/rows/memtable-keys.ts'
 import { crcBytes, newRowKey, rowKeyPrefixBytes, rowKind } from '../../storage/rows/row-format.ts'

@@ -7,7 +7,7 @@
 //   16       content of the state file (layout: `in-memory-machine.ts`)
 import { assert } from '../../base/assert.ts'
 import { concatBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
-import { crc32 } from '../../base/crc32.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { type LogId, logOrigin } from '../../raft/types.ts'

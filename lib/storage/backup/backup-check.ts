@@ -1,6 +1,7 @@
 // Checks that a backup is complete and unaltered: a file on disk, or one that was chosen in a browser.
-import { crc32 } from 'node:zlib'
+
 import { readU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { StrettoError } from '../../base/errors.ts'
 import {
   type BackupHeader,

@@ -15,7 +15,7 @@
 //   72       membership, as in its record
 //
 // Then the snapshot, and a u32 CRC-32 of all bytes before. Format 2 is such a file, encrypted (`encryption.ts`).
-import { crc32 } from 'node:zlib'
+
 import {
   concatBytes,
   fromHex,
@@ -27,6 +27,7 @@ import {
   writeU32,
   writeU64
 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { LogId, Membership } from '../../raft/types.ts'

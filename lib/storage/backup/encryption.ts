@@ -13,8 +13,8 @@
 // one object from the header and the name, so no nonce repeats, and no object is valid under another name. The nonce is
 // the number of the segment and whether it is the last one, so segments cannot be moved or cut off.
 import { type CipherGCM, createCipheriv, createDecipheriv, createHmac, hkdfSync } from 'node:crypto'
-import { crc32 } from 'node:zlib'
 import { readU32, toHex, writeU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { UsageError, usageError } from '../../base/usage-error.ts'
 import type { BackupSource } from './backup-check.ts'

@@ -1,8 +1,8 @@
 // A state file that is replaced atomically: a new value is written and synced to a second file, which is then renamed.
 import { close, fsync, open, readFile, rename, stat, write } from 'node:fs'
 import { dirname } from 'node:path'
-import { crc32 } from 'node:zlib'
 import { readU32, writeU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { syncDirectory } from '../log/directory.ts'

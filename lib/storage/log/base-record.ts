@@ -12,7 +12,7 @@
 //
 // Both formats are the same but for their number. 2 says that the state is in tables, which programs that know only
 // format 1 cannot read: they refuse the log.
-import { crc32 } from 'node:zlib'
+
 import {
   concatBytes,
   fromHex,
@@ -24,6 +24,7 @@ import {
   writeU32,
   writeU64
 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { LogStart, Membership } from '../../raft/types.ts'
 import { OpenError } from './errors.ts'

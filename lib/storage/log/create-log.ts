@@ -1,5 +1,5 @@
 // Creates the log of a new node: durably writes its cluster id and initial membership.
-import { crc32 } from 'node:zlib'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import type { LogStart, Membership } from '../../raft/types.ts'
 import { readBase, stateDirectoryName, writeBase } from './base-record.ts'

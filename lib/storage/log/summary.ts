@@ -6,8 +6,9 @@
 //
 // The summary is only a shortcut. Releases that do not know it leave it as it is while they change the log, so a start
 // uses it only if the block after it continues its chain value, which covers all earlier blocks.
-import { crc32 } from 'node:zlib'
+
 import { concatBytes, readU16, readU32, writeU16, writeU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done } from '../../base/env.ts'
 import { readBlock } from '../../protocol/block.ts'
 import type { ChainedLogId, Index } from '../../raft/types.ts'

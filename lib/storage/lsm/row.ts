@@ -1,7 +1,8 @@
 // The format of a row: u16 length of the key, u32 length of the value, the key, the value. It is the same in a batch
 // and in a block, so that rows are copied without being decoded.
-import { crc32 } from 'node:zlib'
+
 import { readU32 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 
 export const rowHeaderBytes = 6
 /** In place of the length of the value: the row deletes the key. */

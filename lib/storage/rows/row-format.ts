@@ -52,8 +52,9 @@
 //             value          msgpack: `auth/auth-row.ts`
 //   kind 10 quotas         one row, written by each flush once there has been a quota
 //             value          msgpack [[[quota as in a query's answer, first key not counted yet | null], ...]]
-import { crc32 } from 'node:zlib'
+
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import type { Index, LogId, Term } from '../../raft/types.ts'

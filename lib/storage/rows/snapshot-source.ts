@@ -3,9 +3,10 @@
 // It reads a view taken between two flushes, so it contains exactly the last durable state. History and effects are
 // left out: they refer to positions in this node's log, and the log of the receiver begins after the snapshot.
 // Therefore the compaction revision in the header is the revision of the snapshot itself.
-import { crc32 } from 'node:zlib'
+
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { inTurns, type Pace } from '../../base/in-turns.ts'

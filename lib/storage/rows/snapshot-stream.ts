@@ -10,8 +10,9 @@
 //
 // Each row carries its own CRC, which sender and receiver verify, so that disk corruption does not spread. The CRC at
 // the end covers the bytes between the rows.
-import { crc32 } from 'node:zlib'
+
 import { readU16, readU32, readU64, writeU32, writeU64 } from '../../base/bytes.ts'
+import { crc32 } from '../../base/checksum/crc32.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { rowHeaderBytes, writeRow } from '../lsm/row.ts'
 import { applicationFormat, isRowKey, type RowPair, stateHeaderKey, verifyRow } from './row-format.ts'

@@ -21,9 +21,10 @@
 //
 // The lease is missing if it is 0, the starts if all three are empty. Slots of earlier releases end before them; those
 // releases ignore them.
-import { crc32 } from 'node:zlib'
+
 import { assert } from '../../../base/assert.ts'
 import { fromHex, readU16, readU32, readU64, toHex, writeU16, writeU32, writeU64 } from '../../../base/bytes.ts'
+import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Done } from '../../../base/env.ts'
 import type { ChainedLogId, HardState, NodeId, PeerStart } from '../../../raft/types.ts'
 

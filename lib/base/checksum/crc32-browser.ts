@@ -1,4 +1,4 @@
-// CRC-32 in plain JavaScript, for modules that must not import `node:zlib`.
+// Replaces `crc32.ts` in browsers, where the console checks a backup.
 
 const polynomial = 0xedb88320
 
