@@ -70,6 +70,23 @@ export function installedLevel(): unknown {
     return isBundled ? require('level') : createRequire(__filename)('level')
   } catch (cause) {
     return findLevel() ?? fail(cause)
+  } finally {
+    keepLevelLoaded()
+  }
+}
+
+/**
+ * Node unloads an addon when the last worker thread that has loaded it ends. But LevelDB has a background thread of its
+ * own that never ends, and the process would crash if that thread lost its code. So the addon is opened a second time,
+ * with the flag `RTLD_NODELETE`, for which Node has no name. Windows has no such flag.
+ */
+function keepLevelLoaded(): void {
+  const { isMainThread } = main.process.getBuiltinModule('node:worker_threads')
+  if (isMainThread || process.platform === 'win32') return
+  const noDelete = process.platform === 'darwin' ? 0x80 : 0x1000
+  const { RTLD_LAZY } = main.process.getBuiltinModule('node:os').constants.dlopen
+  for (const path of Object.keys(createRequire(process.execPath).cache)) {
+    if (/classic[-_]level[^/]*\.node$/.test(path)) main.process.dlopen({ exports: {} }, path, RTLD_LAZY | noDelete)
   }
 }
 

@@ -1,4 +1,4 @@
-// In the packed program a node writes and merges its state in a separate thread.
+// In the packed program a node writes and merges its state in a separate thread, and a store may have another.
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
@@ -32,3 +32,23 @@ t.test('the thread has its code in any place', async t => {
   t.ok(await eventually(() => /^a thread runs$/m.test(node.err)))
   t.match(await node.stop(), { code: 0 })
 })
+
+t.test(
+  'LevelDB stays loaded after the thread of a store has ended',
+  { skip: process.platform !== 'linux' },
+  async t => {
+    const project = await FreshProject.create(t)
+    const program = project.write(
+      'restart.mjs',
+      `import { readFileSync } from 'node:fs'
+     import { startStore } from 'stretto/node'
+     for (const thread of [true, true, false]) {
+       const store = await startStore({ dataDir: 'data', listen: '127.0.0.1:0', ballast: 0, thread })
+       const { value } = await store.db.increment('starts')
+       await store.stop()
+       console.log(value, readFileSync('/proc/self/maps', 'utf8').includes('classic-level'))
+     }`
+    )
+    t.equal(await project.run(program), '1 true\n2 true\n3 true\n')
+  }
+)
