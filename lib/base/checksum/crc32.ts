@@ -13,6 +13,8 @@ let crc32OfLargeBytes: Crc32 = crc32OfNode
 
 /** Returns the CRC of bytes, or of a text in UTF-8. If they continue other bytes, `before` is the CRC of those. */
 export function crc32(bytes: Uint8Array | string, before = 0): number {
+  // Node 20 and 22 return 0 for some empty arrays, such as those of a `TextEncoder`.
+  if (bytes.length === 0) return before
   if (bytes.length < addonBytesMin || typeof bytes === 'string') return crc32OfNode(bytes, before)
   if (bytesUntilAddon > 0) {
     bytesUntilAddon -= bytes.length

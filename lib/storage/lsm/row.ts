@@ -27,7 +27,18 @@ export function hasSoundValue(bytes: Buffer, row: number): boolean {
   if (valueLength === deletionLength) return true
   const start = row + rowHeaderBytes
   const crcAt = rowEnd(bytes, row) - 4
-  return valueLength >= 4 && crc32(bytes.subarray(start, crcAt)) === readU32(bytes, crcAt)
+  if (valueLength < 4) return false
+  if (crc32(bytes.subarray(start, crcAt)) === readU32(bytes, crcAt)) return true
+  return hasCrcWithoutKey(bytes.subarray(start + keyLengthAt(bytes, row), crcAt + 4))
+}
+
+/**
+ * True if a value ends with a CRC that leaves out its key. Releases up to 0.3.0 wrote such rows on Node 20 and 22, when
+ * the state machine of an application put an empty key or value. Those rows are sound.
+ */
+export function hasCrcWithoutKey(value: Uint8Array): boolean {
+  const crcAt = value.length - 4
+  return crc32(value.subarray(0, crcAt)) === readU32(value, crcAt)
 }
 
 /** A source of rows in order. After `next` has returned true, the current row begins at `row` of `bytes`. */

@@ -58,6 +58,7 @@ import { crc32 } from '../../base/checksum/crc32.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import type { Index, LogId, Term } from '../../raft/types.ts'
+import { hasCrcWithoutKey } from '../lsm/row.ts'
 
 const stateFormat = 1
 /** The format of a state that an application's own machine has written. */
@@ -342,7 +343,7 @@ export function verifyRow(rowKey: Uint8Array, row: Uint8Array): Uint8Array {
 /** False if the CRC of the row does not fit: LevelDB returned such rows like any other. */
 export function isSoundRow(rowKey: Uint8Array, row: Uint8Array): boolean {
   const end = row.length - crcBytes
-  return end >= 0 && crc32(row.subarray(0, end), crc32(rowKey)) === readU32(row, end)
+  return end >= 0 && (crc32(row.subarray(0, end), crc32(rowKey)) === readU32(row, end) || hasCrcWithoutKey(row))
 }
 
 /** Replaces a row that was found corrupt: every read of it is refused. */

@@ -14,9 +14,12 @@ import { fromTableMachine } from '../../../lib/state/application/table-machine-a
 import type { Outcomes, StateMachine } from '../../../lib/state/state-machine.ts'
 import { FileTableDirectory } from '../../../lib/storage/files/file-table-directory.ts'
 import { createStateFiles } from '../../../lib/storage/files/state-files.ts'
-import { type JobRunner, noResult } from '../../../lib/storage/lsm/jobs.ts'
+import { RowBatch } from '../../../lib/storage/lsm/batch.ts'
+import { type JobRunner, noResult, runToEnd } from '../../../lib/storage/lsm/jobs.ts'
+import { hasSoundValue, writeRow } from '../../../lib/storage/lsm/row.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
+import { entryKey, isSoundRow, withChecksum } from '../../../lib/storage/rows/row-format.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
 import { machineSuite } from '../../helpers/suites/machine.ts'
 import { Driver, type MachineRig } from '../../helpers/suites/machine-driver.ts'
@@ -128,6 +131,55 @@ t.test('it has the rows and the answers of a sorted map, whatever is flushed', a
     }),
     { numRuns: runs }
   )
+})
+
+t.test('a row with an empty key or value passes the checks of a snapshot', async t => {
+  const { path, remove } = temporaryDirectory()
+  const apply = (_: Uint8Array, table: Table): void => {
+    table.put(new TextEncoder().encode(''), latin('value'))
+    table.put(latin('key'), new TextEncoder().encode(''))
+  }
+  const store = (stateName: string): RowStore => createStateFiles(join(path, stateName))
+  const rig = tableRig({ store, env, remove, machine: { apply, query: () => latin('') } })
+  const driver = new Driver(t, rig)
+  await driver.open()
+  await driver.apply(driver.record(1))
+  await driver.flush('x')
+  const snapshot = Buffer.from(await driver.readAll(await driver.freeze()))
+  t.ok(snapshot.includes(Buffer.from(withChecksum(entryKey(''), Buffer.from('value....')))))
+  t.ok(snapshot.includes(Buffer.from(withChecksum(entryKey('key'), Buffer.from('....')))))
+  await rig.end()
+})
+
+t.test('the checksums that 0.3.0 has written for such rows are accepted, and corrupt ones are not', async t => {
+  for (const [key, stored, isSound] of [
+    ['key', '00000000', true],
+    ['key', '00000001', false],
+    ['key', '0000000000', false],
+    ['', '61e8b7be43', true],
+    ['', '62e8b7be43', false]
+  ] as const) {
+    const value = Buffer.from(stored, 'hex')
+    const block = Buffer.alloc(100)
+    writeRow(block, 7, entryKey(key), value)
+    t.same([isSoundRow(entryKey(key), value), hasSoundValue(block, 7)], [isSound, isSound], stored)
+  }
+})
+
+t.test('a table that is written with a large row of that kind is not corrupt', async t => {
+  const directory = new FileTableDirectory(t.testdir({}))
+  const batch = new RowBatch()
+  batch.put(entryKey(''), withChecksum(new Uint8Array(0), Buffer.alloc(10_000, 'value')))
+  runToEnd(directory, {
+    kind: 'write',
+    table: 1,
+    rows: batch.pack(),
+    boundaries: [],
+    storedOnce: null,
+    checksums: true
+  })
+  const sections = [{ from: null, to: null, tables: [1] }]
+  t.same(runToEnd(directory, { kind: 'check', sections, checksums: true }), noResult)
 })
 
 t.test('refused commands take no memory, so that they cause no flushes', async t => {
