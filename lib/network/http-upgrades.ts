@@ -25,6 +25,7 @@ const ofServer = new WeakMap<Server, HttpUpgrades>()
 export class HttpUpgrades {
   readonly #server: Server
   readonly #routes = new Map<string, Route>()
+  #onlyPath: string | null = null
 
   constructor(server: Server) {
     this.#server = server
@@ -51,12 +52,19 @@ export class HttpUpgrades {
     this.#routes.delete(path)
   }
 
+  /** Drops all later upgrades at other paths without an answer, so that callers move on as from a closed port. */
+  acceptOnly(path: string): void {
+    this.#onlyPath = path
+  }
+
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const isWebSocket = request.headers.upgrade?.toLowerCase() === 'websocket'
     if (!isWebSocket && !(socket instanceof TLSSocket)) return this.#serveAsIs(request, socket, head)
     // An error event without a listener would end the process.
     socket.on('error', () => socket.destroy())
-    const route = this.#routes.get(pathOf(request.url ?? ''))
+    const path = pathOf(request.url ?? '')
+    if (this.#onlyPath !== null && path !== this.#onlyPath) return void socket.destroy()
+    const route = this.#routes.get(path)
     if (route === undefined) return refuse(socket, '404 Not Found', 'no WebSocket is served at this path, or not yet')
     route.guard(
       () => this.#admit(route, request, socket, head),

@@ -5,6 +5,7 @@ import type { Server as Listener, Socket } from 'node:net'
 import type { Env } from '../base/env.ts'
 import { createGuard, type Guard } from '../base/process/guard.ts'
 import { toPromise } from '../base/process/to-promise.ts'
+import { HttpUpgrades } from '../network/http-upgrades.ts'
 import type { ClientNet } from '../network/net.ts'
 import { WsNet } from '../network/ws-net.ts'
 import type { NodeLog } from '../node/run/log.ts'
@@ -45,8 +46,8 @@ export class NodePort {
   readonly #clientNet: WsNet
   readonly #sockets = new Set<Socket>()
   #otherListener: Listener | null = null
-  /** Resolves when the last connection has ended. */
-  #closed: Promise<unknown> = Promise.resolve()
+  /** Resolves when the last connection has ended; null until `close`. */
+  #closed: Promise<unknown> | null = null
 
   constructor(parts: NodePortParts) {
     const { env, log, tls, backend } = parts
@@ -132,10 +133,15 @@ export class NodePort {
     )
   }
 
+  /** Accepts further WebSockets only at this path. Those that are open stay open. */
+  acceptOnly(path: string): void {
+    HttpUpgrades.of(this.#http).acceptOnly(path)
+  }
+
   /** Accepts no further connections. */
   close(): void {
     const listeners = [this.#http, this.#otherListener].filter(listener => listener !== null)
-    this.#closed = Promise.all(listeners.map(listener => new Promise(resolve => listener.close(resolve))))
+    this.#closed ??= Promise.all(listeners.map(listener => new Promise(resolve => listener.close(resolve))))
   }
 
   /**

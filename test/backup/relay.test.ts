@@ -166,9 +166,28 @@ void t.test('a newcomer introduces itself to its seeds and its voters, only whil
     return newcomers
   })
   let hasLeader = false
-  void introduceWhileLeaderless({ ...partsOf('new'), seeds: ['seed:7001'], hasLeader: () => hasLeader })
+  void introduceWhileLeaderless({ ...partsOf('new'), seeds: () => ['seed:7001'], hasLeader: () => hasLeader })
   for (hasLeader of [false, true, false]) {
     await world.runAsync(world.now + 20_000, () => false)
     for (const { addresses } of others) t.strictSame(addresses, hasLeader ? [] : ['new:7001'])
   }
+})
+
+t.test('in a large cluster, a node introduces itself to six others at a time, and so to all in turn', async t => {
+  const world = new Scheduler(1)
+  const env = world.env(new ProcessRun('all'), world.random('all'))
+  const net = new MemoryNet(new MemoryNetwork(), env, 'new')
+  const dials = t.capture(net, 'dial', net.dial)
+  void introduceWhileLeaderless({
+    net,
+    address: 'new:7001',
+    identity: relayIdentity(env, { id: 'new', peerSecret: Buffer.from('the secret') }),
+    seeds: () => Array.from({ length: 20 }, (_, at) => `n${at}:7001`).toSorted(() => env.random(3) - 1),
+    voters: () => [],
+    hasLeader: () => false,
+    signal: new AbortController().signal
+  })
+  await world.runAsync(world.now + 13_000, () => false)
+  const addresses = dials().map(({ args }) => args[0])
+  t.same([addresses.length, new Set(addresses).size], [24, 20])
 })

@@ -1,9 +1,13 @@
 // `--ephemeral --backup-to` with real processes and MinIO: a cluster ends with its disks, and the next has its writes.
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
+import { freePorts } from '../../bin/support/local-cluster.ts'
+import { connect } from '../../lib/client/client.ts'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
-import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
+import { LoopbackBucket } from '../helpers/cluster/loopback-bucket.ts'
+import { NodeProcess, RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
+import { eventually } from '../helpers/time/real-time.ts'
 
 const args = ['--ephemeral', '--backup-to', `s3://${bucket}/shop`]
 
@@ -59,4 +63,33 @@ t.test('writes outlive a stop of all instances, and a kill of the only one', { s
   await startAlone('n1')
   await checkAndWrite('fourth')
   t.match(await cluster.node('n1').stop(), { code: 0 })
+})
+
+t.test('a stopping node with expired credentials uploads through an instance that starts later', async t => {
+  const store = await LoopbackBucket.start(t)
+  const before = process.env
+  t.teardown(() => {
+    process.env = before
+  })
+  process.env = { ...before, ...store.variables, AWS_ACCESS_KEY_ID: 'expiring' }
+  const cluster = await RealCluster.start(t, { args, size: 1 })
+  await cluster.client().put('order', 'paid')
+  const refusal = { status: 400, bytes: Buffer.from('<Error><Code>ExpiredToken</Code></Error>') }
+  store.intercept = ({ headers }) => (headers?.['authorization']?.includes('expiring') ? refusal : null)
+  const old = cluster.node('n1')
+  const stopped = old.stop()
+  t.ok(await eventually(() => JSON.stringify(old.lines).includes('the last node stays')))
+
+  // A client that got an answer now would be bound to a cluster that is about to end.
+  const late = connect([cluster.address('n1')], { timeout: 500 })
+  await t.rejects(late.get('order', { consistency: 'stale' }))
+  await late.close()
+
+  process.env = { ...before, ...store.variables }
+  const place = ['--id', 'n2', '--listen', `127.0.0.1:${(await freePorts(1))[0]}`, '--data-dir', directoryOf(t)]
+  const peers = ['--cluster', `n1=${cluster.address('n1')}`, '--peer-secret-file', cluster.secretFile]
+  const unlisted = new NodeProcess([...args, ...place, ...peers])
+  t.teardown(() => unlisted.kill())
+  t.match(await stopped, { code: 0 })
+  t.match(JSON.stringify(old.lines), /through the node at/)
 })

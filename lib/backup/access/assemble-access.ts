@@ -23,8 +23,8 @@ export interface RelayNetwork {
   readonly net: () => Net
   /** `host:port` of this node. */
   readonly address: string
-  /** The addresses at which this node asks for admission. It is empty if `--cluster` lists this node or names DNS. */
-  readonly seeds: readonly string[]
+  /** The addresses at which this node asks for admission. It is empty if `--cluster` lists this node. */
+  readonly seeds: () => readonly string[]
   /** Resolves with `host:port` of the nodes that the options or DNS name. */
   readonly namedAddresses: () => Promise<readonly string[]>
 }

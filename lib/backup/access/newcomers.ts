@@ -1,5 +1,6 @@
-// Sends the address of a newcomer to the nodes that may need it. A newcomer is a node that no `--cluster` option lists,
-// and its seeds are the nodes that it asks for admission.
+// Sends the address of a newcomer to the nodes that may need it. A newcomer is a node that no `--cluster` option lists
+// by its address. If the option names DNS, that is every node, because DNS may list a new instance late. The seeds of a
+// newcomer are the nodes that it asks for admission.
 //
 // The newcomer may be the only node that can use the backup. The others must then use the backup through it
 // (`relay-client.ts`), for which they need its address. They cannot take the address from the membership in two cases:
@@ -21,7 +22,8 @@ interface IntroductionParts {
   readonly identity: Identity
   /** `host:port` of this node. */
   readonly address: string
-  readonly seeds: readonly string[]
+  /** Empty while this node need not introduce itself. */
+  readonly seeds: () => readonly string[]
   /** The addresses of the voters in the log of this node. */
   readonly voters: () => readonly string[]
   readonly hasLeader: () => boolean
@@ -30,6 +32,8 @@ interface IntroductionParts {
 
 /** A normal admission takes less time than this, so most nodes never send an introduction. */
 const introduceEveryMs = 3_000
+/** The most nodes that are dialled in one round. A large cluster without a leader would otherwise be flooded. */
+const targetsMax = 6
 const rememberedMs = 4 * introduceEveryMs
 
 /** The nodes that have lately introduced themselves to this one. */
@@ -70,11 +74,11 @@ export async function introduceWhileLeaderless(parts: IntroductionParts): Promis
       proven: link => ({ open: () => {}, closed: () => {}, message: () => link.close() }),
       failed: () => {}
     })
-  while (seeds.length > 0 && !signal.aborted) {
+  for (let round = 0; !signal.aborted; round++) {
     await sleep(identity.env, introduceEveryMs, signal).catch(() => {})
-    const isNeeded = !signal.aborted && !hasLeader()
-    const targets = new Set(isNeeded ? [...seeds, ...voters()] : [])
-    targets.delete(address)
+    const isNeeded = !signal.aborted && !hasLeader() && seeds().length > 0
+    const known = [...new Set(isNeeded ? [...seeds(), ...voters()] : [])].filter(each => each !== address).toSorted()
+    const targets = new Set(known.filter((_, at) => (at + round * targetsMax) % known.length < targetsMax))
     for (const [target, dialler] of diallers) {
       if (targets.has(target)) continue
       dialler.stop()

@@ -9,7 +9,10 @@ export interface ProcessSteps {
   readonly acceptClients: () => Promise<void>
   /** Ends the background work, and whatever waits for the backup or for other nodes. */
   readonly halt: () => void
-  /** Accepts no further connections. */
+  /**
+   * Accepts no further clients and members. An ephemeral node still accepts the links of relays, because it may need a
+   * new instance with working credentials for its last upload.
+   */
   readonly closePort: () => Promise<void>
   /** Makes the last upload. Resolves with an error if acknowledged writes are lost. */
   readonly finishBackup: () => Promise<Error | null>

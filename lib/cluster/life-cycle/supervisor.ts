@@ -185,6 +185,14 @@ export class Supervisor {
     return this.#standing.placementReason
   }
 
+  /**
+   * The nodes to which this one introduces itself while it has no leader, because they may not know its address. A
+   * standby that gets answers from a leader has no reason to.
+   */
+  get seeds(): readonly string[] {
+    return this.servesAsClient ? [] : [...seedsOf(this.#options), ...this.addresses.inDns]
+  }
+
   /** Clusters other than that of this node which answer at the addresses of its options or DNS. */
   get otherClusters(): readonly OtherCluster[] {
     return this.#standing.otherClusters

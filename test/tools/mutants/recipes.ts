@@ -44,6 +44,12 @@ export const recipes: readonly Mutant[] = [
     '&& !hasLeader()',
     '&& voters().length === 0'
   ),
+  foundBy('relay-is-found-before-dns-lists-it', 'IL1')(
+    'relies-on-dns-to-be-found',
+    'lib/cluster/life-cycle/supervisor.ts',
+    ', ...this.addresses.inDns]',
+    ']'
+  ),
   foundBy('unlisted-leader-finds-an-unlisted-relay', 'IL1')(
     'ignores-the-addresses-that-other-nodes-know',
     relay,

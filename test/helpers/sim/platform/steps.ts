@@ -127,13 +127,12 @@ function withRecipe(drawn: PlatformCase): PlatformCase {
   const random = new Random(drawn.seed, 'recipe')
   const { isEphemeral } = drawn
   if (!random.chance(isEphemeral ? 0.8 : 0.3)) return drawn
-  // An old instance cannot reach a new one that DNS does not list yet.
   const drawFault = (): Step =>
     isEphemeral && random.chance(0.5)
       ? {
           kind: 'expire-credentials',
           afterMs: random.below(40_000),
-          waitsForReady: random.chance(0.7) || drawn.listsOnlyHealthy
+          waitsForReady: random.chance(0.7)
         }
       : {
           kind: 'faulty-deploy',
