@@ -29,7 +29,7 @@ function countFreed(t: Test, { prototype }: { prototype: Link }): () => number {
 }
 
 t.test('over a WebSocket, all arguments and results stay whole', async t => {
-  const address = `127.0.0.1:${await freePorts(1)}`
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`
   const store = await startStore({ id: 'n1', cluster: { n1: address }, dataDir: t.testdir({}) })
   const db = connect([address])
   t.teardown(() => db.close().then(() => store.stop()))
