@@ -15,6 +15,7 @@ t.test('the combination of two CRCs is the CRC of the joined bytes, for any star
   fc.assert(property)
 })
 
+// An earlier file may have loaded the addon into this process. `checksum-addon.test.ts` checks that a start does not.
 t.test('the addon is loaded after enough work, and changes no result', async t => {
   const isLoaded = (): boolean => Object.keys(createRequire(import.meta.url).cache).some(path => /node-rs/.test(path))
   const pattern = fc.uint8Array({ minLength: 1 })
@@ -30,7 +31,6 @@ t.test('the addon is loaded after enough work, and changes no result', async t =
     }
   )
   fc.assert(property)
-  t.notOk(isLoaded())
   const large = Buffer.alloc(40_000_000, 'stretto')
   t.equal(ownCrc32(large), crc32(large))
   t.ok(isLoaded())

@@ -9,6 +9,9 @@ t.test('large values that were written with the addon are read without it', asyn
   const program = project.write(
     'values.cjs',
     `require('stretto/node').startStore({ dataDir: 'data', listen: '127.0.0.1:0', thread: false }).then(async store => {
+       const hasAddon = () => Object.keys(require.cache).some(path => path.includes('@node-rs'))
+       await store.db.put('first', 'x'.repeat(500_000))
+       const hadAddonEarly = hasAddon()
        let found = 0
        for (let number = 10; number < 60; number++) {
          const value = String(number).repeat(250_000)
@@ -16,11 +19,10 @@ t.test('large values that were written with the addon are read without it', asyn
          await store.db.put('key' + number, value)
        }
        await store.stop()
-       const hasAddon = Object.keys(require.cache).some(path => path.includes('@node-rs'))
-       console.log(JSON.stringify({ found, hasAddon }))
+       console.log(JSON.stringify({ found, hadAddonEarly, hasAddon: hasAddon() }))
      })`
   )
-  t.match(await project.run(program), /^{"found":0,"hasAddon":true}/)
+  t.match(await project.run(program), /^{"found":0,"hadAddonEarly":false,"hasAddon":true}/)
   rmSync(join(project.directory, 'node_modules/@node-rs'), { recursive: true })
-  t.match(await project.run(program), /^{"found":50,"hasAddon":false}/)
+  t.match(await project.run(program), /^{"found":50,"hadAddonEarly":false,"hasAddon":false}/)
 })
