@@ -84,6 +84,8 @@ export function shortWaits({ headMs, uploadMs }: BackupPace) {
     runPollMs: headMs / 64,
     /** The pause after a failed renewal of the lease: 0.5 s. */
     renewalRetryMs: headMs / 8,
+    /** How long a leader without a lease waits for a renewal before it begins a second one: 1 s. */
+    renewalHedgeMs: headMs / 4,
     /** How long a stopping ephemeral node waits for the answer to its previous write of the head: 1 s. */
     pendingHeadMs: headMs / 4,
     /** How often a leader tries to claim a generation while it waits for the previous owner to stop: 0.5 s. */

@@ -77,7 +77,7 @@ export class HeadKeeper {
   /** The generation whose head a follower reads. */
   #followed: Generation | null = null
   #cancel: Cancel | null = null
-  #exchange: Promise<void> = Promise.resolve()
+  #exchange: Promise<unknown> = Promise.resolve()
   #hasEnded = false
   /** The last check for a later generation has failed. */
   #hasLookFailed = false
@@ -133,7 +133,9 @@ export class HeadKeeper {
       }
       // The next renewal does not wait for this one, so that one hanging request does not cost the lease.
       this.schedule(runtime() === null ? shortWaits(pace).runPollMs : pace.headMs)
+      const cancelHedge = env.after(shortWaits(pace).renewalHedgeMs, () => this.#hedgeRenewal())
       this.#exchange = this.#exchangeOnce().then(hasSucceeded => {
+        cancelHedge()
         if (!hasSucceeded || (runtime() !== null && this.lease!.tenure.name === 'unknown'))
           this.schedule(shortWaits(pace).renewalRetryMs)
       })
@@ -144,14 +146,14 @@ export class HeadKeeper {
    * Stops the exchanges, and waits for the one in progress, whose head could otherwise replace a head that the caller
    * writes next. An ephemeral node waits only briefly, because it needs the time to close the backup.
    */
-  end(): Promise<void> {
+  async end(): Promise<void> {
     const { env, pace } = this.#parts
     this.#hasEnded = true
     this.#cancel?.()
     const waited = new AbortController()
     const patience =
       this.lease === null ? [] : [sleep(env, shortWaits(pace).pendingHeadMs, waited.signal).catch(() => {})]
-    return Promise.race([this.#exchange, ...patience]).finally(() => waited.abort())
+    await Promise.race([this.#exchange, ...patience]).finally(() => waited.abort())
   }
 
   /** Returns the tenure of an ephemeral node. It reads the store unless the cluster's generation is known already. */
@@ -181,6 +183,16 @@ export class HeadKeeper {
       this.#parts.exchanged(error)
       return false
     }
+  }
+
+  /**
+   * Begins a second renewal beside a slow one if writes are waiting for the lease, as they are after a change of the
+   * leader. The store never repeats a renewal, so one hanging request would stop the writes until the next interval.
+   */
+  #hedgeRenewal(): void {
+    const runtime = this.#parts.runtime()
+    if (runtime?.node.raft.status.role !== 'leader' || this.lease!.tenure.name !== 'owner') return
+    if (this.#lacksLease(runtime)) this.#exchange = this.#exchangeOnce()
   }
 
   async #lead(runtime: NodeRuntime): Promise<void> {

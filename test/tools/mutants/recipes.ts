@@ -50,6 +50,12 @@ export const recipes: readonly Mutant[] = [
     ', ...this.addresses.inDns]',
     ']'
   ),
+  foundBy('new-leader-outlasts-a-hanging-renewal', 'IL1')(
+    'waits-for-a-hanging-renewal',
+    headKeeper,
+    '() => this.#hedgeRenewal()',
+    '() => {}'
+  ),
   foundBy('unlisted-leader-finds-an-unlisted-relay', 'IL1')(
     'ignores-the-addresses-that-other-nodes-know',
     relay,
