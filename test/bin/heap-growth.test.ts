@@ -1,4 +1,4 @@
-// How much the heap may grow between two garbage collections. docs/guides/performance.md has the effect.
+// How much the heap may grow between two garbage collections.
 import { t } from 'tap'
 import { growthPercent } from '../../bin/support/heap-tuning.ts'
 
