@@ -164,7 +164,7 @@ export const utf8: Codec<string> = {
   encode(value) {
     if (typeof value !== 'string') {
       refuseInput(
-        "the value is not a string: for others, set valueEncoding: 'json' or 'bytes' in `connect`, or use sub(prefix, 'json')"
+        "the value is not a string: for others, set the option valueEncoding: 'json' or 'bytes', or use sub(prefix, 'json')"
       )
     }
     checkValueLength(value.length)

@@ -389,7 +389,7 @@ export class Bootstrap {
       if (difference === null && (!isCleared || JSON.stringify(report.view) === JSON.stringify(view))) return []
       const reason =
         difference ??
-        (report.view.length === 0 ? 'it waits for other addresses' : 'it has not reported the same nodes yet')
+        (report.view.length === 0 ? 'it is still waiting for another node' : 'it has not reported the same nodes yet')
       return [{ id, reason: this.#isLinked(id) ? reason : (fault ?? reason) }]
     })
   }

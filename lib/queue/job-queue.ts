@@ -88,7 +88,7 @@ export interface CreateQueue {
 export const createQueue: CreateQueue = <V, In>(db: QueueHome, name: string, described?: unknown): JobQueue<V, In> => {
   // Checking for `sub` alone would accept a name in place of `db`, because strings have such a method too.
   if (typeof db !== 'object' || typeof db?.sub !== 'function')
-    refuseInput('`createQueue` takes a client or a namespace, and then the name')
+    refuseInput('`createQueue` takes a client such as `store.db` or a namespace, and then the name')
   const values = db.sub(reservedPrefix('jobqueue', name), (described ?? 'json') as Codec<V>)
   return new JobQueue<V, In>(name, values)
 }

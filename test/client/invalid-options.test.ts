@@ -104,7 +104,7 @@ void t.test('the error names what to write instead', async t => {
     [() => db.put('k', odd(cyclic)), /^the value cannot be encoded: TypeError: .*circular[^\n]*$/],
     [
       () => db.sub('k/', odd(undefined)).put('a', odd({})),
-      /set valueEncoding: 'json' or 'bytes' in `connect`, or use sub\(prefix, 'json'\)$/
+      /set the option valueEncoding: 'json' or 'bytes', or use sub\(prefix, 'json'\)$/
     ]
   ]
   for (const [call, message] of errors)

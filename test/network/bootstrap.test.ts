@@ -234,7 +234,7 @@ t.test('an address that is silent or refuses the handshake keeps every founder w
   for (const node of nodes) node.start()
   rig.time.run(60_000)
   t.match(nodes[2]!.waiting, [{ id: 'n4:7000', reason: /^it may belong to a cluster.*cannot reach/ }])
-  t.same(nodes[0]!.waiting, [{ id: 'n3', reason: 'it waits for other addresses' }])
+  t.same(nodes[0]!.waiting, [{ id: 'n3', reason: 'it is still waiting for another node' }])
   const stranger = new Founder(rig, 'n4', [], { secret: new Uint8Array(1) })
   stranger.start()
   rig.time.run(60_000)
