@@ -185,7 +185,7 @@ class StateReader {
       else if (kind === rowKind.lease) this.#takeLease(key, row)
       else if (kind === rowKind.leaseKey) this.#takeLeaseKey(key, row)
       else if (kind === rowKind.leaseSum) this.#leaseSum = readLeaseSum(row)
-      else verifyRow(key, row)
+      else verifyRow(key, row, this.#header?.isApplication)
     } catch (error) {
       if (!(error instanceof StrettoError)) throw error
       if (error.code === 'BAD_REQUEST') this.#newer = true

@@ -335,15 +335,20 @@ export function writePacked(rowKey: Uint8Array, value: MsgpackValue): Uint8Array
  * The content of a row without its CRC.
  * @throws StrettoError CORRUPT
  */
-export function verifyRow(rowKey: Uint8Array, row: Uint8Array): Uint8Array {
-  if (!isSoundRow(rowKey, row)) throw corruptRow(rowKey)
+export function verifyRow(rowKey: Uint8Array, row: Uint8Array, isApplication = false): Uint8Array {
+  if (!isSoundRow(rowKey, row, isApplication)) throw corruptRow(rowKey)
   return row.subarray(0, row.length - crcBytes)
 }
 
-/** False if the CRC of the row does not fit: LevelDB returned such rows like any other. */
-export function isSoundRow(rowKey: Uint8Array, row: Uint8Array): boolean {
+/**
+ * False if the CRC of the row does not fit: LevelDB returned such rows like any other.
+ * @param isApplication - An application's own machine has written the row, so its CRC may leave out the key. The
+ *   key-value store must not accept that, because the first four bytes of its entries would pass as a whole row.
+ */
+export function isSoundRow(rowKey: Uint8Array, row: Uint8Array, isApplication = false): boolean {
   const end = row.length - crcBytes
-  return end >= 0 && (crc32(row.subarray(0, end), crc32(rowKey)) === readU32(row, end) || hasCrcWithoutKey(row))
+  if (end < 0) return false
+  return crc32(row.subarray(0, end), crc32(rowKey)) === readU32(row, end) || (isApplication && hasCrcWithoutKey(row))
 }
 
 /** Replaces a row that was found corrupt: every read of it is refused. */

@@ -213,7 +213,7 @@ function* pagesFrom(view: TreeView, header: StateHeader, key: Buffer, pageBytes:
   for (const { from, to } of stateRowRanges(header)) {
     const cursor = view.cursor({ from: Buffer.compare(from, key) < 0 ? key : from, to }, false)
     while (cursor.next()) {
-      verifyRow(cursor.key, cursor.value)
+      verifyRow(cursor.key, cursor.value, header.isApplication)
       if (rows.length === 0) firstKey = Buffer.from(cursor.key)
       // A row of the stream has the same bytes as in a table.
       rows.push(cursor.bytes.subarray(cursor.row, cursor.end))

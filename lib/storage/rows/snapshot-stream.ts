@@ -61,6 +61,7 @@ export class StreamReader {
   #length = 0
   #begun = false
   #ended = false
+  #isApplication = false
   #rowCount = 0
   #crc = 0
   /** `#crc` covers `#bytes` up to here. */
@@ -128,7 +129,8 @@ export class StreamReader {
     const key = bytes.subarray(at + rowHeaderBytes, at + rowHeaderBytes + keyLength)
     const value = bytes.subarray(at + rowHeaderBytes + keyLength, at + length)
     this.#checkKey(key)
-    verifyRow(key, value)
+    verifyRow(key, value, this.#isApplication)
+    if (this.#rowCount === 0) this.#isApplication = readU16(value, 0) === applicationFormat
     this.#rowCount++
     return [key, value]
   }

@@ -19,8 +19,15 @@ import { type JobRunner, noResult, runToEnd } from '../../../lib/storage/lsm/job
 import { hasSoundValue, writeRow } from '../../../lib/storage/lsm/row.ts'
 import { StepRunner } from '../../../lib/storage/lsm/step-runner.ts'
 import type { TableDirectory } from '../../../lib/storage/lsm/table-directory.ts'
-import { entryKey, isSoundRow, withChecksum } from '../../../lib/storage/rows/row-format.ts'
+import {
+  entryKey,
+  isSoundRow,
+  stateHeaderKey,
+  withChecksum,
+  writeStateHeader
+} from '../../../lib/storage/rows/row-format.ts'
 import { RowStore } from '../../../lib/storage/rows/row-store.ts'
+import { StreamReader, streamHeader, streamRow } from '../../../lib/storage/rows/snapshot-stream.ts'
 import { machineSuite } from '../../helpers/suites/machine.ts'
 import { Driver, type MachineRig } from '../../helpers/suites/machine-driver.ts'
 import { command, latin, Notes, textOf } from '../../helpers/tables/notes.ts'
@@ -162,8 +169,22 @@ t.test('the checksums that 0.3.0 has written for such rows are accepted, and cor
     const value = Buffer.from(stored, 'hex')
     const block = Buffer.alloc(100)
     writeRow(block, 7, entryKey(key), value)
-    t.same([isSoundRow(entryKey(key), value), hasSoundValue(block, 7)], [isSound, isSound], stored)
+    t.same([isSoundRow(entryKey(key), value, true), hasSoundValue(block, 7)], [isSound, isSound], stored)
+    t.notOk(isSoundRow(entryKey(key), value), 'the key-value store accepts none of them')
   }
+})
+
+t.test('a snapshot may have a row of that kind only if it belongs to an application', async t => {
+  const read = (isApplication: boolean): unknown => {
+    const header = { revision: 1, compacted: 0, applied: { index: 1, term: 1 }, sidecar: latin(''), isApplication }
+    const rows = [streamRow(stateHeaderKey, writeStateHeader(header)), streamRow(entryKey('key'), Buffer.alloc(4))]
+    const reader = new StreamReader()
+    reader.push(Buffer.concat([streamHeader, ...rows]))
+    reader.next()
+    return reader.next()
+  }
+  t.same(read(true), [entryKey('key'), Buffer.alloc(4)])
+  t.throws(() => read(false), { code: 'CORRUPT' })
 })
 
 t.test('a table that is written with a large row of that kind is not corrupt', async t => {
