@@ -10,15 +10,15 @@
 // seen. The instance must then end. That is checked before the node restores the backup, which would be wasted work.
 import { StrettoError } from '../base/errors.ts'
 import type { ClientContext } from '../client/connection/requests.ts'
+import { hasHadAnswer } from '../client/connection/seen-state.ts'
 import type { ControlledServer } from './controlled-server.ts'
 
 /** Calls `stranded` with the error that the instance must end with, if the client cannot follow the node. */
 export function followOwnNode(node: ControlledServer, client: ClientContext, stranded: (error: Error) => void): void {
   const { connections } = client
-  const hasHadAnswer = (): boolean => client.seenIndex > 0 || client.seenRevision > 0
   const check = (own: string): void => {
     const used = connections.clusterId
-    if (used === null || used === own || !hasHadAnswer()) return
+    if (used === null || used === own || !hasHadAnswer(client)) return
     const text = `the client has used cluster ${used}, and the node belongs to cluster ${own}: start this instance again`
     stranded(new StrettoError('STOPPED', text, { fate: 'not-applied' }))
   }
@@ -28,7 +28,7 @@ export function followOwnNode(node: ControlledServer, client: ClientContext, str
     if (clusterId === connections.clusterId) return false
     if (connection.isLocal) check(clusterId)
     const { active } = connections
-    if (hasHadAnswer() || (active !== null && !connection.isLocal)) return false
+    if (hasHadAnswer(client) || (active !== null && !connection.isLocal)) return false
     const warm = active && connections.alternativeTo(active, Number.POSITIVE_INFINITY)
     for (const former of [warm, active]) if (former !== connection) former?.close('the client follows its own node')
     return true

@@ -11,6 +11,7 @@ import { startStore } from '../../lib/embedded/embed.ts'
 import { demandOf, handsOver } from '../../lib/embedded/handover/handover-policy.ts'
 import { Visits, watchHttpServers } from '../../lib/embedded/handover/visits.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { until } from '../helpers/time/awaited.ts'
 
 async function startInstance(t: Test, directory: string, name: string) {
@@ -48,6 +49,19 @@ void t.test('the backup follows the visitors to a new instance and back, and no 
     /handed the backup over|has not reached it/.test(next.store.status().reasons.join())
   )
   await Promise.all([next.stop(), old.stop()])
+})
+
+void t.test('after a handover, a stopping worker does not wait for the cluster that it has left', async t => {
+  const directory = t.testdir({ bucket: {} })
+  const old = await startInstance(t, directory, 'old')
+  const worker = createQueue(old.store.db, 'jobs').work(() => {}, { onError: () => {} })
+  await old.visit()
+  const next = await startInstance(t, directory, 'next')
+  await next.visit()
+  const begun = performance.now()
+  await worker.stop({ awaitOthers: true, timeout: '1m' })
+  t.ok(performance.now() - begun < 50_000, 'it has stopped before its timeout')
+  await Promise.all([old.stop(), next.stop()])
 })
 
 void t.test('a call is a visit only while a recent request is open', async t => {

@@ -17,6 +17,11 @@ export function recordSeenRevision(state: SeenState, revision: number): void {
   if (revision > state.seenRevision) state.seenRevision = revision
 }
 
+/** Whether the cluster has answered the client. It becomes false again if an embedded client leaves its cluster. */
+export function hasHadAnswer({ seenIndex, seenRevision }: SeenState): boolean {
+  return seenIndex > 0 || seenRevision > 0
+}
+
 /** What a node must have applied before it answers a query: for `session`, everything that this client has seen. */
 export function leastStateOf(
   { seenIndex, seenRevision }: SeenState,

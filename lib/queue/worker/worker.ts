@@ -2,6 +2,7 @@
 //
 // One lease, that of the registration, keeps all claims of the worker alive, however long its jobs take. A worker that
 // loses it registers again under a new name.
+import { hasHadAnswer } from '../../client/connection/seen-state.ts'
 import { letExpireSoon } from '../../client/lock/lease.ts'
 import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
 import { cancelKey, cancelPrefix, idOfPosition } from '../format/queue-keys.ts'
@@ -155,6 +156,9 @@ export class RunningWorker implements QueueWorker, Slots {
   /** Waits only for the claims that exist now: in a rolling deploy, the other workers go on. */
   async #awaitOthers(deadline: number): Promise<void> {
     const { jobs } = this.#context
+    // An instance that still waits for its cluster, or has handed the backup over, is not part of a working majority.
+    // Its read would only time out, and the platform might kill the instance before that.
+    if (!hasHadAnswer(jobs.session.context)) return
     const read = (): Promise<string[]> =>
       claimKeys(jobs, { timeout: Math.max(1, Math.min(deadline - jobs.env.now(), jobs.session.timeoutMs)) })
     try {

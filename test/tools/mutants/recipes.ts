@@ -25,11 +25,11 @@ const deadAddress = foundBy('dead-listed-address-is-given-up', 'IL1', 'IB1')
 export const recipes: readonly Mutant[] = [
   oneRestore(
     'exits-although-its-client-has-had-no-answer',
-    follow,
-    'client.seenIndex > 0 || client.seenRevision > 0',
+    'lib/client/connection/seen-state.ts',
+    'seenIndex > 0 || seenRevision > 0',
     'true'
   ),
-  oneRestore('client-stays-with-an-ended-cluster', follow, 'hasHadAnswer() || (active', 'true || (active'),
+  oneRestore('client-stays-with-an-ended-cluster', follow, 'hasHadAnswer(client) || (active', 'true || (active'),
   oneRestore('restores-for-a-client-that-cannot-follow', follow, 'node.onEntering(check)', ''),
   credentials('uses-no-other-node-for-the-bucket', relay, "outcome.kind === 'cut-off'", 'false'),
   credentials(
