@@ -6,6 +6,7 @@ import type { StateErasure } from '../state/kv/erasure.ts'
 import type { RetentionPolicy } from '../state/kv/history/retention.ts'
 import type { KeyObserver } from '../state/kv/table/state-table.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import type { DescribeRequest } from './request-content.ts'
 
 /** The keys that exist now, and the changes that follow. */
 export interface ObservableKeys extends Pick<StateMachine, 'scan'> {
@@ -18,6 +19,8 @@ export interface ServerMachine {
   readonly hasOwnFiles?: boolean
   /** The machine stores keys and values, so plain HTTP can access it. */
   readonly isKeyValue: boolean
+  /** Absent for the machine of an application, whose requests and answers the node cannot interpret. */
+  readonly describeRequest?: DescribeRequest
   readonly revision: () => number
   /** History up to this revision is compacted; 0 if all of it is available. */
   readonly compactedRevision: () => number

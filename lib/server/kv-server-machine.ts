@@ -16,6 +16,7 @@ import type { LogReader } from '../state/state-machine.ts'
 import { hasOldState, removeOldState } from '../storage/files/compat/convert-state.ts'
 import { createStateFiles } from '../storage/files/state-files.ts'
 import type { RowStore } from '../storage/rows/row-store.ts'
+import { describeKvRequest } from './kv-request-content.ts'
 
 export function createKvMachine(
   directory: string,
@@ -43,6 +44,7 @@ export function createKvMachine(
   return {
     machine,
     isKeyValue: true,
+    describeRequest: describeKvRequest,
     revision: () => machine.revision,
     compactedRevision: () => machine.compactedRevision,
     requestedCompaction: () => machine.requestedCompaction,

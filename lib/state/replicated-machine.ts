@@ -13,7 +13,6 @@ import { readU16, readU32, readU64 } from '../base/bytes.ts'
 import type { Cancel, Done } from '../base/env.ts'
 import { StrettoError } from '../base/errors.ts'
 import { type RecordResult, windowExceededError } from '../protocol/command-result.ts'
-import { isRenewal } from '../protocol/kv/decode-commands.ts'
 import {
   blockHeaderBytes,
   commandOffset,
@@ -270,7 +269,7 @@ export class ReplicatedMachine {
     if (kind === recordKind.version && this.#deduplicator.batches.length > 0) return false
     // The renewals of idle clients start no comparison of states. They are in the hash, so the next one covers them.
     const isCommand = kind === recordKind.command || kind === recordKind.userCommand
-    const isIdle = kind === recordKind.noop || (isCommand && isRenewal(commandsIn(bytes, at)))
+    const isIdle = kind === recordKind.noop || (isCommand && this.inner.isRenewal?.(commandsIn(bytes, at)) === true)
     if (!isIdle) this.hash.count(length)
     switch (kind) {
       case recordKind.command:

@@ -152,6 +152,11 @@ export interface Expiry {
    * that kind), one after the other, until it is in the future again. Infinity, or absent, for none.
    */
   readonly dueAt?: number
+  /**
+   * True if the commands of a record only postpone an expiry. Idle clients send such records all the time, so they
+   * start no comparison of the replicas. It must depend only on the commands.
+   */
+  isRenewal?(commands: Uint8Array): boolean
 }
 
 /** For a machine whose clients follow its changes. */

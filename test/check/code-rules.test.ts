@@ -140,6 +140,18 @@ t.test('bytes and errors of another context are recognized', async t => {
   t.ok(sources.length > 0)
 })
 
+t.test('code that serves every state machine has no decoder for the requests of the key-value store', async t => {
+  const servesEveryMachine = /^lib\/(node\/|server\/clients\/|server\/auth\/audit|state\/(application\/|[^/]+$))/
+  const decoder = /\/(kv-request-content|decode-commands|command-table|kv\/auth|kv\/read-page)\.ts$/
+  const checked = sources.filter(({ path }) => servesEveryMachine.test(path))
+  const decoding = checked.filter(({ imports }) => imports.some(name => decoder.test(name)))
+  t.same(
+    decoding.map(({ path }) => path),
+    []
+  )
+  t.ok(checked.length > 0)
+})
+
 t.test('some packages are imported in a single file only', async t => {
   for (const { path, imports } of sources) {
     for (const [name, file] of Object.entries(onlyFileThatImports)) {

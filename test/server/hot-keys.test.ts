@@ -6,6 +6,7 @@ import { commandOp, operationOp } from '../../lib/protocol/kv/commands.ts'
 import { commandOffset } from '../../lib/protocol/record.ts'
 import { ClientIdentity, readRequest } from '../../lib/server/clients/client-request.ts'
 import { HotKeys } from '../../lib/server/clients/hot-keys.ts'
+import { describeKvRequest } from '../../lib/server/kv-request-content.ts'
 import { commandFrame, getsOf, questionFrame } from '../helpers/machine/kv-frames.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -25,7 +26,7 @@ class Harness {
   }
 
   record(talker: ClientIdentity, frame: Uint8Array, isKeyValue = true): void {
-    this.hot.record(talker, readRequest(frame, 1, this.now, isKeyValue))
+    this.hot.record(talker, readRequest(frame, 1, this.now, isKeyValue ? describeKvRequest : undefined))
   }
 }
 

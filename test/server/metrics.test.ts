@@ -13,6 +13,7 @@ import { writeStageTimings } from '../../lib/protocol/timings.ts'
 import { readRequest } from '../../lib/server/clients/client-request.ts'
 import { RequestTimes } from '../../lib/server/clients/request-observers.ts'
 import { histogramText } from '../../lib/server/http/metrics.ts'
+import { describeKvRequest } from '../../lib/server/kv-request-content.ts'
 import { commandFrame, getsOf, questionFrame } from '../helpers/machine/kv-frames.ts'
 
 t.test('a duration counts in its bucket and all above it', async t => {
@@ -61,7 +62,7 @@ t.test('each command of a write counts under its own outcome, also if another no
   const expired = { ...answer, refused: sessionExpiredError }
   const countsAfter = (frame: Uint8Array, result: WriteResult): Record<string, number> => {
     const times = new RequestTimes()
-    times.recordWrite(readRequest(frame, 1, 5, true), outcomeOf(result), 2)
+    times.recordWrite(readRequest(frame, 1, 5, describeKvRequest), outcomeOf(result), 2)
     const counts = times.series().map(({ operation, outcome, histogram }) => {
       return [`${operation} ${outcome}`, histogram.counts.reduce((sum, each) => sum + each, 0)] as const
     })
@@ -94,7 +95,7 @@ t.test('gets that are sent together count one by one', async t => {
   const times = new RequestTimes()
   const keys = Array.from({ length: 300 }, (_, at) => `k${at}`)
   for (const frame of [questionFrame(getsOf('k')), questionFrame(getsOf(...keys))]) {
-    const { operation, count } = readRequest(frame, 1, 5, true)
+    const { operation, count } = readRequest(frame, 1, 5, describeKvRequest)
     times.record(operation, count, 0, 2)
   }
   const [gets] = times.series()
@@ -108,7 +109,7 @@ t.test('gets that are sent together count one by one', async t => {
 t.test('the operation of a frame is that of its first command or query', async t => {
   const times = new RequestTimes()
   const operationOf = (frame: Uint8Array): string => {
-    times.record(readRequest(frame, 1, 0, true).operation, 1, 0, 1)
+    times.record(readRequest(frame, 1, 0, describeKvRequest).operation, 1, 0, 1)
     return times.series().at(-1)!.operation
   }
   const key = new TextEncoder().encode('k')

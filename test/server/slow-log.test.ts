@@ -5,6 +5,7 @@ import { commandOp, packCommand } from '../../lib/protocol/kv/commands.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
 import { ClientIdentity, type ClientRequest, readRequest } from '../../lib/server/clients/client-request.ts'
 import { type SlowLine, SlowLog, slowText } from '../../lib/server/clients/slow-log.ts'
+import { describeKvRequest } from '../../lib/server/kv-request-content.ts'
 import { commandFrame, getsOf, questionFrame } from '../helpers/machine/kv-frames.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -18,13 +19,13 @@ function harness(): { log: SlowLog; lines: SlowLine[]; talker: ClientIdentity } 
 }
 
 function asked(arrivedAt: number): ClientRequest {
-  return readRequest(putFrame('users/ann'), 1, arrivedAt, true)
+  return readRequest(putFrame('users/ann'), 1, arrivedAt, describeKvRequest)
 }
 
 /** Operation and prefix in the line of a slow request. */
 function subjectOf(frame: Uint8Array, isKeyValue = true): Pick<SlowLine, 'operation' | 'prefix'> {
   const { log, lines, talker } = harness()
-  log.report(talker, readRequest(frame, 1, 0, isKeyValue), [], 0, 600)
+  log.report(talker, readRequest(frame, 1, 0, isKeyValue ? describeKvRequest : undefined), [], 0, 600)
   const { operation, prefix } = lines[0]!
   return { operation, prefix }
 }

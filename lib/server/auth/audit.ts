@@ -1,18 +1,13 @@
 // Reports administrative acts and refusals, and with `--audit writes` each change of data: who, from where, and what.
 
-import { readU16 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import { codeOfNumber, type ErrorCode } from '../../base/errors.ts'
+import type { AuditedCommand, RequestContent } from '../../node/request-content.ts'
 import { LineLimit } from '../../node/run/log.ts'
 import type { WriteOutcome } from '../../node/run/write-outcome.ts'
-import type { CommandResult } from '../../protocol/command-result.ts'
-import { type AuthChange, isNotable } from '../../protocol/kv/auth.ts'
-import type { Command, TxnOperation } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { type Caller, commandOffset, commandsIn, recordKind, recordOffset } from '../../protocol/record.ts'
-import { readCommands } from '../../state/kv/commands/command-table.ts'
-import { prefixOf } from '../key-prefix.ts'
+import type { Caller } from '../../protocol/record.ts'
 
 export interface AuditLine {
   /** Null without a login. */
@@ -65,17 +60,13 @@ export class Audit {
     this.#parts = parts
   }
 
-  /** @param frame - A record as it came from the client. */
-  write(source: AuditSource, frame: Uint8Array, { refused, each }: WriteOutcome): void {
-    if (refused !== 0 || !(this.#parts.writes || each.some(isNotableOutcome))) return
-    if (frame[recordOffset.kind] !== recordKind.command || source.address === keysOverHttp) return
-    const commands = readCommands(commandsIn(frame, 0), readU16(frame, commandOffset.count))
-    for (const [at, command] of commands.entries()) {
-      const outcome = each[at] ?? null
-      if (!this.#parts.writes && !isNotableOutcome(outcome)) continue
-      const status = outcome?.status ?? 0
-      this.#report(source, ...subjectOf(command), status === 0 ? null : codeOfNumber(status))
-    }
+  /** A record of `count` commands has its outcome. `content` is null for the state machine of an application. */
+  write(source: AuditSource, count: number, content: RequestContent | null, { refused, each }: WriteOutcome): void {
+    if (refused !== 0 || source.address === keysOverHttp) return
+    const { writes } = this.#parts
+    const commands = content?.auditedCommands(each, writes) ?? (writes ? opaqueCommands(count, each) : [])
+    for (const { action, target, status } of commands)
+      this.#report(source, action, target, status === 0 ? null : codeOfNumber(status))
   }
 
   /** A request about the cluster, such as a change of its members. */
@@ -123,24 +114,7 @@ export function auditText({ user, address, action, target, refused }: AuditLine)
   return `${who} at ${address}: ${what}${refused === null ? '' : `, refused: ${refused}`}`
 }
 
-function isNotableOutcome(outcome: CommandResult | null): boolean {
-  return outcome !== null && outcome.answer !== null && isNotable(outcome.answer)
-}
-
-/** Returns the name of a change as it is written on the command line, such as `user grant-role`. */
-function actionOf({ verb }: AuthChange): string {
-  const [, subject = 'auth', act = verb] = /^(user|role|token)([A-Z]\w+)$/.exec(verb) ?? []
-  return `${subject} ${act.replaceAll(/\B[A-Z]/g, '-$&').toLowerCase()}`
-}
-
-/** The action and what it concerns. */
-function subjectOf(command: Command | TxnOperation): readonly [action: string, target: string] {
-  if (command.op === 'auth') return [actionOf(command.change), 'name' in command.change ? command.change.name : '']
-  if (command.op === 'quota') return [command.op, prefixOf(command.prefix)]
-  if ('key' in command) return [command.op, prefixOf(command.key)]
-  if ('from' in command) return [command.op, prefixOf(command.from)]
-  if (command.op !== 'txn') return [command.op, '']
-  const first = [...command.onTrue, ...command.onFalse][0]
-  const compared = command.compares[0]
-  return [command.op, first === undefined ? prefixOf(compared?.from ?? null) : subjectOf(first)[1]]
+/** The node knows nothing about the commands of an application's state machine, except whether they were refused. */
+function opaqueCommands(count: number, results: WriteOutcome['each']): AuditedCommand[] {
+  return Array.from({ length: count }, (_, at) => ({ action: 'command', target: '', status: results[at]?.status ?? 0 }))
 }

@@ -1,10 +1,9 @@
 // What a client and its request report about themselves, decoded once for all observers. Nothing is validated yet.
-import { isBytes, readU16 } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
-import { clientFrameKind, queryHeaderBytes } from '../../protocol/client.ts'
+import { readU16 } from '../../base/bytes.ts'
+import type { DescribeRequest, RequestContent } from '../../node/request-content.ts'
+import { clientFrameKind } from '../../protocol/client.ts'
 import { commandOp } from '../../protocol/kv/commands.ts'
 import { queryOp } from '../../protocol/kv/queries.ts'
-import { type MsgpackValue, unpack } from '../../protocol/msgpack.ts'
 import { commandOffset } from '../../protocol/record.ts'
 import { wantsTimings } from '../../protocol/timings.ts'
 
@@ -40,8 +39,8 @@ export const operationNames: ReadonlyMap<number, string> = new Map([
   ...Object.entries(specialOperation).map(([name, number]) => [number as number, name] as const)
 ])
 
+/** A request as its observers see it. It has none of the bytes that are meant for the state machine. */
 export interface ClientRequest {
-  readonly frame: Uint8Array
   readonly of: 'write' | 'read'
   readonly number: number
   /** In milliseconds of the Env's clock. */
@@ -49,63 +48,39 @@ export interface ClientRequest {
   /** Number of the first operation in the frame, see `operationNames`, and how many operations it has. */
   readonly operation: number
   readonly count: number
-  /** False for a custom state machine, whose commands and queries cannot be decoded. */
-  readonly isKeyValue: boolean
+  /** Null for the state machine of an application, and for a request that only asks for outcomes. */
+  readonly content: RequestContent | null
   /** The client has asked for the stage timings. */
   readonly explain: boolean
 }
 
-export function readRequest(frame: Uint8Array, number: number, arrivedAt: number, isKeyValue: boolean): ClientRequest {
+/** Reads the header of a frame. `describe` is that of the state machine, if it has one. */
+export function readRequest(
+  frame: Uint8Array,
+  number: number,
+  arrivedAt: number,
+  describe: DescribeRequest | undefined
+): ClientRequest {
   const kind = frame[4]
   const isCommand = kind === clientFrameKind.command
-  const isQuery = kind === clientFrameKind.read
-  const isWrite = isCommand || kind === clientFrameKind.resolve
-  const at = isCommand ? commandOffset.commands : queryHeaderBytes
-  let operation: number = isWrite ? specialOperation.resolve : specialOperation.range
-  if (isCommand || isQuery) {
-    const named = isKeyValue ? firstOperation(frame, at) + (isCommand ? 0 : queryBase) : 0
-    const unknown = isCommand ? specialOperation.command : specialOperation.query
-    operation = operationNames.has(named) ? named : unknown
-  }
+  const isResolve = kind === clientFrameKind.resolve
+  const content = isResolve ? null : (describe?.(frame) ?? null)
   return {
-    frame,
-    of: isWrite ? 'write' : 'read',
+    of: isCommand || isResolve ? 'write' : 'read',
     number,
     arrivedAt,
-    operation,
-    count: isCommand ? readU16(frame, commandOffset.count) : isQuery && isKeyValue ? arrayLength(frame, at) : 1,
-    isKeyValue,
+    operation: operationOf(kind, content),
+    count: isCommand ? readU16(frame, commandOffset.count) : kind === clientFrameKind.read ? (content?.count ?? 1) : 1,
+    content,
     explain: wantsTimings(frame)
   }
 }
 
-/** The first number in the arrays that begin at `at`, which names the first command or query; it is a small one. */
-function firstOperation(bytes: Uint8Array, at: number): number {
-  let next = at
-  while ((bytes[next]! & 0xf0) === 0x90 || bytes[next] === 0xdc) next += bytes[next] === 0xdc ? 3 : 1
-  return bytes[next] ?? 0
-}
-
-/** The length in the header of an array; 1 if there is none, or if it is empty. */
-function arrayLength(bytes: Uint8Array, at: number): number {
-  const token = bytes[at] ?? 0
-  if (token > 0x90 && token <= 0x9f) return token & 15
-  return token === 0xdc ? readU16(bytes, at + 1) : 1
-}
-
-/** The commands or queries of a request; none if they are invalid. */
-export function operationsIn({ frame, of }: ClientRequest): readonly MsgpackValue[] {
-  try {
-    const list = unpack(frame.subarray(of === 'write' ? commandOffset.commands : queryHeaderBytes))
-    return Array.isArray(list) ? (list as readonly MsgpackValue[]) : []
-  } catch (error) {
-    if (error instanceof StrettoError) return []
-    throw error
-  }
-}
-
-/** The first byte string of the commands or queries, which is a key in every request that has keys; null for none. */
-export function firstKey(request: ClientRequest): Uint8Array | null {
-  const operations: readonly unknown[] = operationsIn(request)
-  return operations.flat(Number.POSITIVE_INFINITY).find(isBytes) ?? null
+function operationOf(frameKind: number | undefined, content: RequestContent | null): number {
+  if (frameKind === clientFrameKind.resolve) return specialOperation.resolve
+  if (frameKind === clientFrameKind.scan) return specialOperation.range
+  const isCommand = frameKind === clientFrameKind.command
+  const named = content === null ? 0 : content.firstOperation + (isCommand ? 0 : queryBase)
+  if (operationNames.has(named)) return named
+  return isCommand ? specialOperation.command : specialOperation.query
 }

@@ -3,14 +3,9 @@
 // Every request counts for its client. Keys are counted in a random sample of the requests, scaled by the sampling
 // rate, so that the cost does not grow with the load. Both use a fixed number of counters (`HeavyHitters`), whose
 // values halve every 30 seconds.
-import { isBytes } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { jsonOfBytes } from '../../node/json-entry.ts'
-import { clientFrameKind } from '../../protocol/client.ts'
-import { commandOp, operationOp } from '../../protocol/kv/commands.ts'
-import { queryOp } from '../../protocol/kv/queries.ts'
-import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { type ClientIdentity, type ClientRequest, operationsIn } from './client-request.ts'
+import { type ClientIdentity, type ClientRequest, specialOperation } from './client-request.ts'
 
 const halfLifeMs = 30_000
 const sliceMs = 1_000
@@ -83,16 +78,11 @@ export class HotKeys {
   }
 
   /** Counts a request, which is not validated yet. */
-  record({ label }: ClientIdentity, request: ClientRequest): void {
-    const { frame, count, arrivedAt, isKeyValue } = request
-    const kind = frame[4]
-    if (kind === clientFrameKind.resolve) return
+  record({ label }: ClientIdentity, { operation, count, arrivedAt, content }: ClientRequest): void {
+    if (operation === specialOperation.resolve) return
     this.#operations.add(label, count)
-    if (kind === clientFrameKind.scan || !this.#isSampled(count, arrivedAt) || !isKeyValue) return
-    for (const operation of operationsIn(request)) {
-      if (kind === clientFrameKind.command) this.#countCommand(operation)
-      else if (isList(operation) && operation[0] === queryOp.get) this.#countKey(this.#reads, operation[1])
-    }
+    if (operation === specialOperation.range || !this.#isSampled(count, arrivedAt)) return
+    content?.forEachKey((use, key) => this.#countKey(use === 'read' ? this.#reads : this.#writes, key))
   }
 
   report(): HotKeysReport {
@@ -155,19 +145,7 @@ export class HotKeys {
     this.#sliceAt = now
   }
 
-  /** Counts a command or an operation of a transaction, of which only the `then` branch counts. */
-  #countCommand(command: MsgpackValue): void {
-    if (!isList(command)) return
-    const [op, key, then] = command
-    if (op === commandOp.txn) {
-      for (const operation of isList(then) ? then : []) this.#countCommand(operation)
-    } else if (op === operationOp.get) this.#countKey(this.#reads, key)
-    else if (keyedOps.has(op)) this.#countKey(this.#writes, key)
-  }
-
-  #countKey(counted: HeavyHitters, key: MsgpackValue | undefined): void {
-    if (!isBytes(key)) return
-    const { buffer, byteOffset, length } = key
+  #countKey(counted: HeavyHitters, { buffer, byteOffset, length }: Uint8Array): void {
     counted.add(Buffer.from(buffer, byteOffset, Math.min(length, keyBytesMax)).toString('latin1'), this.#stride)
   }
 
@@ -179,9 +157,6 @@ export class HotKeys {
   }
 }
 
-const { put, delete: remove, increment, min, max, append } = commandOp
-const keyedOps: ReadonlySet<unknown> = new Set([put, remove, increment, min, max, append])
-
 /** The names with the highest counts of either. */
 function heaviest(one: HeavyHitters, other: HeavyHitters): string[] {
   return [...new Set([...one.top(shownMax), ...other.top(shownMax)].map(({ name }) => name))]
@@ -189,10 +164,6 @@ function heaviest(one: HeavyHitters, other: HeavyHitters): string[] {
 
 function useOf({ readsPerSecond, writesPerSecond }: HotKey): number {
   return readsPerSecond + writesPerSecond
-}
-
-function isList(value: MsgpackValue | undefined): value is readonly MsgpackValue[] {
-  return Array.isArray(value)
 }
 
 interface HeavyHitter {

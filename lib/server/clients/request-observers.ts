@@ -43,12 +43,12 @@ export class RequestObservers {
   readonly hotKeys: HotKeys
   readonly audit: Audit
   readonly auditsWrites: boolean
-  readonly isKeyValue: () => boolean
+  readonly machine: RequestObserversParts['machine']
   /** A client has said hello, or has left. */
   readonly clientChanged: (client: ClientIdentity, connected: boolean) => void
 
   constructor({ env, log, options, machine }: RequestObserversParts) {
-    this.isKeyValue = () => machine()?.isKeyValue === true
+    this.machine = machine
     this.slowLog = new SlowLog(line => {
       log.warn({ event: 'slow', ...line }, slowText(line))
       this.traffic.addSlow(line)
@@ -160,7 +160,7 @@ export class ConnectionObserver {
   }
 
   begin(frame: Uint8Array, number: number, arrivedAt: number): ClientRequest {
-    const request = readRequest(frame, number, arrivedAt, this.#observers?.isKeyValue() === true)
+    const request = readRequest(frame, number, arrivedAt, this.#observers?.machine()?.describeRequest)
     this.#observers?.hotKeys.record(this.#identity, request)
     return request
   }
@@ -172,8 +172,9 @@ export class ConnectionObserver {
     if (this.#observers !== null) {
       const { requestTimes, audit, auditsWrites } = this.#observers
       requestTimes.recordWrite(request, outcome, now - request.arrivedAt)
-      const mayBeNotable = auditsWrites || outcome.each.length > 0
-      if (mayBeNotable) audit.write({ caller, address: this.#identity.address }, request.frame, outcome)
+      const mayBeNotable = request.operation !== specialOperation.resolve && (auditsWrites || outcome.each.length > 0)
+      if (mayBeNotable)
+        audit.write({ caller, address: this.#identity.address }, request.count, request.content, outcome)
     }
     if (!request.explain && now - request.arrivedAt < this.#slowMs) return result
     if (result.kind === 'relayed') return { kind: 'relayed', bytes: this.#relayed(request, result.bytes, outcome, now) }

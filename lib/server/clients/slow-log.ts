@@ -4,13 +4,7 @@ import { codeOfNumber } from '../../base/errors.ts'
 import { LineLimit } from '../../node/run/log.ts'
 import { readStages, writeStages } from '../../protocol/timings.ts'
 import { prefixOf } from '../key-prefix.ts'
-import {
-  type ClientIdentity,
-  type ClientRequest,
-  firstKey,
-  operationNames,
-  specialOperation
-} from './client-request.ts'
+import { type ClientIdentity, type ClientRequest, operationNames, specialOperation } from './client-request.ts'
 
 /**
  * One cause, such as an election, makes many requests slow.
@@ -82,12 +76,11 @@ export class SlowLog {
   }
 }
 
-function subjectOf(request: ClientRequest): Subject {
-  const { of, operation, isKeyValue } = request
+function subjectOf({ of, operation, content }: ClientRequest): Subject {
   if (operation === specialOperation.resolve) return { operation: 'resolve', prefix: '' }
-  if (!isKeyValue) return { operation: of === 'write' ? 'command' : 'question', prefix: '' }
+  if (content === null) return { operation: of === 'write' ? 'command' : 'question', prefix: '' }
   const isUnknown = operation === specialOperation.command || operation === specialOperation.query
-  return { operation: isUnknown ? 'unknown' : operationNames.get(operation)!, prefix: prefixOf(firstKey(request)) }
+  return { operation: isUnknown ? 'unknown' : operationNames.get(operation)!, prefix: prefixOf(content.firstKey()) }
 }
 
 /** Formats a line as text. */

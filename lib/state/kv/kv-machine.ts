@@ -78,6 +78,7 @@ export class KvMachine implements StateMachine {
   readonly owner = 'key-value'
   readonly answerReservedBytes = answerReservedBytes
   readonly versionMax = kvVersionMax
+  readonly isRenewal = isRenewal
   /** The steps with which `stretto compact --physical` removes old values from the state. */
   readonly erasure: StateErasure
   readonly #hasHistorySpace: HasHistorySpace

@@ -1,0 +1,136 @@
+// Decodes requests and answers of the key-value store for the observers of requests.
+import { isBytes, readU16 } from '../base/bytes.ts'
+import { StrettoError } from '../base/errors.ts'
+import type { AuditedCommand, DescribeRequest, KeyVisitor, RequestContent } from '../node/request-content.ts'
+import { clientFrameKind, queryHeaderBytes } from '../protocol/client.ts'
+import type { CommandResult } from '../protocol/command-result.ts'
+import { type AuthChange, isNotable } from '../protocol/kv/auth.ts'
+import { type Command, commandOp, operationOp, type TxnOperation } from '../protocol/kv/commands.ts'
+import { queryOp } from '../protocol/kv/queries.ts'
+import { type MsgpackValue, unpack } from '../protocol/msgpack.ts'
+import { commandOffset, commandsIn } from '../protocol/record.ts'
+import { readCommands } from '../state/kv/commands/command-table.ts'
+import { prefixOf } from './key-prefix.ts'
+
+export const describeKvRequest: DescribeRequest = frame => new KvRequestContent(frame)
+
+/** Decodes only when an observer asks, because most requests are neither sampled nor logged. */
+class KvRequestContent implements RequestContent {
+  readonly #frame: Uint8Array
+
+  constructor(frame: Uint8Array) {
+    this.#frame = frame
+  }
+
+  get firstOperation(): number {
+    return firstOperation(this.#frame, this.#bodyAt)
+  }
+
+  get count(): number {
+    return arrayLength(this.#frame, this.#bodyAt)
+  }
+
+  /** The first byte string is a key in every request that has keys. */
+  firstKey(): Uint8Array | null {
+    const operations: readonly unknown[] = this.#operations()
+    return operations.flat(Number.POSITIVE_INFINITY).find(isBytes) ?? null
+  }
+
+  forEachKey(visit: KeyVisitor): void {
+    for (const operation of this.#operations()) {
+      if (this.#isCommand) visitKeysOfCommand(operation, visit)
+      else if (isList(operation) && operation[0] === queryOp.get && isBytes(operation[1])) visit('read', operation[1])
+    }
+  }
+
+  auditedCommands(results: readonly (CommandResult | null)[], includesWrites: boolean): readonly AuditedCommand[] {
+    if (!includesWrites && !results.some(isNotableOutcome)) return []
+    const count = readU16(this.#frame, commandOffset.count)
+    // A leader of a newer release may have executed commands that this node, which has forwarded them, does not know.
+    const commands = unlessMalformed(() => readCommands(commandsIn(this.#frame, 0), count))
+    const audited: AuditedCommand[] = []
+    for (let at = 0; at < count; at++) {
+      const result = results[at] ?? null
+      if (!includesWrites && !isNotableOutcome(result)) continue
+      const [action, target] = commands === null ? ['unknown', ''] : subjectOf(commands[at]!)
+      audited.push({ action, target, status: result?.status ?? 0 })
+    }
+    return audited
+  }
+
+  get #isCommand(): boolean {
+    return this.#frame[4] === clientFrameKind.command
+  }
+
+  get #bodyAt(): number {
+    return this.#isCommand ? commandOffset.commands : queryHeaderBytes
+  }
+
+  /** The commands or queries; none if they are malformed. */
+  #operations(): readonly MsgpackValue[] {
+    const list = unlessMalformed(() => unpack(this.#frame.subarray(this.#bodyAt)))
+    return isList(list) ? list : []
+  }
+}
+
+function unlessMalformed<T>(decode: () => T): T | null {
+  try {
+    return decode()
+  } catch (error) {
+    if (error instanceof StrettoError) return null
+    throw error
+  }
+}
+
+/** The first number in the arrays that begin at `at`, which names the first command or query; it is a small one. */
+function firstOperation(bytes: Uint8Array, at: number): number {
+  let next = at
+  while ((bytes[next]! & 0xf0) === 0x90 || bytes[next] === 0xdc) next += bytes[next] === 0xdc ? 3 : 1
+  return bytes[next] ?? 0
+}
+
+/** The length in the header of an array; 1 if there is none, or if it is empty. */
+function arrayLength(bytes: Uint8Array, at: number): number {
+  const token = bytes[at] ?? 0
+  if (token > 0x90 && token <= 0x9f) return token & 15
+  return token === 0xdc ? readU16(bytes, at + 1) : 1
+}
+
+const { put, delete: remove, increment, min, max, append } = commandOp
+const keyedOps: ReadonlySet<unknown> = new Set([put, remove, increment, min, max, append])
+
+/** Visits the key of a command. Of a transaction, only the `then` branch counts. */
+function visitKeysOfCommand(command: MsgpackValue, visit: KeyVisitor): void {
+  if (!isList(command)) return
+  const [op, key, then] = command
+  if (op === commandOp.txn) for (const operation of isList(then) ? then : []) visitKeysOfCommand(operation, visit)
+  if (!isBytes(key)) return
+  if (op === operationOp.get) visit('read', key)
+  else if (keyedOps.has(op)) visit('write', key)
+}
+
+function isList(value: MsgpackValue | undefined): value is readonly MsgpackValue[] {
+  return Array.isArray(value)
+}
+
+function isNotableOutcome(outcome: CommandResult | null): boolean {
+  return outcome !== null && outcome.answer !== null && isNotable(outcome.answer)
+}
+
+/** Returns the name of a change as it is written on the command line, such as `user grant-role`. */
+function actionOf({ verb }: AuthChange): string {
+  const [, subject = 'auth', act = verb] = /^(user|role|token)([A-Z]\w+)$/.exec(verb) ?? []
+  return `${subject} ${act.replaceAll(/\B[A-Z]/g, '-$&').toLowerCase()}`
+}
+
+/** The action and what it concerns. */
+function subjectOf(command: Command | TxnOperation): readonly [action: string, target: string] {
+  if (command.op === 'auth') return [actionOf(command.change), 'name' in command.change ? command.change.name : '']
+  if (command.op === 'quota') return [command.op, prefixOf(command.prefix)]
+  if ('key' in command) return [command.op, prefixOf(command.key)]
+  if ('from' in command) return [command.op, prefixOf(command.from)]
+  if (command.op !== 'txn') return [command.op, '']
+  const first = [...command.onTrue, ...command.onFalse][0]
+  const compared = command.compares[0]
+  return [command.op, first === undefined ? prefixOf(compared?.from ?? null) : subjectOf(first)[1]]
+}
