@@ -130,3 +130,13 @@ export function copyPooled(bytes: Uint8Array): Uint8Array {
   copy.set(bytes)
   return copy
 }
+
+/**
+ * Copies bytes into a buffer of their own, as all bytes need that reach the code of an application: that code may keep,
+ * change or transfer the whole buffer. The copy of a Buffer is a Buffer.
+ */
+export function ownCopy<Bytes extends Uint8Array>(bytes: Bytes): Bytes {
+  // The `slice` of a Buffer does not copy.
+  const copy: Uint8Array = Uint8Array.prototype.slice.call(bytes)
+  return copy as Bytes
+}

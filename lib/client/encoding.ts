@@ -16,10 +16,9 @@ import type { KeyRange } from '../protocol/kv/fields.ts'
 import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
 import { checkJsonSize } from './json-size.ts'
-import { ownCopy } from './own-copy.ts'
 import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
 
-/** Encodes and decodes values. `decode` gets a copy of the bytes, which it may keep. */
+/** Encodes and decodes values. `decode` gets the bytes in a buffer of their own, which it may keep. */
 export interface Codec<V> {
   /** The bytes that are stored for a value. May throw for a wrong one. */
   encode(value: V): Uint8Array
@@ -179,8 +178,14 @@ export const binary: Codec<Uint8Array> = {
     checkValueLength(value.length)
     return copyPooled(value)
   },
-  decode: ownCopy
+  decode: bytes => new Uint8Array(bytes)
 }
+
+/**
+ * Bytes that stretto reads for itself, for example to decode them later. Small ones share a buffer, which is faster, so
+ * they must never reach the application.
+ */
+export const pooledBinary: Codec<Uint8Array> = { ...binary, decode: copyPooled }
 
 export const json: ValueCodec = {
   format: 'json',
@@ -227,6 +232,7 @@ export function codecOf(encoding: unknown): ValueCodec {
   if (encoding === undefined || encoding === 'utf8') return utf8
   if (encoding === 'json') return json
   if (encoding === 'bytes') return binary
+  if (encoding === pooledBinary) return pooledBinary
   if (!isCodec(encoding)) {
     refuseInput("valueEncoding must be 'utf8', 'json', 'bytes' or an object with encode and decode")
   }
@@ -239,7 +245,7 @@ export function codecOf(encoding: unknown): ValueCodec {
       refuseInput('`encode` of the value encoding returned no Uint8Array')
     },
     decode: bytes => {
-      const value = encoding.decode(ownCopy(bytes))
+      const value = encoding.decode(binary.decode(bytes))
       // A promise is a value like any other, which the caller may never await.
       catchRejection(value, printFailureOf('`decode`'))
       return value
@@ -271,9 +277,9 @@ export class Namespace {
     return new Namespace(this.bound(prefix), codec, isTyped)
   }
 
-  /** A namespace inside this one that shows all keys, and values as they are stored. */
+  /** A namespace inside this one that shows all keys, and values as they are stored, for internal use. */
   raw(prefix: Key = ''): Namespace {
-    return this.within(prefix, binary, false)
+    return this.within(prefix, pooledBinary, false)
   }
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */

@@ -2,7 +2,7 @@
 
 import { Auth } from './auth/auth.ts'
 import { KvCluster } from './cluster/kv-cluster.ts'
-import { binary, codecOf, Namespace, utf8 } from './encoding.ts'
+import { binary, codecOf, Namespace, pooledBinary, utf8 } from './encoding.ts'
 import { KvSessionClient } from './kv-session-client.ts'
 import { type CallOptions, type ClientOptions, knownOptions, rejectUnknownOptions } from './options.ts'
 import { Quotas } from './quotas/quotas.ts'
@@ -32,7 +32,11 @@ export class Client<V = string> extends Store<V> implements AsyncDisposable {
     rejectUnknownOptions(options, knownOptions.client)
     const codec = codecOf(options.valueEncoding)
     // Clients of text or bytes see the whole store: tools copy and inspect it through them.
-    const namespace = new Namespace(new Uint8Array(0), codec, codec !== utf8 && codec !== binary)
+    const namespace = new Namespace(
+      new Uint8Array(0),
+      codec,
+      codec !== utf8 && codec !== binary && codec !== pooledBinary
+    )
     super(session ?? new KvSessionClient(parts, endpoints, options), namespace)
     this.cluster = new KvCluster(this.sessionClient)
     this.auth = new Auth(this.sessionClient)

@@ -1,6 +1,6 @@
 // A client for an application's own state machine: commands and responses are bytes, and each command
 // executes exactly once.
-import { isBytes } from '../base/bytes.ts'
+import { copyPooled, isBytes } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
 import type { Consistency } from '../protocol/client.ts'
 import { checkLeastSize, checkSize } from '../protocol/kv/fields.ts'
@@ -130,5 +130,6 @@ function bytesOf(value: Uint8Array | string, what: 'command' | 'question'): Uint
     refuseInput(`the ${what} must be a Uint8Array or a string; ${hint}`)
   }
   checkSize(what, bytes.length, commandBytesMax)
-  return bytes
+  // The caller may reuse its buffer before the request is sent.
+  return bytes === value ? copyPooled(bytes) : bytes
 }

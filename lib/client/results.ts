@@ -1,5 +1,5 @@
 // Entries and results of calls, decoded from the responses of nodes.
-import { compareBytes } from '../base/bytes.ts'
+import { compareBytes, ownCopy } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
 import type { Consistency } from '../protocol/client.ts'
 import { readEntry } from '../protocol/kv/queries.ts'
@@ -137,8 +137,7 @@ function entryWith<V>(value: V, packed: PackedEntry, namespace: Namespace, key: 
 /** Adds `keyBytes` if the key is not valid UTF-8. `key`: the full key, with the prefix of the namespace. */
 export function withKeyBytes<V>(entry: Entry<V>, key: Uint8Array, { prefix }: Namespace): Entry<V> {
   if (!entry.key.includes('\ufffd')) return entry
-  // Always copy, because a view would keep the whole response in memory. A Buffer's own `slice` does not copy.
-  const keyBytes: Uint8Array = Uint8Array.prototype.slice.call(key, prefix.length)
+  const keyBytes = ownCopy(key.subarray(prefix.length))
   return compareBytes(encodeText(entry.key), keyBytes) === 0 ? entry : { ...entry, keyBytes }
 }
 

@@ -4,7 +4,7 @@
 import { type Command, packCommand } from '../protocol/kv/commands.ts'
 import { packGet } from '../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
-import { binary, fromBinaryString, Namespace, type ReceivedKey, toBinaryString } from './encoding.ts'
+import { fromBinaryString, Namespace, pooledBinary, type ReceivedKey, toBinaryString } from './encoding.ts'
 import type { CallOptions, ReadOptions } from './options.ts'
 import { defaultRangeSettings, type Range, type RangeSettings, RangeStream } from './read/range.ts'
 import { PendingRead } from './read/read-queue.ts'
@@ -24,7 +24,7 @@ class RawNamespace extends Namespace {
 }
 
 /** The whole store. */
-export const rawNamespace: Namespace = new RawNamespace(new Uint8Array(0), binary)
+export const rawNamespace: Namespace = new RawNamespace(new Uint8Array(0), pooledBinary)
 
 type RawRange = Pick<RangeSettings, 'from' | 'to'> & Partial<RangeSettings>
 

@@ -1,12 +1,11 @@
 // `startNode`: a node with the application's own state machine in the application's process.
-import { isBytes } from '../base/bytes.ts'
+import { ownCopy } from '../base/bytes.ts'
 import { StrettoError } from '../base/errors.ts'
 import { toPromise } from '../base/process/to-promise.ts'
 import type { AsyncItems } from '../client/core/queued-iterator.ts'
 import { MachineClient, type Proposed, type QueryOptions } from '../client/machine-client.ts'
 import { type ChangeOptions, parseMs } from '../client/options.ts'
 import type { EventsOptions, PublishedEvent } from '../client/watch/events.ts'
-import { commandBytesMax } from '../client/write/write-batch.ts'
 import { clientPartsOf, linksInMemory, otherEndpoints } from '../server/clients/own-node-net.ts'
 import type { NodeServer } from '../server/server.ts'
 import type { ApplicationMachine, RunningMachine } from './application-machine.ts'
@@ -97,9 +96,7 @@ export class EmbeddedNode extends EmbeddedServer {
    * const { answer } = await node.propose('ship 42')
    */
   propose(command: Uint8Array | string, options?: ChangeOptions): Promise<Proposed> {
-    // The command is copied, because the caller may reuse its buffer before the command is sent.
-    const isCopied = isBytes(command) && command.length <= commandBytesMax
-    return this.#client.propose(isCopied ? new Uint8Array(command) : command, options)
+    return this.#client.propose(command, options)
   }
 
   /**
@@ -130,7 +127,7 @@ export class EmbeddedNode extends EmbeddedServer {
       const left = askedMs === 0 ? {} : { timeout: Math.max(1, endsAt - performance.now()) }
       return this.#client.query(kept, { ...options, ...left })
     }
-    return toPromise<Uint8Array>(done => runtime.machine.query(kept, done, runtime.node.clusterTime))
+    return ownCopy(await toPromise<Uint8Array>(done => runtime.machine.query(kept, done, runtime.node.clusterTime)))
   }
 
   /**

@@ -5,7 +5,8 @@
 // process. The construction is ECIES: ECDH on P-256 with a new key pair for each response, HKDF, and AES-256-GCM. It
 // hides the response from readers of the store. It does not authenticate the requester.
 import { createCipheriv, createDecipheriv, createECDH, type ECDH, hkdfSync } from 'node:crypto'
-import { deserialize, serialize } from 'node:v8'
+import { serialize } from 'node:v8'
+import { deserialize } from './deserialize.ts'
 
 /** A value that only the owner of one `ResponseKey` can read. */
 export interface EncryptedResponse {

@@ -1,5 +1,6 @@
 // The stored form of the messages between Socket.IO instances. A message that exceeds one value is split into parts.
-import { deserialize, serialize } from 'node:v8'
+import { serialize } from 'node:v8'
+import { deserialize } from './deserialize.ts'
 
 /** A message that a Socket.IO instance publishes for the others. */
 export interface PublishedMessage {

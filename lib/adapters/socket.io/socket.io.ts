@@ -1,10 +1,13 @@
 // An adapter for Socket.IO: all instances share rooms, and a client that reconnects to any of them gets what it missed.
+
 import { setTimeout as sleep } from 'node:timers/promises'
-import { deserialize, serialize } from 'node:v8'
+import { serialize } from 'node:v8'
 import type { Adapter, ClusterAdapterOptions } from 'socket.io-adapter'
+import { pooledBinary } from '../../client/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ThrottledWarnings } from '../throttled-warnings.ts'
 import { defineAdapter, type StoredSession } from './adapter.ts'
+import { deserialize } from './deserialize.ts'
 import { MessageChannel } from './message-channel.ts'
 
 /** Options of an adapter. */
@@ -32,8 +35,11 @@ export async function createAdapter(
 ): Promise<typeof Adapter> {
   const library = await import('socket.io-adapter')
   const warnings = new ThrottledWarnings()
-  const channel = new MessageChannel(db.sub(`${prefix}messages/`, 'bytes'), warnings)
-  const sessions = db.sub<StoredSession>(`${prefix}sessions/`, { encode: serialize, decode: deserialize })
+  const channel = new MessageChannel(db.sub(`${prefix}messages/`, pooledBinary), warnings)
+  const sessions = db.sub<StoredSession>(`${prefix}sessions/`, {
+    encode: serialize,
+    decode: bytes => deserialize(bytes) as StoredSession
+  })
   await Promise.race([channel.open(), sleep(startMsMax, undefined, { ref: false })])
   return defineAdapter(library, { channel, sessions, warnings, heartbeats })
 }

@@ -4,8 +4,10 @@
 // earlier releases read them. Bytes that would not fit then are stored as they are. Where the value alone does not show
 // its kind, a second key does, which is written at the same revision. A second key of another revision is left over
 // from an item that an earlier release has replaced, and does not count.
+
 import { isUtf8 } from 'node:buffer'
 import { isAnyArrayBuffer } from 'node:util/types'
+import { ownCopy } from '../../base/bytes.ts'
 import { refuseInput } from '../../base/errors.ts'
 import { type Entry, op, type Store } from '../../client/client.ts'
 import { checkValueLength, decodeText, encodeText } from '../../client/encoding.ts'
@@ -41,9 +43,9 @@ export class UnstorageItems {
     }
     if (item === null) return null
     const kind = kindOf(item, stored) ?? apparentKindOf(item.value, assumed)
-    if (kind === 'bytes') return Buffer.from(item.value)
+    if (kind === 'bytes') return ownCopy(Buffer.from(item.value.buffer, item.value.byteOffset, item.value.length))
     const text = decodeText(item.value)
-    return kind === 'text' ? text : Buffer.from(text.slice(base64Prefix.length), 'base64')
+    return kind === 'text' ? text : ownCopy(Buffer.from(text.slice(base64Prefix.length), 'base64'))
   }
 
   /** Rejects with BAD_REQUEST for a value that is neither text nor bytes. */

@@ -2,6 +2,7 @@
 
 import { callGuarded, printFailureOf } from '../../base/process/guard.ts'
 import { type Client, type ClientOptions, connect, type Store, StrettoError, type Watch } from '../../client/client.ts'
+import { pooledBinary } from '../../client/encoding.ts'
 import type { AnyStore } from '../any-store.ts'
 import { ttlOption } from '../lease-ttl.ts'
 import { isKindKey, UnstorageItems } from './items.ts'
@@ -44,7 +45,7 @@ export function strettoDriver(options: DriverOptions) {
   const db = options.db ?? own!
   const prefix = options.prefix ?? 'unstorage/'
   const items = db.sub(prefix, 'utf8')
-  const values = new UnstorageItems(db.sub(prefix, 'bytes'))
+  const values = new UnstorageItems(db.sub(prefix, pooledBinary))
   const setItem = (key: string, value: unknown, { ttl = options.ttl }: ItemOptions = {}): Promise<void> =>
     values.put(key, value, ttlOption(ttl && ttl * 1_000))
   const watches = new Set<Watch<string>>()

@@ -1,4 +1,5 @@
 // The handle of a held lock, semaphore permit or leadership, which a lease guards.
+import { ownCopy } from '../../base/bytes.ts'
 import type { CallOptions, Duration, FencingRef } from '../options.ts'
 import { parseMs, rejectUnknownOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
@@ -78,7 +79,7 @@ export class LeaseGuard implements Held {
 
   constructor(lease: AutoRenewedLease, key: Uint8Array, fencingToken: number) {
     this.#lease = lease
-    this.key = key
+    this.key = ownCopy(key)
     this.fencingToken = fencingToken
     lease.onEnd(why => this.#lose(why))
   }

@@ -24,7 +24,7 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
   readonly size: number
   /** The error that stopped the mirror; null while it runs and after it was closed. */
   readonly failure: unknown
-  /** The entry in the copy; null if there is none. */
+  /** The entry in the copy; null if there is none. Each call returns the same object, so do not change its value. */
   get(key: string): Entry<V> | null
   /** The entries whose keys begin with `prefix`, in key order. The iterator is invalid once the copy has changed. */
   entries(prefix?: string): IterableIterator<Entry<V>>

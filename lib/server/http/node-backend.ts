@@ -6,6 +6,7 @@ import { OpenBackups } from '../../backup/full/open-backups.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { RequestMemory } from '../../base/request-memory.ts'
+import { pooledBinary } from '../../client/encoding.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { ServerMachine } from '../../node/server-machine.ts'
 import type { ServerOptions } from '../../options/options.ts'
@@ -77,7 +78,7 @@ export class NodeBackend implements HttpBackend {
         clientService.logins,
         (login, learnsMembers) => {
           const [clientParts, endpoints] = clientPartsOf(linksInMemory(node, address), options)
-          const settings = { valueEncoding: 'bytes', name: 'http', ...login } as const
+          const settings = { valueEncoding: pooledBinary, name: 'http', ...login } as const
           return new HttpClient({ ...clientParts, learnsMembers, isShared: true }, endpoints, settings)
         },
         () => runtime()?.node.sinceLeaderContactMs ?? 0

@@ -1,6 +1,6 @@
 // The rows that have changed since the last flush.
 
-import { readU32, writeU32 } from '../../base/bytes.ts'
+import { ownCopy, readU32, writeU32 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
 import type { StateLimits } from '../../storage/rows/limits.ts'
 import { type KeyedMemtable, OrderedKeys } from '../../storage/rows/memtable-keys.ts'
@@ -38,7 +38,7 @@ export class ChangedRow {
 
   /** Returns a copy of the value. */
   get value(): Buffer {
-    return Buffer.from(this.packed.subarray(0, this.#length))
+    return ownCopy(this.packed.subarray(0, this.#length))
   }
 
   get crc(): number {

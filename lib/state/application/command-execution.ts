@@ -3,7 +3,7 @@
 // Commands of a record: one msgpack array of byte strings.
 
 import { AssertionError, assert } from '../../base/assert.ts'
-import { isBytes, readU64 } from '../../base/bytes.ts'
+import { isBytes, ownCopy, readU64 } from '../../base/bytes.ts'
 import { isLostSector } from '../../base/data-loss.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { numberOfCode, StrettoError } from '../../base/errors.ts'
@@ -203,7 +203,7 @@ export class CommandExecution {
     if (command === undefined) return { status: numberOfCode('BAD_REQUEST'), revision: this.revision, answer: null }
     const { index, time } = batch
     const { publish } = this.#publications
-    const context = { index, time, session, serial: serial + number, version: this.version, publish }
+    const context = { index, time, session: ownCopy(session), serial: serial + number, version: this.version, publish }
     let answer: unknown
     try {
       // A copy, since the machine may keep or change it, and the bytes of the log must not change.

@@ -14,8 +14,9 @@
 //   16  u64  revision
 //   24  u32  length of the sidecar
 //   28       the sidecar, then the saved state of the machine
+
 import { AssertionError, assert } from '../../base/assert.ts'
-import { isBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
+import { isBytes, ownCopy, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { isError, StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
@@ -226,7 +227,9 @@ class MemoryMachineAdapter implements StateMachine {
   }
 
   #answer(request: Uint8Array, time: number): Uint8Array | Error {
-    return this.#unsupported ?? answerOf(() => this.#machine.query(request, this.#execution.queryContext(time)))
+    return (
+      this.#unsupported ?? answerOf(() => this.#machine.query(ownCopy(request), this.#execution.queryContext(time)))
+    )
   }
 }
 

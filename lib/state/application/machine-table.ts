@@ -1,5 +1,5 @@
 // The rows of an application's machine, as its methods see them: changes in memory over the rows on disk.
-import { isBytes } from '../../base/bytes.ts'
+import { isBytes, ownCopy } from '../../base/bytes.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { EmptyRanges } from '../../storage/rows/empty-ranges.ts'
@@ -151,7 +151,7 @@ export class MachineTable {
     if (changed !== undefined) return changed.deleted ? null : changed.value
     try {
       const row = this.#store.get(entryKey(text), true)
-      return row === undefined ? null : row.subarray(0, row.length - crcBytes)
+      return row === undefined ? null : ownCopy(row.subarray(0, row.length - crcBytes))
     } catch (error) {
       throw this.#failed(error)
     }

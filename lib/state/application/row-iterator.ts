@@ -1,4 +1,5 @@
 // Iterates over a range of rows while the machine may change them.
+import { ownCopy } from '../../base/bytes.ts'
 import type { RangeCursor } from '../../storage/lsm/range-cursor.ts'
 import type { EmptyRanges } from '../../storage/rows/empty-ranges.ts'
 import { type CursorRange, type CursorView, MergingCursor, type RowPage } from '../../storage/rows/merging-cursor.ts'
@@ -76,12 +77,12 @@ export class RowIterator implements IterableIterator<Row, undefined>, RowPage<Ch
   }
 
   addRow({ key, value }: RangeCursor): boolean {
-    this.#row = [Buffer.from(key.subarray(rowKeyPrefixBytes)), Buffer.from(value.subarray(0, value.length - crcBytes))]
+    this.#row = [ownCopy(key.subarray(rowKeyPrefixBytes)), ownCopy(value.subarray(0, value.length - crcBytes))]
     return true
   }
 
   addVersion({ key, value }: ChangedRow): boolean {
-    this.#row = [keyBytes(key), value]
+    this.#row = [ownCopy(keyBytes(key)), value]
     return true
   }
 

@@ -1,4 +1,5 @@
 // Adapts an application's machine whose state is in sorted tables to the `StateMachine` interface.
+import { ownCopy } from '../../base/bytes.ts'
 import type { Done, Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { LogId } from '../../raft/types.ts'
@@ -159,7 +160,7 @@ class TableMachineAdapter implements TableStateMachine {
 
   #answer(request: Uint8Array, time: number, then: (answer: QueryAnswer) => void, turn = 0): void {
     const query = (view: TableView): Uint8Array =>
-      this.#machine.query(request, view, this.#execution.queryContext(time))
+      this.#machine.query(ownCopy(request), view, this.#execution.queryContext(time))
     let answer: QueryAnswer
     try {
       answer = answerOf(() => this.#read(query, turn))
