@@ -261,7 +261,7 @@ export class JobQueue<V = unknown, In = V> {
       remove: async (id, options = {}) => {
         checkJobId(id)
         rejectUnknownOptions(options, ['force'])
-        return await staged.remove(id, options.force === true)
+        return await attempt.calls.track(staged.remove(id, options.force === true), true)
       }
     }
   }

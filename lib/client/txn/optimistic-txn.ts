@@ -81,19 +81,21 @@ export class Transaction<V, In = V> {
 
   /** Reads an entry, or null. An entry that this transaction wrote has 0 as its revisions and version. */
   async get(key: Key): Promise<Entry<V> | null> {
-    const [entry] = await this.#attempt.get(this.#namespace, [key])
+    const [entry] = await this.#attempt.calls.track(this.#attempt.get(this.#namespace, [key]))
     return entry as Entry<V> | null
   }
 
   /** The entries of several keys, in the order of the keys; null for a key that does not exist. */
   async getMany(keys: readonly Key[]): Promise<(Entry<V> | null)[]> {
     checkList(keys, 'keys')
-    return keys.length === 0 ? [] : ((await this.#attempt.get(this.#namespace, keys)) as (Entry<V> | null)[])
+    return keys.length === 0
+      ? []
+      : ((await this.#attempt.calls.track(this.#attempt.get(this.#namespace, keys))) as (Entry<V> | null)[])
   }
 
   /** Reads the entries of a range. The commit compares each of them, so read a few thousand at most. */
   async range(options: TransactRangeOptions): Promise<Entry<V>[]> {
-    return (await this.#attempt.range(this.#namespace, options)) as Entry<V>[]
+    return (await this.#attempt.calls.track(this.#attempt.range(this.#namespace, options))) as Entry<V>[]
   }
 
   /**

@@ -41,6 +41,7 @@ import type { OptimisticRetry } from '../write/optimistic-retry.ts'
 import { checkTxnSize, leastBytesOf } from './encode-txn.ts'
 import { type Op, op } from './operations.ts'
 import { conflictingKey, hasRevision, sendTxn, validateCounter } from './send-txn.ts'
+import { UnawaitedCalls } from './unawaited-calls.ts'
 
 /** What the transaction does to a key. */
 interface Written {
@@ -55,8 +56,10 @@ interface Written {
 
 /** All namespaces of a transaction share one attempt, which knows keys by their full names. */
 export class TransactionAttempt {
-  /** The function has returned: later reads and writes throw. */
+  /** The commit has begun, or the function has failed: later reads and writes throw. */
   over = false
+  /** Every asynchronous call that the function can make on its transaction must be tracked here. */
+  readonly calls = new UnawaitedCalls()
   /** Runs after the function, and may still read and write. If it gives false, the function runs again. */
   declare finish?: (options: CallOptions) => Promise<boolean>
   /** The first key or range that was read: the transaction takes turns by it if it fails without a conflict. */
@@ -68,7 +71,7 @@ export class TransactionAttempt {
   /** The revision of the first read, once known. */
   #revision: Promise<number> | null = null
   /** The entries that were read; null for an absent key. */
-  readonly #read = new Map<string, RawEntry | null>()
+  #read = new Map<string, RawEntry | null>()
   /** The comparisons of the commit, by the key that was read, or by the beginning of the range. */
   readonly #compares = new Map<string, PackedComparison[]>()
   readonly #written = new Map<string, Written>()
@@ -150,8 +153,14 @@ export class TransactionAttempt {
     return (limit === 0 ? all : all.slice(0, limit)).map(entry => toEntry(entry, namespace))
   }
 
-  put(namespace: Namespace, key: Key, value: unknown, options: LeaseOptions): void {
+  /** Call it before each write. @throws StrettoError BAD_REQUEST if the transaction has ended */
+  beginWrite(): void {
     this.#refuseIfOver()
+    this.calls.noteWrite()
+  }
+
+  put(namespace: Namespace, key: Key, value: unknown, options: LeaseOptions): void {
+    this.beginWrite()
     rejectUnknownOptions(options, knownOptions.lease)
     leaseOf(options)
     const name = toBinaryString(namespace.toWrittenKey(key))
@@ -161,7 +170,7 @@ export class TransactionAttempt {
   }
 
   increment(namespace: Namespace, key: Key, by: number, options: Pick<LeaseOptions, 'ttl'>): void {
-    this.#refuseIfOver()
+    this.beginWrite()
     rejectUnknownOptions(options, knownOptions.opAdd)
     leaseOf(options)
     checkNumber('increment', by)
@@ -177,7 +186,7 @@ export class TransactionAttempt {
   }
 
   delete(namespace: Namespace, key: Key): void {
-    this.#refuseIfOver()
+    this.beginWrite()
     this.#write(toBinaryString(namespace.toStoredKey(key)), { value: null, options: {} })
   }
 
@@ -194,7 +203,7 @@ export class TransactionAttempt {
    * key counts. @throws StrettoError BAD_REQUEST, TOO_LARGE
    */
   include(namespace: Namespace, key: Key, operation: Op): void {
-    this.#refuseIfOver()
+    this.beginWrite()
     const name = toBinaryString(namespace.toStoredKey(key))
     if (this.#included.has(name)) return
     const packed = operation.pack(namespace, txnDepthMax - 1)
@@ -204,6 +213,7 @@ export class TransactionAttempt {
 
   /** False if the function must run again. The transaction has then waited behind conflicting ones. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
+    await this.#settleCalls()
     if (this.finish && !(await this.finish(this.#attempts.options))) return false
     this.over = true
     if (this.#written.size + this.#included.size === 0) return true
@@ -233,6 +243,13 @@ export class TransactionAttempt {
     }
   }
 
+  /** No write depends on a read that ends after the function, so the commit does not compare what it has read. */
+  async #settleCalls(): Promise<void> {
+    const read = new Map(this.#read)
+    await this.calls.settle(this.#client.context.env)
+    this.#read = read
+  }
+
   /** Nodes know no schema, so the client validates the new values, and adds to `reads` what it has read for that. */
   async #validateCounters(names: readonly string[], reads: Map<string, PackedComparison[]>): Promise<void> {
     const unread = names.filter(name => !this.#read.has(name))
@@ -252,6 +269,7 @@ export class TransactionAttempt {
   }
 
   #compare(read: string, comparison: PackedComparison): void {
+    if (this.calls.isSettling) return
     this.#compares
       .set(read, this.#compares.get(read) ?? [])
       .get(read)!

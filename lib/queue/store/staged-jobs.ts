@@ -155,7 +155,7 @@ export class StagedJobs {
 
   /** Runs a declaration before the next removal, or when the function of the transaction has returned. */
   later(step: () => Promise<unknown>): void {
-    if (this.#attempt.over) refuseInput('the transaction has ended; declare its schedules inside the function')
+    this.#attempt.beginWrite()
     this.#staged.declarations.push(step)
   }
 
