@@ -7,8 +7,8 @@ import { type Fate, StrettoError } from '../base/errors.ts'
 import { commandOp } from '../protocol/kv/commands.ts'
 import { queryOp } from '../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
-import type { BatchedCall } from './connection/call-batch.ts'
-import type { Timings } from './core/timings.ts'
+import type { AnswerObserver, Timings } from './core/timings.ts'
+import type { RangeTracer } from './read/range.ts'
 import { PendingRead } from './read/read-queue.ts'
 import type { PendingWrite } from './write/write-batch.ts'
 
@@ -41,14 +41,26 @@ export function traceCall(call: PendingWrite | PendingRead, calledAt: number): P
   const context = isRead
     ? contextOf(call.requests[0]!, readNames, 'query')
     : contextOf(call.command, writeNames, 'propose')
-  observeTimings(call, calledAt, timings => {
-    const { nodeId = '', endpoint } = call.request?.connection ?? {}
-    const [, serverAddress = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(endpoint?.text ?? '') ?? []
-    Object.assign(context, { node: nodeId, serverAddress, serverPort: Number(port), timings })
-    if (!isRead) context.fate = 'applied'
+  return publish(context, !isRead, answered => {
+    call.trace = { calledAt, answered }
+    return call.promise
   })
-  const noted = (): Promise<never> =>
-    call.promise.catch((error: unknown) => {
+}
+
+/** Runs a call that reads a range to its end, with its events if somebody subscribes to them. */
+export const traceRange: RangeTracer = (command, from, read) => {
+  if (!channel.hasSubscribers) return read()
+  return publish({ command, key: Buffer.from(from).toString() }, false, read)
+}
+
+function publish<T>(context: CallTrace, isWrite: boolean, run: (answered: AnswerObserver) => Promise<T>): Promise<T> {
+  const answered: AnswerObserver = ({ nodeId, endpoint }, timings) => {
+    const [, serverAddress = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(endpoint.text) ?? []
+    Object.assign(context, { node: nodeId, serverAddress, serverPort: Number(port), timings })
+    if (isWrite) context.fate = 'applied'
+  }
+  const noted = (): Promise<T> =>
+    run(answered).catch((error: unknown) => {
       if (error instanceof StrettoError) context.fate = error.fate
       throw error
     })
@@ -61,16 +73,4 @@ function contextOf(packed: MsgpackValue, names: ReadonlyMap<unknown, string>, ot
     command: names.get(operation) ?? other,
     key: isBytes(key) ? Buffer.from(key).toString() : undefined
   }
-}
-
-/** Asks the node for the timings. The result of the call has them only if the caller asks, too. */
-function observeTimings(call: BatchedCall, calledAt: number, take: (timings: Timings) => void): void {
-  const isExplained = call.calledAt !== null
-  call.calledAt ??= calledAt
-  let shown: Timings | null = null
-  const set = (timings: Timings): void => {
-    take(timings)
-    if (isExplained) shown = timings
-  }
-  Object.defineProperty(call, 'timings', { get: () => shown, set })
 }

@@ -5,7 +5,7 @@ import type { ClientLinkHandler, ClientNet } from '../network/net.ts'
 import { proofSubprotocol, provingNet, type SecretTerms } from '../network/secret-proof.ts'
 import { WsNet, type WsNetOptions } from '../network/ws-net.ts'
 import { clientKeepAlive, clientResponseBytesMax, clientSubprotocol } from '../protocol/client.ts'
-import { traceCall } from './call-tracing.ts'
+import { traceCall, traceRange } from './call-tracing.ts'
 import type { ClientPlace } from './session-client.ts'
 
 /** The network on which a client dials nodes. With `terms`, it proves the peer secret to them. */
@@ -53,9 +53,9 @@ export function onLockout(net: ClientNet, report: (reason: string) => void): Cli
 export function thisProcess(): ClientPlace {
   const { pid } = process
   try {
-    return { host: hostname(), pid, observe: traceCall }
+    return { host: hostname(), pid, observe: traceCall, observeRange: traceRange }
   } catch {
     // Not every runtime may read it.
-    return { pid, observe: traceCall }
+    return { pid, observe: traceCall, observeRange: traceRange }
   }
 }

@@ -23,6 +23,7 @@ import { CallRequest, type ClientContext, Requests } from './connection/requests
 import { closedError } from './connection/retry-policy.ts'
 import { PendingCall } from './core/call.ts'
 import { TimerWheel, wheelTickMs } from './core/timer-wheel.ts'
+import type { Namespace } from './encoding.ts'
 import {
   type CallOptions,
   type ChangeOptions,
@@ -31,7 +32,7 @@ import {
   parseMs,
   rejectUnknownOptions
 } from './options.ts'
-import { RangeSlots } from './read/range.ts'
+import { type Range, type RangeSettings, RangeSlots, RangeStream, type RangeTracer } from './read/range.ts'
 import { type PendingRead, ReadQueue, type ReadRequirements } from './read/read-queue.ts'
 import { ClientWatches } from './watch/watches.ts'
 import { Contention } from './write/optimistic-retry.ts'
@@ -49,6 +50,8 @@ export interface ClientPlace {
   readonly pid?: number | undefined
   /** Observes each read and write before it is queued, and returns the promise that the caller gets. */
   readonly observe?: (call: PendingRead | PendingWrite, calledAt: number) => Promise<never>
+  /** Observes each call that reads a range to its end. */
+  readonly observeRange?: RangeTracer
 }
 
 /** The clock, random numbers and network that a client uses. */
@@ -96,6 +99,7 @@ export class SessionClient implements AsyncDisposable {
   /** Private, so that a client that is logged does not show its login. */
   readonly #hello: HelloFields
   readonly #observe: ClientPlace['observe']
+  readonly #observeRange: RangeTracer
   readonly #connections: Connections
   readonly #writes: WriteQueue
   /** Writes with a session of their own, so that no other write delays them. */
@@ -120,6 +124,7 @@ export class SessionClient implements AsyncDisposable {
     flags = 0
   ) {
     this.#observe = origin?.observe
+    this.#observeRange = origin?.observeRange ?? ((_command, _from, read) => read())
     this.timeoutMs = parseMs(options.timeout ?? timeoutMsDefault, 'timeout')
     const wheel = new TimerWheel(env)
     const requests = new Requests(() => this.#scheduleTurn())
@@ -261,10 +266,34 @@ export class SessionClient implements AsyncDisposable {
   sendRead(read: PendingRead, terms: ReadRequirements, signal?: AbortSignal): Promise<never> {
     const refusal = this.#reads.refusal(terms, this.#tickNow)
     if (refusal !== null) return refusal
-    const promise = this.#observe?.(read, this.#tickNow) ?? read.promise
+    const promise = this.observeRead(read)
     this.#reads.add(read, terms)
     if (signal !== undefined) read.abortOn(signal)
     return promise
+  }
+
+  /** Returns the promise that the caller gets. Call it once for each read, whichever way that takes. */
+  protected observeRead(read: PendingRead): Promise<never> {
+    return this.#observe?.(read, this.#tickNow) ?? read.promise
+  }
+
+  /** Sends a read to the cluster that has been observed already, and has got no answer in another way. */
+  protected resendRead(read: PendingRead, terms: ReadRequirements): void {
+    const refusal = this.#reads.refusal(terms, this.#tickNow)
+    if (refusal === null) this.#reads.add(read, terms)
+    else refusal.catch((error: unknown) => read.fail(error))
+  }
+
+  /** Opens a range for a call with the name `command`, which reads it to its end in `consume`. */
+  readRange<T>(
+    command: string,
+    namespace: Namespace,
+    settings: RangeSettings,
+    consume: (range: Range<never>) => Promise<T>
+  ): Promise<T> {
+    return this.#observeRange(command, settings.from, answered =>
+      consume(new RangeStream(this.context, this.ranges, namespace, { ...settings, answered }))
+    )
   }
 
   #scheduleTurn(): void {

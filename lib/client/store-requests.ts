@@ -6,7 +6,7 @@ import { packGet } from '../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { fromBinaryString, Namespace, pooledBinary, type ReceivedKey, toBinaryString } from './encoding.ts'
 import type { CallOptions, ReadOptions } from './options.ts'
-import { defaultRangeSettings, type Range, type RangeSettings, RangeStream } from './read/range.ts'
+import { defaultRangeSettings, type RangeSettings } from './read/range.ts'
 import { PendingRead } from './read/read-queue.ts'
 import { requirementsOf } from './request-options.ts'
 import type { Entry } from './results.ts'
@@ -34,9 +34,10 @@ export async function readAll(
   range: RawRange
 ): Promise<{ readonly revision: number; readonly entries: readonly RawEntry[] }> {
   const terms: RangeSettings = { ...defaultRangeSettings, timeoutMs: session.timeoutMs, ...range }
-  const open: Range<Uint8Array> = new RangeStream(session.context, session.ranges, rawNamespace, terms)
-  const entries = await open.toArray()
-  return { revision: open.revision ?? 0, entries }
+  return await session.readRange('range', rawNamespace, terms, async open => {
+    const entries = await open.toArray()
+    return { revision: open.revision ?? 0, entries }
+  })
 }
 
 interface SnapshotReadResult {

@@ -237,19 +237,17 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
       const rest =
         cursor === null || cursor === '' ? {} : rangeAfterCursor(settings, cursor, settings.reverse, storeNamespace)
       // Values are decoded afterwards, so that the cursor follows skipped entries, and the extra one cannot fail.
-      const range = new RangeStream(sessionClient.context, sessionClient.ranges, storeNamespace.raw(), {
-        ...settings,
-        ...rest
+      return await sessionClient.readRange('page', storeNamespace.raw(), { ...settings, ...rest }, async range => {
+        const stored: Entry<never>[] = await range.toArray()
+        const hasMore = stored.splice(limit).length > 0
+        const undecodable = settings.skipUndecodable ? [] : null
+        return {
+          entries: settings.keysOnly ? stored : (decodeOrSkip(stored, storeNamespace, undecodable) as Entry<never>[]),
+          cursor: hasMore ? cursorAfter(stored.at(-1)!) : null,
+          revision: range.revision!,
+          ...(undecodable && { undecodable })
+        }
       })
-      const stored: Entry<never>[] = await range.toArray()
-      const hasMore = stored.splice(limit).length > 0
-      const undecodable = settings.skipUndecodable ? [] : null
-      return {
-        entries: settings.keysOnly ? stored : (decodeOrSkip(stored, storeNamespace, undecodable) as Entry<never>[]),
-        cursor: hasMore ? cursorAfter(stored.at(-1)!) : null,
-        revision: range.revision!,
-        ...(undecodable && { undecodable })
-      }
     })
   }
 
@@ -291,11 +289,14 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
   }
 
   /** A node cannot tell reserved keys from others, so the client counts. */
-  async #countKeys(options: CountOptions): Promise<number> {
-    const keys = this.range({ ...options, keysOnly: true })
-    let count = 0
-    while ((await keys.next()).done !== true) count++
-    return count
+  #countKeys(options: CountOptions): Promise<number> {
+    const { sessionClient, storeNamespace } = this
+    const settings = parseRangeOptions({ ...options, keysOnly: true }, storeNamespace, sessionClient.timeoutMs)
+    return sessionClient.readRange('count', storeNamespace, settings, async keys => {
+      let count = 0
+      while ((await keys.next()).done !== true) count++
+      return count
+    })
   }
 
   #get(kind: ReadKind, keys: readonly Key[], options: GetOptions = noOptions): Promise<never> {

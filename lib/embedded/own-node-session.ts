@@ -6,12 +6,15 @@
 import { refuseInput } from '../base/errors.ts'
 import { loginOf } from '../client/auth/login.ts'
 import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../client/connection/seen-state.ts'
+import { timingsOf } from '../client/core/timings.ts'
 import { KvSessionClient } from '../client/kv-session-client.ts'
 import type { PendingRead, ReadRequirements } from '../client/read/read-queue.ts'
 import { numberOf, unpackResult } from '../client/results.ts'
 import type { SessionOptions } from '../client/session-client.ts'
-import { type QueryReply, writeQueryFrame } from '../protocol/client.ts'
+import { writeQueryFrame } from '../protocol/client.ts'
 import { type MsgpackValue, pack } from '../protocol/msgpack.ts'
+import { requestTimings } from '../protocol/timings.ts'
+import type { OwnReply } from '../server/clients/client-reads.ts'
 import type { OwnClientParts } from '../server/clients/own-node-net.ts'
 
 interface OwnRead {
@@ -31,6 +34,7 @@ export class OwnNodeSession extends KvSessionClient {
   /** Called with each call of the application. */
   onCall: (() => void) | null = null
   readonly #connection: OwnClientParts['ownConnection']
+  readonly #ownAddress: string
   readonly #hasLoginFile: boolean
   /** Reads for the next query. */
   #gathered: OwnRead[] = []
@@ -42,6 +46,7 @@ export class OwnNodeSession extends KvSessionClient {
   constructor(parts: OwnClientParts, endpoints: readonly string[], options: SessionOptions) {
     super(parts, endpoints, options)
     this.#connection = parts.ownConnection
+    this.#ownAddress = parts.ownAddress
     this.#hasLoginFile = parts.net.login !== undefined
   }
 
@@ -74,15 +79,16 @@ export class OwnNodeSession extends KvSessionClient {
   }
 
   override sendRead(read: PendingRead, requirements: ReadRequirements, signal?: AbortSignal): Promise<never> {
-    const isOwn = read.kind === 'entry' && read.calledAt === null && this.#mayAnswer(requirements)
+    const isOwn = read.kind === 'entry' && this.#mayAnswer(requirements)
     if (!isOwn) return super.sendRead(read, requirements, signal)
+    const promise = this.observeRead(read)
     if (signal !== undefined) read.abortOn(signal)
     this.#open++
     // The calls that a program makes together share a query, which has one consistency.
     if (this.#gathered[0]?.requirements.consistency !== requirements.consistency) this.#ask()
     if (this.#gathered.push({ read, requirements }) === 1) queueMicrotask(() => this.#ask())
     else if (this.#gathered.length === readsMax) this.#ask()
-    return read.promise
+    return promise
   }
 
   #mayAnswer({ consistency, minRevision, maxAgeMs, deadline }: ReadRequirements): boolean {
@@ -112,15 +118,23 @@ export class OwnNodeSession extends KvSessionClient {
       ...leastStateOf(this.context, consistency, minRevision),
       body: pack(requests)
     })
+    if (reads.some(({ read }) => read.wantsTimings)) requestTimings(frame)
+    const sentAt = this.context.env.now()
     const isAsked = this.#connection()?.answerOwn(frame, (error, reply) => {
-      if (error === null) return reply === null ? this.#sendAll(reads) : this.#deliver(reads, reply)
+      if (error === null) return reply === null ? this.#sendAll(reads) : this.#deliver(reads, reply, sentAt)
       if (consistency === 'linearizable') this.#avoidedUntil = this.context.env.now() + avoidedMs
       this.#sendAll(reads)
     })
     if (isAsked !== true) this.#sendAll(reads)
   }
 
-  #deliver(reads: readonly OwnRead[], reply: QueryReply): void {
+  #deliver(reads: readonly OwnRead[], reply: OwnReply, sentAt: number): void {
+    const { explained } = reply
+    if (explained !== undefined) {
+      const node = { nodeId: explained.nodeId, endpoint: { text: this.#ownAddress } }
+      const now = this.context.env.now()
+      for (const { read } of reads) read.setTimings(node, calledAt => timingsOf(calledAt, sentAt, now, explained))
+    }
     const fields = unpackResult(reply.body)
     recordSeenIndex(this.context, reply.index)
     recordSeenRevision(this.context, numberOf(fields[0]))
@@ -131,7 +145,7 @@ export class OwnNodeSession extends KvSessionClient {
   /** Sends the reads that the own node has not answered in the usual way, with retries at any node. */
   #sendAll(reads: readonly OwnRead[]): void {
     for (const { read, requirements } of reads) {
-      if (!read.settled) super.sendRead(read, requirements).catch((refusal: unknown) => read.fail(refusal))
+      if (!read.settled) this.resendRead(read, requirements)
     }
     this.#end(reads)
   }

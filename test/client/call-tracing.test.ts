@@ -1,9 +1,12 @@
 // The events of calls on the tracing channel, with a real node.
 import { tracingChannel } from 'node:diagnostics_channel'
+import { join } from 'node:path'
 import { t } from 'tap'
+import { freePorts } from '../../bin/support/local-cluster.ts'
 import type { CallTrace } from '../../lib/client/call-tracing.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { eventually } from '../helpers/time/real-time.ts'
 
 const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: t.testdir({}) })
 const db = connect([store.address])
@@ -59,6 +62,48 @@ t.test('a call has events with its node, fate and stages, and the same result', 
     { command: 'txn', key: undefined },
     { command: 'count' }
   ])
+})
+
+t.test('a call that reads a range has one set of events', async t => {
+  const typed = db.sub('typed/', 'json')
+  await typed.put('a', 1)
+  const { calls } = await traced(async () => {
+    await typed.page({ limit: 1 })
+    await typed.count()
+    await typed.transact(tx => tx.range({}))
+    await t.rejects(typed.page({ limit: 1, atRevision: 1e9 }))
+  })
+  const answered = { key: 'typed/', node: 'n1', fate: undefined, timings: { total: Number, query: Number } }
+  t.same(
+    calls.map(({ command }) => command),
+    ['page', 'count', 'range', 'page']
+  )
+  t.match(calls, [answered, { ...answered, result: 1 }, answered, { error: { code: 'FUTURE_REVISION' } }])
+})
+
+t.test('an embedded store answers a traced get from its own node, even on a follower', async t => {
+  const directory = t.testdir({})
+  const cluster = Object.fromEntries((await freePorts(2)).map((port, at) => [`n${at}`, `127.0.0.1:${port}`]))
+  const stores = await Promise.all(
+    Object.keys(cluster).map(id =>
+      startStore({ id, cluster, ballast: '0', dataDir: join(directory, id), timeout: '30s' })
+    )
+  )
+  t.teardown(() => Promise.all(stores.map(each => each.stop())))
+  await stores[0]!.db.put('a', '1')
+  for (const [at, { db, address }] of stores.entries()) {
+    await db.ready()
+    t.ok(await eventually(() => stores[at]!.status().revision === 2))
+    const { calls } = await traced(async () => {
+      t.notOk('timings' in (await db.get('a', { consistency: 'session' }))!)
+      t.match(await db.get('a', { consistency: 'session', explain: true }), { timings: { query: Number, reply: 0 } })
+      // The own node fails this read, so the client sends it to the cluster.
+      await t.rejects(db.get('a', { atRevision: 1e9 }), { code: 'FUTURE_REVISION' })
+    })
+    const own = { command: 'get', key: 'a', node: `n${at}`, serverPort: Number(address.split(':')[1]) }
+    t.match(calls, [{ ...own, timings: { query: Number, reply: 0 } }, own, { error: { code: 'FUTURE_REVISION' } }])
+    t.equal(calls.length, 3)
+  }
 })
 
 t.test('a call that fails has its error and fate', async t => {

@@ -3,7 +3,7 @@ import type { StrettoError } from '../../base/errors.ts'
 import { callCost } from '../../protocol/client.ts'
 import { PendingCall } from '../core/call.ts'
 import type { FlowControl } from '../core/flow-control.ts'
-import type { Timings } from '../core/timings.ts'
+import type { AnsweringNode, AnswerObserver, Timings } from '../core/timings.ts'
 import { type ClientContext, type Lane, Request } from './requests.ts'
 import type { ReadRoute } from './retry-policy.ts'
 
@@ -15,10 +15,21 @@ export class BatchedCall extends PendingCall {
   /** With `explain`: when it was called, in milliseconds of the Env's clock. */
   calledAt: number | null = null
   timings: Timings | null = null
+  /** Set while the call is traced, which does not add the timings to its result. */
+  declare trace?: { readonly calledAt: number; readonly answered: AnswerObserver }
 
   constructor(bytes: number) {
     super()
     this.bytes = bytes
+  }
+
+  get wantsTimings(): boolean {
+    return this.calledAt !== null || this.trace !== undefined
+  }
+
+  setTimings(node: AnsweringNode, timingsSince: (calledAt: number) => Timings): void {
+    if (this.calledAt !== null) this.timings = timingsSince(this.calledAt)
+    if (!this.settled) this.trace?.answered(node, timingsSince(this.trace.calledAt))
   }
 
   /** What it costs a node. */
@@ -34,7 +45,7 @@ export abstract class CallBatch<Call extends BatchedCall> extends Request {
   declare protected readonly lane: Lane<FlowControl>
   /** The number of calls that no signal has ended. */
   waiting = 0
-  /** A call has set `explain`. */
+  /** A call has set `explain`, or is traced. */
   protected wantsTimings = false
   readonly #begunAt: number
 
@@ -48,7 +59,7 @@ export abstract class CallBatch<Call extends BatchedCall> extends Request {
     this.calls.push(call)
     call.request = this
     if (!call.settled) this.waiting++
-    if (call.calledAt !== null) this.wantsTimings = true
+    if (call.wantsTimings) this.wantsTimings = true
     this.bytes += call.bytes
     this.cost += call.cost
     this.lane.flow.queued(call.cost)
@@ -66,8 +77,8 @@ export abstract class CallBatch<Call extends BatchedCall> extends Request {
     if (this.waiting === 0) this.end()
   }
 
-  protected setTimings(): void {
-    for (const call of this.calls) if (call.calledAt !== null) call.timings = this.timingsSince(call.calledAt)
+  protected setTimings(node: AnsweringNode): void {
+    if (this.wantsTimings) for (const call of this.calls) call.setTimings(node, at => this.timingsSince(at))
   }
 
   protected override fail(reason: () => StrettoError): void {

@@ -19,6 +19,15 @@ export interface WithTimings {
   readonly timings?: Timings
 }
 
+/** The node that has answered a call. */
+export interface AnsweringNode {
+  readonly nodeId: string
+  readonly endpoint: { readonly text: string }
+}
+
+/** Gets the node and the timings of a traced call, before the call settles. */
+export type AnswerObserver = (node: AnsweringNode, timings: Timings) => void
+
 /** The times are in milliseconds of the Env's clock. */
 export function timingsOf(
   calledAt: number,

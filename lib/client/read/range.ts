@@ -20,7 +20,7 @@ import { ReadRoute } from '../connection/retry-policy.ts'
 import { leastStateOf, recordSeenRevision } from '../connection/seen-state.ts'
 import { StreamRequest } from '../connection/stream-request.ts'
 import { type AsyncItems, PagedIterator } from '../core/queued-iterator.ts'
-import type { Timings } from '../core/timings.ts'
+import type { AnswerObserver, Timings } from '../core/timings.ts'
 import {
   boundAfter,
   encodeText,
@@ -49,7 +49,16 @@ export interface RangeSettings extends Scan {
   readonly skipUndecodable: boolean
   /** Leaves out the keys that stretto keeps for itself. They do not count towards `limit`. */
   readonly hidesReserved: boolean
+  /** Gets the node and the timings of the first page, if the range is traced. */
+  readonly answered?: AnswerObserver | undefined
 }
+
+/** Runs `read`, and traces it as the call `command` for the range that begins at `from`. */
+export type RangeTracer = <T>(
+  command: string,
+  from: Uint8Array,
+  read: (answered?: AnswerObserver) => Promise<T>
+) => Promise<T>
 
 /** Default settings of a range, except its bounds and timeout. */
 export const defaultRangeSettings = {
@@ -182,11 +191,12 @@ class RangeRequest extends StreamRequest {
     if (from !== this.connection) return
     const { body, last } = readPage(frame)
     const { revision, entries } = readTextPage(body)
-    const { explain, limit } = this.#settings
+    const { explain, limit, answered } = this.#settings
     this.#expected -= entries.length
     if (this.#expected < 0) throw unexpectedReply()
     if (this.revision !== null && this.revision !== revision)
       refuseInput('malformed response: a page has a different revision from the first one')
+    if (this.revision === null) answered?.(from, this.timingsSince(this.#calledAt))
     this.revision = revision
     this.#hasPage = true
     if (explain) this.timings ??= this.timingsSince(this.#calledAt)
@@ -241,7 +251,7 @@ class RangeRequest extends StreamRequest {
     if (this.#rest === null) this.revision = null
     const scan = this.#scan()
     this.#expected = scan.limit === 0 ? Infinity : scan.limit
-    const { consistency, minRevision, maxAgeMs, timeoutMs, explain } = this.#settings
+    const { consistency, minRevision, maxAgeMs, timeoutMs, explain, answered } = this.#settings
     const { number } = this
     const frame = writeQueryFrame({
       scan: true,
@@ -253,7 +263,7 @@ class RangeRequest extends StreamRequest {
       ...leastStateOf(this.context, consistency, Math.max(minRevision, this.revision ?? 0)),
       body: packScan(scan)
     })
-    if (explain && this.timings === null) requestTimings(frame)
+    if ((explain || answered) && this.revision === null) requestTimings(frame)
     connection.send(frame)
     connection.send(writeControlFrame(clientFrameKind.credit, number, this.grant()))
   }

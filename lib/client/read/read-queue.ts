@@ -198,7 +198,7 @@ class ReadBatch extends CallBatch<PendingRead> {
     recordSeenIndex(this.context, reply.index)
     // The state may be newer than the index: a node also answers while it applies records.
     recordSeenRevision(this.context, numberOf(fields[0]))
-    this.setTimings()
+    this.setTimings(from)
     let at = 1
     for (const read of this.calls) {
       read.deliver(fields, at, reply, from.nodeId)

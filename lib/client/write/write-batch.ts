@@ -235,7 +235,7 @@ export class WriteBatch extends CallBatch<PendingWrite> {
     if (frame[4] !== clientFrameKind.applied) throw unexpectedReply()
     const applied = readWriteReply(frame)
     if (applied.each !== null && applied.each.length !== this.calls.length) throw unexpectedReply()
-    this.setTimings()
+    this.setTimings(from)
     this.#owner.applied(this, applied, readWindowHint(frame))
     // After several attempts, the answer may belong to an earlier one, and the last may still wait to be sent.
     if (this.attempts === 1) from.free(this.record)

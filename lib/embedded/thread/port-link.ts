@@ -13,7 +13,7 @@ import { freeBytes } from '../../base/process/free-bytes.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { Queue } from '../../base/queue.ts'
 import type { ClientLink, ClientLinkHandler, Closed, Link } from '../../network/net.ts'
-import type { QueryReply } from '../../protocol/client.ts'
+import type { OwnReply } from '../../server/clients/client-reads.ts'
 import { clientServiceLimits } from '../../server/clients/client-service-parts.ts'
 import type { OwnNode, OwnReads } from '../../server/clients/own-node-net.ts'
 import type { SharedCounter } from './messages.ts'
@@ -24,7 +24,7 @@ type ToNodeEnd = Uint8Array | 'close' | readonly [number: number, frame: Uint8Ar
  * The result of a direct query. It is `declined` if the shortcut is not available now, and `failed` if the read has
  * failed or timed out. In both cases the client sends the query again in the usual way.
  */
-type OwnAnswer = QueryReply | 'declined' | 'failed'
+type OwnAnswer = OwnReply | 'declined' | 'failed'
 type ToClientEnd = Uint8Array | 'open' | 'close' | readonly [number: number, answer: OwnAnswer]
 
 /**
@@ -43,7 +43,7 @@ export class PortClientLink implements ClientLink, OwnReads {
   readonly #handler: ClientLinkHandler
   #state: 'dialling' | 'open' | 'closed' = 'dialling'
   /** The pending queries by number, in ascending order. */
-  readonly #queries = new Map<number, Done<QueryReply | null>>()
+  readonly #queries = new Map<number, Done<OwnReply | null>>()
   #lastNumber = 0
   #cancelSweep: Cancel | null = null
 
@@ -68,7 +68,7 @@ export class PortClientLink implements ClientLink, OwnReads {
     freeBytes(bytes)
   }
 
-  answerOwn(frame: Uint8Array, done: Done<QueryReply | null>): boolean {
+  answerOwn(frame: Uint8Array, done: Done<OwnReply | null>): boolean {
     if (this.#state !== 'open') return false
     this.#queries.set(++this.#lastNumber, done)
     this.#post([this.#lastNumber, withoutSurroundings(frame)])

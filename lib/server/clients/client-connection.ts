@@ -17,7 +17,6 @@ import {
   framesOf,
   ignoredLoginFlag,
   needsKeysFlag,
-  type QueryReply,
   readControlFrame,
   readHello,
   readQueryFrame,
@@ -31,7 +30,7 @@ import { proposalOffset, recordOffset, withCaller } from '../../protocol/record.
 import { readWatchFrame } from '../../protocol/watch.ts'
 import { ConnectionLogin } from '../auth/connection-login.ts'
 import { Logins } from '../auth/logins.ts'
-import { ClientReads } from './client-reads.ts'
+import { ClientReads, type OwnReply } from './client-reads.ts'
 import type { ClientServiceLimits, ClientServiceParts } from './client-service-parts.ts'
 import { ConnectionLoad, NodeLoad, writeCostOf } from './load.ts'
 import { Outbox } from './outbox.ts'
@@ -357,7 +356,7 @@ export class ClientConnection implements LinkHandler {
    * Answers a query of the in-process client from the local state. Returns false if the client has to send it instead:
    * this node refuses it, may have lost its leader, or is behind what a `session` read requires.
    */
-  answerOwn(frame: Uint8Array, done: Done<QueryReply>): boolean {
+  answerOwn(frame: Uint8Array, done: Done<OwnReply>): boolean {
     const runtime = this.#parts.runtime()
     if (this.#closed || this.#held !== null || runtime === null || this.#requestRefusal() !== null) return false
     return this.#reads.answerOwn(readQueryFrame(frame), frame, runtime, done)

@@ -7,10 +7,12 @@ import type { ReadConditions } from '../../node/node-parts.ts'
 import type { ReadTimeline } from '../../node/requests/reads.ts'
 import { type QueryFrame, type QueryReply, writeQueryReply, writeWindowHint } from '../../protocol/client.ts'
 import type { Caller } from '../../protocol/record.ts'
+import type { StageTimings } from '../../protocol/timings.ts'
+import { nodeIdOf } from '../../raft/types.ts'
 import type { ServedRuntime } from './client-service-parts.ts'
 import type { ConnectionLoad } from './load.ts'
 import type { Outbox } from './outbox.ts'
-import type { ConnectionObserver } from './request-observers.ts'
+import { type ConnectionObserver, stagesOfRead } from './request-observers.ts'
 import type { Scans } from './scans.ts'
 import type { WatchConnection } from './watches.ts'
 
@@ -19,6 +21,12 @@ const smallAnswerBytesMax = 16_384
 
 /** A follower without a message from its leader for two heartbeats may have lost it. */
 const leaderContactMsMax = 250
+
+/** The answer to a query of the client in the process of the node. */
+export interface OwnReply extends QueryReply {
+  /** Present if the query has asked for timings. */
+  readonly explained?: StageTimings & { readonly nodeId: string }
+}
 
 /** The connection whose reads these are. */
 interface ReadConnection extends WatchConnection {
@@ -96,7 +104,7 @@ export class ClientReads {
     { number, consistency, timeoutMs, leastIndex, leastRevision, body }: QueryFrame,
     frame: Uint8Array,
     { node, machine }: ServedRuntime,
-    done: Done<QueryReply>
+    done: Done<OwnReply>
   ): boolean {
     const { env, revision, observer, login } = this.#connection
     const asksLeader = consistency === 'linearizable'
@@ -107,8 +115,14 @@ export class ClientReads {
     node.read(conditions, (refusal, stamps) => {
       const servedAt = env.now()
       const answered = (error: Error | null, answer: Uint8Array): void => {
-        observer.readEnded(request, stamps, servedAt, error)
-        done(error, { number, consistency, term: node.raft.status.term, index: node.applied, ageMs: 0, body: answer })
+        // The timings are part of this answer, so the observer must not send them over the connection.
+        observer.readEnded(request.explain ? { ...request, explain: false } : request, stamps, servedAt, error)
+        const { term, self } = node.raft.status
+        const reply = { number, consistency, term, index: node.applied, ageMs: 0, body: answer }
+        if (!request.explain) return done(error, reply)
+        const stagesMs = stagesOfRead(stamps, request.arrivedAt, servedAt, env.now())
+        // The last stage is the wait in the outbox, which this answer bypasses.
+        done(error, { ...reply, explained: { number, of: 'read', stagesMs: [...stagesMs, 0], nodeId: nodeIdOf(self) } })
       }
       if (refusal !== null) answered(refusal, body)
       else machine.query(body, answered, node.clusterTime, login.caller)

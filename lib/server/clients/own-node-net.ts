@@ -12,8 +12,8 @@ import type { WsNetOptions } from '../../network/ws-net.ts'
 import type { DnsCluster } from '../../options/dns-cluster.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import { acceptedSecrets } from '../../options/peer-secret.ts'
-import type { QueryReply } from '../../protocol/client.ts'
 import type { ClientConnection } from './client-connection.ts'
+import type { OwnReply } from './client-reads.ts'
 
 const memoryAddress = 'own:1'
 
@@ -34,7 +34,7 @@ export interface OwnReads {
   /**
    * See `ClientConnection.answerOwn`. A node in another thread cannot return false: it calls `done` with null instead.
    */
-  answerOwn(frame: Uint8Array, done: Done<QueryReply | null>): boolean
+  answerOwn(frame: Uint8Array, done: Done<OwnReply | null>): boolean
 }
 
 /** How a client reaches the node in its process, and the other nodes. */
@@ -46,6 +46,8 @@ export interface OwnLinks extends Pick<OwnNode, 'endReason' | 'otherAddresses'> 
 }
 
 export interface OwnClientParts extends ClientParts {
+  /** `host:port` of the node in this process. */
+  readonly ownAddress: string
   readonly ownConnection: () => OwnReads | null
 }
 
@@ -98,7 +100,10 @@ export function clientPartsOf(
     isLocal,
     dial: (address, handler) => (isLocal(address) ? dialOwn(handler) : others.dial(addressOf(address), handler))
   }
-  return [{ env, net, origin: thisProcess(), ownConnection: () => links.ownConnection() }, [`ws://${ownAddress}`]]
+  return [
+    { env, net, origin: thisProcess(), ownAddress, ownConnection: () => links.ownConnection() },
+    [`ws://${ownAddress}`]
+  ]
 }
 
 /** A link that never opens. */
