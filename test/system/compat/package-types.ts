@@ -97,6 +97,8 @@ export class TypeComparison {
     if (old.id === now.id) return none
     const meant = this.#defaults.get(now.id) ?? this.#equalParameter(now)
     if (meant !== undefined) return this.#compare(old, meant, use, path)
+    const oldMeant = this.#equalParameter(old)
+    if (oldMeant !== undefined) return this.#compare(oldMeant, now, use, path)
     if (!isObject(old) || !isObject(now)) return this.#compareOnce(old, now, use, path)
     const key = `${old.id} ${now.id} ${use}`
     const known = this.#compared.get(key)

@@ -9,7 +9,7 @@ import { InProcessNode } from '../../helpers/cluster/in-process-node.ts'
 import { ask, NodeProcess, RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
 import type { RunningNode } from '../../helpers/cluster/running-node.ts'
 import { callEverything } from './client-calls.ts'
-import { type Program, presentProgram, releasedProgram, releases, shortName } from './released-program.ts'
+import { isSince, type Program, presentProgram, releasedProgram, releases, shortName } from './released-program.ts'
 import { entriesOf, leasesOf } from './store-content.ts'
 import { Writers } from './writers.ts'
 
@@ -29,8 +29,8 @@ const latin1: Codec<string> = {
 /** The release that cannot read a log which has been compacted by a later one. */
 const firstFormat = 'f7437fb'
 
-/** The releases whose leader leaves a node that joins a learner as long as no voter is missing. */
-const keepsVoterCount = /^(?:43e806fe|0e02a7e0|094ded6b)/
+/** The first release whose leader leaves a node that joins a learner as long as no voter is missing. */
+const firstWithVoterCount = '43e806fe'
 
 /** Log events of a node that cannot go on with its data or its program. */
 const faultEvents = new Set(['fault', 'ended', 'fatal'])
@@ -150,7 +150,7 @@ for (const release of releases) {
     const node = new InProcessNode([...ownFlags, ...joins])
     t.teardown(() => node.stop())
     await node.ready()
-    if (keepsVoterCount.test(release)) {
+    if (isSince(release, firstWithVoterCount)) {
       await statusOnce(address, status => status.members.some(({ id, role }) => id === 'n2' && role === 'learner'))
       await cluster.client().cluster.promote('n2')
     }
