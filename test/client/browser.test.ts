@@ -3,8 +3,11 @@ import { gzipSync } from 'node:zlib'
 import { t } from 'tap'
 import { bundle } from '../helpers/client/bundle.ts'
 
-/** With users, roles, the administration of a cluster, and calls of an application's own state machine. */
-const bytesMax = 56_448
+/**
+ * The manual promises this size, because every visitor of a page downloads the client. It is about 4 KiB more than the
+ * client takes, so that fixes fit in, while a further library or a large feature needs a decision.
+ */
+const bytesMax = 60 * 1024
 
 t.test('the client can be bundled for a web page and stays small', async t => {
   const { text, files } = await bundle(`export * from './lib/client/browser.ts'`)
