@@ -2,7 +2,7 @@
 
 import type { Cluster } from 'node:cluster'
 import type { Server } from 'node:http'
-import { Server as Listener } from 'node:net'
+import type { Http2SecureServer, Http2Server } from 'node:http2'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatDuration } from '../base/duration-text.ts'
 import { StrettoError } from '../base/errors.ts'
@@ -19,20 +19,15 @@ import { closeSoon } from '../server/clients/own-node-net.ts'
 import type { ServerEvents } from '../server/server-events.ts'
 import { OpenError } from '../storage/log/errors.ts'
 import { type ControlledServer, readinessOf } from './controlled-server.ts'
+import { endServer } from './end-server.ts'
 import { followOwnNode } from './follow-own-node.ts'
 import { asProperty } from './read-options.ts'
 import type { WaitReport } from './wait-report.ts'
 
-/**
- * How long a stopping HTTP server keeps idle connections open. Busy clients send another request within this time, get
- * `Connection: close` with the answer, and so leave without an error.
- */
-const noticeMs = 1_000
-
 /** Options of `stop`. */
 export interface StopOptions {
-  /** The application's HTTP server, which first completes its requests, for up to 5 s, and is closed. */
-  readonly after?: Server | undefined
+  /** The application's HTTP or HTTP/2 server, which first completes its requests, for up to 5 s, and is closed. */
+  readonly after?: Server | Http2Server | Http2SecureServer | undefined
 }
 
 /** Options of `ready`. */
@@ -203,37 +198,4 @@ function workerError(cause: unknown, { listen, advertise, dataDir }: ServerOptio
   const remedy = `The workers of a machine share one store: run it in a separate process, and connect the workers to ${advertise}`
   if (cause instanceof OpenError) return new OpenError('locked', `${dataDir} is already in use. ${remedy}`, cause)
   return new UsageError(`${formatAddress(listen)} is already in use. ${remedy}`, { cause, code: 'EADDRINUSE' })
-}
-
-/**
- * After this time, the remaining connections of the HTTP server are closed. Node would wait indefinitely for one that
- * sends no request, such as a connection that a browser has opened in advance.
- */
-const closeMsMax = 5_000
-
-/**
- * Stops accepting connections, and resolves when all requests are answered and no connection is left, or after
- * `closeMsMax`. `server.close` alone is not enough: it immediately ends idle connections, on which a request may be
- * arriving, and never ends busy ones.
- */
-async function endServer(server: Server): Promise<void> {
-  server.prependListener('request', (_, response) => response.setHeader('connection', 'close'))
-  const control = new AbortController()
-  const closed = new Promise<void>(resolve => {
-    // The `close` of `net.Server` only stops listening, whereas that of the HTTP server also ends idle connections.
-    // Bun's HTTP server is no `net.Server`, so there its own method has to do.
-    const ended = (): void => {
-      control.abort()
-      resolve()
-    }
-    if ((server as object) instanceof Listener) Listener.prototype.close.call(server, ended)
-    else server.close(ended)
-  })
-  const later = (ms: number): Promise<void> => sleep(ms, undefined, { signal: control.signal }).catch(() => {})
-  await later(noticeMs)
-  server.closeIdleConnections()
-  await later(closeMsMax - noticeMs)
-  server.closeAllConnections()
-  // `closeAllConnections` leaves WebSockets open, so `closed` may never resolve. The application has to end those.
-  await Promise.race([closed, sleep(0)])
 }
