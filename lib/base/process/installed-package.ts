@@ -11,13 +11,17 @@ const isPage = Object.getPrototypeOf(Buffer) !== main.Uint8Array
 /** A bundler copies this code to a file with another name. */
 const isBundled = typeof __filename !== 'string' || !/[\\/]installed-package\.js$/.test(__filename)
 
+/** The program of the thread of `startStore`; null in a bundle. */
+export const ownNodeWorker = isBundled ? null : nodeWorkerPath()
+
 /**
- * The program of the thread of `startStore`; null in a bundle. The path is written so that tools which trace the files
- * of an application, such as that of Next.js, find it.
+ * Next.js and Nitro deploy only the files that they find by reading the code. They recognize a path in this form, but
+ * Nitro overlooks one that is a branch of a conditional expression.
  */
-export const ownNodeWorker = isBundled
-  ? null
-  : (require('node:path') as typeof import('node:path')).join(__dirname, '../../server/embedded/thread/node-worker.js')
+function nodeWorkerPath(): string {
+  type Path = typeof import('node:path')
+  return (require('node:path') as Path).join(__dirname, '../../server/embedded/thread/node-worker.js')
+}
 
 /**
  * The package that the user has installed, and can update. `copy` is that of the library, for a bundle, for the global
