@@ -1,13 +1,16 @@
 // Builds everything in dist/ after `tsc` has written the declarations: the console, the program and the library, and
 // the client for web pages. See docs/internals/decisions.md, "The program is one bundle beside three packages".
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { writeBundledPackages } from './bundled-packages.mjs'
-import { pruneDeclarations } from './declarations.mjs'
+import { pruneDeclarations, writeBrowserDeclarations } from './declarations.mjs'
 import { buildLibrary } from './library.mjs'
+import { withSingleLineLiterals } from './single-line-literals.mjs'
 
 pruneDeclarations('dist/lib')
+writeBrowserDeclarations()
 
 /** The console shows schedules, but never computes their times. */
 const withoutCron = {
@@ -120,3 +123,11 @@ await build({
   minify: true,
   logLevel: 'warning'
 })
+
+// These are the files that the bundlers of users read.
+for (const directory of ['dist/lib', 'dist/browser']) {
+  for (const name of readdirSync(directory, { recursive: true }).filter(name => name.endsWith('.js'))) {
+    const file = join(directory, name)
+    writeFileSync(file, withSingleLineLiterals(readFileSync(file, 'utf8')))
+  }
+}

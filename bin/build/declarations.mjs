@@ -1,10 +1,10 @@
-// Keeps only the type declarations that an entry of the package imports, directly or indirectly.
+// Prepares the type declarations of the package from those that `tsc` has written.
 import { existsSync, readdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 
 const relativeImport = /(?:\bfrom |\bimport ?\(?)['"](\.[^'"]*)\.[jt]s['"]/g
 
-/** `tsc` has written a declaration for every module of lib/ into `directory`. */
+/** Keeps only those declarations in `directory` that an entry of the package imports, directly or indirectly. */
 export function pruneDeclarations(directory) {
   const { exports } = JSON.parse(readFileSync('package.json', 'utf8'))
   const reachable = new Set(Object.values(exports).flatMap(({ types }) => (types === undefined ? [] : join(types))))
@@ -24,6 +24,14 @@ export function pruneDeclarations(directory) {
     )
   }
   removeOthers(directory, reachable)
+}
+
+/** The files for web pages are ES modules. The declarations of CommonJS would promise a default export for them. */
+export function writeBrowserDeclarations() {
+  const { exports } = JSON.parse(readFileSync('package.json', 'utf8'))
+  for (const { browser, types } of Object.values(exports)) {
+    if (browser !== undefined) writeFileSync(browser.types.import, `export * from './${basename(types, '.d.ts')}.js'\n`)
+  }
 }
 
 function removeOthers(directory, kept) {

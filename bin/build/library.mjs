@@ -1,7 +1,7 @@
 // Builds the library and the program together, so that the package contains the server once. The library consists of
 // CommonJS files in dist/lib, which `import`, `require`, test frameworks and bundlers all load. The program's entry in
 // dist/bin requires the same files.
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { builtinModules, createRequire } from 'node:module'
 import { basename, dirname, join, posix, relative, sep } from 'node:path'
 import { build, transform } from 'esbuild'
@@ -145,6 +145,8 @@ function writeDefault(path, typesPath) {
   const names = Object.keys(exports).filter(name => name !== 'default')
   const same = names.find(name => exports[name] === exports.default)
   const [file, asDefault] = [`'./${basename(path)}.js'`, `${same} as default`]
+  // esbuild names the exports in dead code for tools that only read the file, but omits the default.
+  appendFileSync(`${path}.js`, `0 && (module.exports.default = module.exports.${same});\n`)
   write(`${path}.mjs`, `export { ${[...names, asDefault].join(', ')} } from ${file}\n`)
   write(`${typesPath}.d.mts`, `export * from ${file}\nexport { ${asDefault} } from ${file}\n`)
 }

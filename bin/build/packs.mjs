@@ -25,7 +25,8 @@ export function packChunks(files, outputs, entries) {
     // The parentheses make V8 compile a function immediately, instead of parsing it twice.
     const chunks = paths.map(path => `"${basename(path, '.js')}": (function (module) {\n${result.get(path)}})`)
     for (const path of paths) result.delete(path)
-    result.set(`dist/lib/${name}`, packCode(chunks))
+    // Rollup warns about a file that requires itself.
+    result.set(`dist/lib/${name}`, packCode(chunks).replaceAll(`require("./${name}")`, 'requireChunk'))
   }
   return result
 }
@@ -54,13 +55,14 @@ function groupChunks(outputs, entries) {
 function packCode(chunks) {
   return `"use strict";
 const chunks = {\n${chunks.join(',\n')}\n}, loaded = {};
-module.exports = name => {
+function requireChunk(name) {
   if (loaded[name] === undefined) {
     const chunk = { exports: {} };
     chunks[name](chunk);
     loaded[name] = chunk.exports;
   }
   return loaded[name];
-};
+}
+module.exports = requireChunk;
 `
 }
