@@ -1,10 +1,11 @@
 // The built package on each supported version of Node, fetched from the registry: the program starts a node, serves a client
-// and stops, and a store runs in each way in which people start a process.
+// and stops, the README's order.mjs runs, and a store runs in each way in which people start a process.
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
+import { orderOutput, orderProgram } from './manual.mjs'
 
 const versions = ['20.19', '22', '24', '26']
 const program = 'dist/bin/stretto.js'
@@ -35,6 +36,9 @@ async function check(version) {
     server.kill('SIGTERM')
     const code = await ended
     if (code !== 0) throw new Error(`Node ${version}: the server stopped with exit code ${code}`)
+    const order = orderProgram().replace("'data/orders'", JSON.stringify(join(prefix, 'orders')))
+    const { stdout } = await run(node, ['--input-type=module', '--eval', order])
+    if (stdout !== orderOutput) throw new Error(`Node ${version}: order.mjs prints '${stdout}'`)
     console.log(`Node ${(await run(node, ['--version'])).stdout.trim()} runs the program`)
     return node
   } finally {

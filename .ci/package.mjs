@@ -1,10 +1,12 @@
 // Packs the package, installs it into an empty project, and uses it there as a stranger would. With `--git`, also installs it from its git
 // repository, where npm builds it: that is the last commit.
+import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { orderOutput, orderProgram } from './manual.mjs'
 
 const directory = mkdtempSync(join(tmpdir(), 'stretto-package-'))
 const run = (command, args, cwd) => execFileSync(command, args, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] })
@@ -28,6 +30,8 @@ try {
      if (connect !== again || typeof startNode !== 'function' || typeof startStore !== 'function' || typeof StrettoError !== 'function') process.exit(1)`
   )
   run('node', ['use.mjs'], directory)
+  writeFileSync(join(directory, 'order.mjs'), orderProgram())
+  assert.equal(run('node', ['order.mjs'], directory), orderOutput)
   process.stdout.write(run('npx', ['stretto', 'demo'], directory))
   console.log(`the package ${version} installs and runs`)
   if (process.argv.includes('--git')) {

@@ -13,8 +13,9 @@ export class UserDirectory {
   constructor(...packages) {
     process.on('exit', () => rmSync(this.path, { recursive: true, force: true, maxRetries: 5, retryDelay: 200 }))
     const packed = this.run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', this.path], process.cwd())
+    this.tarball = join(this.path, JSON.parse(packed)[0].filename)
     this.write('package.json', '{ "private": true }')
-    this.run('npm', ['install', '--no-audit', '--no-fund', `./${JSON.parse(packed)[0].filename}`, ...packages])
+    this.run('npm', ['install', '--no-audit', '--no-fund', this.tarball, ...packages])
   }
 
   /** Returns what a command prints. */

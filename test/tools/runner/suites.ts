@@ -33,6 +33,8 @@ const rotatingCommands = [
   ...'next socket.io fastify bullmq sveltekit node-versions surroundings'
     .split(' ')
     .map(name => `node .ci/${name}.mjs`),
+  ...'hono nuxt react-router pm2 pnpm package-lint level-from-source'.split(' ').map(name => `node .ci/${name}.mjs`),
+  ...['esbuild', 'Rollup', 'webpack'].map(name => `node .ci/bundlers.mjs ${name}`),
   '.ci/debian wine; node .ci/windows.mjs',
   'node .ci/package.mjs --git',
   'npm run chaos -- --minutes 1 --seed $DAY'

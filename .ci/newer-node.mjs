@@ -1,0 +1,21 @@
+// Provides a newer Node than the oldest that stretto supports, for frameworks that require one.
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, join } from 'node:path'
+
+/** Makes `node` mean Node 24 or newer for all child processes. Without micromamba, the job may have to be skipped. */
+export function useNewerNode() {
+  if (Number.parseInt(process.versions.node) >= 24) return
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-node-'))
+  process.on('exit', () => rmSync(directory, { recursive: true, force: true }))
+  try {
+    execFileSync('micromamba', ['create', '-y', '-q', '-p', join(directory, 'conda'), '-c', 'conda-forge', 'nodejs=24'])
+  } catch (error) {
+    console.log(`it needs Node 24 from conda-forge (${error.message.split('\n', 1)[0]})`)
+    process.exit(77) // the test runner lists it as skipped
+  }
+  // Only `node` is replaced, so that npm keeps its version.
+  symlinkSync(join(directory, 'conda/bin/node'), join(directory, 'node'))
+  process.env.PATH = directory + delimiter + process.env.PATH
+}
