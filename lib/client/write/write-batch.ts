@@ -256,7 +256,7 @@ export class WriteBatch extends CallBatch<PendingWrite> {
     if (reply.code === 'SESSION_EXPIRED') return this.#owner.sessionExpired(this)
     this.#owner.pause()
     // A node refuses a batch as a whole, though one command may be the reason.
-    if (this.calls.length > 1 && !this.mayApply && !this.abandoned) this.#owner.split(this)
+    if (this.calls.length > 1 && !this.abandoned) this.#owner.split(this)
     else super.rejected(reply)
   }
 

@@ -255,6 +255,9 @@ export class WriteQueue implements WriteOwner {
     const parts = content.writes.map((write, at) =>
       this.#begin({ ...content, deadline, serial: content.serial + at, writes: [write] })
     )
+    // An earlier attempt of the whole batch may still be applied.
+    if (batch.outcomeUnknown)
+      for (const part of parts) Object.assign(part, { outcomeUnknown: true, attempts: batch.attempts })
     this.#batches.splice(this.#batches.indexOf(batch), 1, ...parts)
     this.#finish(batch)
   }
