@@ -86,7 +86,7 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
   const common = { ...parts, pace: usualPace, store: open(halt) }
   const uploader = new BackupUploader({ ...common, store: open(requests.signal), access, requests })
   const claimStore = options.ephemeral === true ? open(claimRequests.signal) : undefined
-  const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, { isEphemeral: true, secrets: options })
+  const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, { isEphemeral: true, claimant: options })
   const origin = new ColdStart({ ...common, alone: claimStore && { watch: searchWatch!, claimStore } })
   // A restore reads every generation since the last full backup, so a series of short-lived instances makes restores
   // ever longer. Platforms keep an instance alive until it is ready, so delaying readiness gives it time for a full

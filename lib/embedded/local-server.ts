@@ -30,5 +30,6 @@ export function createMachineServer(
     throw new UsageError('`token` must be a string of ASCII characters without spaces')
   const users = token === undefined ? null : usersWithToken(token)
   const running = new RunningMachine(machine)
-  return { server: new NodeServer(options, log, machineFactory(running, options, users)), running }
+  const versioned = typeof machine === 'function' ? options : { ...options, machineVersionMax: machine.version ?? 1 }
+  return { server: new NodeServer(versioned, log, machineFactory(running, options, users)), running }
 }

@@ -1,5 +1,6 @@
 // Executes the records of a log on a key-value state, as a node does.
 import { toPromise } from '../base/process/to-promise.ts'
+import { UsageError } from '../base/usage-error.ts'
 import type { LogId } from '../raft/types.ts'
 import { KvMachine } from '../state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../state/replicated-machine.ts'
@@ -25,14 +26,14 @@ export async function replayLog(
     await toPromise(done =>
       machine.apply(
         blocks,
-        error => done(error),
+        error => done(versionRefusal(machine) ?? error),
         () => {}
       )
     )
     if (store.unflushedBytes > flushBytes) await flush()
   }
   try {
-    await toPromise(done => machine.open(error => done(error)))
+    await toPromise(done => machine.open(error => done(versionRefusal(machine) ?? error)))
     await forEachBatch(take, () => store.revision, store)
     if (machine.applied.index > 0) await flush()
     return machine
@@ -40,6 +41,14 @@ export async function replayLog(
     await toPromise(done => machine.close(done)).catch(() => {})
     throw error
   }
+}
+
+/** No further attempt of this release can succeed, so the error is one for the operator. */
+function versionRefusal({ unsupportedVersion: needed, versionMax }: ReplicatedMachine): UsageError | null {
+  if (needed === null) return null
+  return new UsageError(
+    `the data need machine version ${needed}, but this release supports only up to ${versionMax}: use a newer release`
+  )
 }
 
 export async function* piecesOf(source: SnapshotSource): AsyncGenerator<Uint8Array> {

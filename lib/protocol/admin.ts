@@ -17,8 +17,9 @@
 //                                                  -> members
 //   ["replace", id, address | null]                -> members
 //   ["transfer", id | null]                        -> id of the new leader
-//   ["upgrade", force]                             -> [active machine version,
-//                                                      [[voter's id, highest it can run | null], ...]]
+//   ["upgrade", force, version to activate?]
+//       -> [active machine version, [[voter's id, highest it can run | null], ...], the same for learners?,
+//           highest automatic version | null?, oldest usable release | null?]
 //   ["plan", [one of add, remove, promote, replace, ...]]
 //       -> [voters, voters after, tolerated, after, tolerated at present, after, why it is refused | null, risks]
 // Members are [[id, incarnation, address, voter, leader, ms of silence | null, records it lacks | null, waits,
@@ -78,6 +79,8 @@ export type AddressChange = { readonly op: 'move' } & Omit<JoinRequest, 'learner
 export interface UpgradeRequest {
   readonly op: 'upgrade'
   readonly force: boolean
+  /** Activate this version, which all members must support. Releases before 0.5.0 ignore it. */
+  readonly version?: number
 }
 
 export type AdminRequest =
@@ -129,6 +132,12 @@ export interface MachineVersions {
   /** The active machine version: it determines how commands are executed. */
   readonly inForce: number
   readonly voters: readonly { readonly id: string /** Null where it is not linked. */; readonly max: number | null }[]
+  /** The same for the learners. This field and the following ones are absent if the leader is older than 0.5.0. */
+  readonly learners?: MachineVersions['voters']
+  /** Higher versions rise only when a call needs them, or by `activateVersion`; null if all rise automatically. */
+  readonly automaticMax?: number | null
+  /** The oldest release to which the machine version lets the cluster return; null for your own state machine. */
+  readonly oldestRelease?: string | null
 }
 
 /**
@@ -189,7 +198,7 @@ export function packAdminRequest(request: AdminRequest): readonly MsgpackValue[]
     case 'transfer':
       return [request.op, request.id]
     case 'upgrade':
-      return [request.op, request.force]
+      return [request.op, request.force, ...(request.version === undefined ? [] : [request.version])]
     case 'plan':
       return [request.op, packAdminRequest(request.change)]
     case 'add':
@@ -220,7 +229,7 @@ export function readAdminRequest(value: MsgpackValue): AdminRequest {
     case 'transfer':
       return { op, id: first === null ? null : readNodeId(first) }
     case 'upgrade':
-      return { op, force: flagOf(first) }
+      return { op, force: flagOf(first), ...(second !== undefined && { version: countOf(second) }) }
     case 'plan': {
       const change = readAdminRequest(first ?? null)
       if (change.op !== 'add' && change.op !== 'remove' && change.op !== 'promote' && change.op !== 'replace') {
@@ -273,18 +282,27 @@ export function readJoinResult(value: MsgpackValue): JoinResult {
   return { clusterId, ...flags, ...(isDeferred === true && { isDeferred }) }
 }
 
-export function packVersions({ inForce, voters }: MachineVersions): MsgpackValue {
-  return [inForce, voters.map(({ id, max }) => [id, max])]
+export function packVersions(versions: MachineVersions): MsgpackValue {
+  const { inForce, voters, learners, automaticMax = null, oldestRelease = null } = versions
+  const packed = (members: MachineVersions['voters']): MsgpackValue => members.map(({ id, max }) => [id, max])
+  return [inForce, packed(voters), ...(learners === undefined ? [] : [packed(learners), automaticMax, oldestRelease])]
 }
 
 /** @throws StrettoError BAD_REQUEST */
 export function readVersions(value: MsgpackValue): MachineVersions {
-  const [inForce, voters] = listOf(value)
+  const [inForce, voters, learners, automaticMax = null, oldestRelease] = listOf(value)
+  const read = (members: MsgpackValue | undefined): MachineVersions['voters'] =>
+    listOf(members).map(member => {
+      const [id, max = null] = listOf(member)
+      return { id: readNodeId(id), max: max === null ? null : countOf(max) }
+    })
   return {
     inForce: countOf(inForce),
-    voters: listOf(voters).map(voter => {
-      const [id, max = null] = listOf(voter)
-      return { id: readNodeId(id), max: max === null ? null : countOf(max) }
+    voters: read(voters),
+    ...(learners !== undefined && {
+      learners: read(learners),
+      automaticMax: automaticMax === null ? null : countOf(automaticMax),
+      oldestRelease: typeof oldestRelease === 'string' ? oldestRelease : null
     })
   }
 }

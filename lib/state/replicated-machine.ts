@@ -15,6 +15,7 @@ import { StrettoError } from '../base/errors.ts'
 import { type RecordResult, windowExceededError } from '../protocol/command-result.ts'
 import {
   blockHeaderBytes,
+  callerOf,
   commandOffset,
   commandsIn,
   isResolveKind,
@@ -110,7 +111,7 @@ export class ReplicatedMachine {
     const floor = readU64(proposal, commandOffset.floor)
     if (serial <= floor) return new StrettoError('BAD_REQUEST', 'a serial at or below the last one acknowledged')
     if (serial + count - 1 > floor + serialWindow) return new StrettoError('BAD_REQUEST', windowExceededError.text)
-    return this.inner.check(commandsIn(proposal, 0), count)
+    return this.inner.check(commandsIn(proposal, 0), count, callerOf(proposal, 0), this.time)
   }
 
   /**

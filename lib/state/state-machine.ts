@@ -53,10 +53,10 @@ export interface StateMachine
   open(done: Done<{ readonly durable: LogId; readonly sidecar: Uint8Array | null }>): void
   /**
    * Returns why the commands of a record are invalid, or null. The leader calls it before it proposes the record. The
-   * result must depend only on the commands and the active version. A command that needs a higher version is
-   * UNAVAILABLE, and the client sends it again after `retryAfterMs`.
+   * commands and the active version alone must decide whether they are valid. A command that needs a higher version is
+   * UNAVAILABLE, and the client sends it again after `retryAfterMs`. `caller` and `time` are those of `query`.
    */
-  check(commands: Uint8Array, count: number): StrettoError | null
+  check(commands: Uint8Array, count: number, caller?: Caller | null, time?: number): StrettoError | null
   /**
    * Executes the batches, if any. Returns one `Outcomes` for each batch, in order. It may end after some of them if
    * their answers take much memory; it is then called again with the others.
@@ -112,6 +112,10 @@ export interface Versioning {
   readonly owner?: CommandOwner | undefined
   /** The highest machine version that the machine supports; 1 when absent. */
   readonly versionMax?: number
+  /** Higher versions rise only on demand, such as that of `stretto upgrade --to`. When absent, all rise automatically. */
+  readonly automaticVersionMax?: number
+  /** For each version, the name of the oldest release that supports it. `stretto upgrade` shows it. */
+  readonly firstReleases?: Readonly<Record<number, string>>
   /**
    * The format of the state's files; 1 when absent. A release that supports only lower formats refuses the data
    * directory once the log alone cannot rebuild the state.

@@ -1,78 +1,13 @@
 // What the uploader of a node writes and reports, in virtual time.
 import { t } from 'tap'
-import { assembleContinuousBackup } from '../../lib/backup/continuous-backup.ts'
 import { followLog, listLogs, listStates } from '../../lib/backup/objects/catalog.ts'
 import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
 import { logName } from '../../lib/backup/objects/object-names.ts'
 import { usualPace } from '../../lib/backup/pace.ts'
-import type { BackupUploader } from '../../lib/backup/upload/uploader.ts'
-import { Client } from '../../lib/client/kv-client.ts'
-import { MemoryNet } from '../../lib/network/memory-net.ts'
-import { SimCluster } from '../../lib/sim/cluster.ts'
-import { keyValueMachines } from '../../lib/sim/node/machines.ts'
-import type { SimNodeParts } from '../../lib/sim/node/sim-node.ts'
-import { ProcessRun } from '../../lib/sim/world/scheduler.ts'
-import { stateDiskOf } from '../helpers/sim/backups/backed-up-node.ts'
-import { SimBucket } from '../helpers/sim/object-store.ts'
-import { epoch, keepMs } from '../helpers/sim/platform/instance-backup.ts'
+import { backedUp } from '../helpers/sim/backups/uploading-cluster.ts'
+import { epoch } from '../helpers/sim/platform/instance-backup.ts'
 
 const hourMs = 3_600_000
-
-/** A cluster whose backup can be restored. */
-async function backedUp(count: number, ephemeral: boolean) {
-  const cluster = new SimCluster({ seed: 1, nodes: 0, machine: keyValueMachines })
-  const { world } = cluster
-  const bucket = new SimBucket(world)
-  const uploaders = new Map<string, BackupUploader>()
-  const clock = { offset: epoch }
-  const warnings: string[] = []
-  const losses: Error[] = []
-  const backup: SimNodeParts['backup'] = (node, env) => {
-    const { uploader, ...parts } = assembleContinuousBackup({
-      env,
-      options: { id: node.id, keepMs, restoreFromBackup: ephemeral, ephemeral },
-      open: signal => bucket.connect(env, signal, node.host),
-      wallTime: () => clock.offset + Math.floor(world.now),
-      runtime: () => node.runtime,
-      machine: () => node.machine,
-      completed: () => {},
-      warn: line => warnings.push(line),
-      waits: reason => node.supervisor?.restores(reason),
-      restart: run => node.supervisor?.restart(run, 'restore'),
-      halt: new AbortController().signal
-    })
-    uploaders.set(node.id, uploader)
-    parts.start()
-    return {
-      ephemeral: parts.ephemeral,
-      runParts: (disk, hasServed) => parts.runParts(stateDiskOf(disk, env), hasServed),
-      halt: () => {},
-      stop: async () => {
-        const loss = await uploader.stop()
-        if (loss !== null) losses.push(loss)
-        return loss
-      }
-    }
-  }
-  const addresses = new Map(Array.from({ length: count }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]))
-  const options = { ephemeral, backupTo: 's3://simulated' }
-  for (const [id, address] of addresses) cluster.add(id, address, { cluster: addresses, options, backup }).start()
-  const until = async (isMet: () => boolean): Promise<void> => {
-    if (!(await cluster.runAsync(180_000, isMet))) throw new Error(`never: ${isMet.toString()}`)
-  }
-  const end = async <T>(promise: Promise<T>): Promise<T> => {
-    let isOver = false
-    const watched = promise.finally(() => (isOver = true))
-    await until(() => isOver)
-    return watched
-  }
-  const env = world.env(new ProcessRun('client'), world.random('client'))
-  const endpoints = cluster.endpoints.map(address => `ws://${address}`)
-  const db = new Client<string>({ env, net: new MemoryNet(cluster.memoryNetwork, env, 'client') }, endpoints, {})
-  const statusOf = (id: string) => uploaders.get(id)!.status
-  await until(() => cluster.leader !== null && statusOf(cluster.leader.id).restorableUpTo !== null)
-  return { cluster, bucket, store: bucket.reader(env), clock, warnings, losses, db, uploaders, statusOf, until, end }
-}
 
 t.test('followers report what the head says, and nothing once another cluster has taken over', async t => {
   const { cluster, store, db, statusOf, until, end } = await backedUp(3, false)

@@ -38,6 +38,7 @@ const cluster: Methods<Omit<Client['cluster'], 'membersForNode'>> = {
   replaceMember: ['n4'],
   transferLeader: ['n4'],
   machineVersions: [],
+  activateVersion: [4],
   forceUpgrade: [],
   plan: [{ remove: 'n4' }],
   compact: [1],

@@ -1,8 +1,12 @@
 // The rise of the machine version: proposed once, when all voters support it, and what older nodes do afterwards.
 import { t } from 'tap'
+import { StrettoError } from '../../lib/base/errors.ts'
 import { VersionUpgrade } from '../../lib/node/health/version-upgrade.ts'
+import type { BackupGate } from '../../lib/node/node-parts.ts'
 import type { LogId, Membership, Role } from '../../lib/raft/types.ts'
+import type { Versioning } from '../../lib/state/state-machine.ts'
 import { readVersion } from '../../lib/state/system-records.ts'
+import { VersionNeeded } from '../../lib/state/version-needed.ts'
 import { FakeRaft } from '../helpers/node/fake-node-parts.ts'
 import { keyOf, membershipOf } from '../helpers/raft/raft-cluster.ts'
 
@@ -21,14 +25,15 @@ class Harness {
   /** What is in force at the commit index. */
   committed: Membership
 
-  constructor() {
+  constructor(inner: Versioning = {}, backup?: Pick<BackupGate, 'namedVersion' | 'writeHead' | 'access'>) {
     const { raft, machine } = this
     raft.status.membership = membershipOf([1, 2, 3], null, [4])
     this.committed = raft.status.membership
     raft.membershipAt = () => this.committed
     this.upgrade = new VersionUpgrade({
       raft,
-      machine,
+      machine: Object.assign(machine, { inner }),
+      backup,
       warn: line => this.lines.push(line),
       halted: error => this.halted.push(error)
     })
@@ -41,7 +46,7 @@ class Harness {
 
   /** The version that is ordered now. */
   get ordered(): number | null {
-    const proposal = this.upgrade.recordToPropose()
+    const proposal = this.upgrade.recordToPropose(0)
     return proposal === null ? null : readVersion(proposal, 0, proposal.length)
   }
 }
@@ -172,3 +177,49 @@ t.test('a node that does not support the version in the log reports it once and 
   t.same(harness.halted, [harness.upgrade.refusal])
   t.match(harness.upgrade.refusal, { code: 'UNAVAILABLE', fate: 'not-applied', message: /upgrade the node/ })
 })
+
+const onDemand = { automaticVersionMax: 1 }
+const needed = new VersionNeeded(2, 'put', null)
+
+t.test('a version on demand needs the learners too, at the call and at the proposal', async t => {
+  const harness = new Harness(onDemand).offer([1, 2], [1, 2], [1, 1])
+  t.match(harness.upgrade.onVersionNeeded(needed, 0), { code: 'BAD_REQUEST', message: /n4 supports only up to 1/ })
+  t.equal(harness.offer([1, 2], [1, 2], [1, 2]).upgrade.onVersionNeeded(needed, 0), needed)
+  t.equal(harness.offer([1, 2], [1, 2], [1, 1]).ordered, null)
+  t.equal(harness.offer([1, 2], [1, 2], [1, 2]).ordered, 2)
+})
+
+t.test('a call without permission does not close the way back', async t => {
+  const harness = new Harness(onDemand).offer([1, 2], [1, 2], [1, 2])
+  const denial = new StrettoError('PERMISSION_DENIED', 'not permitted')
+  t.equal(harness.upgrade.onVersionNeeded(new VersionNeeded(2, 'put', denial), 0), denial)
+  t.equal(harness.ordered, null)
+})
+
+t.test('a call waits for its commit, but not for a long change of the members', async t => {
+  const harness = new Harness(onDemand).offer([1, 2], [1, 2], [1, 2])
+  for (const now of [0, 60_000]) t.equal(harness.upgrade.onVersionNeeded(needed, now), needed)
+  harness.committed = membershipOf([1, 2])
+  t.match(harness.upgrade.onVersionNeeded(needed, 60_000), { code: 'BAD_REQUEST', message: /change of the members/ })
+})
+
+t.test('a forced version on demand is logged as such', async t => {
+  const harness = new Harness(onDemand).offer([1, 2])
+  harness.upgrade.force()
+  t.equal(harness.ordered, 2)
+  t.match(harness.lines, [/^a forced upgrade raises the machine version to 2/])
+})
+
+t.test(
+  'a silent backup delays the version of an application briefly, and an automatic one of the store not at all',
+  async t => {
+    const backup = { namedVersion: 0, access: null, writeHead: () => {} }
+    t.equal(new Harness({ automaticVersionMax: 2 }, backup).offer([1, 2], [1, 2]).ordered, 2)
+    const { upgrade, lines } = new Harness({}, backup).offer([1, 2], [1, 2])
+    t.same(
+      [5_000, 6_999, 7_000].map(now => upgrade.recordToPropose(now) !== null),
+      [false, false, true]
+    )
+    t.same([upgrade.versionToName, lines], [2, []])
+  }
+)

@@ -86,3 +86,30 @@ t.test('calls that need version 2 are refused with a reason until all voters sup
   t.match(await waits, { succeeded: true })
   t.match(await cluster.clientOf('n3').get('k'), { value: '2' })
 })
+
+t.test('a release with version 5 leaves the way back open until an operator asks for that version', async t => {
+  const future = ['--machine-version', '5']
+  const cluster = await RealCluster.startInProcess(t, { args: future, ownArgs: { n3: ['--machine-version', '4'] } })
+  const cli = (...args: string[]) =>
+    runCommand(['upgrade', ...args, '--endpoints', cluster.endpoints.join(','), '-o', 'table'])
+  for (const address of cluster.endpoints) await statusOnce(address, ({ machineVersion }) => machineVersion === 4)
+  t.match(await cli('--to', '5'), { code: 4, err: /cannot be activated, because n3 supports only up to 4/ })
+  await cluster.node('n3').stop()
+  await cluster.start('n3', { args: future }).ready()
+  const { out } = await cli()
+  t.match(out, /^machine version 4 is active\nthe cluster can return to release 0.4.0 or any later one\n/)
+  t.match(out, /\nversion 5 becomes active when a call needs it, or with --to 5\n$/)
+  t.match(await cli('--to', '3'), { code: 4, err: /a version cannot be lowered/ })
+  for (const args of [
+    ['--to', 'five'],
+    ['--to', '5', '--force']
+  ])
+    t.match(await cli(...args), { code: 2 })
+  t.match(await cli('--to', '5'), { code: 0, out: /^machine version 5 is active\nn/ })
+  const lines = cluster.ids.flatMap(id => cluster.node(id).lines)
+  t.ok(lines.some(({ msg }) => String(msg).startsWith('an operator raises the machine version to 5')))
+  t.ok(
+    lines.some(line => line['action'] === 'upgrade' && line['refused'] === null),
+    'the audit log has it'
+  )
+})

@@ -4,14 +4,14 @@ import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { type OwnerState, type OwnerWatch, otherSecretReason } from './owner-watch.ts'
+import type { OwnerState, OwnerWatch } from './owner-watch.ts'
 
 export type Vacancy =
   /** The last voter has uploaded everything and stopped, which proves that the cluster has ended. */
   | { readonly state: 'closed' }
   /** There is no backup, or its owner writes no heartbeats. A cluster without access to the store may still run. */
   | { readonly state: 'free' }
-  /** The owner may be running or has another peer secret, or the backup cannot be read. */
+  /** The owner may be running, this node must not replace it, or the backup cannot be read. */
   | { readonly state: 'taken'; readonly reason: string }
 
 /** Another node has claimed the backup first. This one searches again, and joins the cluster of that node. */
@@ -53,7 +53,7 @@ export class BackupVacancy {
       if (owner === undefined) return { state: 'free' }
       const state = (this.#state = await this.#watch.observe(owner))
       if (state === 'stopped') return { state: this.#watch.isClosed ? 'closed' : 'free' }
-      if (state === 'foreign') return { state: 'taken', reason: otherSecretReason(url, owner) }
+      if (state === 'foreign') return { state: 'taken', reason: this.#watch.refusal! }
       const reason =
         state === 'running'
           ? `cluster ${owner.cluster} writes into ${url}, and this node has not reached it`

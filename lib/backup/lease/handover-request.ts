@@ -5,8 +5,8 @@
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
 import { readBackupHead, readLineageEnd } from '../objects/lineage.ts'
 import { handoverName } from '../objects/object-names.ts'
-import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { type Claimant, claimRefusal } from './claim-refusal.ts'
 
 export interface HandoverRequest {
   /** A random number that stays the same for one process. */
@@ -21,16 +21,13 @@ export interface HandoverRequest {
 
 /**
  * Asks the current owner to hand the backup over. The owner must not stop for an instance that cannot restore it. So
- * this rejects if the credentials or the backup key are wrong, and writes nothing if the peer secret differs.
+ * this rejects if the credentials or the backup key are wrong, and writes nothing if it may not claim the backup.
  */
-export async function requestHandover(
-  store: ObjectStore,
-  secrets: PeerSecrets,
-  request: HandoverRequest
-): Promise<void> {
+export async function requestHandover(store: ObjectStore, claimant: Claimant, request: HandoverRequest): Promise<void> {
   const owner = (await readLineageEnd(store)).at(-1)
   const head = owner === undefined ? null : await readBackupHead(store, owner)
-  if (owner === undefined || head === null || head.isClosed || hasOtherSecret(head, owner.cluster, secrets)) return
+  if (owner === undefined || head === null || head.isClosed) return
+  if (claimRefusal(store.url, owner, head, claimant) !== null) return
   await store.put(handoverName, jsonBytes({ cluster: owner.cluster, ...request }))
 }
 

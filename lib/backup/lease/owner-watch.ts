@@ -9,18 +9,19 @@ import {
   type BackupHead,
   type Generation,
   isGenerationClosed,
+  neededVersion,
   readBackupHead,
   readRestoreMark
 } from '../objects/lineage.ts'
 import { firstLayoutOf, generationPrefix } from '../objects/object-names.ts'
-import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { type BackupPace, intervals } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { type Claimant, claimRefusal } from './claim-refusal.ts'
 
 /**
  * - `stopped`: the owner has closed its generation, or has been silent for long enough.
  * - `running`: it has written since the watch began, and does not count as stopped yet.
- * - `foreign`: it has another peer secret, so the observer never takes over.
+ * - `foreign`: it has another peer secret or a newer machine version, so the observer never takes over.
  * - `unknown`: it has not written since the watch began, which is too short a time to decide.
  */
 export type OwnerState = 'stopped' | 'running' | 'foreign' | 'unknown'
@@ -33,8 +34,8 @@ interface WatchTerms {
    *   closed one is therefore a delayed write, and is ignored.
    */
   readonly isEphemeral?: boolean
-  /** The peer secrets of the observer. Without this field, no owner counts as `foreign`. */
-  readonly secrets?: PeerSecrets
+  /** The options of the observer. Without this field, no owner counts as `foreign`. */
+  readonly claimant?: Claimant
 }
 
 interface Sighting {
@@ -44,13 +45,12 @@ interface Sighting {
   readonly isClosed: boolean
 }
 
-export function otherSecretReason(url: string, { cluster }: Generation): string {
-  const advice = 'choose another location, give that secret as --old-peer-secret-file, or run stretto snapshot restore'
-  return `${url} belongs to cluster ${cluster}, which has another peer secret: ${advice}`
-}
-
 /** Observes the signs of life of a backup's owner over time. */
 export class OwnerWatch {
+  /** Why the owner was `foreign` at the last call of `observe`; null if it was not. */
+  refusal: string | null = null
+  /** The machine version that the owner named at that call. A generation that continues its data needs it too. */
+  neededVersion = 0
   readonly #store: ObjectStore
   readonly #env: Pick<Env, 'now'>
   readonly #pace: BackupPace
@@ -91,7 +91,7 @@ export class OwnerWatch {
    */
   async observe(generation: Generation, isReplaced = false): Promise<OwnerState> {
     const { headMs } = this.#pace
-    const { isEphemeral = false, secrets } = this.#terms
+    const { isEphemeral = false, claimant } = this.#terms
     const askedAt = this.#env.now()
     const sighting = await this.#read(generation)
     const now = this.#env.now()
@@ -108,7 +108,9 @@ export class OwnerWatch {
     this.#seenAt = now
     const { silence, silenceIfReplaced, silenceOnceSeen } = intervals
     const wanted = this.#hasSeenLife ? silenceOnceSeen : isReplaced ? silenceIfReplaced : silence
-    if (secrets !== undefined && hasOtherSecret(sighting.head, generation.cluster, secrets)) this.#state = 'foreign'
+    this.refusal = claimant === undefined ? null : claimRefusal(this.#store.url, generation, sighting.head, claimant)
+    this.neededVersion = neededVersion(generation, sighting.head)
+    if (this.refusal !== null) this.#state = 'foreign'
     else if (sighting.isClosed || askedAt - this.#silentSince >= wanted * headMs) this.#state = 'stopped'
     else this.#state = this.#hasSeenLife ? 'running' : 'unknown'
     return this.#state

@@ -60,7 +60,8 @@ export async function takeBackup(takeover: Takeover): Promise<Generation | null>
   const revision = parent === null ? 0 : (await highestRevision(store, lineage)) + revisionStep
   if (!(await isSilent())) return null
   const secrets = fingerprintsOf(takeover.secrets, cluster)
-  const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd } as const
+  const machineVersion = parent === null ? undefined : watch.neededVersion
+  const record = { cluster, parent, revision, time, founders, isEphemeral: true, isEnd, machineVersion } as const
   const claimed = await claimGeneration(store, (owner?.number ?? 0) + 1, record, secrets)
   // If `time` differs, the record comes from an earlier attempt of this node, and may name outdated data.
   if (claimed.cluster !== cluster || claimed.time !== time) return null

@@ -58,6 +58,8 @@ export interface GenerationRecord {
    * setting new members and a higher revision as it does for a new cluster.
    */
   readonly isEnd?: true | undefined
+  /** The machine version of the data with which the generation began. Releases before 0.5.0 do not write it. */
+  readonly machineVersion?: number | undefined
 }
 
 export interface Generation extends GenerationId, GenerationRecord {
@@ -91,6 +93,8 @@ export interface BackupHead {
   readonly restorable: Restorable | null
   /** The fingerprints of the owner's peer secrets (`secret-fingerprints.ts`). Absent: anyone may take the backup. */
   readonly secrets?: readonly string[] | undefined
+  /** The machine version that is active, or about to be. Releases before 0.5.0 do not write it. */
+  readonly machineVersion?: number | undefined
 }
 
 /** The object by which the node that restores a new cluster reports its progress to the other founders. */
@@ -269,10 +273,11 @@ export async function readGeneration(store: ObjectStore, number: number): Promis
     return { number, cluster, parent, revision: 0, time: 0, record: 'first-layout', hasFirstLayout: true }
   }
   const record = decode(store, name, bytes, isRecord)
-  const { parent, revision, time, founders, isEphemeral, isEnd } = record
+  const { parent, revision, time, founders, isEphemeral, isEnd, machineVersion } = record
   const terms = { cluster: record.cluster, parent, revision, time, ...(founders !== undefined && { founders }) }
   const flags = { ...(isEphemeral === true && { isEphemeral }), ...(isEnd === true && { isEnd }) }
-  return { number, ...terms, ...flags, record: 'complete', hasFirstLayout: false }
+  const version = machineVersion !== undefined && { machineVersion }
+  return { number, ...terms, ...flags, ...version, record: 'complete', hasFirstLayout: false }
 }
 
 /**
@@ -306,8 +311,11 @@ export async function claimGeneration(
     const effect = 'so it cannot keep two clusters from overwriting each other: use another service'
     throw new UsageError(`${store.url} ignores If-None-Match, ${effect}`)
   }
-  const { cluster, parent, revision, time, founders, isEphemeral, isEnd } = record
-  await store.create(ownerName(number), encode({ cluster, parent, revision, time, founders, isEphemeral, isEnd }))
+  const { cluster, parent, revision, time, founders, isEphemeral, isEnd, machineVersion } = record
+  await store.create(
+    ownerName(number),
+    encode({ cluster, parent, revision, time, founders, isEphemeral, isEnd, machineVersion })
+  )
   const stored = await readGeneration(store, number)
   if (stored === null) throw new Error(`${ownerName(number)} in ${store.url} was written, but cannot be read`)
   return stored
@@ -334,6 +342,11 @@ export async function writeBackupHead(
 ): Promise<void> {
   await store.put(headName(generation), encode(head), isOnce)
   if (head.isClosed) await store.put(lastHeadName(generation), encode(head))
+}
+
+/** The machine version that a release needs to apply the generation; 0 if its owner has named none. */
+export function neededVersion(generation: GenerationRecord, head: BackupHead | null): number {
+  return Math.max(generation.machineVersion ?? 0, head?.machineVersion ?? 0)
 }
 
 /** Whether the owner has closed the generation, and has uploaded nothing since. `head` has just been read. */
@@ -405,8 +418,8 @@ function isBranch(value: unknown): value is Branch {
 }
 
 function isRecord(fields: Fields): fields is Fields & GenerationRecord {
-  const { cluster, parent, revision, time, founders = '' } = fields
-  if (typeof founders !== 'string') return false
+  const { cluster, parent, revision, time, founders = '', machineVersion = 0 } = fields
+  if (typeof founders !== 'string' || !isCount(machineVersion)) return false
   return isClusterId(cluster) && (parent === null || isBranch(parent)) && isCount(revision) && isCount(time)
 }
 
@@ -417,8 +430,8 @@ function isRestoreMark(fields: Fields): fields is Fields & RestoreMark {
 }
 
 function isHead(fields: Fields): fields is Fields & BackupHead {
-  const { nonce, isClosed, revision, promised, restorable, secrets = [] } = fields
-  if (!Array.isArray(secrets)) return false
+  const { nonce, isClosed, revision, promised, restorable, secrets = [], machineVersion = 0 } = fields
+  if (!Array.isArray(secrets) || !isCount(machineVersion)) return false
   const { index, chain, time, stateIndex } = Object(restorable) as Fields
   const isPosition = [index, time, stateIndex].every(isCount) && (chain === null || isCount(chain))
   return (

@@ -21,7 +21,8 @@ import { readMembership, writeMembership } from '../../protocol/membership.ts'
 import type { ChainedLogId, NodeId, Term } from '../../raft/types.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
 import { BackupTakenError } from '../lease/backup-vacancy.ts'
-import { OwnerWatch, otherSecretReason } from '../lease/owner-watch.ts'
+import type { Claimant } from '../lease/claim-refusal.ts'
+import { OwnerWatch } from '../lease/owner-watch.ts'
 import { closeUnused, revisionStep, takeBackup } from '../lease/take-backup.ts'
 import {
   claimGeneration,
@@ -31,7 +32,7 @@ import {
   readLineage,
   readLineageEnd
 } from '../objects/lineage.ts'
-import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
+import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
 import { type BackupPace, pauseAfterFaults, shortWaits } from '../pace.ts'
 import { formatMoment, listGeneration } from '../restore/restorable-ranges.ts'
 import { restoreMember } from '../restore/restore-cluster.ts'
@@ -55,7 +56,7 @@ export interface ColdStartParts {
   readonly env: Env
   /** Its requests end when `halt` aborts. */
   readonly store: ObjectStore
-  readonly options: PeerSecrets & { readonly id: NodeId; readonly restoreFromBackup: boolean }
+  readonly options: Claimant & { readonly id: NodeId; readonly restoreFromBackup: boolean }
   /** Absent unless the node begins alone. */
   readonly alone?: LoneStart | undefined
   readonly pace: BackupPace
@@ -121,7 +122,7 @@ export class ColdStart {
     const parts = this.#parts
     const { store, env, pace, options, alone, halt, warn } = parts
     if (alone === undefined) {
-      const watch = new OwnerWatch(store, env, pace, { secrets: options })
+      const watch = new OwnerWatch(store, env, pace, { claimant: options })
       return this.#fill(await retried(parts, () => findOwnGeneration(parts, watch, cluster)), cluster, disk, level)
     }
     const claimed = await retried(parts, () => claimAlone(parts, alone, cluster))
@@ -279,7 +280,8 @@ async function findOwnGeneration(
     // Planning takes time, in which the owner may have returned.
     if (!(await watch.isUnchanged(owner))) continue
     const founders = Buffer.from(writeMembership(membership)).toString('base64')
-    await claimGeneration(store, owner.number + 1, { cluster, parent, revision, time: wallTime(), founders }, secrets)
+    const record = { cluster, parent, revision, time: wallTime(), founders, machineVersion: watch.neededVersion }
+    await claimGeneration(store, owner.number + 1, record, secrets)
   }
 }
 
@@ -297,7 +299,7 @@ async function awaitOwnerStopped(parts: ColdStartParts, watch: OwnerWatch, owner
     const state = await watch.observe(owner)
     if (state === 'stopped') return true
     const whose = `cluster ${owner.cluster}`
-    if (state === 'foreign') report(parts, otherSecretReason(store.url, owner))
+    if (state === 'foreign') report(parts, watch.refusal!)
     else if (state === 'running')
       report(parts, `${whose} still writes into ${store.url}: stop it, or choose another location for this one`)
     else report(parts, `the new cluster makes sure that ${whose} no longer writes into ${store.url}`)

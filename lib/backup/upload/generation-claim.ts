@@ -194,5 +194,6 @@ async function claim(
 ): Promise<Generation> {
   const revision = Math.max(await highestRevision(store, lineage), machine()?.revision() ?? 0)
   const cluster = runtime.metadataStore.metadata.clusterId!
-  return claimGeneration(store, number, { ...terms, cluster, revision }, fingerprintsOf(options, cluster))
+  const record = { ...terms, cluster, revision, machineVersion: runtime.node.upgrade.versionToName }
+  return claimGeneration(store, number, record, fingerprintsOf(options, cluster))
 }

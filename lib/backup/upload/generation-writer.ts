@@ -88,6 +88,8 @@ export class GenerationWriter {
   readonly runtime: NodeRuntime
   /** How far the generation can be restored; null while it cannot be restored at all. */
   restorable: Restorable | null = null
+  /** The machine version that the stored head names. No later head of the generation names a lower one. */
+  namedVersion = 0
   readonly #parts: GenerationWriterParts
   readonly #log: AppliedLogReader
   /**
@@ -121,6 +123,7 @@ export class GenerationWriter {
     const { promised, end, state } = survey
     this.restorable = end
     this.#promised = Math.max(this.#promised, promised)
+    this.namedVersion = Math.max(this.namedVersion, survey.machineVersion)
     if (state?.time !== this.#state?.time) this.#logBytes = this.#logObjects = 0
     this.#state = state
     this.countLog(survey)
@@ -258,9 +261,11 @@ export class GenerationWriter {
       revision,
       promised: this.#promised,
       restorable,
-      secrets
+      secrets,
+      machineVersion: Math.max(this.namedVersion, this.runtime.node.upgrade.versionToName)
     }
     await writeBackupHead(store, generation, head, kind === 'renewal')
+    this.namedVersion = Math.max(this.namedVersion, head.machineVersion)
     return restorable
   }
 }

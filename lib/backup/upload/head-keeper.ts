@@ -318,12 +318,12 @@ export class HeadKeeper {
 
   async #repeatHead(generation: Generation, head: BackupHead | null): Promise<Restorable | null> {
     const { store, env, options } = this.#parts
-    const { revision = generation.revision, promised = 0, restorable = null } = head ?? {}
+    const { revision = generation.revision, promised = 0, restorable = null, machineVersion } = head ?? {}
     const secrets = fingerprintsOf(options, generation.cluster)
     await writeBackupHead(
       store,
       generation,
-      { nonce: newNonce(env), isClosed: false, revision, promised, restorable, secrets },
+      { nonce: newNonce(env), isClosed: false, revision, promised, restorable, secrets, machineVersion },
       true
     )
     return restorable

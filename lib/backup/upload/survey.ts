@@ -7,7 +7,7 @@
 // is lost. It may also miss an object that spans the position, whose records are then harmlessly uploaded again.
 import type { Index } from '../../raft/types.ts'
 import { findNewestState, followLog, listLogs, readLogObject } from '../objects/catalog.ts'
-import { type Generation, type Restorable, readBackupHead } from '../objects/lineage.ts'
+import { type Generation, neededVersion, type Restorable, readBackupHead } from '../objects/lineage.ts'
 import type { LogObject, ObjectPosition } from '../objects/object-names.ts'
 import { baseOf } from '../restore/restore-plan.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -16,6 +16,8 @@ import type { ObjectStore } from '../stores/object-store.ts'
 export interface Survey {
   /** The highest index that was ever reported as restorable. */
   readonly promised: Index
+  /** The machine version that the generation names. */
+  readonly machineVersion: number
   /** The position that a quick survey has relied on, even if its full backup has turned out to be lost. */
   readonly trusted: Restorable | null
   /** The end of what can be restored; null if nothing can. */
@@ -63,6 +65,7 @@ export async function surveyGeneration(
   const end = start && { index, chain, time: Math.max(earliestTimeOf(last), ...times), stateIndex: start.stateIndex }
   return {
     promised: head?.promised ?? 0,
+    machineVersion: neededVersion(generation, head),
     trusted,
     end,
     state,

@@ -133,6 +133,14 @@ export class BackupUploader implements BackupGate {
     if (this.tenure?.name !== 'unknown') void this.#parts.access.probe()
   }
 
+  get namedVersion(): number {
+    return this.#leadership?.writer?.namedVersion ?? 0
+  }
+
+  writeHead(): void {
+    this.#heads.schedule(0)
+  }
+
   obstacle(voters: number): string | null {
     const { lease, instant } = this.#heads
     return this.#withProblem(

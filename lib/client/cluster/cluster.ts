@@ -1,6 +1,6 @@
 // `db.cluster`: lists the members of the cluster and changes the membership.
 
-import type { Fate } from '../../base/errors.ts'
+import { type Fate, StrettoError } from '../../base/errors.ts'
 import {
   type AddressChange,
   type AdminRequest,
@@ -27,7 +27,7 @@ import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CallRequest, type ClientContext, unexpectedReply } from '../connection/requests.ts'
 import { remainingMs } from '../core/timer-wheel.ts'
-import { type CallOptions, knownOptions, rejectUnknownOptions } from '../options.ts'
+import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../options.ts'
 import { readPackedText } from '../results.ts'
 
 /** Options of `db.cluster.addMember`. */
@@ -148,9 +148,23 @@ export class Cluster {
   }
 
   /**
+   * Activates a machine version before a call needs it. This cannot be undone. Rejects with CONDITION_FAILED unless all
+   * members support the version, and if a higher one is active.
+   *
+   * @example
+   * await db.cluster.activateVersion(4)
+   */
+  async activateVersion(version: number, options: CallOptions = {}): Promise<MachineVersions> {
+    const request = { op: 'upgrade', force: false, version: parseCount(version, 'version', 1) } as const
+    const versions = await this.#send(request, options, readVersions)
+    if (versions.inForce === version) return versions
+    const why = versions.inForce > version ? 'a version cannot be lowered' : 'the leader is older than 0.5.0'
+    throw new StrettoError('CONDITION_FAILED', `machine version ${versions.inForce} stays active, because ${why}`)
+  }
+
+  /**
    * Activates the highest machine version that a majority of the voters supports. The other nodes still vote and store
-   * the log, but serve no requests until they run a newer release. This cannot be undone. Without this call, the
-   * cluster activates a version once all voters support it.
+   * the log, but serve no requests until they run a newer release. This cannot be undone.
    *
    * @example
    * await db.cluster.forceUpgrade()

@@ -9,7 +9,6 @@ import {
   type AdminRequest,
   type JoinProof,
   type JoinRequest,
-  type MachineVersions,
   type MemberStatus,
   packJoinResult,
   packMembers,
@@ -203,17 +202,26 @@ export class MembershipService {
   }
 
   /**
-   * Returns the machine versions of the voters. With `force`, it first activates the highest that a quorum supports.
+   * Returns the machine versions of the members. It first activates `version`, or with `force` the highest that a
+   * quorum supports.
    */
-  #upgrade({ force }: UpgradeRequest, node: Node, deadline: number, answer: AdminCallback): void {
+  #upgrade({ force, version = 0 }: UpgradeRequest, node: Node, deadline: number, answer: AdminCallback): void {
     const { upgrade, raft } = node
-    const wanted = force ? upgrade.force() : null
+    const obstacle = version > upgrade.inForce ? upgrade.demand(version, 'an operator', this.#parts.env.now()) : null
+    if (obstacle !== null)
+      return answer(
+        new StrettoError('CONDITION_FAILED', `machine version ${version} cannot be activated, because ${obstacle}`),
+        null
+      )
+    const wanted = force ? upgrade.force() : version
     const look = (): void => {
-      if (upgrade.inForce >= (wanted ?? 0)) return answer(null, packVersions(versionsOf(node)))
+      if (upgrade.inForce >= (wanted ?? 0)) return answer(null, packVersions(upgrade.report))
       if (this.#parts.runtime()?.node !== node || raft.status.role !== 'leader') return answer(notLeader(), null)
       if (this.#parts.env.now() < deadline) return node.afterNextTurn(look)
       const text = `machine version ${wanted} did not become active before the timeout`
-      answer(new StrettoError('TIMED_OUT', text, { fate: 'unknown' }), null)
+      if (upgrade.delay === null) return answer(new StrettoError('TIMED_OUT', text, { fate: 'unknown' }), null)
+      // The client would retry after TIMED_OUT, and report the refusal of another node instead of this reason.
+      answer(new StrettoError('CONDITION_FAILED', `${text}, because ${upgrade.delay}`, { fate: 'unknown' }), null)
     }
     look()
   }
@@ -400,11 +408,6 @@ export class MembershipService {
       })
     return packMembers([...members, ...waiting])
   }
-}
-
-function versionsOf({ upgrade, raft }: Node): MachineVersions {
-  const voters = raft.status.membership.voters.map(key => ({ id: nodeIdOf(key), max: upgrade.highestVersionOf(key) }))
-  return { inForce: upgrade.inForce, voters }
 }
 
 /** True if the current configuration is committed and not joint. */

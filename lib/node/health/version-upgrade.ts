@@ -1,21 +1,34 @@
-// Upgrades the machine version: the leader proposes a version once every voter supports it.
+// Raises the machine version. It is a record of the log, so all replicas change the rules at the same record.
 //
-// The version is a record of the log, so all replicas change the rules at the same record. The leader proposes it only
-// while every voter is connected and has announced support for it: with a version that only a quorum supports, too few
-// nodes could continue after one of those fails. An operator who cannot wait for a voter can force the upgrade. A node
-// that reads a version which it does not support (an older release, installed again later) stops applying, warns, and
-// continues to vote and to store the log.
+// A release that lacks the active version cannot serve, so each rise closes a way back. `#nextVersion` decides:
+//
+// - Up to the machine's `automaticVersionMax`, a version rises once every voter is connected and supports it. With a
+//   version that only a quorum supports, too few nodes could continue after one of those fails.
+// - A higher version rises only when a call needs it or an operator asks for it, and only if the learners support it
+//   too. Otherwise that call fails immediately, because its retries would hold up the later writes of its client.
+// - An operator who cannot wait for a member can force the upgrade.
+//
+// Before the leader proposes a version, it announces it in the head of the continuous backup, so that an older release
+// does not claim a backup that it cannot apply. A node that reads a version which it does not support (an older
+// release, installed again later) stops applying, warns, and continues to vote and to store the log.
 
 import { StrettoError } from '../../base/errors.ts'
 import type { PeerInfo } from '../../network/transport.ts'
+import type { MachineVersions } from '../../protocol/admin.ts'
 import { hasQuorum } from '../../raft/membership.ts'
 import { type MemberKey, type Membership, nodeIdOf, type Term } from '../../raft/types.ts'
 import { type ReplicatedMachine, unsupportedVersionError } from '../../state/replicated-machine.ts'
+import type { Versioning } from '../../state/state-machine.ts'
 import { versionRecord } from '../../state/system-records.ts'
+import type { VersionNeeded } from '../../state/version-needed.ts'
+import type { BackupGate } from '../node-parts.ts'
 import type { NodeContext } from '../node-run.ts'
 
 interface VersionUpgradeParts extends Pick<NodeContext, 'raft' | 'warn'> {
-  readonly machine: Pick<ReplicatedMachine, 'applied' | 'version' | 'versionMax' | 'unsupportedVersion'>
+  readonly machine: Pick<ReplicatedMachine, 'applied' | 'version' | 'versionMax' | 'unsupportedVersion'> & {
+    readonly inner: Versioning
+  }
+  readonly backup?: Pick<BackupGate, 'namedVersion' | 'writeHead' | 'access'> | undefined
   /** This node stops applying: waiting reads fail with this error. */
   readonly halted: (refusal: StrettoError) => void
 }
@@ -27,6 +40,9 @@ interface RequestedVersion {
   readonly version: number
 }
 
+/** How long a call waits for the rise that it has caused, and an automatic rise for the head of the backup. */
+const patienceMs = 2_000
+
 /** Tracks the machine versions that the members support, and produces the record that raises the active one. */
 export class VersionUpgrade {
   readonly #parts: VersionUpgradeParts
@@ -36,6 +52,10 @@ export class VersionUpgrade {
   #proposed: RequestedVersion = { term: 0, version: 0 }
   /** The version that an operator has forced, and in which term. */
   #forced: RequestedVersion = { term: 0, version: 0 }
+  /** The version that a call or an operator has asked for, with the words for the log. */
+  #demanded = { term: 0, version: 0, at: 0, cause: '' }
+  /** The version that this leader is about to propose, and that its heads of the backup name. */
+  #announced = { term: 0, version: 0, at: 0 }
   #refusal: StrettoError | null = null
 
   constructor(parts: VersionUpgradeParts) {
@@ -97,6 +117,52 @@ export class VersionUpgrade {
     return null
   }
 
+  /** Returns the refusal for a call that needs a higher version, and begins the rise if that call is to cause it. */
+  onVersionNeeded(needed: VersionNeeded, now: number): StrettoError {
+    const { version, call, denial } = needed
+    if (version <= this.#automaticMax) return needed
+    if (denial !== null) return denial
+    const obstacle =
+      this.demand(version, `the call ${call}`, now) ?? (now - this.#demanded.at < patienceMs ? null : this.delay)
+    if (obstacle === null) return needed
+    return new StrettoError('BAD_REQUEST', `the call needs machine version ${version}, but ${obstacle}`)
+  }
+
+  /** Makes this leader raise the version. Returns why it cannot, or null if the rise has begun. */
+  demand(version: number, cause: string, now: number): string | null {
+    const obstacle = this.#whoLacks(version)
+    if (obstacle === null && version > this.#inThisTerm(this.#demanded))
+      this.#demanded = { term: this.#parts.raft.status.term, version, at: now, cause }
+    return obstacle
+  }
+
+  /** What a rise that has begun is waiting for, other than its commit; null for nothing. */
+  get delay(): string | null {
+    const { backup } = this.#parts
+    if (this.#changing) return 'a change of the members is in progress: try again when it has ended'
+    if (backup === undefined || backup.namedVersion >= this.#inThisTerm(this.#announced)) return null
+    return `the continuous backup must name that version first: ${backup.access?.problem ?? 'see stretto status'}`
+  }
+
+  /** The version that a release needs to apply what this node uploads from now on. */
+  get versionToName(): number {
+    return Math.max(this.inForce, this.#inThisTerm(this.#announced))
+  }
+
+  /** What `stretto upgrade` shows. */
+  get report(): MachineVersions {
+    const { raft, machine } = this.#parts
+    const { voters, learners } = raft.status.membership
+    const supportOf = (key: MemberKey) => ({ id: nodeIdOf(key), max: this.highestVersionOf(key) })
+    return {
+      inForce: this.inForce,
+      voters: voters.map(supportOf),
+      learners: learners.map(supportOf),
+      automaticMax: machine.inner.automaticVersionMax ?? null,
+      oldestRelease: machine.inner.firstReleases?.[this.versionToName] ?? null
+    }
+  }
+
   /** The error for all reads; null while this node supports the version that the log requires. */
   get refusal(): StrettoError | null {
     return this.#refusal
@@ -119,7 +185,7 @@ export class VersionUpgrade {
   }
 
   /** The record that the leader must propose now; null for none. */
-  recordToPropose(): Uint8Array | null {
+  recordToPropose(now: number): Uint8Array | null {
     const { raft, machine } = this.#parts
     const { status } = raft
     if (machine.versionMax <= machine.version || status.role !== 'leader' || !status.acceptsProposals) return null
@@ -127,11 +193,63 @@ export class VersionUpgrade {
     if (machine.applied.term !== status.term) return null
     if (this.#proposed.term === status.term && this.#proposed.version > machine.version) return null
     if (this.#changing) return null
-    const forced = this.#forced.term === status.term ? this.#forced.version : 0
-    const version = Math.max(this.#highestCommonVersion(), forced)
-    if (version <= machine.version) return null
+    const version = this.#nextVersion()
+    if (version <= machine.version || !this.#announce(version, now)) return null
     this.#proposed = { term: status.term, version }
     return versionRecord(version)
+  }
+
+  #nextVersion(): number {
+    // If only the backup names a version, an earlier leader has begun its rise, and the way back is closed already.
+    const demanded = Math.max(this.#inThisTerm(this.#demanded), this.#parts.backup?.namedVersion ?? 0)
+    const granted = this.#whoLacks(demanded) === null ? demanded : 0
+    return Math.max(this.#highestCommonVersion(), granted, this.#inThisTerm(this.#forced))
+  }
+
+  /** Logs a rise on demand, and has the backup name the version. Returns true once the version may be proposed. */
+  #announce(version: number, now: number): boolean {
+    const { raft, machine, backup, warn } = this.#parts
+    const isAutomatic = version <= this.#automaticMax
+    // Every release that reads the version in a head supports the automatic versions of the key-value store.
+    if (isAutomatic && machine.inner.automaticVersionMax !== undefined) return true
+    if (version > this.#inThisTerm(this.#announced)) {
+      this.#announced = { term: raft.status.term, version, at: now }
+      if (!isAutomatic) {
+        const oldest = machine.inner.firstReleases?.[version]
+        const releases = oldest === undefined ? 'a release that lacks it' : `a release before ${oldest}`
+        warn(
+          `${this.#causeOf(version)} raises the machine version to ${version}: the cluster cannot return to ${releases}`
+        )
+      }
+      backup?.writeHead()
+    }
+    if (backup === undefined || backup.namedVersion >= version) return true
+    // A bucket that is down must not hold up the deploy of an application's own machine.
+    return isAutomatic && now - this.#announced.at >= patienceMs
+  }
+
+  #causeOf(version: number): string {
+    if (version === this.#inThisTerm(this.#forced)) return 'a forced upgrade'
+    return version === this.#inThisTerm(this.#demanded) ? this.#demanded.cause : 'a request to an earlier leader'
+  }
+
+  /** Names the members that are not known to support the version, with advice; null if all support it. */
+  #whoLacks(version: number): string | null {
+    const faults = this.#parts.raft.status.membership.members.flatMap(({ key, id }) => {
+      const highest = this.highestVersionOf(key)
+      if (highest === null) return `${id} is unreachable, and may run an older release`
+      return highest < version ? `${id} supports only up to ${highest}` : []
+    })
+    return faults.length === 0 ? null : `${faults.join('; ')}: all members must run a release that supports it`
+  }
+
+  get #automaticMax(): number {
+    const { versionMax, inner } = this.#parts.machine
+    return inner.automaticVersionMax ?? versionMax
+  }
+
+  #inThisTerm({ term, version }: RequestedVersion): number {
+    return term === this.#parts.raft.status.term ? version : 0
   }
 
   /**
@@ -144,11 +262,11 @@ export class VersionUpgrade {
     return membership.outgoing !== null || membershipToPropose !== null || raft.membershipAt(commit) !== membership
   }
 
-  /** The highest version that this node and all voters support; 0 if there is none or a voter is not connected. */
+  /** The highest automatic version that all voters support; 0 if there is none or a voter is not connected. */
   #highestCommonVersion(): number {
     const { raft, machine } = this.#parts
     const { membership, self } = raft.status
-    let [lowest, highest] = [0, machine.versionMax]
+    let [lowest, highest] = [0, Math.min(machine.versionMax, this.#automaticMax)]
     for (const voter of membership.voters) {
       if (voter === self) continue
       const offer = this.#peerVersions.get(voter)

@@ -29,7 +29,9 @@ import {
 } from '../../protocol/record.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf, type MemberKey } from '../../raft/types.ts'
 import { advanceMsMax } from '../../state/cluster-time.ts'
+import { VersionNeeded } from '../../state/version-needed.ts'
 import { DiskSpace, isNearlyFull } from '../health/disk-space.ts'
+import type { VersionUpgrade } from '../health/version-upgrade.ts'
 import type { NodeContext } from '../node-run.ts'
 import { type Refusal, refusal, type WriteDone } from '../write-result.ts'
 import { backupRetryMs } from './backup-refusals.ts'
@@ -45,6 +47,8 @@ interface ProposerParts
   extends Pick<NodeContext, 'raft' | 'log' | 'machine' | 'transport' | 'clusterTime' | 'limits' | 'counters'> {
   /** Absent: disk space is unlimited. */
   readonly diskSpace?: DiskSpace
+  /** Absent: no call raises the machine version. */
+  readonly upgrade?: Pick<VersionUpgrade, 'onVersionNeeded'>
 }
 
 /** Queues the writes of clients, and proposes or forwards them in the turns of the node. */
@@ -275,11 +279,12 @@ export class Proposer {
 
   /** Returns true if a request may be proposed; otherwise answers it with a refusal. */
   #admit(request: QueuedRequest, hasSpace: boolean, now: number): boolean {
-    const { machine, counters } = this.#parts
+    const { machine, counters, upgrade } = this.#parts
     if (this.#refuseIfTimedOut(request, now)) return false
     const fault = machine.check(request.proposal)
     if (fault !== null) {
-      const { code, message, retryAfterMs = null } = fault
+      const answer = fault instanceof VersionNeeded ? upgrade?.onVersionNeeded(fault, now) : undefined
+      const { code, message, retryAfterMs = null } = answer ?? fault
       if (code !== 'UNAVAILABLE') counters.refusedInvalid++
       request.done(refusal(code, 'not-applied', message, retryAfterMs))
       return false

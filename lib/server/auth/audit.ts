@@ -70,8 +70,9 @@ export class Audit {
   }
 
   /** A request about the cluster, such as a change of its members. */
-  request(source: AuditSource, [name, target]: readonly MsgpackValue[], error: StrettoError | null): void {
-    if (silentRequests.has(name) || (error === null && name === 'upgrade' && target === false)) return
+  request(source: AuditSource, [name, target, version]: readonly MsgpackValue[], error: StrettoError | null): void {
+    if (silentRequests.has(name) || (error === null && name === 'upgrade' && target === false && version === undefined))
+      return
     this.#report(source, String(name), typeof target === 'string' ? target : '', error?.code ?? null)
   }
 

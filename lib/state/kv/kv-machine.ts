@@ -18,7 +18,13 @@ import { assert } from '../../base/assert.ts'
 import type { Cancel, Done, Env } from '../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
 import { DeferredCallbacks } from '../../base/in-turns.ts'
-import { commandOp, kvVersionMax } from '../../protocol/kv/commands.ts'
+import {
+  type Command,
+  commandOp,
+  kvAutomaticVersionMax,
+  kvFirstReleases,
+  kvVersionMax
+} from '../../protocol/kv/commands.ts'
 import { isRenewal } from '../../protocol/kv/decode-commands.ts'
 import { readScan } from '../../protocol/kv/queries.ts'
 import type { QuotaState } from '../../protocol/kv/quotas.ts'
@@ -29,11 +35,13 @@ import type { RowStore } from '../../storage/rows/row-store.ts'
 import type { SnapshotSink, SnapshotSource } from '../../storage/snapshot.ts'
 import { foreignCommandsError } from '../foreign-commands.ts'
 import type { CommandBatch, LogReader, Outcomes, Replicas, Source, StateMachine } from '../state-machine.ts'
+import { VersionNeeded } from '../version-needed.ts'
 import type { WatchFeed, WatchSink } from '../watch-feed.ts'
 import type { AuthTable } from './auth/auth-table.ts'
 import { guardRange } from './auth/read-guard.ts'
+import { codeOfRefusal } from './auth/refusals.ts'
 import { ApplyCall } from './commands/apply.ts'
-import { mayGrow, readCommands } from './commands/command-table.ts'
+import { commandRefusal, findTooNew, mayGrow, readCommands, versionFor } from './commands/command-table.ts'
 import { StateErasure } from './erasure.ts'
 import { ChangeScan, hasCompactedChanges } from './history/change-scan.ts'
 import type { ChangeCursor, ChangesQuery } from './history/changes.ts'
@@ -78,6 +86,8 @@ export class KvMachine implements StateMachine {
   readonly owner = 'key-value'
   readonly answerReservedBytes = answerReservedBytes
   readonly versionMax = kvVersionMax
+  readonly automaticVersionMax = kvAutomaticVersionMax
+  readonly firstReleases = kvFirstReleases
   readonly isRenewal = isRenewal
   /** The steps with which `stretto compact --physical` removes old values from the state. */
   readonly erasure: StateErasure
@@ -146,13 +156,22 @@ export class KvMachine implements StateMachine {
     this.#version = inForce
   }
 
-  check(commands: Uint8Array, count: number): StrettoError | null {
+  check(commands: Uint8Array, count: number, caller: Caller | null = null, time = 0): StrettoError | null {
     try {
-      readCommands(commands, count, this.#version)
-      return null
+      const tooNew = findTooNew(readCommands(commands, count), this.#version)
+      return tooNew === undefined ? null : this.#versionNeeded(tooNew, caller, time)
     } catch (error) {
       return asStrettoError(error)
     }
+  }
+
+  #versionNeeded(command: Command, caller: Caller | null, time: number): VersionNeeded {
+    if (!this.auth.enabled) return new VersionNeeded(versionFor(command), command.op, null)
+    const rights = this.auth.rightsOf(caller, time)
+    const refusal = commandRefusal(rights, command, this.#table.leases)
+    const denial = refusal === null ? null : new StrettoError(codeOfRefusal(rights), refusal)
+    const user = rights.user === null ? '' : ` of user '${rights.user}'`
+    return new VersionNeeded(versionFor(command), command.op + user, denial)
   }
 
   grows(commands: Uint8Array, count: number): boolean {

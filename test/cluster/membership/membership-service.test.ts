@@ -377,8 +377,12 @@ t.test('a higher machine version waits for all voters, or with force for a quoru
     { id: 'n2', max: 1 },
     { id: 'n3', max: null }
   ]
-  t.same(versions(false), { inForce: 1, voters: told })
-  t.same(versions(true), { inForce: 1, voters: told }, 'one of three is no quorum')
+  t.same(versions(false), { inForce: 1, voters: told, learners: [], automaticMax: null, oldestRelease: null })
+  t.same(
+    versions(true),
+    { inForce: 1, voters: told, learners: [], automaticMax: null, oldestRelease: null },
+    'one of three is no quorum'
+  )
   harness.offer(3, 2)
   harness.play.time.run(1_000)
   t.equal(versions(false).inForce, 1, 'one of them cannot run it')

@@ -53,6 +53,7 @@ const administrative: Readonly<Record<Exclude<keyof Cluster, OpenCall>, (cluster
   replaceMember: cluster => cluster.replaceMember('n1'),
   transferLeader: cluster => cluster.transferLeader(),
   machineVersions: cluster => cluster.machineVersions(),
+  activateVersion: cluster => cluster.activateVersion(4),
   forceUpgrade: cluster => cluster.forceUpgrade(),
   plan: cluster => cluster.plan({ remove: 'n1' }),
   compact: cluster => cluster.compact(1)

@@ -97,7 +97,7 @@ export const recipes: readonly Mutant[] = [
   visitors(
     'hands-the-backup-to-another-secret',
     'lib/backup/lease/handover-request.ts',
-    ' || hasOtherSecret(head, owner.cluster, secrets)',
+    'if (claimRefusal(store.url, owner, head, claimant) !== null) return',
     ''
   ),
   foundBy('unready-owner-hands-over', 'IL1')(

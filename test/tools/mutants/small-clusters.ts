@@ -139,8 +139,8 @@ export const smallClusters: readonly Mutant[] = [
   foundBy('backup-knows-its-secret', 'IB4')(
     'takes-the-backup-of-another-secret',
     watch,
-    'secrets !== undefined && hasOtherSecret',
-    'false && hasOtherSecret'
+    'claimant === undefined ? null',
+    'true ? null'
   ),
   foundBy('ttl-counts-the-time-at-zero', 'ID10')(
     'stops-cluster-time-at-zero',

@@ -1,6 +1,6 @@
 // The table of all commands: how each is decoded, which machine version and permission it needs,
 // and how it is executed.
-import { StrettoError } from '../../../base/errors.ts'
+
 import { readAuthCommand } from '../../../protocol/kv/auth.ts'
 import {
   type Command,
@@ -33,6 +33,7 @@ import { malformedError, readList, valueBytesMax } from '../../../protocol/kv/fi
 import { readQuotaCommand } from '../../../protocol/kv/quotas.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
+import { VersionNeeded } from '../../version-needed.ts'
 import {
   accessRefusal,
   adminRefusal,
@@ -242,7 +243,8 @@ export function readCommands(bytes: Uint8Array, count: number, version: number =
   const list = unpack(bytes)
   if (!Array.isArray(list) || list.length !== count) throw malformedError('a list of commands of another length')
   const commands = (list as MsgpackValue[]).map(value => readOne(value, null) as Command)
-  if (version < kvVersionMax) for (const command of commands) checkVersion(command, version)
+  const tooNew = findTooNew(commands, version)
+  if (tooNew !== undefined) throw new VersionNeeded(versionFor(tooNew), tooNew.op, null)
   return commands
 }
 
@@ -254,15 +256,12 @@ function readOne(value: MsgpackValue, txn: TxnBudget | null): Operation {
   return kind.read(fields, txn)
 }
 
-/** Throws for commands that this version does not support. */
-function checkVersion(command: Command, version: number): void {
-  const needed = versionFor(command)
-  if (needed <= version) return
-  const text = `it needs machine version ${needed}, which comes into force once every voter can run it`
-  throw new StrettoError('UNAVAILABLE', text, { fate: 'not-applied', retryAfterMs: 50 })
+/** Returns the first command that needs a higher machine version than this one. */
+export function findTooNew(commands: readonly Command[], version: number): Command | undefined {
+  return version < kvVersionMax ? commands.find(command => versionFor(command) > version) : undefined
 }
 
-function versionFor(command: Operation): number {
+export function versionFor(command: Operation): number {
   return kindOf(command).version(command)
 }
 

@@ -1,0 +1,74 @@
+// A release leaves a backup alone whose machine version it lacks, and says why.
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { t } from 'tap'
+import { claimRefusal } from '../../lib/backup/lease/claim-refusal.ts'
+import { readBackupHead, readLineage } from '../../lib/backup/objects/lineage.ts'
+import { openBackupStore } from '../../lib/backup/open-backup-store.ts'
+import { jsonMachine, startNode } from '../../lib/embedded/embed.ts'
+import { createMachineServer } from '../../lib/embedded/local-server.ts'
+import { silentLog } from '../../lib/node/run/log.ts'
+import { locateNode } from '../../lib/server/locate-node.ts'
+import { RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
+import { eventually } from '../helpers/time/real-time.ts'
+
+const shared = t.testdir({ backup: {} })
+const open = (url: string) => openBackupStore(url, [null], new AbortController().signal)
+
+function counter(version: number) {
+  let count = 0
+  const load = (saved: number) => void (count = saved)
+  return jsonMachine({ version, apply: () => ++count, query: () => count, save: () => count, load })
+}
+
+for (const mode of [{ ephemeral: true, waitForBackup: true }, { restoreFromBackup: true }]) {
+  t.test(`an older machine of an application claims nothing, with ${Object.keys(mode).join(' and ')}`, async t => {
+    const directory = t.testdir({ backup: {} })
+    const backupTo = pathToFileURL(join(directory, 'backup')).href
+    const store = open(backupTo)
+    let starts = 0
+    const serve = async (version: number) => {
+      const dataDir = join(directory, String(starts++))
+      const machine = counter(version)
+      const node = await startNode({ listen: '127.0.0.1:0', ballast: '0', dataDir, backupTo, machine, ...mode })
+      t.teardown(() => node.stop())
+      t.ok(await eventually(() => node.status().machineVersion === version))
+      const { answer } = await node.propose('null', { timeout: '30s' })
+      await node.stop()
+      return Number(Buffer.from(answer!).toString())
+    }
+    t.same([await serve(1), await serve(2)], [1, 2])
+
+    // With a persistent disk, `startNode` would return only after the restore.
+    const flags = { listen: '127.0.0.1:0', ballast: '0', 'backup-to': backupTo, 'restore-from-backup': true }
+    const options = await locateNode({ flags: { ...flags, ephemeral: 'ephemeral' in mode }, env: {}, directory })
+    const { server: older } = createMachineServer(counter(1), undefined, options, silentLog)
+    older.start().catch(() => {})
+    const reason = /needs machine version 2, but this release supports only up to 1: deploy the newer release again/
+    t.ok(await eventually(() => reason.test(older.status().reasons.join())))
+    await older.stop()
+    t.equal((await readLineage(store)).length, 2, 'it has claimed no generation')
+
+    t.equal(await serve(2), 3)
+    const owner = (await readLineage(store)).at(-1)!
+    t.match(claimRefusal(backupTo, owner, null, { machineVersionMax: 1 }), reason, 'a claim inherits the version')
+  })
+}
+
+t.test('the store neither claims nor restores the backup of a later release', async t => {
+  const url = pathToFileURL(join(shared, 'backup')).href
+  const args = ['--machine-version', '5', '--backup-to', url]
+  const cluster = await RealCluster.startInProcess(t, { size: 1, args })
+  await statusOnce(cluster.address('n1'), ({ backup }) => backup?.restorableUpTo != null)
+  const store = open(url)
+  const owner = (await readLineage(store)).at(-1)!
+  const refusal = async () =>
+    claimRefusal(url, owner, { ...(await readBackupHead(store, owner))!, secrets: undefined }, {})
+  t.equal(await refusal(), null)
+  await cluster.client().cluster.activateVersion(5, { timeout: '30s' })
+  t.match(await refusal(), /needs machine version 5, but this release supports only up to 4/)
+  await cluster.node('n1').stop()
+  const restored = await runCommand(['snapshot', 'restore', url, '--data-dir', join(shared, 'restored')])
+  t.match(restored, { code: 2, err: /the data need machine version 5, but this release supports only up to 4/ })
+})
