@@ -7,6 +7,8 @@ import type { Random } from '../../../lib/base/random.ts'
 import type { Scheduler } from '../../../lib/sim/world/scheduler.ts'
 
 const url = 's3://simulated'
+/** Where the objects of a host with a mistyped URL go. */
+export const mistypedPrefix = 'mistyped/'
 const faults = ['slow', 'busy', 'conflict', 'lost request', 'lost answer', 'duplicate'] as const
 type Fault = (typeof faults)[number]
 /** Between two parts of a slow answer. */
@@ -75,10 +77,15 @@ export class MemoryBucket {
   }
 }
 
-function storeOf(send: SendS3Request, env: Pick<Env, 'after' | 'random'>, signal: AbortSignal): ObjectStore {
+function storeOf(
+  send: SendS3Request,
+  env: Pick<Env, 'after' | 'random'>,
+  signal: AbortSignal,
+  prefix = ''
+): ObjectStore {
   // A restore has many requests in progress, and each listens to the signal.
   setMaxListeners(0, signal)
-  return new S3Store({ url, prefix: '', send, env, signal })
+  return new S3Store({ url: prefix === '' ? url : `${url}/${prefix}`, prefix, send, env, signal })
 }
 
 export function s3Fault(status: number, code: string): S3Answer {
@@ -101,8 +108,10 @@ export class SimBucket extends MemoryBucket {
   readonly cutHosts = new Set<string>()
   /** The hosts whose credentials the bucket does not accept. */
   readonly refusedHosts = new Set<string>()
-  /** The hosts that have lost only a part of their permissions. Reads include listings. */
-  readonly refusedParts = new Map<string, 'listings' | 'reads'>()
+  /** The hosts that have only a part of the permissions. Reads include listings, and replacements include removals. */
+  readonly refusedParts = new Map<string, 'listings' | 'reads' | 'replacements'>()
+  /** The hosts whose next process names another location in this bucket. */
+  readonly mistypedHosts = new Set<string>()
   /** Share of the requests that get no answer. Half of them still take effect, up to `lateMs` later. */
   hangChance = 0
   lateMs = 30_000
@@ -149,7 +158,7 @@ export class SimBucket extends MemoryBucket {
           env.defer(() => deliver(this.transferMsOf(request)))
         })
       })
-    return storeOf(send, env, signal)
+    return storeOf(send, env, signal, this.mistypedHosts.has(host) ? mistypedPrefix : '')
   }
 
   override answer(request: S3Request): S3Answer {
@@ -163,8 +172,10 @@ export class SimBucket extends MemoryBucket {
     return super.answer(request)
   }
 
-  #refuses(host: string, { method, query }: S3Request): boolean {
+  #refuses(host: string, { method, key, query, headers }: S3Request): boolean {
     const part = this.refusedParts.get(host)
+    const replaces = method === 'PUT' && headers?.['if-none-match'] === undefined && this.objects.has(key)
+    if (part === 'replacements' && (replaces || method === 'DELETE')) return true
     return (
       this.refusedHosts.has(host) || (part === 'reads' ? method === 'GET' : part === 'listings' && query !== undefined)
     )
