@@ -1,7 +1,7 @@
 // Finds out whether this node can use the continuous backup with its own credentials, key and location.
 //
 // A probe tries each kind of request that a leader needs. It lists the records that say which cluster owns the backup,
-// decrypts the head (the object that the owner rewrites as its heartbeat), and writes a small object.
+// decrypts the head (the object that the owner rewrites as its heartbeat), and creates and replaces a small object.
 //
 // A node probes when it has entered a cluster, when one of its requests fails or is slow, and when its leader asks it
 // to. It retries a failed probe until one succeeds. There are no periodic probes, so a healthy cluster pays for none.
@@ -17,6 +17,7 @@ import { probeName } from '../objects/object-names.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { forwardingStore } from '../stores/forwarding-store.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { tryWrites } from './trial-writes.ts'
 
 interface BackupAccessParts {
   readonly env: Env
@@ -135,9 +136,7 @@ export class BackupAccess {
       const problem = await refusalOfLocation(store, runtime, owner)
       if (problem !== null) return { kind: 'misplaced', problem }
     }
-    await store.put(this.#name, Uint8Array.of(0))
-    // A bucket may forbid removals. The backup works without them, except that old objects are never deleted.
-    await store.remove(this.#name).catch(() => {})
+    await tryWrites(store, this.#name)
     return { kind: 'able', isEmpty: owner === undefined }
   }
 }
