@@ -1,4 +1,5 @@
 // Creates the node of `startStore`, and decides whether it runs in a worker thread or in that of the application.
+import { type NamingOptions, namesOthers } from '../backup/lease/names-others.ts'
 import { maySync, requireSync } from '../base/process/permissions.ts'
 import { realEnv } from '../base/process/real-env.ts'
 import { errorText, UsageError } from '../base/usage-error.ts'
@@ -61,12 +62,6 @@ async function inThisThread(options: ServerOptions, log: NodeLog, reason: string
   const { createKvServer } = await import('./local-server.ts')
   const server = createKvServer(options, log)
   return { server, links: linksInMemory(server), mainThreadReason: reason }
-}
-
-type NamingOptions = Pick<ServerOptions, 'id' | 'cluster' | 'join' | 'dnsCluster'>
-
-function namesOthers({ id, cluster, join: joined, dnsCluster }: NamingOptions): boolean {
-  return dnsCluster !== null || joined.length > 0 || [...cluster.keys()].some(each => each !== id)
 }
 
 /** What the default depends on, besides the options. */
