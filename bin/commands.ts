@@ -138,7 +138,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'snapshot',
-    summary: 'save, verify, restore, list and reencrypt backups',
+    summary: 'save, verify, restore, list, prepare and reencrypt backups',
     load: async () => (await import('./snapshot.ts')).snapshot
   },
   {

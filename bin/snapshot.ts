@@ -1,6 +1,6 @@
-// `stretto snapshot save|verify|restore|list|reencrypt`: saves a backup file, verifies or restores a file or a
-// continuous backup, and changes the key of the latter.
-import { randomFillSync } from 'node:crypto'
+// `stretto snapshot save|verify|restore|list|prepare|reencrypt`: saves a backup file, verifies or restores a file or a
+// continuous backup, and prepares the location or changes the key of the latter.
+import { randomFillSync, randomInt } from 'node:crypto'
 import { createReadStream, createWriteStream } from 'node:fs'
 import { link, open, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -42,7 +42,7 @@ interface SnapshotOptions extends OfflineOptions, TlsOptions, LoginOptions, Back
   readonly at?: string
 }
 
-const actions = { save, verify, restore, list, reencrypt }
+const actions = { save, verify, restore, list, prepare, reencrypt }
 const standardStream = '-'
 
 export function snapshot(command: Command): void {
@@ -64,7 +64,10 @@ export function snapshot(command: Command): void {
     'after',
     `
 To restore a cluster of several nodes, run restore on each machine with the same file and --cluster, and its own --id.
-The new cluster gets a new cluster id, and its revisions start far above those of the old one.`
+The new cluster gets a new cluster id, and its revisions start far above those of the old one.
+
+Run prepare once for a new URL, with the credentials of the nodes. It tests the location, and marks it for nodes
+with --require-prepared-backup. It changes no backup.`
   )
   command.action((action: keyof typeof actions, location: string, options: SnapshotOptions) => {
     if (isStoreUrl(location) && action === 'save')
@@ -226,6 +229,15 @@ async function list(url: string, options: SnapshotOptions): Promise<void> {
   if (outputOf(options) === 'json') return printJson(ranges)
   if (ranges.length === 0) return printLine(formatText(`${url} has no backup that can be restored`))
   await printRanges(ranges)
+}
+
+async function prepare(url: string, options: SnapshotOptions): Promise<void> {
+  const { prepareLocation } = await import('../lib/backup/access/prepared-location.ts')
+  const store = openObjectStore(url, process.env)
+  const prepared = await runOffline(() => prepareLocation(store, randomInt(0x1_0000_0000)))
+  if (outputOf(options) === 'json') return printJson(prepared)
+  printLine(formatText(`${url} is prepared for a continuous backup`))
+  for (const warning of prepared.warnings) printLine(formatText(`warning: ${warning}`))
 }
 
 async function reencrypt(url: string, options: SnapshotOptions): Promise<void> {

@@ -2,7 +2,8 @@
 # kubectl create secret generic stretto-peer --from-literal=secret=$(openssl rand -hex 32)
 # Pods are replaced as fast as they become ready. If all are lost at once, so are the data: keep backups. The new pods then begin an
 # empty cluster. To decide that yourself, add --wait-for-init to the args, and run kubectl exec deploy/stretto -- stretto init once.
-# The Deployment may be scaled down to one pod, or to none with --backup-to.
+# The Deployment may be scaled down to one pod, or to none with --backup-to. Then also add --require-prepared-backup, and run
+# stretto snapshot prepare URL once, so that a mistyped URL cannot begin an empty cluster.
 # Clients need the label stretto-client: 'true', and the secret or a login: see docs/guides/security.md.
 # They use ws://stretto-client:7001. Set the image, and the namespace in --cluster and --allow-host.
 apiVersion: v1

@@ -5,12 +5,13 @@ import type { NodeRuntime } from '../node/run/node-runtime.ts'
 import type { NodeRuntimeParts } from '../node/run/node-runtime-parts.ts'
 import type { StateDisk } from '../offline/state-directory.ts'
 import type { ServerOptions } from '../options/options.ts'
-import { assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
+import { type AccessParts, assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
 import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
 import { OwnerWatch } from './lease/owner-watch.ts'
 import { openBackupStore } from './open-backup-store.ts'
 import { usualPace } from './pace.ts'
+import { checkLocation } from './start/check-location.ts'
 import { ColdStart, type ColdStartParts } from './start/cold-start.ts'
 import { SurvivalWatch } from './start/survival-watch.ts'
 import type { ObjectStore } from './stores/object-store.ts'
@@ -25,6 +26,8 @@ export interface EphemeralBackup {
   readonly reasonsOf: (runtime: NodeRuntime) => readonly string[]
   /** Why this node cannot use the backup; null if it can. */
   readonly problem: () => string | null
+  /** See `start/check-location.ts`. */
+  readonly checkLocation: (namesOthers: boolean) => Promise<void>
 }
 
 export interface ContinuousBackup {
@@ -50,7 +53,7 @@ interface NodeAccess
 }
 
 interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'wallTime' | 'completed'> {
-  readonly options: ColdStartParts['options'] & BackupUploaderParts['options']
+  readonly options: ColdStartParts['options'] & BackupUploaderParts['options'] & AccessParts['options']
   /** Opens the store with requests that end when the signal aborts. */
   readonly open: (signal: AbortSignal) => ObjectStore
 }
@@ -82,7 +85,7 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
     const abort = (): void => claimRequests.abort(halt.reason)
     sleep(env, usualPace.stopMs, requests.signal).then(abort, abort)
   })
-  const { access, open, serve } = assembleAccess({ ...parts, signal: requests.signal })
+  const { access, guard, open, serve } = assembleAccess({ ...parts, signal: requests.signal })
   const common = { ...parts, pace: usualPace, store: open(halt) }
   const uploader = new BackupUploader({ ...common, store: open(requests.signal), access, requests })
   const claimStore = options.ephemeral === true ? open(claimRequests.signal) : undefined
@@ -103,7 +106,8 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
             vacancy: new BackupVacancy(common.store, searchWatch),
             survival: new SurvivalWatch({ ...common, uploader }),
             reasonsOf: runtime => [...uploader.reasonsOf(runtime), ...overdueReasons()],
-            problem: () => uploader.status.problem
+            problem: () => uploader.status.problem,
+            checkLocation: namesOthers => checkLocation(common, guard, namesOthers)
           },
     uploader,
     runParts: (disk, hasServed) => ({

@@ -87,6 +87,11 @@ export interface EmbeddedOptions {
   /** With `backupTo`, a new cluster begins by restoring the continuous backup. */
   readonly restoreFromBackup?: boolean | undefined
   /**
+   * With `backupTo`, refuses a location that holds no backup unless `stretto snapshot prepare` has marked it, so that a
+   * mistyped URL cannot begin an empty store.
+   */
+  readonly requirePreparedBackup?: boolean | undefined
+  /**
    * With `ephemeral` and `backupTo`: below three voters, a write is applied and answered only when it is in the backup,
    * so that a killed instance loses nothing.
    */

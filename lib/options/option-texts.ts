@@ -93,6 +93,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
     summary: 'with --backup-to: restore a new cluster from the continuous backup'
   },
   {
+    name: 'require-prepared-backup',
+    placeholder: null,
+    summary: "with --backup-to: refuse an empty location unless 'stretto snapshot prepare' has marked it"
+  },
+  {
     name: 'history',
     placeholder: 'BOUNDS',
     summary: 'history to keep: an age, a log size or both, such as 1h,1GiB (default: limited by --log-max only)'

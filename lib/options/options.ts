@@ -79,6 +79,8 @@ export interface ServerOptions {
   readonly restoreFromBackup: boolean
   /** Below three voters, a write is applied only when it is in the continuous backup. */
   readonly waitForBackup: boolean
+  /** The node uses the location of the backup only if it holds a backup, or an operator has prepared it. */
+  readonly requirePreparedBackup: boolean
   /** Null: history goes back as far as the log. */
   readonly history: HistoryRetention | null
   /** Size of the ballast file, which is deleted when the disk is full; 0 disables it, null derives it from the disk. */
@@ -297,7 +299,7 @@ function readLogMax(values: ReadonlyMap<string, string>): number {
 
 function readBackupOptions(
   values: ReadonlyMap<string, string>
-): Pick<ServerOptions, 'backupTo' | 'keepMs' | 'restoreFromBackup' | 'waitForBackup'> {
+): Pick<ServerOptions, 'backupTo' | 'keepMs' | 'restoreFromBackup' | 'waitForBackup' | 'requirePreparedBackup'> {
   const backupTo = values.get('backup-to') ?? null
   const restoreFromBackup = isOn('restore-from-backup', values)
   if (backupTo !== null) readBackupUrl(backupTo, process.env)
@@ -311,7 +313,9 @@ function readBackupOptions(
   const waitForBackup = isOn('wait-for-backup', values)
   if (waitForBackup && (backupTo === null || !isOn('ephemeral', values)))
     throw usageError`--wait-for-backup requires --ephemeral and --backup-to`
-  return { backupTo, keepMs, restoreFromBackup: restoreFromBackup || isImplied, waitForBackup }
+  const requirePreparedBackup = isOn('require-prepared-backup', values)
+  if (requirePreparedBackup && backupTo === null) throw usageError`--require-prepared-backup requires --backup-to`
+  return { backupTo, keepMs, restoreFromBackup: restoreFromBackup || isImplied, waitForBackup, requirePreparedBackup }
 }
 
 function readHistory(text: string | undefined): HistoryRetention | null {

@@ -32,6 +32,7 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   keepMs: 'keep',
   restoreFromBackup: 'restore-from-copy',
   waitForBackup: 'wait-for-copy',
+  requirePreparedBackup: 'require-prepared-backup',
   history: 'history',
   ballastBytes: 'ballast',
   priority: 'priority',

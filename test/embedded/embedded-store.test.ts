@@ -261,6 +261,7 @@ t.test('the type of the options has all that a node takes', async t => {
     keep: true,
     restoreFromBackup: true,
     waitForBackup: true,
+    requirePreparedBackup: true,
     history: true,
     ballast: true,
     priority: true,

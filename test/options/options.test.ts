@@ -70,6 +70,7 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     keepMs: 604_800_000,
     restoreFromBackup: false,
     waitForBackup: false,
+    requirePreparedBackup: false,
     history: null,
     ballastBytes: null,
     priority: 100,

@@ -66,6 +66,7 @@ class Home {
       keepMs: 604_800_000,
       restoreFromBackup: false,
       waitForBackup: false,
+      requirePreparedBackup: false,
       history: null,
       ballastBytes: 0,
       priority: 100,

@@ -9,6 +9,7 @@ import type { NodeId } from '../../raft/types.ts'
 import type { PeerSecrets } from '../objects/secret-fingerprints.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { BackupAccess } from './backup-access.ts'
+import { LocationGuard } from './location-guard.ts'
 import { introduceWhileLeaderless, Newcomers } from './newcomers.ts'
 import { RelayClient } from './relay-client.ts'
 import { relayIdentity } from './relay-messages.ts'
@@ -29,9 +30,13 @@ export interface RelayNetwork {
   readonly namedAddresses: () => Promise<readonly string[]>
 }
 
-interface AccessParts {
+export interface AccessParts {
   readonly env: Env
-  readonly options: PeerSecrets & { readonly id: NodeId; readonly ephemeral?: boolean }
+  readonly options: PeerSecrets & {
+    readonly id: NodeId
+    readonly ephemeral?: boolean
+    readonly requirePreparedBackup?: boolean
+  }
   /** Opens the store with the credentials and keys of this node. Its requests end when the signal aborts. */
   readonly open: (signal: AbortSignal) => ObjectStore
   readonly relay?: RelayNetwork | undefined
@@ -43,6 +48,7 @@ interface AccessParts {
 
 interface AssembledAccess {
   readonly access: BackupAccess
+  readonly guard: LocationGuard
   /** Opens the store for the other parts of the backup. Its calls go through the relay when necessary. */
   readonly open: AccessParts['open']
   /** Begins to accept the calls of other nodes. */
@@ -51,12 +57,14 @@ interface AssembledAccess {
 
 export function assembleAccess(parts: AccessParts): AssembledAccess {
   const { env, options, relay, runtime, warn, signal } = parts
-  const store = parts.open(signal)
+  const hasCluster = (): boolean => runtime() !== null
+  const guard = new LocationGuard({ env, requiresPrepared: options.requirePreparedBackup === true, hasCluster })
+  const store = guard.protect(parts.open(signal))
   const access: BackupAccess = new BackupAccess({ ...parts, store, probed: () => client?.onProbe(access.outcome!) })
   const openDirect = (until: AbortSignal): ObjectStore =>
-    access.watch(until === signal ? store : parts.open(until), until)
+    access.watch(until === signal ? store : guard.protect(parts.open(until)), until)
   let client: RelayClient | null = null
-  if (relay === undefined || options.ephemeral !== true) return { access, open: openDirect, serve: () => {} }
+  if (relay === undefined || options.ephemeral !== true) return { access, guard, open: openDirect, serve: () => {} }
   const { net, address, seeds } = relay
   const newcomers = new Newcomers(env)
   const identity = relayIdentity(env, options)
@@ -74,12 +82,13 @@ export function assembleAccess(parts: AccessParts): AssembledAccess {
     url: store.url,
     address,
     addresses: async () => [...(await relay.namedAddresses()), ...others()],
-    hasCluster: () => runtime() !== null,
+    hasCluster,
     warn,
     signal
   })
   return {
     access,
+    guard,
     open: until => client.route(openDirect(until), until),
     serve: () => {
       serveRelay({ net: net(), address, identity, store: openDirect(signal), access, newcomers, others, signal })

@@ -4,6 +4,7 @@
 //    owner/GENERATION                                                   the record of lineage (`lineage.ts`)
 //    restoring                                                          which founder restores the newest cluster
 //    handover                                                           an instance with visitors asks for the backup
+//    prepared                                                           an operator has chosen this location
 //    probe-RANDOM                                                       a node tests its access, and removes it again
 //    CLUSTER/GENERATION/head                                            the owner's sign of life
 //    CLUSTER/GENERATION/state/INDEX-TIME-REVISION-CHAIN-BYTES-RANDOM/PART    a full backup; its last part has `-end`
@@ -25,6 +26,7 @@ export const ownerDirectory = 'owner'
 export const newestName = 'newest'
 export const restoreMarkName = 'restoring'
 export const handoverName = 'handover'
+export const preparedName = 'prepared'
 /** The objects that only help nodes to coordinate. The backup stays complete if they are lost. */
 export const hintNames: readonly string[] = [newestName, restoreMarkName, handoverName]
 

@@ -204,7 +204,7 @@ function clusterToRestore(lineage: Lineage, { node, metadataStore }: NodeRuntime
 }
 
 /** Retries `attempt` with growing pauses, except after an error that only the operator or the supervisor can handle. */
-async function retried<T>(
+export async function retried<T>(
   parts: ColdStartParts,
   attempt: () => Promise<T>,
   consequence = 'the new cluster waits for its backup'

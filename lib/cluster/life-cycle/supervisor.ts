@@ -11,6 +11,7 @@
 //   still reports is ignored, so a late answer cannot affect the next run.
 
 import type { EphemeralBackup } from '../../backup/continuous-backup.ts'
+import { namesOthers } from '../../backup/lease/names-others.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -42,7 +43,7 @@ import { SearchTasks } from './search.ts'
 
 export type SupervisorOptions = LifeOptions &
   ClusterAccessOptions &
-  NodeRuntimeOptions & { readonly mayStandBy?: boolean }
+  NodeRuntimeOptions & { readonly mayStandBy?: boolean; readonly requirePreparedBackup?: boolean }
 
 /** The parts of each run that the server or the simulator supplies. */
 export type RunParts = Omit<
@@ -152,7 +153,12 @@ export class Supervisor {
   get reasons(): readonly string[] {
     const { phase } = this
     if (phase.name === 'serving') return this.#parts.backup?.()?.reasonsOf(phase.run) ?? []
-    return phaseReasons(this.#options, phase)
+    return [...phaseReasons(this.#options, phase), ...(phase.name === 'opening' ? this.#backupProblems : [])]
+  }
+
+  get #backupProblems(): readonly string[] {
+    const problem = this.#parts.backup?.()?.problem() ?? null
+    return problem === null ? [] : [problem]
   }
 
   /**
@@ -164,8 +170,7 @@ export class Supervisor {
     if (phase.name !== 'joining' && phase.name !== 'standby')
       return buildReadiness({ runtime: this.runtime, reasons: this.reasons, placementReason: this.placementReason })
         .reasons
-    const problem = this.#parts.backup?.()?.problem() ?? null
-    return [...phaseReasons(this.#options, { ...phase, obstacle: null }), ...(problem === null ? [] : [problem])]
+    return [...phaseReasons(this.#options, { ...phase, obstacle: null }), ...this.#backupProblems]
   }
 
   /**
@@ -352,8 +357,9 @@ export class Supervisor {
         wantedVoters: options.dnsCluster?.members ?? null,
         warn,
         counters: this.counters,
-        enterCluster: entry =>
-          new Promise((settle, reject) => {
+        enterCluster: async entry => {
+          if (options.requirePreparedBackup === true) await this.#parts.backup?.()?.checkLocation(namesOthers(options))
+          return new Promise((settle, reject) => {
             if (this.phase.name !== 'opening' && this.phase.name !== 'restoring') return reject(stoppedError())
             const shared = { addresses: this.addresses, access: this.#access, standing: this.#standing }
             attempt.search = new SearchTasks({
@@ -369,7 +375,8 @@ export class Supervisor {
               settle
             })
             report({ kind: 'no-cluster' })
-          }),
+          })
+        },
         listsOtherCluster: async clusterId => {
           const listed = await this.#access.clusterAt(this.addresses.all, attempt.closed.signal)
           return listed !== null && listed !== clusterId
