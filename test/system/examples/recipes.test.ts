@@ -49,7 +49,12 @@ class Instance {
 
 async function setUp(t: Test, name: string) {
   const page = readFileSync(join(root, `docs/guides/${name}.md`), 'utf8')
-  const directory = t.testdir({ 'app.mjs': /```js app.mjs\n(.*?)```/s.exec(page)![1]!, hosts: '', backup: {} })
+  const directory = t.testdir({
+    'app.mjs': /```js app.mjs\n(.*?)```/s.exec(page)![1]!,
+    hosts: '',
+    backup: {},
+    bakcup: {}
+  })
   // The package of the repository would also answer to the name `stretto`.
   writeFileSync(join(directory, 'package.json'), '{}')
   mkdirSync(join(directory, 'node_modules/stretto'), { recursive: true })
@@ -91,21 +96,29 @@ async function setUp(t: Test, name: string) {
       t.teardown(() => instance.stop('SIGKILL'))
       return instance
     },
-    /** Runs the block of the page that contains `words`, or else `words` itself. */
-    run(words: string): Promise<{ readonly code: unknown; readonly out: string }> {
+    /** Runs the block of the page that contains `words`, or else `words` itself. `before` precedes it. */
+    run(words: string, before = ''): Promise<{ readonly code: unknown; readonly out: string }> {
       const blocks = Array.from(page.matchAll(/```sh\n(.*?)```/gs), ([, block]) => block!)
       const script = (blocks.find(block => block.includes(words)) ?? words).replaceAll(
         'npx stretto',
         'node node_modules/stretto/bin/stretto.js'
       )
       return new Promise(resolve =>
-        execFile('nsenter', argumentsOf('10-0-0-99', script), { env }, (error, out, err) =>
+        execFile('nsenter', argumentsOf('10-0-0-99', before + script.trimStart()), { env }, (error, out, err) =>
           resolve({ code: error?.code ?? 0, out: out + err })
         )
       )
     }
   }
 }
+
+const mistyped = { BACKUP_URL: 'file:///mnt/bakcup' }
+const unprepared = /stretto snapshot prepare file:\/\/\/mnt\/bakcup/
+const withCertificate =
+  'export STRETTO_TLS_CA=certs/ca.crt STRETTO_TLS_CERT=certs/client.crt STRETTO_TLS_KEY=certs/client.key\n'
+const typedPassword = 'echo a-long-password | '
+/** Like the console, this command has neither a certificate nor the peer secret. */
+const readAsOperator = 'STRETTO_PASSWORD=a-long-password npx stretto get visits --user operator --endpoints'
 
 const areReady = (instances: readonly Instance[]) => Promise.all(instances.map(each => each.passes('/ready')))
 
@@ -117,24 +130,36 @@ async function visit(instance: Instance): Promise<number> {
 t.test('three machines with disks', { skip: noContainers }, async t => {
   const site = await setUp(t, 'three-machines')
   t.match(await site.run('stretto certs'), { code: 0 })
-  const start = (n: number) =>
-    site.start(`10-0-0-${n}`, { NODE_ID: `n${n}`, DATA_DIR: `data/n${n}`, ZONE: `zone-${n}` })
-  let instances = [1, 2, 3].map(start)
+  t.match(await site.run('snapshot prepare'), { code: 0 })
+  const start = (n: number, more = {}) =>
+    site.start(`10-0-0-${n}`, { NODE_ID: `n${n}`, DATA_DIR: `data/n${n}`, ZONE: `zone-${n}`, ...more })
+  let instances = [1, 2, 3].map(n => start(n))
   await areReady(instances)
   const first = await visit(instances[0]!)
   t.match(await site.run('stretto status'), { code: 0, out: /"criticalZones":\[\]/ })
   const stranger = await site.run('npx stretto get visits --endpoints 10.0.0.1:7001 --tls-ca certs/ca.crt')
   t.match(stranger, { code: 7 }, 'a stranger is refused')
+  t.match(await site.run('user add', withCertificate + typedPassword), { code: 0 })
+  t.match(
+    await site.run(`${readAsOperator} 10.0.0.1:7001 --tls-ca certs/ca.crt`),
+    { code: 0 },
+    'the operator can log in'
+  )
 
   await instances[0]!.stop('SIGKILL')
   const second = await visit(instances[1]!)
   t.ok(second > first, 'two instances serve')
+  const wrong = start(1, mistyped)
+  const check = () => site.run('npx stretto wait-ready --timeout 1s --endpoints 10.0.0.1:7001', withCertificate)
+  await until('wait-ready names the mistyped URL', async () => unprepared.test((await check()).out))
+  t.equal(await wrong.get('/ready'), null)
+  await wrong.stop()
   const listed = 'STRETTO_BACKUP_KEY=$BACKUP_KEY npx stretto snapshot list $BACKUP_URL'
   await until('a full backup', async () => (await site.run(listed)).code === 0)
   t.same(await Promise.all(instances.slice(1).map(each => each.stop())), [0, 0])
 
   rmSync(join(site.directory, 'data'), { recursive: true })
-  instances = [1, 2, 3].map(start)
+  instances = [1, 2, 3].map(n => start(n))
   await areReady(instances)
   t.ok((await visit(instances[2]!)) > second, 'new disks begin with the backup')
 })
@@ -144,12 +169,18 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
   const list = (...hosts: number[]): void =>
     writeFileSync(join(site.directory, 'hosts'), hosts.map(n => `10.0.0.${n} shop.internal\n`).join(''))
   const start = (n: number) => site.start(`10-0-0-${n}`)
+  t.match(await site.run('snapshot prepare'), { code: 0 })
   list(1, 2, 3)
   const blue = [1, 2, 3].map(start)
   await areReady(blue)
   const first = await visit(blue[0]!)
   t.match(await site.run('stretto status'), { code: 0, out: /10-0-0-3/ })
   t.match(await site.run('npx stretto get visits --endpoints ws://10.0.0.1:7001'), { code: 7 }, 'a stranger is refused')
+  t.match(await site.run('user add', typedPassword), { code: 0 })
+  t.match(await site.run(`${readAsOperator} ws://shop.internal:7001`), { code: 0 }, 'the operator can log in')
+
+  list(1, 2, 3, 6)
+  await t.rejects(site.start('10-0-0-6', mistyped).passes('/ready'), { message: unprepared })
 
   list(1, 2, 3, 4)
   const green = start(4)
