@@ -197,9 +197,11 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
 
 t.test('one container that scales to zero', { skip: noContainers }, async t => {
   const site = await setUp(t, 'one-container')
+  t.match(await site.run('snapshot prepare'), { code: 0 })
   const first = site.start('10-0-0-1')
   await first.passes('/live')
   const before = await visit(first)
+  await t.rejects(site.start('10-0-0-3', mistyped).passes('/live'), { message: unprepared })
   await first.stop('SIGKILL')
 
   const second = site.start('10-0-0-2')
