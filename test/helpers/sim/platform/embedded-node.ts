@@ -69,6 +69,9 @@ export class SimServer implements ControlledServer, OwnNode {
     }
     node.start()
     this.#service = node.clientService
+    // Only one container that checks its location can take long to start.
+    const { requirePreparedBackup, dnsCluster, cluster } = node.parts.options!
+    if (requirePreparedBackup === true && dnsCluster === null && cluster!.size === 1) await node.started
   }
 
   stop(): Promise<void> {

@@ -13,9 +13,10 @@ import { check } from '../../../../lib/sim/oracle/violation.ts'
 import type { SimBucket } from '../object-store.ts'
 import { Application, type ApplicationParts, applicationHostOf } from './application.ts'
 import { type BackupTerms, backupInto } from './instance-backup.ts'
+import { type LocationDefect, setLocationDefect } from './location-defects.ts'
 import type { SimulatedDns } from './simulated-dns.ts'
 
-export type Defect = 'credentials' | 'key'
+export type Defect = 'credentials' | 'key' | LocationDefect
 
 /** What a deploy can change. */
 export interface Release {
@@ -36,6 +37,7 @@ export interface Traits {
   readonly keepsDisk?: boolean
   readonly waitForBackup?: boolean
   readonly isEncrypted?: boolean
+  readonly requirePreparedBackup?: boolean
   /** Absent: the node is the whole process, as with `stretto start`. */
   readonly program?: Pick<ApplicationParts, 'recordWrite'> & { readonly log: (line: string) => void }
   /** Id -> address of the nodes in `--cluster`. Absent: the option names DNS. */
@@ -140,6 +142,7 @@ export class Instance {
     this.wasReady = false
     this.isStopped = false
     this.hasRestored = false
+    setLocationDefect(this.traits.bucket, this.node.host, this.release.defect)
     this.commitAtStart = this.#cluster.checks.commit
     this.#cluster.memoryNetwork.silent.delete(this.address)
     const { node } = this
@@ -259,6 +262,7 @@ export class Instance {
       learner,
       ephemeral: backup?.isEphemeral === true,
       backupTo: backup && 's3://simulated',
+      requirePreparedBackup: this.traits.requirePreparedBackup === true,
       peerSecret: bytesOf(secret),
       oldPeerSecret: oldSecret === null ? null : bytesOf(oldSecret),
       tls: null,

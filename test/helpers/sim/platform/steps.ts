@@ -1,6 +1,7 @@
 // What a platform does in a run, as data: drawn from a seed, and shrunk by leaving steps out.
 import { Random } from '../../../../lib/base/random.ts'
 import type { Defect } from './instance.ts'
+import { withLocationDefects } from './location-defects.ts'
 import { drawStorm, type Storm } from './storm-events.ts'
 import { drawTraffic, type Traffic } from './traffic-switches.ts'
 
@@ -83,6 +84,8 @@ export interface PlatformCase {
   readonly isEphemeral: boolean
   /** The instances have a continuous backup although their disks stay. */
   readonly hasBackup?: boolean
+  /** The location of the backup is prepared, and the instances require that. */
+  readonly isPrepared?: boolean
   /** The backup has a key. */
   readonly isEncrypted?: boolean
   /** The instances run the program of the recipes, instead of only a node. */
@@ -141,7 +144,7 @@ function withRecipe(drawn: PlatformCase): PlatformCase {
           stopsOld: random.chance(0.6)
         }
   const steps = drawn.steps.map(step => (random.chance(0.3) ? drawFault() : step))
-  return { ...drawn, isEmbedded: true, hasBackup: true, isEncrypted: true, steps }
+  return withLocationDefects({ ...drawn, isEmbedded: true, hasBackup: true, isEncrypted: true, steps })
 }
 
 export function drawStormCase(seed: number, stepCount = 3): PlatformCase {
