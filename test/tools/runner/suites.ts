@@ -45,7 +45,7 @@ const rotatingFiles = [
   'system/deploy/kube-apiserver system/deploy/kubernetes system/deploy/prometheus',
   'system/abort system/browser system/cli system/console system/faults system/full-disk system/history',
   'system/lost-disks system/malformed-traffic system/overload offline/recover offline/repair offline/salvage',
-  'system/examples/recipes server/conversion-space sim/simulate',
+  'system/compat/recipes system/examples/recipes server/conversion-space sim/simulate',
   'bench/bench bench/full-log system/deploy/container system/deploy/dns system/examples/bullmq-faults',
   'system/package/surroundings'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
