@@ -3,9 +3,10 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
 import { claimRefusal } from '../../lib/backup/lease/claim-refusal.ts'
-import { readBackupHead, readLineage } from '../../lib/backup/objects/lineage.ts'
+import { readBackupHead, readLineage, writeBackupHead } from '../../lib/backup/objects/lineage.ts'
 import { openBackupStore } from '../../lib/backup/open-backup-store.ts'
-import { jsonMachine, startNode } from '../../lib/embedded/embed.ts'
+import { planNewest } from '../../lib/backup/restore/restore-plan.ts'
+import { jsonMachine, type StateContext, startNode } from '../../lib/embedded/embed.ts'
 import { createMachineServer } from '../../lib/embedded/local-server.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
@@ -18,8 +19,9 @@ const open = (url: string) => openBackupStore(url, [null], new AbortController()
 
 function counter(version: number) {
   let count = 0
-  const load = (saved: number) => void (count = saved)
-  return jsonMachine({ version, apply: () => ++count, query: () => count, save: () => count, load })
+  const load = (saved: { count: number }) => void (count = saved.count)
+  const save = (context?: StateContext) => ({ count, version: context?.version })
+  return jsonMachine({ version, apply: () => ++count, query: () => count, save, load })
 }
 
 for (const mode of [{ ephemeral: true, waitForBackup: true }, { restoreFromBackup: true }]) {
@@ -45,7 +47,7 @@ for (const mode of [{ ephemeral: true, waitForBackup: true }, { restoreFromBacku
     const options = await locateNode({ flags: { ...flags, ephemeral: 'ephemeral' in mode }, env: {}, directory })
     const { server: older } = createMachineServer(counter(1), undefined, options, silentLog)
     older.start().catch(() => {})
-    const reason = /needs machine version 2, but this release supports only up to 1: deploy the newer release again/
+    const reason = /needs machine version 2, but this node supports only up to 1: deploy the newer code again/
     t.ok(await eventually(() => reason.test(older.status().reasons.join())))
     await older.stop()
     t.equal((await readLineage(store)).length, 2, 'it has claimed no generation')
@@ -53,6 +55,35 @@ for (const mode of [{ ephemeral: true, waitForBackup: true }, { restoreFromBacku
     t.equal(await serve(2), 3)
     const owner = (await readLineage(store)).at(-1)!
     t.match(claimRefusal(backupTo, owner, null, { machineVersionMax: 1 }), reason, 'a claim inherits the version')
+  })
+}
+
+for (const way of ['by hand', 'from a backup that names no version'] as const) {
+  t.test(`an older machine that is restored ${way} uploads no part of the data`, async t => {
+    const directory = t.testdir({ backup: {} })
+    const backupTo = pathToFileURL(join(directory, 'backup')).href
+    const store = open(backupTo)
+    const start = async (version: number, name: string) => {
+      const options = { listen: '127.0.0.1:0', ballast: '0', backupTo, ephemeral: true, waitForBackup: true }
+      const node = await startNode({ ...options, dataDir: join(directory, name), machine: counter(version) })
+      t.teardown(() => node.stop())
+      return node
+    }
+    const newer = await start(2, 'newer')
+    t.ok(await eventually(() => newer.status().machineVersion === 2))
+    await newer.propose('null', { timeout: '30s' })
+    await newer.stop()
+    const owner = (await readLineage(store)).at(-1)!
+    const head = (await readBackupHead(store, owner))!
+    if (way === 'by hand') await runCommand(['snapshot', 'restore', backupTo, '--data-dir', join(directory, 'older')])
+    else await writeBackupHead(store, owner, { ...head, machineVersion: undefined })
+
+    const older = await start(1, 'older')
+    t.ok(await eventually(() => older.status().reasons.join().includes('machine version 2 is active')))
+    await older.stop()
+    const lineage = await readLineage(store)
+    if (way === 'by hand') t.equal(lineage.length, 1, 'it has claimed no generation')
+    t.ok((await planNewest(store, lineage, lineage.at(-1)!)).index >= head.promised, 'a restore reaches every write')
   })
 }
 
@@ -67,7 +98,7 @@ t.test('the store neither claims nor restores the backup of a later release', as
     claimRefusal(url, owner, { ...(await readBackupHead(store, owner))!, secrets: undefined }, {})
   t.equal(await refusal(), null)
   await cluster.client().cluster.activateVersion(5, { timeout: '30s' })
-  t.match(await refusal(), /needs machine version 5, but this release supports only up to 4/)
+  t.match(await refusal(), /needs machine version 5, but this node supports only up to 4/)
   await cluster.node('n1').stop()
   const restored = await runCommand(['snapshot', 'restore', url, '--data-dir', join(shared, 'restored')])
   t.match(restored, { code: 2, err: /the data need machine version 5, but this release supports only up to 4/ })

@@ -19,8 +19,8 @@ export function claimRefusal(
   if (hasOtherSecret(head, owner.cluster, claimant)) return otherSecretReason(url, owner)
   const [needed, supported] = [neededVersion(owner, head), claimant.machineVersionMax ?? kvVersionMax]
   if (needed <= supported) return null
-  const advice = 'deploy the newer release again, or restore a moment before that version'
-  return `${url} needs machine version ${needed}, but this release supports only up to ${supported}: ${advice}`
+  const advice = 'deploy the newer code again, or restore a moment before it was deployed'
+  return `${url} needs machine version ${needed}, but this node supports only up to ${supported}: ${advice}`
 }
 
 export function otherSecretReason(url: string, { cluster }: Generation): string {

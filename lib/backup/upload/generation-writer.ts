@@ -16,6 +16,7 @@ import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { ServerMachine } from '../../node/server-machine.ts'
 import { clusterTimeOf } from '../../protocol/block.ts'
 import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../raft/types.ts'
+import { readClusterOrigin } from '../../state/cluster-origin.ts'
 import { readLogId } from '../../storage/log/log.ts'
 import { freezeBackup, type OpenBackup } from '../full/create-backup.ts'
 import { chainsDiffer } from '../objects/catalog.ts'
@@ -80,6 +81,15 @@ export async function contradicts(runtime: NodeRuntime, { positions }: Survey): 
 /** Reads the chain value, the running checksum of the log, at `index`. Returns null unless a block ends there. */
 export async function chainAt({ log }: NodeRuntime, index: Index): Promise<number | null> {
   return (await toPromise<ChainedLogId | null>(done => readLogId(log, index, done)))?.chain ?? null
+}
+
+/**
+ * The first index at which a node has all the data with which its cluster began. An application's machine is restored
+ * as an older state and a log, which it executes only in the running node, or never if it lacks the machine version.
+ * A full backup from before this index would hide the rest of those data from the next restore.
+ */
+export function firstCompleteIndex({ replicatedMachine }: NodeRuntime): Index {
+  return Math.max(1, readClusterOrigin(replicatedMachine.settings)?.index ?? 0)
 }
 
 /** The uploads of one node into one generation. */
@@ -148,6 +158,7 @@ export class GenerationWriter {
 
   get isStateDue(): boolean {
     const { pace, options, wallTime } = this.#parts
+    if (this.runtime.node.applied < firstCompleteIndex(this.runtime)) return false
     if (this.needsState || this.#state === null) return true
     const { time, bytes } = this.#state
     // Only a full backup with the names of an earlier release has no size. It is replaced, so that surveys no longer

@@ -14,7 +14,7 @@ import { followLog, listLogs } from '../objects/catalog.ts'
 import { type Generation, readGeneration, unlessCorrupt } from '../objects/lineage.ts'
 import { shortWaits } from '../pace.ts'
 import { claimBackup, type GenerationClaim, isOtherHistory } from './generation-claim.ts'
-import { chainAt, GenerationWriter } from './generation-writer.ts'
+import { chainAt, firstCompleteIndex, GenerationWriter } from './generation-writer.ts'
 import { type LeaderUploads, replicatedIndex, type UploadParts } from './leader-uploads.ts'
 import { type KnownEnd, type SurveyScope, surveyGeneration } from './survey.ts'
 
@@ -50,11 +50,11 @@ export class LastUpload {
   async send(isComplete = false): Promise<GenerationWriter | null> {
     const { times, wallTime, sampleClock, leadership } = this.#parts
     const runtime = this.#runtime
-    if (this.#end === 0) return null
+    if (this.#end < firstCompleteIndex(runtime)) return null
     let writer = await this.#open(isComplete)
     if (writer !== null && (writer.restorable?.index ?? 0) < this.#end) this.isKept = false
     if (writer?.needsState === true) {
-      if (runtime.node.applied === 0) return null
+      if (runtime.node.applied < firstCompleteIndex(runtime)) return null
       await leadership()?.fullBackup
       writer = await this.#open()
       if (writer?.needsState === true) {

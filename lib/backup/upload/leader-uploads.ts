@@ -15,7 +15,7 @@ import { awaitReadIndex } from '../full/create-backup.ts'
 import { type BackupLeaseTerms, waitsForUploads } from '../lease/backup-lease.ts'
 import { shortWaits } from '../pace.ts'
 import { claimBackup, type GenerationClaimParts, surveyClaimed } from './generation-claim.ts'
-import { GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
+import { firstCompleteIndex, GenerationWriter, type GenerationWriterParts } from './generation-writer.ts'
 import type { HeadKeeper } from './head-keeper.ts'
 import type { RecordTimes } from './record-times.ts'
 import { removeOldObjects } from './retention.ts'
@@ -177,11 +177,12 @@ export class LeaderUploads {
 
   /**
    * Resolves with the index up to which the log may be uploaded. If the backup is still empty, it first waits until the
-   * node has applied a record, because there is no state for a full backup before that.
+   * node has a state for a full backup, so that it claims no generation that it cannot fill.
    */
   async #awaitUploadable(): Promise<Index> {
     const { env, pace, heads } = this.#parts
-    while (heads.lease!.keptIndex === null && this.runtime.node.applied === 0 && this.isCurrent && !this.#isPaused)
+    const first = firstCompleteIndex(this.runtime)
+    while (heads.lease!.keptIndex === null && this.runtime.node.applied < first && this.isCurrent && !this.#isPaused)
       await sleep(env, shortWaits(pace).firstRecordPollMs)
     return replicatedIndex(this.runtime)
   }

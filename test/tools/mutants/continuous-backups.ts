@@ -116,7 +116,7 @@ export const continuousBackups: readonly Mutant[] = [
   }),
   acrossClusters('uploads-at-a-stop-only-as-leader', {
     file: 'lib/backup/upload/last-upload.ts',
-    find: 'if (this.#end === 0) return null',
+    find: 'if (this.#end < firstCompleteIndex(runtime)) return null',
     replace: "if (runtime.node.raft.status.role !== 'leader') return null"
   }),
   acrossClusters('repeats-revisions-after-a-second-restore', {
