@@ -25,7 +25,11 @@ class Harness {
   /** What is in force at the commit index. */
   committed: Membership
 
-  constructor(inner: Versioning = {}, backup?: Pick<BackupGate, 'namedVersion' | 'writeHead' | 'access'>) {
+  constructor(
+    inner: Versioning = {},
+    backup?: Pick<BackupGate, 'namedVersion' | 'writeHead' | 'access'>,
+    isEphemeral = true
+  ) {
     const { raft, machine } = this
     raft.status.membership = membershipOf([1, 2, 3], null, [4])
     this.committed = raft.status.membership
@@ -34,6 +38,7 @@ class Harness {
       raft,
       machine: Object.assign(machine, { inner }),
       backup,
+      isEphemeral,
       warn: line => this.lines.push(line),
       halted: error => this.halted.push(error)
     })
@@ -215,6 +220,7 @@ t.test(
   async t => {
     const backup = { namedVersion: 0, access: null, writeHead: () => {} }
     t.equal(new Harness({ automaticVersionMax: 2 }, backup).offer([1, 2], [1, 2]).ordered, 2)
+    t.equal(new Harness({}, backup, false).offer([1, 2], [1, 2]).ordered, 2, 'nor any on nodes with disks')
     const { upgrade, lines } = new Harness({}, backup).offer([1, 2], [1, 2])
     t.same(
       [5_000, 6_999, 7_000].map(now => upgrade.recordToPropose(now) !== null),

@@ -29,6 +29,7 @@ interface VersionUpgradeParts extends Pick<NodeContext, 'raft' | 'warn'> {
     readonly inner: Versioning
   }
   readonly backup?: Pick<BackupGate, 'namedVersion' | 'writeHead' | 'access'> | undefined
+  readonly isEphemeral?: boolean
   /** This node stops applying: waiting reads fail with this error. */
   readonly halted: (refusal: StrettoError) => void
 }
@@ -208,7 +209,7 @@ export class VersionUpgrade {
 
   /** Logs a rise on demand, and has the backup name the version. Returns true once the version may be proposed. */
   #announce(version: number, now: number): boolean {
-    const { raft, machine, backup, warn } = this.#parts
+    const { raft, machine, backup, warn, isEphemeral = false } = this.#parts
     const isAutomatic = version <= this.#automaticMax
     // Every release that reads the version in a head supports the automatic versions of the key-value store.
     if (isAutomatic && machine.inner.automaticVersionMax !== undefined) return true
@@ -224,8 +225,9 @@ export class VersionUpgrade {
       backup?.writeHead()
     }
     if (backup === undefined || backup.namedVersion >= version) return true
-    // A bucket that is down must not hold up the deploy of an application's own machine.
-    return isAutomatic && now - this.#announced.at >= patienceMs
+    // A bucket that is down must not hold up the deploy of an application's own machine. Nodes with disks do not wait
+    // at all: they serve before they have reached the bucket, and a rollback starts them from their disks.
+    return isAutomatic && (!isEphemeral || now - this.#announced.at >= patienceMs)
   }
 
   #causeOf(version: number): string {
