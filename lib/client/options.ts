@@ -176,8 +176,8 @@ export interface TransactRangeOptions extends Bounds {
 /** Options of `connect`. */
 export interface ClientOptions<V = string> {
   /**
-   * `utf8`, `json`, `bytes`, or an object with `encode(value)` and `decode(bytes)`. In Node, the values of `bytes` may
-   * share a pooled buffer, like those of `Buffer.from`.
+   * `utf8`, `json`, `bytes`, or an object with `encode(value)` and `decode(bytes)`. Each value of `bytes` has a
+   * buffer of its own.
    * @defaultValue `'utf8'`
    */
   readonly valueEncoding?: 'utf8' | 'json' | 'bytes' | Codec<V> | undefined
