@@ -8,6 +8,8 @@ import type { ServerOptions } from '../options/options.ts'
 import { type AccessParts, assembleAccess, type RelayNetwork } from './access/assemble-access.ts'
 import type { LastBackup } from './full/last-backup.ts'
 import { BackupVacancy } from './lease/backup-vacancy.ts'
+import type { HandoverOptions } from './lease/handover-request.ts'
+import { type NamingOptions, namesOthers } from './lease/names-others.ts'
 import { OwnerWatch } from './lease/owner-watch.ts'
 import { openBackupStore } from './open-backup-store.ts'
 import { usualPace } from './pace.ts'
@@ -27,7 +29,7 @@ export interface EphemeralBackup {
   /** Why this node cannot use the backup; null if it can. */
   readonly problem: () => string | null
   /** See `start/check-location.ts`. */
-  readonly checkLocation: (namesOthers: boolean) => Promise<void>
+  readonly checkLocation: () => Promise<void>
 }
 
 export interface ContinuousBackup {
@@ -53,7 +55,11 @@ interface NodeAccess
 }
 
 interface ContinuousBackupParts extends NodeAccess, Pick<BackupUploaderParts, 'wallTime' | 'completed'> {
-  readonly options: ColdStartParts['options'] & BackupUploaderParts['options'] & AccessParts['options']
+  readonly options: ColdStartParts['options'] &
+    BackupUploaderParts['options'] &
+    AccessParts['options'] &
+    NamingOptions &
+    HandoverOptions
   /** Opens the store with requests that end when the signal aborts. */
   readonly open: (signal: AbortSignal) => ObjectStore
 }
@@ -89,7 +95,8 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
   const common = { ...parts, pace: usualPace, store: open(halt) }
   const uploader = new BackupUploader({ ...common, store: open(requests.signal), access, requests })
   const claimStore = options.ephemeral === true ? open(claimRequests.signal) : undefined
-  const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, { isEphemeral: true, claimant: options })
+  const terms = { isEphemeral: true, isIsolated: !namesOthers(options), claimant: options }
+  const searchWatch = claimStore && new OwnerWatch(claimStore, env, usualPace, terms)
   const origin = new ColdStart({ ...common, alone: claimStore && { watch: searchWatch!, claimStore } })
   // A restore reads every generation since the last full backup, so a series of short-lived instances makes restores
   // ever longer. Platforms keep an instance alive until it is ready, so delaying readiness gives it time for a full
@@ -103,11 +110,11 @@ export function assembleContinuousBackup(parts: ContinuousBackupParts): Continuo
       searchWatch === undefined
         ? null
         : {
-            vacancy: new BackupVacancy(common.store, searchWatch),
+            vacancy: new BackupVacancy(common.store, searchWatch, options.handoverInstance),
             survival: new SurvivalWatch({ ...common, uploader }),
             reasonsOf: runtime => [...uploader.reasonsOf(runtime), ...overdueReasons()],
             problem: () => uploader.status.problem,
-            checkLocation: namesOthers => checkLocation(common, guard, namesOthers)
+            checkLocation: () => checkLocation(common, guard, namesOthers(options))
           },
     uploader,
     runParts: (disk, hasServed) => ({

@@ -61,9 +61,12 @@ export const intervals = {
   silenceIfReplaced: 1.5,
   /**
    * The silence that an observer waits for once it has seen the owner write. A cluster that waits for weeks beside a
-   * running owner must not take over during the owner's first short outage.
+   * running owner must not take over during the owner's first short outage. This does not apply to an ephemeral node
+   * that names no other nodes, because it waits only during a deploy, and its visitors would time out.
    */
-  silenceOnceSeen: 15
+  silenceOnceSeen: 15,
+  /** How long other instances leave a free backup to the one that has asked for it. */
+  reservation: 3
 }
 
 /**

@@ -41,7 +41,8 @@ export interface ReadyOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** `ready` asks the node at intervals that double up to this. */
+/** `ready` asks the node at intervals that double between these two. */
+const readyPollMsMin = 2
 const readyPollMsMax = 100
 
 /** A running node in this process: what `startStore` and `startNode` have in common. */
@@ -102,7 +103,7 @@ export class EmbeddedServer implements AsyncDisposable {
     const { timeout, signal } = options
     const timeoutMs = timeout === undefined ? Infinity : parseMs(timeout, 'timeout', Infinity)
     const deadline = performance.now() + timeoutMs
-    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, readyPollMsMax)) {
+    for (let pauseMs = readyPollMsMin; ; pauseMs = Math.min(2 * pauseMs, readyPollMsMax)) {
       const { ready, reasons } = await readinessOf(this.#server)
       signal?.throwIfAborted()
       if (this.#end !== null) throw this.#end
@@ -112,9 +113,16 @@ export class EmbeddedServer implements AsyncDisposable {
         throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied' })
       }
       this.#wait.begin()
+      if (pauseMs === readyPollMsMin) this.onWait()
       await sleep(pauseMs)
     }
   }
+
+  /**
+   * Called once for each call of `ready` that has to wait.
+   * @internal
+   */
+  protected onWait(): void {}
 
   /**
    * Calls `listener` when the known leader changes (`leader`), or when this node has stopped with an error (`ended`).

@@ -69,9 +69,10 @@ export class OwnNodeSession extends KvSessionClient {
     this.context.seenRevision = 0
   }
 
-  override attempt<T>(call: () => Promise<T>): Promise<T> {
+  /** Each call begins with this check, and so does each range and watch. */
+  override refuseIfClosed(): void {
     this.onCall?.()
-    return super.attempt(call)
+    super.refuseIfClosed()
   }
 
   override get isIdle(): boolean {

@@ -30,12 +30,13 @@ interface StoreServer extends LinkedServer {
  * @throws UsageError
  */
 export async function createStoreServer(thread: unknown, options: ServerOptions, log: NodeLog): Promise<StoreServer> {
-  const createServer = (): Promise<StoreServer> => createNode(thread, options, log)
-  const first = await createServer()
   const { ephemeral, backupTo } = options
-  if (!ephemeral || backupTo === null || namesOthers(options)) return first
+  if (!ephemeral || backupTo === null || namesOthers(options)) return createNode(thread, options, log)
+  const nodeOptions = { ...options, backupTo, handoverInstance: realEnv().random(0x1_0000_0000) }
+  const createServer = (): Promise<StoreServer> => createNode(thread, nodeOptions, log)
+  const first = await createServer()
   const { withHandover } = await import('./handover/with-handover.ts')
-  const handover = withHandover(first, createServer, { ...options, backupTo }, log)
+  const handover = withHandover(first, createServer, nodeOptions, log)
   return { ...first, server: handover, links: handover, handover }
 }
 

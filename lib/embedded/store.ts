@@ -7,7 +7,8 @@ import type { ClientOptions } from '../client/options.ts'
 import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
 import type { ControlledServer } from './controlled-server.ts'
 import { logOrDefault } from './default-log.ts'
-import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
+import { EmbeddedServer, type StopOptions, startEmbedded } from './embedded-server.ts'
+import type { HandoverServer } from './handover/handover-server.ts'
 import type { EmbeddedOptions } from './options.ts'
 import { OwnNodeSession } from './own-node-session.ts'
 import { readEmbeddedOptions } from './read-options.ts'
@@ -126,7 +127,7 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
     if (options.thread === true && options.log === undefined) reportOnStderr(`startStore: ${text}`)
     log.warn({ event: 'finding' }, text)
   }
-  return new EmbeddedStore(server, db, wait, codec)
+  return new EmbeddedStore(server, db, wait, codec, handover)
 }
 
 /** @internal */
@@ -149,13 +150,34 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
   readonly db: Client<V>
   readonly #session: OwnNodeSession
   readonly #codec: LatestCodec<V> | null
+  readonly #handover: HandoverServer | undefined
 
   /** @internal */
-  constructor(server: ControlledServer, client: StoreClient<V>, wait: WaitReport, codec: LatestCodec<V> | null) {
+  constructor(
+    server: ControlledServer,
+    client: StoreClient<V>,
+    wait: WaitReport,
+    codec: LatestCodec<V> | null,
+    handover?: HandoverServer
+  ) {
     super(server, client.session, wait)
     this.db = client
     this.#session = client.session
     this.#codec = codec
+    this.#handover = handover
+  }
+
+  override async stop(options: StopOptions = {}): Promise<void> {
+    if (options.after !== undefined && this.#handover !== undefined) await this.#handover.awaitReturn()
+    return super.stop(options)
+  }
+
+  /**
+   * A program that waits for the node needs the backup as much as one that waits for a call.
+   * @internal
+   */
+  protected override onWait(): void {
+    this.#session.onCall?.()
   }
 
   /**

@@ -2,13 +2,14 @@
 // first case that fails.
 import { parseArgs } from 'node:util'
 import { runPlatform, shrinkPlatformCase } from '../helpers/sim/platform/platform.ts'
-import { drawCase, drawStormCase, type PlatformCase } from '../helpers/sim/platform/steps.ts'
+import { drawCase, drawStormCase, drawTrafficCase, type PlatformCase } from '../helpers/sim/platform/steps.ts'
 
 const usage = `npm run deploys -- [options]
   --seeds N    how many clusters (1000)
   --seed N     the first seed (1)
   --steps N    steps of the platform for each seed (3)
   --storms     only clusters whose faults overlap
+  --traffic    only deploys of one container
   --case JSON  runs this case, as a failure has printed it, and prints all that happens`
 
 const { values } = parseArgs({
@@ -17,6 +18,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     steps: { type: 'string', default: '3' },
     storms: { type: 'boolean', default: false },
+    traffic: { type: 'boolean', default: false },
     case: { type: 'string' },
     help: { type: 'boolean', default: false }
   }
@@ -35,7 +37,7 @@ async function runSeeds(first: number, count: number, steps: number): Promise<bo
   const waits: number[] = []
   const gaps: number[] = []
   for (let seed = first; seed < first + count; seed++) {
-    const drawn = (values.storms ? drawStormCase : drawCase)(seed, steps)
+    const drawn = (values.storms ? drawStormCase : values.traffic ? drawTrafficCase : drawCase)(seed, steps)
     const report = await runPlatform(drawn).catch((cause: unknown) => {
       throw new Error(`seed ${seed} has crashed`, { cause })
     })
@@ -71,6 +73,9 @@ const [first, count, steps] = [values.seed, values.seeds, values.steps].map(Numb
 if (values.help) console.log(usage)
 else if (![first, count, steps].every(each => Number.isSafeInteger(each) && each >= 0)) {
   console.error('--seed, --seeds and --steps take whole numbers')
+  process.exitCode = 2
+} else if (values.storms && values.traffic) {
+  console.error('--storms and --traffic cannot be combined')
   process.exitCode = 2
 } else {
   const passed = await (values.case === undefined

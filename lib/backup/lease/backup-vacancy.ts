@@ -4,6 +4,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { isReservedForOther, readHandoverRequest } from './handover-request.ts'
 import type { OwnerState, OwnerWatch } from './owner-watch.ts'
 
 export type Vacancy =
@@ -11,7 +12,7 @@ export type Vacancy =
   | { readonly state: 'closed' }
   /** There is no backup, or its owner writes no heartbeats. A cluster without access to the store may still run. */
   | { readonly state: 'free' }
-  /** The owner may be running, this node must not replace it, or the backup cannot be read. */
+  /** The owner may be running, this node must not replace it, or the backup is reserved or cannot be read. */
   | { readonly state: 'taken'; readonly reason: string }
 
 /** Another node has claimed the backup first. This one searches again, and joins the cluster of that node. */
@@ -35,12 +36,17 @@ export function clusterReplacedError(cluster: string, successor: string): Strett
 export class BackupVacancy {
   readonly #store: ObjectStore
   readonly #watch: OwnerWatch
+  readonly #instance: number | undefined
   #owner: Generation | undefined
   /** The state of `#owner` at the last call of `read`. */
   #state: OwnerState | null = null
 
-  /** Pass the same `watch` to `takeBackup` later, so that it need not wait for the owner's silence a second time. */
-  constructor(store: ObjectStore, watch: OwnerWatch) {
+  /**
+   * Pass the same `watch` to `takeBackup` later, so that it need not wait for the owner's silence a second time.
+   * @param instance - Identifies this process in its requests for a handover. Without it, all requests are ignored.
+   */
+  constructor(store: ObjectStore, watch: OwnerWatch, instance?: number) {
+    this.#instance = instance
     this.#store = store
     this.#watch = watch
   }
@@ -52,6 +58,8 @@ export class BackupVacancy {
       const owner = await this.#readOwner()
       if (owner === undefined) return { state: 'free' }
       const state = (this.#state = await this.#watch.observe(owner))
+      if (state === 'stopped' && (await this.#isReserved(owner)))
+        return { state: 'taken', reason: `leaving ${url} to another instance, which has asked for it` }
       if (state === 'stopped') return { state: this.#watch.isClosed ? 'closed' : 'free' }
       if (state === 'foreign') return { state: 'taken', reason: this.#watch.refusal! }
       const reason =
@@ -76,6 +84,13 @@ export class BackupVacancy {
     } catch {
       return false
     }
+  }
+
+  async #isReserved({ cluster }: Generation): Promise<boolean> {
+    if (this.#instance === undefined) return false
+    // A reservation only saves a restore, so an unreadable request must not keep the service down.
+    const last = await readHandoverRequest(this.#store, cluster).catch(() => null)
+    return last !== null && isReservedForOther(last, this.#instance, this.#watch.isClosed, this.#watch.stoppedMs)
   }
 
   async #readOwner(): Promise<Generation | undefined> {

@@ -34,6 +34,11 @@ interface WatchTerms {
    *   closed one is therefore a delayed write, and is ignored.
    */
   readonly isEphemeral?: boolean
+  /**
+   * The observer names no other nodes, so it cannot join the owner, and its visitors wait until it takes over. It does
+   * not wait longer for an owner that it has seen running.
+   */
+  readonly isIsolated?: boolean
   /** The options of the observer. Without this field, no owner counts as `foreign`. */
   readonly claimant?: Claimant
 }
@@ -62,6 +67,7 @@ export class OwnerWatch {
   #lastLog = ''
   #silentSince = 0
   #seenAt = 0
+  #stoppedAt = 0
   #hasSeenLife = false
 
   constructor(store: ObjectStore, env: Pick<Env, 'now'>, pace: BackupPace, terms: WatchTerms = {}) {
@@ -81,6 +87,11 @@ export class OwnerWatch {
     return this.#last?.isClosed === true
   }
 
+  /** How long the owner had counted as stopped at the last call of `observe`. */
+  get stoppedMs(): number {
+    return this.#seenAt - this.#stoppedAt
+  }
+
   get hasNoHead(): boolean {
     return this.#last?.head === null
   }
@@ -91,7 +102,7 @@ export class OwnerWatch {
    */
   async observe(generation: Generation, isReplaced = false): Promise<OwnerState> {
     const { headMs } = this.#pace
-    const { isEphemeral = false, claimant } = this.#terms
+    const { isEphemeral = false, isIsolated = false, claimant } = this.#terms
     const askedAt = this.#env.now()
     const sighting = await this.#read(generation)
     const now = this.#env.now()
@@ -103,11 +114,12 @@ export class OwnerWatch {
     // again. An ephemeral observer allows a longer gap, because a small ephemeral cluster stops serving without the
     // store.
     if (isNew || hasChanged || now - this.#seenAt > (isEphemeral ? 2 : 1) * headMs) this.#silentSince = now
+    if (isNew || this.#state !== 'stopped') this.#stoppedAt = now
     this.#owner = owner
     this.#last = sighting
     this.#seenAt = now
     const { silence, silenceIfReplaced, silenceOnceSeen } = intervals
-    const wanted = this.#hasSeenLife ? silenceOnceSeen : isReplaced ? silenceIfReplaced : silence
+    const wanted = this.#hasSeenLife && !isIsolated ? silenceOnceSeen : isReplaced ? silenceIfReplaced : silence
     this.refusal = claimant === undefined ? null : claimRefusal(this.#store.url, generation, sighting.head, claimant)
     this.neededVersion = neededVersion(generation, sighting.head)
     if (this.refusal !== null) this.#state = 'foreign'

@@ -11,7 +11,6 @@
 //   still reports is ignored, so a late answer cannot affect the next run.
 
 import type { EphemeralBackup } from '../../backup/continuous-backup.ts'
-import { namesOthers } from '../../backup/lease/names-others.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -358,7 +357,7 @@ export class Supervisor {
         warn,
         counters: this.counters,
         enterCluster: async entry => {
-          if (options.requirePreparedBackup === true) await this.#parts.backup?.()?.checkLocation(namesOthers(options))
+          if (options.requirePreparedBackup === true) await this.#parts.backup?.()?.checkLocation()
           return new Promise((settle, reject) => {
             if (this.phase.name !== 'opening' && this.phase.name !== 'restoring') return reject(stoppedError())
             const shared = { addresses: this.addresses, access: this.#access, standing: this.#standing }

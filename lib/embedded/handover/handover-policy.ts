@@ -13,13 +13,30 @@
 // An instance that has never had a visitor, such as a worker without HTTP, asks whenever it makes calls. An owner that
 // has had visitors ignores such a request. Otherwise a new web server would get the backup for the calls that it makes
 // while it starts, before it gets any traffic.
-import type { HandoverRequest } from '../../backup/lease/handover-request.ts'
+//
+// A program that awaits the store before it listens cannot get visitors without the backup. So it borrows the backup
+// once, despite the owner's visitors. When it listens, it gives the backup back despite its own visitors, because those
+// of the lender are still waiting, even if the platform has switched the traffic by then.
+import type { Demand } from '../../backup/lease/handover-request.ts'
 
 /** When the application last made a call; null if it has made none. */
 export interface Usage {
   /** The time of the last call that the application made while it was answering an HTTP request. */
   readonly visitedAt: number | null
   readonly calledAt: number | null
+  /** The request of a visitor is still open, and recent enough that a further call would be a visit too. */
+  readonly isAnswering: boolean
+}
+
+/** What the decisions know about this instance. */
+export interface InstanceState extends Usage {
+  /** When it began to serve, or to wait for the backup. */
+  readonly since: number
+  /** The application has listened on a port at some time. */
+  readonly hasListened: boolean
+  /** It has asked for the backup in order to start. */
+  readonly hasBorrowed: boolean
+  readonly hasHandedOver: boolean
 }
 
 /** How long an instance keeps asking after its last call. This is the timeout of calls that the manual recommends. */
@@ -27,30 +44,44 @@ const demandMs = 30_000
 const quietMsMin = 2_000
 const quietGrowth = 4
 const promptHandovers = 3
+/** A program that has called the store, and does not listen after this time, is probably waiting for the answer. */
+const listenMs = 3_000
+/** How long such a program may keep the backup. The lender's visitors wait for this and for two restores. */
+const loanMsMax = 15_000
 
-/**
- * Returns why a waiting instance asks for the backup now; null if it does not ask.
- * @param since - When the instance began to wait. Earlier calls do not count.
- */
-export function demandOf({ visitedAt, calledAt }: Usage, since: number, now: number): 'visitors' | 'calls' | null {
+function isStarting({ visitedAt, calledAt, hasListened, hasHandedOver }: InstanceState): boolean {
+  return calledAt !== null && visitedAt === null && !hasListened && !hasHandedOver
+}
+
+/** Returns why a waiting instance asks for the backup now; null if it does not ask. */
+export function demandOf(state: InstanceState, now: number): Demand | null {
+  const { visitedAt, calledAt, since } = state
+  if (isStarting(state) && now - since >= listenMs) return 'start'
   const usedAt = visitedAt ?? calledAt
-  if (usedAt === null || usedAt < since || now - usedAt > demandMs) return null
+  // A loan does not wait for a quiet time, so the calls just before it may still be unanswered.
+  if (usedAt === null || usedAt <= since - quietMsMin || now - usedAt > demandMs) return null
   return visitedAt === null ? 'calls' : 'visitors'
 }
 
 /**
- * Whether the owner grants a request for the backup now.
- * @param handovers - How often it has done so for the same instance and the same kind of demand.
- * @param since - When the owner began to serve. Its time without visitors is counted from then at the earliest.
+ * Whether a waiting instance runs a node, which claims the backup as soon as that is free. After a handover it needs a
+ * demand for that, or a retired revision would run its old code again.
  */
-export function handsOver(
-  { visitedAt, calledAt }: Usage,
-  { hasVisitors }: Pick<HandoverRequest, 'hasVisitors'>,
-  handovers: number,
-  since: number,
-  now: number
-): boolean {
-  if (!hasVisitors && visitedAt !== null) return false
-  const usedAt = (hasVisitors ? visitedAt : calledAt) ?? since
+export function needsNode(state: InstanceState, now: number): boolean {
+  return !state.hasHandedOver || demandOf(state, now) !== null
+}
+
+/**
+ * Whether the owner grants a request for the backup now.
+ * @param handovers - How often it has done so for the same instance and the same demand.
+ */
+export function handsOver(state: InstanceState, demand: Demand, handovers: number, now: number): boolean {
+  const { visitedAt, calledAt, since, hasBorrowed, hasHandedOver } = state
+  if (isStarting(state) && now - since < loanMsMax) return false
+  if (demand === 'start' && handovers === 0) return true
+  if (demand === 'visitors' && hasBorrowed && !hasHandedOver && now - since < demandMs) return true
+  if (demand === 'calls' && visitedAt !== null) return false
+  if (state.isAnswering) return false
+  const usedAt = (demand === 'calls' ? calledAt : visitedAt) ?? since
   return now - Math.max(usedAt, since) >= quietMsMin * quietGrowth ** Math.max(0, handovers + 1 - promptHandovers)
 }

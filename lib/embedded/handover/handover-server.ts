@@ -3,14 +3,21 @@
 // store. This module asks for the backup and hands it over, as `handover-policy.ts` decides.
 //
 // A handover is an orderly stop of the node, so it is as safe as a stop by SIGTERM. The process keeps running, because
-// the platform may send visitors here again, as in a rollback. It starts a new node, which waits for the backup like
-// that of a new instance.
+// the platform may send visitors here again, as in a rollback. It starts a new node only when it needs the store, and
+// that node waits for the backup like that of a new instance.
 import { EventEmitter } from 'node:events'
-import { type HandoverRequest, readHandoverRequest, requestHandover } from '../../backup/lease/handover-request.ts'
+import {
+  type Demand,
+  type HandoverOptions,
+  type HandoverRequest,
+  readHandoverRequest,
+  requestHandover
+} from '../../backup/lease/handover-request.ts'
 import type { PeerSecrets } from '../../backup/objects/secret-fingerprints.ts'
-import { intervals, shortWaits, usualPace } from '../../backup/pace.ts'
+import { shortWaits, usualPace } from '../../backup/pace.ts'
 import type { ObjectStore } from '../../backup/stores/object-store.ts'
 import type { Env } from '../../base/env.ts'
+import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
 import type { NodeLog } from '../../node/run/log.ts'
@@ -18,17 +25,19 @@ import type { NodeStatus, Readiness } from '../../node/status.ts'
 import { failedLink, type OwnLinks, type OwnReads } from '../../server/clients/own-node-net.ts'
 import type { ServerEvents } from '../../server/server-events.ts'
 import { type ControlledServer, type LinkedServer, readinessOf } from '../controlled-server.ts'
-import { demandOf, handsOver } from './handover-policy.ts'
-import { Visits } from './visits.ts'
+import { demandOf, handsOver, type InstanceState, needsNode } from './handover-policy.ts'
+import { type OpenWatch, Visits } from './visits.ts'
 
 interface HandoverServerParts {
   readonly env: Env
   readonly log: NodeLog
-  readonly secrets: PeerSecrets
+  readonly options: PeerSecrets & Required<HandoverOptions>
   /** Opens the backup with requests that end when the signal aborts. */
   readonly open: (signal: AbortSignal) => ObjectStore
   /** Creates another node with the same options. */
   readonly createServer: () => Promise<LinkedServer>
+  /** Whether the application listens on a port. */
+  readonly listens: () => boolean
   /** Reports the requests of visitors, until the signal aborts. */
   readonly watchVisitors: (visits: Visits, signal: AbortSignal) => void
 }
@@ -37,6 +46,8 @@ interface HandoverServerParts {
 export interface HandoverClient {
   /** Called with each call of the application. */
   onCall: (() => void) | null
+  /** Called with each new watch. */
+  onWatch?: ((watch: OpenWatch) => void) | undefined
   /** Called when the cluster has ended with all its writes in the backup, so the client may continue in the next. */
   leaveCluster(): void
 }
@@ -44,19 +55,19 @@ export interface HandoverClient {
 const readEveryMs = shortWaits(usualPace).handoverPollMs
 /**
  * How often a waiting instance repeats its request. All instances write the same object, and some services accept only
- * one write a second to it. An instance with only background work asks less often, so that it rarely overwrites the
- * request of one that has visitors.
+ * one write a second to it. Background work asks less often, because nobody waits for it.
  */
-const askEveryMs = { visitors: 1_000, calls: 3_700 }
-const lookEveryMs = 250
-/**
- * How long this instance waits after a handover before it starts a new node, unless a visitor arrives. If the other
- * instance has not claimed the backup by then, the new node takes it back.
- */
-const standAsideMs = intervals.silence * usualPace.headMs
+const askEveryMs = { visitors: 1_000, start: 1_000, calls: 3_700 }
+/** The longest pause between two decisions of a waiting instance. */
+const lookMsMax = 400
+/** How long a stopping instance waits for a lent backup. This leaves half of the usual grace period for the stop. */
+const returnMsMax = 15_000
 /** The highest number of entries in `#handovers`. The oldest one is dropped for a new one. */
 const instancesMax = 64
-const standAsideReason = 'this instance has handed the backup over to one that has visitors'
+const standAsideReason = 'this instance has handed the backup over to another one'
+const listenAdvice =
+  'the program uses the store and listens on no port, so it asks for the backup even if its owner has visitors. ' +
+  'That costs up to three restores: let a server listen before it awaits the store'
 
 /** A node that is stopped for each handover, and replaced by a new one. */
 export class HandoverServer implements ControlledServer, OwnLinks {
@@ -65,15 +76,20 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   readonly #halt = new AbortController()
   readonly #visits: Visits
   readonly #store: ObjectStore
-  readonly #instance: number
   /** How often the backup was handed over to each instance. The keys come from `askerOf`. */
   readonly #handovers = new Map<string, number>()
   #node: LinkedServer
-  /** True from the beginning of a handover until the next node exists. */
+  /** True from when a node begins to stop until the next one exists. */
   #standsAside = false
   /** Since when the node has served, or has been waiting for the backup. */
   #since: number
   #serves = false
+  #hasListened = false
+  #hasBorrowed = false
+  /** The last handover was for the start of another instance. */
+  #hasLent = false
+  /** The last cluster that a node of this instance has entered. */
+  #cluster: string | null = null
   #failure: Error | null = null
 
   /** @param first - A node that has not started yet. */
@@ -82,7 +98,6 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     this.#parts = parts
     this.#visits = new Visits(env)
     this.#store = open(this.#halt.signal)
-    this.#instance = env.random(0x1_0000_0000)
     this.#since = env.now()
     this.#node = this.#adopt(first)
   }
@@ -112,12 +127,24 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   serve(client: HandoverClient): void {
     const { signal } = this.#halt
     client.onCall = () => this.#visits.noteCall()
+    client.onWatch = watch => this.#visits.noteWatch(watch, this.#since)
     this.#parts.watchVisitors(this.#visits, signal)
     this.#run(client).catch((error: Error) => {
       if (signal.aborted) return
       this.#failure = error
       this.#end(error)
     })
+  }
+
+  /**
+   * Resolves when no visitor waits for the return of a lent backup. A platform may send SIGTERM as soon as the borrower
+   * listens, and the restore may take longer than a stopping HTTP server waits for its requests.
+   */
+  async awaitReturn(): Promise<void> {
+    const { env } = this.#parts
+    const isAwaited = (): boolean =>
+      this.#hasLent && !this.#serves && demandOf(this.#readState(), env.now()) === 'visitors'
+    for (const until = env.now() + returnMsMax; isAwaited() && env.now() < until; ) await sleep(env, lookMsMax)
   }
 
   status(): NodeStatus {
@@ -153,7 +180,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
 
   #adopt(node: LinkedServer): LinkedServer {
     const { server } = node
-    server.onEntering(clusterId => this.#events.emit('entering', clusterId))
+    server.onEntering(clusterId => {
+      this.#cluster = clusterId
+      this.#events.emit('entering', clusterId)
+    })
     server.on('ended', error => this.#end(error))
     server.on('leader', id => {
       if (this.#standsAside) return
@@ -169,10 +199,32 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     this.#events.emit('ended', error)
   }
 
+  #readState(): InstanceState {
+    const { visitedAt, calledAt, isAnswering } = this.#visits
+    // A program that closes its port at SIGTERM must not count as starting again.
+    this.#hasListened ||= this.#parts.listens()
+    return {
+      visitedAt,
+      calledAt,
+      isAnswering,
+      since: this.#since,
+      hasListened: this.#hasListened,
+      hasBorrowed: this.#hasBorrowed,
+      hasHandedOver: this.#handovers.size > 0
+    }
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await sleep(this.#parts.env, ms, this.#halt.signal)
+    this.#visits.forgetEnded()
+  }
+
   async #run(client: HandoverClient): Promise<never> {
     for (;;) {
       await this.#askUntilServing()
-      const asker = askerOf(await this.#awaitRequest())
+      const request = await this.#awaitRequest()
+      this.#hasLent = request.demand === 'start'
+      const asker = askerOf(request)
       const earlier = this.#handovers.get(asker) ?? 0
       if (earlier === 0 && this.#handovers.size === instancesMax)
         this.#handovers.delete(this.#handovers.keys().next().value!)
@@ -182,37 +234,53 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   }
 
   async #askUntilServing(): Promise<void> {
-    const { env, secrets } = this.#parts
+    const { env } = this.#parts
     let askedAt = Number.NEGATIVE_INFINITY
     while (!this.#serves) {
-      const demand = demandOf(this.#visits, this.#since, env.now())
-      if (demand !== null && env.now() - askedAt >= askEveryMs[demand]) {
+      const [state, now] = [this.#readState(), env.now()]
+      const demand = demandOf(state, now)
+      if (demand !== 'visitors') this.#endStreams()
+      await this.#adjustNode(needsNode(state, now))
+      if (demand !== null && now - askedAt >= askEveryMs[demand]) {
         askedAt = env.now()
-        const request = {
-          instance: this.#instance,
-          nonce: env.random(0x1_0000_0000),
-          hasVisitors: demand === 'visitors'
-        }
-        // An error is ignored here, because the node uses the same bucket and reports its problems.
-        await requestHandover(this.#store, secrets, request).catch(() => {})
+        await this.#ask(demand)
       }
-      await sleep(env, lookEveryMs, this.#halt.signal)
+      // The pause varies, so that one of two asking instances does not always replace the request of the other.
+      await this.#pause(env.random(lookMsMax))
     }
+  }
+
+  async #ask(demand: Demand): Promise<void> {
+    const { env, log, options } = this.#parts
+    const request = { instance: options.handoverInstance, nonce: env.random(0x1_0000_0000), demand }
+    // An error is ignored here, because the node uses the same bucket and reports its problems.
+    const isWritten = await requestHandover(this.#store, options, request, () => this.#cluster).catch(() => false)
+    if (!isWritten || demand !== 'start' || this.#hasBorrowed) return
+    this.#hasBorrowed = true
+    log.warn({ event: 'finding' }, listenAdvice)
+  }
+
+  /** A watch has no timeout, so its visitor would otherwise never reconnect to the instance that serves. */
+  #endStreams(): void {
+    const text =
+      'the watch has ended, because this instance has handed the backup over or has not got it: connect again'
+    for (const watch of this.#visits.takeStreams())
+      watch.fail(new StrettoError('UNAVAILABLE', text, { fate: 'not-applied' }))
   }
 
   /** Resolves with a request that this instance grants. */
   async #awaitRequest(): Promise<HandoverRequest> {
-    const { env } = this.#parts
+    const { env, options } = this.#parts
     const { server } = this.#node
     const { clusterId } = server.status()
     for (let lastNonce: number | undefined; ; ) {
-      await sleep(env, readEveryMs, this.#halt.signal)
+      await this.#pause(readEveryMs)
       const request = await readHandoverRequest(this.#store, clusterId).catch(() => null)
       // A waiting instance keeps writing new nonces, so a request with an unchanged nonce is outdated.
-      if (request === null || request.nonce === lastNonce || request.instance === this.#instance) continue
+      if (request === null || request.nonce === lastNonce || request.instance === options.handoverInstance) continue
       lastNonce = request.nonce
       const handovers = this.#handovers.get(askerOf(request)) ?? 0
-      if (!handsOver(this.#visits, request, handovers, this.#since, env.now())) continue
+      if (!handsOver(this.#readState(), request.demand, handovers, env.now())) continue
       // Only the sole member hands over, because other members would keep the cluster running and the backup open. It
       // does so even if it is not ready: a leader whose uploads fail may still write its heartbeat, and would then keep
       // every other instance from taking over.
@@ -223,18 +291,30 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   }
 
   async #handOver(client: HandoverClient): Promise<void> {
-    const { env, log, createServer } = this.#parts
-    const { signal } = this.#halt
-    log.info({ event: 'handover' }, 'this instance has no visitors, and hands the backup over to one that has')
+    const { env, log } = this.#parts
+    log.info({ event: 'handover' }, 'this instance hands the backup over to one that needs it')
     this.#standsAside = true
     this.#serves = false
     this.#since = env.now()
     this.#events.emit('leader', null)
     await this.#node.server.stop()
     client.leaveCluster()
-    const until = env.now() + standAsideMs
-    while (env.now() < until && demandOf(this.#visits, this.#since, env.now()) !== 'visitors')
-      await sleep(env, lookEveryMs, signal)
+  }
+
+  /** Starts or stops the waiting node. One that has claimed the backup completes its restore, however long it takes. */
+  async #adjustNode(isNeeded: boolean): Promise<void> {
+    const { server } = this.#node
+    if (this.#standsAside) {
+      if (isNeeded) await this.#startNode()
+    } else if (!isNeeded && server.status().phase === 'discovering') {
+      this.#standsAside = true
+      await server.stop()
+    }
+  }
+
+  async #startNode(): Promise<void> {
+    const { createServer } = this.#parts
+    const { signal } = this.#halt
     const next = await createServer()
     if (signal.aborted) await next.server.stop()
     signal.throwIfAborted()
@@ -245,9 +325,9 @@ export class HandoverServer implements ControlledServer, OwnLinks {
 }
 
 /**
- * Returns the key under which handovers are counted. Handovers for background work have a count of their own, so that
- * they do not lengthen the wait when the instance gets its first visitors.
+ * Returns the key under which handovers are counted. Each demand has a count of its own, so that a start or background
+ * work does not lengthen the wait when the instance gets its first visitors.
  */
-function askerOf({ instance, hasVisitors }: HandoverRequest): string {
-  return `${instance} ${hasVisitors}`
+function askerOf({ instance, demand }: HandoverRequest): string {
+  return `${instance} ${demand}`
 }

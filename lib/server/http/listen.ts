@@ -2,6 +2,7 @@
 import type { Server } from 'node:http'
 import { createServer, type Server as Listener } from 'node:net'
 import { StrettoError } from '../../base/errors.ts'
+import { addNodeListener } from '../../base/process/listening-ports.ts'
 import { systemErrorCode } from '../../base/usage-error.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import { type Address, isLoopback, parseAddress } from '../../options/address.ts'
@@ -37,6 +38,7 @@ function listen(server: Listener, port: number, host: string): Promise<void> {
     // Workers of node:cluster would share the port without a word, and each would have a cluster of its own.
     server.listen({ port, host, exclusive: true }, () => {
       server.off('error', reject)
+      addNodeListener(server)
       resolve()
     })
   })

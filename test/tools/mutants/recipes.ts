@@ -4,12 +4,14 @@ import type { Mutant } from './mutant.ts'
 import { foundBy } from './small-clusters.ts'
 
 const follow = 'lib/embedded/follow-own-node.ts'
+const handover = 'lib/embedded/handover/handover-server.ts'
 const health = 'lib/node/health/backup-health.ts'
 const headKeeper = 'lib/backup/upload/head-keeper.ts'
 const lastUpload = 'lib/backup/upload/last-upload.ts'
 const plan = 'lib/network/bootstrap-plan.ts'
 const policy = 'lib/embedded/handover/handover-policy.ts'
 const relay = 'lib/backup/access/relay-client.ts'
+const request = 'lib/backup/lease/handover-request.ts'
 const selection = 'lib/raft/voter-selection.ts'
 
 const oneRestore = foundBy('one-restore-is-enough', 'IL13', 'IL1')
@@ -17,6 +19,9 @@ const credentials = foundBy('new-credentials-end-an-outage', 'IL1')
 const wrongKey = foundBy('wrong-key-does-no-harm', 'IV3')
 const votes = foundBy('votes-follow-the-bucket', 'IV3')
 const visitors = foundBy('backup-follows-the-visitors', 'IL13')
+const loan = foundBy('program-starts-beside-the-owner', 'IL13', 'IL1')
+const revisions = foundBy('backup-passes-idle-revisions', 'IL13')
+const streams = foundBy('streams-follow-the-backup', 'IL13')
 const emptied = foundBy('emptied-bucket-proves-nothing', 'IB3', 'IB1')
 const lastRecords = foundBy('survivor-keeps-the-end-of-its-log', 'ID9', 'IL1')
 const stop = foundBy('stop-during-a-restore-closes-it', 'IL1')
@@ -81,10 +86,15 @@ export const recipes: readonly Mutant[] = [
   visitors(
     'keeps-the-backup-until-sigterm',
     policy,
-    'if (!hasVisitors && visitedAt !== null) return false',
+    "if (demand === 'calls' && visitedAt !== null) return false",
     'return false'
   ),
-  visitors('keeps-the-backup-for-background-work', policy, 'hasVisitors ? visitedAt : calledAt', 'calledAt && now'),
+  visitors(
+    'keeps-the-backup-for-background-work',
+    policy,
+    "demand === 'calls' ? calledAt : visitedAt",
+    'calledAt && now'
+  ),
   visitors('takes-the-backup-back-without-end', policy, 'const quietGrowth = 4', 'const quietGrowth = 1'),
   visitors('delays-a-deploy-after-a-smoke-test', policy, 'const promptHandovers = 3', 'const promptHandovers = 1'),
   visitors('claims-to-live-although-it-cannot-read', headKeeper, 'this.#hasLookFailed && ', 'false && '),
@@ -96,17 +106,32 @@ export const recipes: readonly Mutant[] = [
   ),
   visitors(
     'hands-the-backup-to-another-secret',
-    'lib/backup/lease/handover-request.ts',
-    'if (claimRefusal(store.url, owner, head, claimant) !== null) return',
+    request,
+    ' || claimRefusal(store.url, owner, head, claimant) !== null',
     ''
   ),
   foundBy('unready-owner-hands-over', 'IL1')(
     'keeps-the-backup-while-it-is-not-ready',
-    'lib/embedded/handover/handover-server.ts',
+    handover,
     "role === 'leader'",
     'server.status().ready'
   ),
-  visitors('exits-after-a-handover', 'lib/embedded/handover/handover-server.ts', 'client.leaveCluster()', ''),
+  visitors('exits-after-a-handover', handover, 'client.leaveCluster()', ''),
+  loan('lends-no-backup-for-a-start', policy, "demand === 'start' && handovers === 0", 'false'),
+  loan('returns-a-loan-before-it-listens', policy, 'const loanMsMax = 15_000', 'const loanMsMax = 0'),
+  loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#hasBorrowed = true', ''),
+  loan('stops-before-a-loan-returns', handover, 'const returnMsMax = 15_000', 'const returnMsMax = 0'),
+  revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
+  revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
+  revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),
+  foundBy('crash-in-a-deploy-causes-no-error', 'IL13')(
+    'waits-a-minute-for-a-crashed-revision',
+    'lib/backup/lease/owner-watch.ts',
+    ' && !isIsolated',
+    ''
+  ),
+  streams('leaves-a-stream-silent', handover, "if (demand !== 'visitors') this", 'if (false) this'),
+  streams('ends-a-stream-during-a-loan', handover, "if (demand !== 'visitors') this", 'this'),
   foundBy('killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
     'keeps-the-log-of-an-unfinished-restore',
     'lib/node/run/open-directory.ts',

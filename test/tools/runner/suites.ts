@@ -47,7 +47,7 @@ const rotatingFiles = [
   'system/lost-disks system/malformed-traffic system/overload offline/recover offline/repair offline/salvage',
   'system/compat/recipes system/examples/recipes server/conversion-space sim/simulate',
   'bench/bench bench/full-log system/deploy/container system/deploy/dns system/examples/bullmq-faults',
-  'system/package/surroundings'
+  'system/package/start-beside-owner system/package/surroundings'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
 
 export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]

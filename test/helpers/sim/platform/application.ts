@@ -35,7 +35,16 @@ export interface ApplicationParts {
   readonly lookUp: (env: Env) => () => Promise<readonly string[]>
   /** Null: the application makes calls only for its visitors. */
   readonly recordWrite: RecordWrite | null
+  /** How long the program awaits calls of the store before it listens; undefined if it listens first. */
+  readonly startMs: number | undefined
   readonly log: (line: string) => void
+}
+
+/** What a watch of the number of visits has reported so far. */
+export interface WatchedVisits {
+  isReady: boolean
+  visits: number
+  error: Error | null
 }
 
 /** The calls of the recipe for one container wait this long. The others have the default. */
@@ -53,6 +62,7 @@ export class Application {
   /** The number of its own calls that have succeeded. */
   answers = 0
   handovers = 0
+  listens = false
   readonly #parts: ApplicationParts
   readonly #process: ProcessRun
   readonly #env: Env
@@ -62,6 +72,7 @@ export class Application {
   #store: EmbeddedStore | null = null
   #server: SimServer | null = null
   #thread: SimThread | null = null
+  #handover: HandoverServer | null = null
   #visits: Visits | null = null
   #openVisits = 0
   #isStopping = false
@@ -77,7 +88,9 @@ export class Application {
     this.#env = world.env(this.#process, world.random(`${host} ${world.now}`))
     this.#net = this.#createNet()
     this.#options = { ...node.parts.options, id: node.id } as ServerOptions
-    this.#opened = sleep(this.#env, 0).then(() => this.#open())
+    this.#opened = sleep(this.#env, 0)
+      .then(() => this.#open())
+      .then(store => this.#prepare(store))
     this.#opened
       .then(
         store => this.#work(store.db),
@@ -104,7 +117,7 @@ export class Application {
 
   /** Resolves with the number of the visit, as the recipes count them. */
   async visit(): Promise<number> {
-    const response = {}
+    const response = { destroyed: false }
     this.#openVisits++
     try {
       const { db } = await this.#opened
@@ -116,6 +129,26 @@ export class Application {
     }
   }
 
+  /** Watches the number of visits: for a request that stays open, perhaps after a read, or in the background. */
+  watch(purpose: 'stream' | 'stream after a read' | 'background'): WatchedVisits {
+    const watched: WatchedVisits = { isReady: false, visits: 0, error: null }
+    const response = { destroyed: false }
+    const follow = async (): Promise<void> => {
+      const { db } = await this.#opened
+      if (purpose !== 'background') this.#visits?.requestBegan(response)
+      if (purpose === 'stream after a read') await db.get('login')
+      const watch = db.watch({ key: 'visits' })
+      await watch.ready()
+      watched.isReady = true
+      for await (const { changes } of watch) for (const { entry } of changes) watched.visits = Number(entry.value)
+    }
+    follow().catch((error: Error) => {
+      watched.error = error
+      this.#visits?.requestEnded(response)
+    })
+    return watched
+  }
+
   /** SIGTERM. The program has no handler for it until its store has started. */
   stop(): void {
     const store = this.#store
@@ -123,6 +156,7 @@ export class Application {
     if (store === null) return this.kill('killed')
     const stop = async (): Promise<void> => {
       await sleep(this.#env, 0)
+      if (this.#handover !== null) await this.#handover.awaitReturn()
       for (let leftMs = 5_000; leftMs > 0 && this.#openVisits > 0; leftMs -= 50) await sleep(this.#env, 50)
       await store.stop()
     }
@@ -168,7 +202,7 @@ export class Application {
     await this.#parts.locate(env)
     const store = await openWhenFree(env, {}, wait, async () => {
       const isIsolated = options.dnsCluster === null && options.cluster.size === 1 && this.#parts.backup !== null
-      const handover = isIsolated ? this.#createHandover() : null
+      const handover = (this.#handover = isIsolated ? this.#createHandover() : null)
       const { server, links } = handover === null ? await this.#createThreaded() : { server: handover, links: handover }
       const [parts, own] = clientPartsOf(links, options, env)
       // The real network, and the host name and process id in the descriptions of locks, are not simulated.
@@ -190,6 +224,18 @@ export class Application {
     return (this.#store = store.on('ended', error => this.#exit(error)))
   }
 
+  /** What the program does before it listens. A call that fails ends the process. */
+  async #prepare(store: EmbeddedStore): Promise<EmbeddedStore> {
+    const { startMs } = this.#parts
+    if (startMs !== undefined) {
+      await store.db.put('start', 'begun')
+      await sleep(this.#env, startMs)
+      await store.db.put('start', 'complete')
+    }
+    this.listens = true
+    return store
+  }
+
   #createServer(): SimServer {
     return (this.#server = new SimServer(this.#parts.node, this.#env, this.#net))
   }
@@ -207,6 +253,8 @@ export class Application {
   #createHandover(): HandoverServer {
     const { node, backup, log } = this.#parts
     const env = this.#env
+    const options = { ...this.#options, handoverInstance: env.random(0x1_0000_0000) }
+    node.parts = { ...node.parts, options }
     const info = (_: object, text: string): void => {
       this.handovers++
       log(text)
@@ -215,7 +263,8 @@ export class Application {
       {
         env,
         log: { ...silentLog, info },
-        secrets: this.#options,
+        options,
+        listens: () => this.listens,
         open: signal => openBucket(backup!, env, signal, node.host),
         createServer: async () => this.#createServer().linked,
         watchVisitors: visits => (this.#visits = visits)

@@ -88,7 +88,8 @@ export class SimServer implements ControlledServer, OwnNode {
     const { role = 'follower', membership } = runtime?.node.raft.status ?? {}
     const members = membership?.members ?? []
     const clusterId = runtime?.metadataStore.metadata.clusterId ?? ''
-    return { ...readiness, clusterId, role, members, leader: this.#leader, silentVoters: [] } as unknown as NodeStatus
+    const cluster = { clusterId, role, members, leader: this.#leader, silentVoters: [] }
+    return { ...readiness, ...cluster, phase: supervisor?.phase.name } as unknown as NodeStatus
   }
 
   on(event: string, listener: (fact: never) => void): void {

@@ -25,6 +25,8 @@ export interface Release {
   readonly waitForInit: boolean
   /** What keeps its instances from using the bucket, for good. */
   readonly defect?: Defect
+  /** Its program awaits calls of the store for this long before it listens. Absent: it listens first. */
+  readonly startMs?: number | undefined
 }
 
 /** The options in which instances of one release may differ. */
@@ -165,6 +167,7 @@ export class Instance {
           )
       },
       recordWrite: program.recordWrite,
+      startMs: this.release.startMs,
       log: line => program.log(`${node.id}: ${line}`)
     })
     this.#applications = [...this.#applications.filter(({ isRunning }) => isRunning), application]

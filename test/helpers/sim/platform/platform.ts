@@ -67,6 +67,11 @@ export async function shrinkPlatformCase(
     const smaller = { ...smallest, storm: { ...found.storm!, events: smallest.storm!.events.toSpliced(at, 1) } }
     if ((await run(smaller)).violation?.invariant === invariant) smallest = smaller
   }
+  for (let at = (found.traffic?.switches.length ?? 0) - 1; at >= 0; at--) {
+    const switches = smallest.traffic!.switches.toSpliced(at, 1)
+    const smaller = { ...smallest, traffic: { ...found.traffic!, switches } }
+    if ((await run(smaller)).violation?.invariant === invariant) smallest = smaller
+  }
   return smallest
 }
 

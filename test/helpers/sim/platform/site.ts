@@ -8,6 +8,7 @@ import { firstRelease, type Instance, type Release } from './instance.ts'
 import { checkPlatform } from './platform.ts'
 import { type PlatformCase, plainCase } from './steps.ts'
 import type { Storm, StormEvent } from './storm-events.ts'
+import type { Traffic, TrafficSwitch } from './traffic-switches.ts'
 
 const quick = { isEphemeral: true, syncMsMax: 2, delayMsMax: 2 }
 
@@ -25,6 +26,13 @@ export function checkStorm(
 ): Promise<void> {
   const storm = { generations, stateMs, restoreMs, limitsWrites, leavesAddressDead, events }
   return checkPlatform([plainCase(1, [], { ...quick, instances: 1, ...more, storm })])
+}
+
+/** Deploys the recipe for one container in these ways. @throws Violation */
+export function checkTraffic(switches: readonly TrafficSwitch[], more: Partial<Traffic> = {}): Promise<void> {
+  const recipe = { isEphemeral: true, isIsolated: true, isEmbedded: true, waitsForCopy: true, syncMsMax: 2 }
+  const traffic = { pauseMsMax: 1_500, hasBackgroundWork: true, switches, ...more }
+  return checkPlatform([plainCase(1, [], { ...recipe, traffic })])
 }
 
 /** Runs `play` in virtual time, with a bucket that has no faults by itself. @throws Violation */

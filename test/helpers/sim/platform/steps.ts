@@ -119,10 +119,13 @@ export function drawCase(seed: number, stepCount = 3): PlatformCase {
   return plainCase(seed, [{ kind: 'replace-listed' }], list)
 }
 
-function drawTrafficCase(seed: number, stepCount: number): PlatformCase {
+export function drawTrafficCase(seed: number, stepCount: number): PlatformCase {
   const random = new Random(seed, 'traffic case')
   const recipe = { isEphemeral: true, isIsolated: true, isEmbedded: true, isEncrypted: true, instances: 1 }
-  return plainCase(seed, [], { ...recipe, waitsForCopy: random.chance(0.8), traffic: drawTraffic(random, stepCount) })
+  const traffic = drawTraffic(random, stepCount)
+  // Without `waitForBackup`, a crash may lose visits that were counted.
+  const waitsForCopy = random.chance(0.8) || traffic.switches.some(({ kind }) => kind === 'crash')
+  return plainCase(seed, [], { ...recipe, waitsForCopy, traffic })
 }
 
 /** Most instances run the program of the recipes, with a backup whose key or credentials a deploy may get wrong. */

@@ -15,12 +15,31 @@ export type TrafficSwitch =
   | { readonly kind: 'split'; readonly ms: number; readonly everyMs: number }
   /** An instance that could not restore the backup gets all visitors for a while. The owner must keep the backup. */
   | { readonly kind: 'faulty-deploy'; readonly defect: Defect | 'secret' }
+  /**
+   * Two new instances start together, and get the visitors one after the other. The two retired ones run until the end
+   * of the case. `hasStrayVisitor`: the first of them gets one more visitor after it has handed the backup over.
+   */
+  | { readonly kind: 'three-revisions'; readonly hasStrayVisitor: boolean }
+  /** One instance is killed `ms` after the new one has started. It had the visitors, and the other one gets them. */
+  | { readonly kind: 'crash'; readonly who: 'old' | 'new'; readonly ms: number }
+  /** The owner stops, and the next instance starts only `ms` later. */
+  | { readonly kind: 'cold-start'; readonly ms: number }
+  /** So many new instances in a row await the store, and are killed before they listen. */
+  | { readonly kind: 'failed-starts'; readonly count: number }
+  /** The old instance has an open stream, and the only request to the new one is a stream too. */
+  | { readonly kind: 'streams'; readonly readsFirst: boolean }
 
 export interface Traffic {
   /** The longest pause between two visitors. */
   readonly pauseMsMax: number
   /** The applications also make calls of their own. */
   readonly hasBackgroundWork: boolean
+  /** The programs await calls of the store for this long before they listen. Absent: they listen first. */
+  readonly startMs?: number
+  /** Some requests to the bucket are slow, or fail. */
+  readonly hasBucketFaults?: boolean
+  /** How long the download of a full backup takes. Only scenarios set it. */
+  readonly downloadMs?: number
   readonly switches: readonly TrafficSwitch[]
 }
 
@@ -29,16 +48,27 @@ export function drawTraffic(random: Random, count: number): Traffic {
     const sigtermAfterMs = [-random.below(3_000), 0, random.below(8_000), 60_000, random.below(300_000)][
       random.below(5)
     ]!
-    const deploy = { kind: 'deploy', idleMs: random.below(20_000), sigtermAfterMs } as const
+    const deploy = { kind: 'deploy', idleMs: random.chance(0.5) ? 0 : random.below(20_000), sigtermAfterMs } as const
     const others: readonly TrafficSwitch[] = [
       { kind: 'rollback', ms: 12_000 + random.below(30_000) },
       { kind: 'split', ms: 60_000 + random.below(400_000), everyMs: 200 + random.below(20_000) },
       { kind: 'smoke-tests', count: 1 + random.below(2) },
       { kind: 'lost-permission', part: random.chance(0.5) ? 'listings' : 'reads', ms: random.below(100_000) },
-      { kind: 'faulty-deploy', defect: (['key', 'credentials', 'secret'] as const)[random.below(3)]! }
+      { kind: 'faulty-deploy', defect: (['key', 'credentials', 'secret'] as const)[random.below(3)]! },
+      { kind: 'three-revisions', hasStrayVisitor: random.chance(0.5) },
+      { kind: 'crash', who: random.chance(0.5) ? 'old' : 'new', ms: random.below(30_000) },
+      { kind: 'cold-start', ms: random.below(30_000) },
+      { kind: 'failed-starts', count: 1 + random.below(3) },
+      { kind: 'streams', readsFirst: random.chance(0.5) }
     ]
-    return random.chance(0.5) ? deploy : others[random.below(others.length)]!
+    return random.chance(0.25) ? deploy : others[random.below(others.length)]!
   }
   const switches = Array.from({ length: count }, drawSwitch)
-  return { pauseMsMax: 100 + random.below(1_500), hasBackgroundWork: random.chance(0.5), switches }
+  return {
+    pauseMsMax: 100 + random.below(1_500),
+    hasBackgroundWork: random.chance(0.5),
+    hasBucketFaults: random.chance(0.3),
+    ...(random.chance(0.4) && { startMs: random.chance(0.5) ? 0 : random.below(10_000) }),
+    switches
+  }
 }

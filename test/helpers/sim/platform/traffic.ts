@@ -1,7 +1,8 @@
 // Runs the deploys of one container (`traffic-switches.ts`), whose instances meet only through the bucket.
 //
 // After each switch of traffic, no visitor waits for more than 10 s or gets an error, whenever SIGTERM comes. Each
-// visit is counted exactly once, each switch takes one restore, and no process exits by itself.
+// visit is counted exactly once, each switch takes one restore, and no process exits by itself. A crash, faults of the
+// bucket and a program that awaits the store before it listens may lengthen the wait, but cause no error either.
 import { StrettoError } from '../../../../lib/base/errors.ts'
 import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs } from './fleet.ts'
@@ -11,6 +12,10 @@ import type { PlatformCase } from './steps.ts'
 import type { Traffic, TrafficSwitch } from './traffic-switches.ts'
 
 const waitMsMax = 10_000
+/** How long an instance waits for an owner that has crashed. */
+const silenceMs = 12_000
+/** How much longer a visitor may wait if some requests to the bucket are slow. */
+const slowRequestsMs = 10_000
 /** Long enough for any visitor to be answered, or to give up. */
 const settleMs = 31_000
 /** An owner that has fallen silent is replaced within this time. */
@@ -20,8 +25,9 @@ const runMsMax = 86_400_000
 /** Rejects only for errors that are no violation of an invariant. */
 export async function runTraffic(platformCase: PlatformCase, traffic: Traffic): Promise<PlatformReport> {
   const fleet = Object.assign(new Fleet(platformCase), { isCalm: true })
-  // The time that a visitor waits would otherwise be that of the slowest requests.
-  fleet.bucket!.faultChance = 0
+  if (traffic.hasBucketFaults !== true) fleet.bucket!.faultChance = 0
+  const { downloadMs = 0 } = traffic
+  fleet.bucket!.transferMsOf = ({ method, key }) => (method === 'GET' && key.includes('/state/') ? downloadMs : 0)
   if (!traffic.hasBackgroundWork) fleet.recordWrite = null
   const run = new TrafficRun(fleet, traffic)
   let violation: Violation | null = null
@@ -35,6 +41,12 @@ export async function runTraffic(platformCase: PlatformCase, traffic: Traffic): 
   return { violation, lines, writes: run.counted.size, orderlyGapMs: 0, restores, exits, switchWaitsMs: run.waitsMs }
 }
 
+type Switch<Kind> = Extract<TrafficSwitch, { kind: Kind }>
+
+function expect(isSo: boolean, text: string): void {
+  check(isSo, 'IL13', () => text)
+}
+
 class TrafficRun {
   /** The numbers that the visitors have got. */
   readonly counted = new Set<number>()
@@ -45,6 +57,10 @@ class TrafficRun {
   /** The visits that have failed, and may have been counted all the same. */
   #failed = 0
   #longestWaitMs = 0
+  /** The counts when the checked part of the current step began. */
+  #before = { failed: 0, restores: 0 }
+  /** The instances that keep running without visitors, and so must never restore the backup again. */
+  readonly #retired: Instance[] = []
 
   constructor(fleet: Fleet, traffic: Traffic) {
     this.#fleet = fleet
@@ -57,10 +73,12 @@ class TrafficRun {
     await this.#send(owner, 5_000)
     for (const step of this.#traffic.switches) {
       fleet.log(`step: ${JSON.stringify(step)}`)
+      this.#beginChecks()
       owner = await this.#take(step, owner)
       await fleet.awaitTerminated()
       await this.#send(owner, 5_000)
-      check(fleet.exits === 0, 'IL13', () => 'an instance has exited by itself')
+      expect(fleet.exits === 0, 'an instance has exited by itself')
+      expect(!this.#retired.some(each => each.hasRestored), 'a retired instance has taken the backup')
     }
     await fleet.pass(settleMs)
     const last = await owner.application!.visit()
@@ -73,87 +91,241 @@ class TrafficRun {
   }
 
   /** Resolves with the instance that serves afterwards. */
-  async #take(step: TrafficSwitch, old: Instance): Promise<Instance> {
+  #take(step: TrafficSwitch, old: Instance): Promise<Instance> {
+    switch (step.kind) {
+      case 'deploy':
+        return this.#deploy(step, old)
+      case 'rollback':
+        return this.#rollBack(step, old)
+      case 'smoke-tests':
+        return this.#smokeTest(step, old)
+      case 'lost-permission':
+        return this.#losePermission(step, old)
+      case 'split':
+        return this.#split(step, old)
+      case 'faulty-deploy':
+        return this.#deployDefect(step, old)
+      case 'three-revisions':
+        return this.#deployTwice(step, old)
+      case 'crash':
+        return this.#crash(step, old)
+      case 'cold-start':
+        return this.#startCold(step, old)
+      case 'failed-starts':
+        return this.#failStarts(step, old)
+      case 'streams':
+        return this.#moveStreams(step, old)
+    }
+  }
+
+  async #deploy({ idleMs, sigtermAfterMs }: Switch<'deploy'>, old: Instance): Promise<Instance> {
     const fleet = this.#fleet
-    const { restores } = fleet
-    const failed = this.#failed
-    const expect = (isSo: boolean, text: string): void => check(isSo, 'IL13', () => text)
-    const expectServed = (restoresMax: number, msMax: number): void => {
-      expect(this.#failed === failed, `${this.#failed - failed} visitors have got an error`)
-      expect(this.#longestWaitMs <= msMax, `a visitor has waited for ${Math.round(this.#longestWaitMs)} ms`)
-      expect(fleet.restores - restores <= restoresMax, `the step has taken ${fleet.restores - restores} restores`)
+    const next = await this.#startBeside(old)
+    // Without an idle time, neither the switch nor SIGTERM waits for the visitors that the start has held up.
+    const isEarly = this.#traffic.startMs !== undefined && idleMs === 0
+    if (!isEarly) {
+      await this.#settleStart(old)
+      await this.#send(old, idleMs)
     }
-    this.#longestWaitMs = 0
-    if (step.kind === 'faulty-deploy') {
-      const { defect } = step
-      const next = await this.#start(
-        defect === 'secret' ? { ...firstRelease, secret: 'another secret' } : { ...firstRelease, defect }
-      )
-      const { handovers } = old.application!
-      await this.#send(next, 15_000)
-      await fleet.pass(settleMs)
-      expect(old.application!.handovers === handovers, `the backup was handed to an instance with a wrong ${defect}`)
-      fleet.terminate([next])
-      return old
-    }
-    const next = await this.#start(firstRelease)
-    if (step.kind === 'rollback') {
-      await this.#send(next, step.ms)
-      await this.#send(old, settleMs)
-      expectServed(2, waitMsMax)
-      fleet.terminate([next])
-      return old
-    }
-    if (step.kind === 'smoke-tests') {
-      for (let left = step.count; left > 0; left--)
-        for (const each of [next, old]) await Promise.all([this.#send(each, 1), fleet.pass(waitMsMax)])
-      await this.#send(next, settleMs)
-      expectServed(2 * step.count + 1, waitMsMax)
+    if (sigtermAfterMs < 0) {
       fleet.terminate([old])
-      return next
-    }
-    if (step.kind === 'lost-permission') {
-      fleet.isCalm = false
-      fleet.bucket!.refusedParts.set(old.node.host, step.part)
-      await fleet.pass(step.ms)
-      await this.#send(next, takeoverMs)
-      await fleet.pass(settleMs)
-      const lost = this.#failed
-      await this.#send(next, settleMs)
-      await fleet.pass(settleMs)
-      expect(this.#failed === lost, `an owner whose ${step.part} are refused keeps the backup`)
-      fleet.vanish(old)
-      fleet.isCalm = true
-      return next
-    }
-    if (step.kind === 'split') {
-      await Promise.all([old, next].map(each => this.#send(each, step.ms, 2 * step.everyMs)))
-      // Each instance waits for 2 s before its first three handovers, and then four times as long each time.
-      const handoversMax = 2 * (2 + Math.ceil(Math.log(step.ms / 2_000) / Math.log(4)))
-      expect(
-        fleet.restores - restores <= handoversMax,
-        `the instances have taken the backup ${fleet.restores - restores} times`
-      )
-      await fleet.pass(settleMs)
-      fleet.terminate([old])
-      return next
-    }
-    await this.#send(old, step.idleMs)
-    if (step.sigtermAfterMs < 0) {
-      fleet.terminate([old])
-      await fleet.pass(-step.sigtermAfterMs)
-    } else fleet.cluster.world.after(step.sigtermAfterMs, null, () => fleet.terminate([old]))
-    await this.#send(next, Math.max(settleMs, step.sigtermAfterMs + 1))
-    expectServed(1, waitMsMax)
+      await fleet.pass(-sigtermAfterMs)
+    } else fleet.cluster.world.after(sigtermAfterMs, null, () => fleet.terminate([old]))
+    await this.#send(next, Math.max(settleMs, sigtermAfterMs + 1))
+    if (isEarly) this.#expectServed(3, this.#startWaitMsMax)
+    else this.#expectServed(1)
     this.waitsMs.push(this.#longestWaitMs)
     return next
   }
 
-  /** Resolves when the instance passes its health check, which does not depend on the store. */
+  async #rollBack({ ms }: Switch<'rollback'>, old: Instance): Promise<Instance> {
+    const next = await this.#startAndSettle(old)
+    await this.#send(next, ms)
+    await this.#send(old, settleMs)
+    this.#expectServed(2)
+    this.#fleet.terminate([next])
+    return old
+  }
+
+  async #smokeTest({ count }: Switch<'smoke-tests'>, old: Instance): Promise<Instance> {
+    const next = await this.#startAndSettle(old)
+    for (let left = count; left > 0; left--)
+      for (const each of [next, old]) await Promise.all([this.#visit(each), this.#fleet.pass(waitMsMax)])
+    await this.#send(next, settleMs)
+    this.#expectServed(2 * count + 1)
+    this.#fleet.terminate([old])
+    return next
+  }
+
+  async #losePermission({ part, ms }: Switch<'lost-permission'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    const next = await this.#startAndSettle(old)
+    fleet.isCalm = false
+    fleet.bucket!.refusedParts.set(old.node.host, part)
+    await fleet.pass(ms)
+    await this.#send(next, takeoverMs)
+    await fleet.pass(settleMs)
+    const lost = this.#failed
+    await this.#send(next, settleMs)
+    await fleet.pass(settleMs)
+    expect(this.#failed === lost, `an owner whose ${part} are refused keeps the backup`)
+    fleet.vanish(old)
+    fleet.isCalm = true
+    return next
+  }
+
+  async #split({ ms, everyMs }: Switch<'split'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    const next = await this.#startAndSettle(old)
+    await Promise.all([old, next].map(each => this.#send(each, ms, 2 * everyMs)))
+    // Each instance waits for 2 s before its first three handovers, and then four times as long each time.
+    const handoversMax = 2 * (2 + Math.ceil(Math.log(ms / 2_000) / Math.log(4)))
+    const restores = fleet.restores - this.#before.restores
+    expect(restores <= handoversMax, `the instances have taken the backup ${restores} times`)
+    await fleet.pass(settleMs)
+    fleet.terminate([old])
+    await fleet.awaitTerminated()
+    await this.#visit(next)
+    return next
+  }
+
+  async #deployDefect({ defect }: Switch<'faulty-deploy'>, old: Instance): Promise<Instance> {
+    const next = await this.#start({
+      ...firstRelease,
+      ...(defect === 'secret' ? { secret: 'another secret' } : { defect })
+    })
+    const { handovers } = old.application!
+    await this.#send(next, 15_000)
+    await this.#fleet.pass(settleMs)
+    expect(old.application!.handovers === handovers, `the backup was handed to an instance with a wrong ${defect}`)
+    this.#fleet.terminate([next])
+    return old
+  }
+
+  async #deployTwice({ hasStrayVisitor }: Switch<'three-revisions'>, old: Instance): Promise<Instance> {
+    const [second, third] = [await this.#startAndSettle(old), await this.#startAndSettle(old)]
+    await this.#send(second, settleMs)
+    this.#expectServed(1)
+    // This visitor gets an error, because the owner has visitors too. Background calls beside its request count as
+    // visits, and so prolong the demand by up to 5 s.
+    if (hasStrayVisitor) await Promise.all([this.#visit(old), this.#send(second, settleMs + 5_000)])
+    this.#beginChecks()
+    await this.#send(third, settleMs)
+    this.#expectServed(1)
+    for (const each of [old, second]) each.hasRestored = false
+    this.#retired.push(old, second)
+    return third
+  }
+
+  async #crash({ who, ms }: Switch<'crash'>, old: Instance): Promise<Instance> {
+    const next = await this.#startAndSettle(old)
+    const [victim, survivor] = who === 'old' ? [old, next] : [next, old]
+    await this.#send(victim, ms)
+    this.#fleet.vanish(victim)
+    // The visitors that the victim was answering are lost with it.
+    await this.#fleet.pass(1)
+    this.#beginChecks()
+    await this.#send(survivor, settleMs)
+    this.#expectServed(1, silenceMs + waitMsMax)
+    return survivor
+  }
+
+  async #startCold({ ms }: Switch<'cold-start'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    fleet.terminate([old])
+    await fleet.awaitTerminated()
+    await fleet.pass(ms)
+    const next = await this.#start(firstRelease)
+    await this.#visit(next)
+    this.#expectServed(1)
+    return next
+  }
+
+  async #failStarts({ count }: Switch<'failed-starts'>, old: Instance): Promise<Instance> {
+    for (let left = count; left > 0; left--) {
+      const next = await this.#fleet.create({ ...firstRelease, startMs: settleMs })
+      await this.#sendUntil(old, 'the new instance gets the backup for its start', () => next.wasReady)
+      this.#fleet.vanish(next)
+    }
+    await this.#send(old, settleMs)
+    this.#expectServed(2 * count, silenceMs + waitMsMax)
+    return old
+  }
+
+  async #moveStreams({ readsFirst }: Switch<'streams'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    const purpose = readsFirst ? 'stream after a read' : 'stream'
+    const background = old.application!.watch('background')
+    await fleet.pass(1)
+    let stream = old.application!.watch(purpose)
+    const next = await this.#startAndSettle(old)
+    for (const instance of [next, old]) {
+      const left = stream
+      expect(left.error === null, `a stream has ended on the instance with the visitors: ${left.error?.message}`)
+      stream = instance.application!.watch(purpose)
+      await fleet.pass(settleMs)
+      expect(stream.isReady, 'a stream does not get the backup')
+      expect(left.error?.message.includes('backup') === true, 'a stream stays silent after the handover')
+      await Promise.all([this.#visit(instance), fleet.pass(waitMsMax)])
+      expect(stream.visits === Math.max(...this.counted), 'a stream has missed a visit')
+    }
+    expect(background.visits === stream.visits, 'a watch in the background does not continue after a rollback')
+    this.#expectServed(2)
+    fleet.terminate([next])
+    return old
+  }
+
+  #beginChecks(): void {
+    this.#before = { failed: this.#failed, restores: this.#fleet.restores }
+    this.#longestWaitMs = 0
+  }
+
+  #expectServed(restoresMax: number, msMax = waitMsMax): void {
+    const failed = this.#failed - this.#before.failed
+    const restores = this.#fleet.restores - this.#before.restores
+    const slowMs = this.#traffic.hasBucketFaults === true ? slowRequestsMs : 0
+    expect(failed === 0, `${failed} visitors have got an error`)
+    expect(this.#longestWaitMs <= msMax + slowMs, `a visitor has waited for ${Math.round(this.#longestWaitMs)} ms`)
+    expect(restores <= restoresMax, `the step has taken ${restores} restores`)
+  }
+
+  /** A visitor may wait for two handovers, and for the start of the program between them. */
+  get #startWaitMsMax(): number {
+    return 1.5 * waitMsMax + this.#traffic.startMs! + 2 * (this.#traffic.downloadMs ?? 0)
+  }
+
+  /** Resolves when a program that listens first passes its health check. */
   async #start(release: Release): Promise<Instance> {
     const instance = await this.#fleet.create(release)
     while (instance.application === undefined) await this.#fleet.pass(probeMs)
     return instance
+  }
+
+  /** Resolves when the next revision passes its health check. The old one has the visitors meanwhile. */
+  async #startBeside(old: Instance): Promise<Instance> {
+    const next = await this.#fleet.create({ ...firstRelease, startMs: this.#traffic.startMs })
+    await this.#sendUntil(old, 'the new instance listens', () => next.application?.listens === true)
+    return next
+  }
+
+  /** If the new instance has needed the backup for its start, the old one must get it back for its visitors. */
+  async #settleStart(old: Instance): Promise<void> {
+    if (this.#traffic.startMs === undefined) return
+    await this.#send(old, settleMs)
+    this.#expectServed(2, this.#startWaitMsMax)
+    this.#beginChecks()
+  }
+
+  async #startAndSettle(old: Instance): Promise<Instance> {
+    const next = await this.#startBeside(old)
+    await this.#settleStart(old)
+    return next
+  }
+
+  async #sendUntil(instance: Instance, text: string, isSo: () => boolean): Promise<void> {
+    const { world } = this.#fleet.cluster
+    for (const since = world.now; !isSo(); await this.#send(instance, 1))
+      expect(world.now - since < settleMs, `it takes too long until ${text}`)
   }
 
   /** Sends visitors for `ms`, and does not wait for their answers. */
