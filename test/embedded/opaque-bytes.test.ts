@@ -82,7 +82,10 @@ for (const audit of [undefined, 'writes'] as const) {
     t.same(errors, [])
     t.same(traces, new Set(['propose undefined', 'query undefined']))
     const audited = lines.filter(({ event }) => event === 'audit').map(({ action, target }) => [action, target])
-    t.same(audited, Array(audit === 'writes' ? proposed : 0).fill(['command', '']))
+    t.same(
+      audited,
+      Array.from({ length: audit === 'writes' ? proposed : 0 }, () => ['command', ''])
+    )
     t.notMatch(JSON.stringify(lines), 'private/', 'no line of the log shows a part of a request')
     for (const address of addresses) {
       const metrics = await (await fetch(`http://${address}/metrics`)).text()

@@ -128,7 +128,7 @@ t.test('the rule holds during installations, rollbacks, lost connections and out
       () => calls.push(call()),
       () => (bucket.isAway = !bucket.isAway),
       () => {
-        for (const link of [...cluster.memoryNetwork.links]) if (link.host === 'client') link.reset()
+        for (const link of cluster.memoryNetwork.links) if (link.host === 'client') link.reset()
       },
       (node = anyNode()) => install(node, node === laggard || random.chance(0.3) ? older : newer)
     ]

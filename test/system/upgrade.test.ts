@@ -107,7 +107,7 @@ t.test('a release with version 5 leaves the way back open until an operator asks
     t.match(await cli(...args), { code: 2 })
   t.match(await cli('--to', '5'), { code: 0, out: /^machine version 5 is active\nn/ })
   const lines = cluster.ids.flatMap(id => cluster.node(id).lines)
-  t.ok(lines.some(({ msg }) => String(msg).startsWith('an operator raises the machine version to 5')))
+  t.ok(lines.some(({ msg }) => msg.startsWith('an operator raises the machine version to 5')))
   t.ok(
     lines.some(line => line['action'] === 'upgrade' && line['refused'] === null),
     'the audit log has it'

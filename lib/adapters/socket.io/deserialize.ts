@@ -2,8 +2,10 @@
 import v8 from 'node:v8'
 
 /** Node documents this method for subclasses, but its types lack it. */
+const readHostObject = '_readHostObject'
+
 interface HostObjectReader extends v8.DefaultDeserializer {
-  _readHostObject(): ArrayBufferView
+  [readHostObject](): ArrayBufferView
 }
 
 /** Node's own `deserialize` returns views into its input, so the transfer of one part would empty all others. */
@@ -11,8 +13,8 @@ export function deserialize(bytes: Uint8Array): unknown {
   // Bun has no deserializer classes, and its function copies.
   if ('bun' in process.versions) return v8.deserialize(bytes)
   const reader = new v8.DefaultDeserializer(bytes) as HostObjectReader
-  const readView = reader._readHostObject.bind(reader)
-  reader._readHostObject = () => withOwnBuffer(readView())
+  const readView = reader[readHostObject].bind(reader)
+  reader[readHostObject] = () => withOwnBuffer(readView())
   reader.readHeader()
   return reader.readValue()
 }

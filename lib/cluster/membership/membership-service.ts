@@ -19,7 +19,7 @@ import {
 } from '../../protocol/admin.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import { defaultConfig } from '../../raft/config.ts'
-import { type Membership, memberKey, nodeIdOf } from '../../raft/types.ts'
+import { type Membership, memberKey } from '../../raft/types.ts'
 import { planChange } from './change-plan.ts'
 import { type JoinEvidence, requestOfNode } from './join-proof.ts'
 import { JoinRequests } from './join-requests.ts'

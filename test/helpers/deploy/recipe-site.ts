@@ -7,7 +7,7 @@ import { get } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import { type Test, t } from 'tap'
+import type { Test } from 'tap'
 import { until } from '../time/awaited.ts'
 import { ContainerNetwork, readImage } from './containers.ts'
 

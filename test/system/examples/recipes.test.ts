@@ -1,6 +1,5 @@
 // Runs the program of each recipe as the manual has it, through a deploy and through the worst case that it names.
 import { rmSync, writeFileSync } from 'node:fs'
-import { get } from 'node:http'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { noContainers } from '../../helpers/deploy/containers.ts'
