@@ -34,6 +34,7 @@ import {
 } from './options.ts'
 import { type Range, type RangeSettings, RangeSlots, RangeStream, type RangeTracer } from './read/range.ts'
 import { type PendingRead, ReadQueue, type ReadRequirements } from './read/read-queue.ts'
+import type { WatchStream } from './watch/watch.ts'
 import { ClientWatches } from './watch/watches.ts'
 import { Contention } from './write/optimistic-retry.ts'
 import { OutcomeResolver } from './write/outcome-resolver.ts'
@@ -191,6 +192,12 @@ export class SessionClient implements AsyncDisposable {
    * @internal
    */
   declare unsentCalls?: Promise<void> | undefined
+
+  /**
+   * Called with each new watch of keys, so that an embedded store can end it when its backup has moved away.
+   * @internal
+   */
+  declare onWatch?: ((watch: Pick<WatchStream, 'isEnded' | 'fail'>) => void) | undefined
 
   /** Resolves once a node of the cluster has answered. */
   ready(options: CallOptions = {}): Promise<void> {

@@ -204,6 +204,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
   ): Range<RangeItem<V, KeysOnly>> {
     const { context, ranges } = this.sessionClient
     try {
+      this.sessionClient.refuseIfClosed()
       return new RangeStream(
         context,
         ranges,
@@ -280,6 +281,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
       this.sessionClient.refuseIfClosed()
       const watch = new WatchStream(watches, this.storeNamespace, parseWatchOptions(options, this.storeNamespace))
       watch.start()
+      this.sessionClient.onWatch?.(watch)
       return watch
     } catch (error) {
       const failed = new WatchStream(watches, this.storeNamespace, parseWatchOptions({}, this.storeNamespace))
