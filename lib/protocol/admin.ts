@@ -132,7 +132,7 @@ export interface MachineVersions {
   /** The active machine version: it determines how commands are executed. */
   readonly inForce: number
   readonly voters: readonly { readonly id: string /** Null where it is not linked. */; readonly max: number | null }[]
-  /** The same for the learners. This field and the following ones are absent if the leader is older than 0.5.0. */
+  /** The versions of the learners. This field and the next two are absent if the leader is older than 0.5.0. */
   readonly learners?: MachineVersions['voters']
   /** Higher versions rise only when a call needs them, or by `activateVersion`; null if all rise automatically. */
   readonly automaticMax?: number | null

@@ -112,7 +112,7 @@ export interface Versioning {
   readonly owner?: CommandOwner | undefined
   /** The highest machine version that the machine supports; 1 when absent. */
   readonly versionMax?: number
-  /** Higher versions rise only on demand, such as that of `stretto upgrade --to`. When absent, all rise automatically. */
+  /** Higher versions rise only on demand, as by `stretto upgrade --to`. When absent, all rise automatically. */
   readonly automaticVersionMax?: number
   /** For each version, the name of the oldest release that supports it. `stretto upgrade` shows it. */
   readonly firstReleases?: Readonly<Record<number, string>>

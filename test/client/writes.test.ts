@@ -309,6 +309,24 @@ void t.test('after a refusal the same batch is sent again before all later ones'
   await rig.settled(db.close())
 })
 
+void t.test('a refused command fails alone after an attempt with an unknown fate, and keeps that fate', async t => {
+  const rig = new ClientHarness()
+  const db = await rig.readyClient()
+  let attempts = 0
+  rig.node('n1').intercept = (frame, link) => {
+    if (frame[4] !== command || !Buffer.from(frame).includes('refused')) return false
+    link.refuse(frame, ++attempts === 1 ? { code: 'UNAVAILABLE', fate: 'unknown' } : { code: 'BAD_REQUEST' })
+    return true
+  }
+  const outcomes = await rig.settled(Promise.allSettled([db.put('a', '1'), db.put('refused', '2'), db.put('b', '3')]))
+  t.match(outcomes, [
+    { status: 'fulfilled' },
+    { reason: { code: 'BAD_REQUEST', fate: 'unknown' } },
+    { status: 'fulfilled' }
+  ])
+  await rig.settled(db.close())
+})
+
 void t.test('a permanent refusal is reported with its fate', async t => {
   const rig = new ClientHarness()
   const db = await rig.readyClient()

@@ -169,7 +169,7 @@ export class KvMachine implements StateMachine {
     if (!this.auth.enabled) return new VersionNeeded(versionFor(command), command.op, null)
     const rights = this.auth.rightsOf(caller, time)
     const refusal = commandRefusal(rights, command, this.#table.leases)
-    const denial = refusal === null ? null : new StrettoError(codeOfRefusal(rights), refusal)
+    const denial = refusal === null ? null : new StrettoError(codeOfRefusal(rights), refusal, { fate: 'not-applied' })
     const user = rights.user === null ? '' : ` of user '${rights.user}'`
     return new VersionNeeded(versionFor(command), command.op + user, denial)
   }

@@ -12,7 +12,7 @@ import { lastRelease, releasedProgram, repository } from './released-program.ts'
 const packages = { last: (await releasedProgram(lastRelease)).directory, current: repository }
 type Release = keyof typeof packages
 
-/** The program on the page of the last release, with a shop in place of its counter, and a timeout for slow machines. */
+/** The program of the last release, with a shop in place of its counter, and a timeout for slow machines. */
 function programOf(name: string): string {
   const page = execFileSync('git', ['show', `${lastRelease}:docs/guides/${name}.md`], {
     cwd: repository,

@@ -295,3 +295,19 @@ t.test('users survive a flush, a restart and a snapshot', async t => {
     await again.close()
   }
 })
+
+t.test(
+  'a command that needs a higher machine version names its user, and whether that user may execute it',
+  async t => {
+    const harness = await newBed()
+    const { eve } = await harness.enable()
+    harness.machine.version(1)
+    const check = (key: string) => {
+      const { commands } = harness.records.commands([{ op: 'append', key: bytes(key), value: bytes('x') }])
+      return harness.machine.check(commands, 1, eve)
+    }
+    t.match(check('a/1'), { version: 2, call: "append of user 'eve'", denial: null })
+    t.match(check('b/1'), { denial: { code: 'PERMISSION_DENIED' } })
+    await harness.close()
+  }
+)
