@@ -164,6 +164,7 @@ const unused: InstanceState = {
   isAnswering: false,
   since: 0,
   hasListened: true,
+  hasLent: false,
   hasBorrowed: false,
   hasHandedOver: false
 }
@@ -232,3 +233,16 @@ void t.test('an owner keeps the backup from background work, and while it has vi
   t.equal(handsOver({ ...withoutHttp, since: 5_000 }, 'visitors', 0, 6_999), false, 'it has only just begun to serve')
   t.equal(handsOver({ ...visited(0), isAnswering: true }, 'visitors', 0, 4_000), false)
 })
+
+void t.test(
+  'after a loan, the lender keeps a node for two minutes, and the borrower until it has had a visitor',
+  async t => {
+    const lender = { ...visited(1), hasHandedOver: true, hasLent: true }
+    t.strictSame([needsNode(lender, 119_999), needsNode(lender, 120_000)], [true, false])
+    const returned = { hasHandedOver: true, hasBorrowed: true }
+    t.strictSame(
+      [unused, visited(1)].map(state => needsNode({ ...state, ...returned }, 500_000)),
+      [true, false]
+    )
+  }
+)

@@ -37,6 +37,8 @@ export interface InstanceState extends Usage {
   /** It has asked for the backup in order to start. */
   readonly hasBorrowed: boolean
   readonly hasHandedOver: boolean
+  /** Its last handover was for the start of another instance. */
+  readonly hasLent: boolean
 }
 
 /** How long an instance keeps asking after its last call. This is the timeout of calls that the manual recommends. */
@@ -48,6 +50,8 @@ const promptHandovers = 3
 const listenMs = 3_000
 /** How long such a program may keep the backup. The lender's visitors wait for this and for two restores. */
 const loanMsMax = 15_000
+/** How long after a loan its lender expects that the deploy may still fail, or be cancelled. */
+const deployMsMax = 120_000
 
 function isStarting({ visitedAt, calledAt, hasListened, hasHandedOver }: InstanceState): boolean {
   return calledAt !== null && visitedAt === null && !hasListened && !hasHandedOver
@@ -65,10 +69,13 @@ export function demandOf(state: InstanceState, now: number): Demand | null {
 
 /**
  * Whether a waiting instance runs a node, which claims the backup as soon as that is free. After a handover it needs a
- * demand for that, or a retired revision would run its old code again.
+ * demand for that, or a retired revision would run its old code again. A loan does not show which revision is retired,
+ * so both instances stay prepared to be the only one, whose jobs and mirrors must not wait for a visitor.
  */
 export function needsNode(state: InstanceState, now: number): boolean {
-  return !state.hasHandedOver || demandOf(state, now) !== null
+  const { hasHandedOver, hasLent, hasBorrowed, visitedAt, since } = state
+  if (!hasHandedOver || demandOf(state, now) !== null) return true
+  return hasLent ? now - since < deployMsMax : hasBorrowed && visitedAt === null
 }
 
 /**

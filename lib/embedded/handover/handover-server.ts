@@ -209,6 +209,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
       isAnswering,
       since: this.#since,
       hasListened: this.#hasListened,
+      hasLent: this.#hasLent,
       hasBorrowed: this.#hasBorrowed,
       hasHandedOver: this.#handovers.size > 0
     }

@@ -20,6 +20,7 @@ const wrongKey = foundBy('wrong-key-does-no-harm', 'IV3')
 const votes = foundBy('votes-follow-the-bucket', 'IV3')
 const visitors = foundBy('backup-follows-the-visitors', 'IL13')
 const loan = foundBy('program-starts-beside-the-owner', 'IL13', 'IL1')
+const quietLoan = foundBy('loan-retires-no-instance', 'IL13')
 const revisions = foundBy('backup-passes-idle-revisions', 'IL13')
 const streams = foundBy('streams-follow-the-backup', 'IL13')
 const emptied = foundBy('emptied-bucket-proves-nothing', 'IB3', 'IB1')
@@ -121,6 +122,8 @@ export const recipes: readonly Mutant[] = [
   loan('returns-a-loan-before-it-listens', policy, 'const loanMsMax = 15_000', 'const loanMsMax = 0'),
   loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#hasBorrowed = true', ''),
   loan('stops-before-a-loan-returns', handover, 'const returnMsMax = 15_000', 'const returnMsMax = 0'),
+  quietLoan('lender-ignores-a-cancelled-deploy', policy, 'now - since < deployMsMax', 'false'),
+  quietLoan('returned-loan-retires-the-borrower', policy, 'hasBorrowed && visitedAt === null', 'false'),
   revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
   revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
   revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),

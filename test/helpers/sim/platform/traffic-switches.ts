@@ -26,6 +26,8 @@ export type TrafficSwitch =
   | { readonly kind: 'cold-start'; readonly ms: number }
   /** So many new instances in a row await the store, and are killed before they listen. */
   | { readonly kind: 'failed-starts'; readonly count: number }
+  /** A new instance borrows the backup for its start. Then the owner stops, and the other one gets no visitor. */
+  | { readonly kind: 'quiet-loan'; readonly survivor: 'old' | 'new' }
   /** The old instance has an open stream, and the only request to the new one is a stream too. */
   | { readonly kind: 'streams'; readonly readsFirst: boolean }
 
@@ -59,6 +61,7 @@ export function drawTraffic(random: Random, count: number): Traffic {
       { kind: 'crash', who: random.chance(0.5) ? 'old' : 'new', ms: random.below(30_000) },
       { kind: 'cold-start', ms: random.below(30_000) },
       { kind: 'failed-starts', count: 1 + random.below(3) },
+      { kind: 'quiet-loan', survivor: random.chance(0.5) ? 'old' : 'new' },
       { kind: 'streams', readsFirst: random.chance(0.5) }
     ]
     return random.chance(0.25) ? deploy : others[random.below(others.length)]!

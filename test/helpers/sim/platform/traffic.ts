@@ -113,6 +113,8 @@ class TrafficRun {
         return this.#startCold(step, old)
       case 'failed-starts':
         return this.#failStarts(step, old)
+      case 'quiet-loan':
+        return this.#lendQuietly(step, old)
       case 'streams':
         return this.#moveStreams(step, old)
     }
@@ -250,6 +252,22 @@ class TrafficRun {
     await this.#send(old, settleMs)
     this.#expectServed(2 * count, silenceMs + waitMsMax)
     return old
+  }
+
+  async #lendQuietly(step: Switch<'quiet-loan'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    await fleet.pass(waitMsMax)
+    const next = await fleet.create({ ...firstRelease, startMs: 0 })
+    await fleet.pass(settleMs)
+    expect(next.application?.listens === true, 'the new instance does not start')
+    if (step.survivor === 'new') await this.#send(old, settleMs)
+    const [owner, survivor] = step.survivor === 'new' ? [old, next] : [next, old]
+    await fleet.pass(waitMsMax)
+    survivor.hasRestored = false
+    fleet.terminate([owner])
+    await fleet.pass(settleMs)
+    expect(survivor.hasRestored, 'after a loan, the only instance leaves its jobs and mirrors waiting for a visitor')
+    return survivor
   }
 
   async #moveStreams({ readsFirst }: Switch<'streams'>, old: Instance): Promise<Instance> {
