@@ -160,7 +160,7 @@ export const commands: readonly CommandEntry[] = [
   },
   {
     name: 'upgrade',
-    summary: 'show the progress of a rolling upgrade, or raise the machine version',
+    summary: 'show the state of an upgrade, or raise the machine version',
     load: async () => (await import('./upgrade.ts')).upgrade
   },
   {
