@@ -62,6 +62,8 @@ void t.test('an argument of a wrong type is rejected with BAD_REQUEST, and nothi
         for (const value of at < valid.length ? [undefined, null, ...odd] : [null, ...odd]) {
           // Everybody may ask who leads.
           if (name === 'transferLeader' && at === 0 && (value ?? null) === null) continue
+          // A version is a number.
+          if (name === 'activateVersion' && at === 0 && value === 5) continue
           const given = [...valid]
           given[at] = value
           const error = await rig.rejection(call[name]!(...given))

@@ -132,15 +132,24 @@ async function termsOf(program: Program): Promise<string[]> {
   return terms
 }
 
+/** The former name of an option is accepted, but not listed. A command reports the first option that it rejects. */
+async function isHiddenOption(term: string): Promise<boolean> {
+  const [command, name, ...defaults] = term.split(' ')
+  if (name === undefined || defaults.length > 0) return false
+  const { err } = await presentProgram.runHere([command!, `--${name}`, 'value', '--absent'])
+  return err.includes("unknown option '--absent'")
+}
+
+t.test('an option that is gone does not count as hidden', async t => {
+  t.same([await isHiddenOption('start copy-to'), await isHiddenOption('start gone')], [true, false])
+})
+
 for (const release of releases) {
   t.test(`commands, options and actions of ${shortName(release)}`, async t => {
     const old = await releasedProgram(release)
     const [before, after] = await Promise.all([termsOf(old), termsOf(presentProgram)])
     t.ok(before.includes('get limit') && before.includes('members add'))
-    t.same(
-      before.filter(term => !after.includes(term)),
-      []
-    )
+    for (const term of before.filter(term => !after.includes(term))) t.ok(await isHiddenOption(term), `${term} remains`)
   })
 
   t.test(`what commands of ${shortName(release)} print, and their exit codes`, async t => {
