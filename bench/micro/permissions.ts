@@ -7,6 +7,7 @@ import { access, type Permission } from '../../lib/protocol/kv/auth.ts'
 import type { PutCommand } from '../../lib/protocol/kv/commands.ts'
 import { rightsOf } from '../../lib/state/kv/auth/rights.ts'
 import { commandRefusal } from '../../lib/state/kv/commands/command-table.ts'
+import { IndexTable } from '../../lib/state/kv/indexes/index-table.ts'
 import { LeaseTable } from '../../lib/state/kv/leases/lease-table.ts'
 
 const [roles = 1_000, keys = 1_000_000] = process.argv.slice(2).map(Number)
@@ -24,11 +25,11 @@ const commands = Array.from({ length: keys }, (_, at): PutCommand => {
   const key = encoder.encode(`team-${at % roles}/keys/${at}`)
   return { op: 'put', key, value: key, ifRevision: null, previous: false, leaseId: 0, ttlMs: 0, fencing: null }
 })
-const leases = new LeaseTable()
+const state = { leases: new LeaseTable(), indexes: new IndexTable() }
 let refused = 0
 // Processor time: other processes do not count.
 const from = process.cpuUsage()
-for (const command of commands) if (commandRefusal(rights, command, leases) !== null) refused++
+for (const command of commands) if (commandRefusal(rights, command, state) !== null) refused++
 const microseconds = process.cpuUsage(from).user / keys
 console.log(
   JSON.stringify({

@@ -8,11 +8,7 @@
 //   the namespace. It cannot know which namespaces are nested in the range, so their reserved keys stay in it.
 import { compareBytes, concatBytes } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
-import { type KeyRange, keyBytesMax } from '../protocol/kv/fields.ts'
-
-/** In the order of their keys. */
-const kinds = ['election', 'jobqueue', 'lock', 'semaphore']
-const pattern = new RegExp(`\0(?:${kinds.join('|')})\0[^\0]+\0`)
+import { type KeyRange, keyBytesMax, reservedKeyPattern, reservedKinds } from '../protocol/kv/fields.ts'
 
 /** The keys of one lock, semaphore, election or queue. */
 interface ReservedRange extends KeyRange {
@@ -29,7 +25,7 @@ export function reservedPrefix(kind: string, name: string): string {
 export function reservedRangeOf(key: string | Uint8Array): ReservedRange | null {
   const isText = typeof key === 'string'
   if (!(isText ? key.includes('\0') : key.includes(0))) return null
-  const found = pattern.exec(isText ? key : String.fromCharCode(...key))
+  const found = reservedKeyPattern.exec(isText ? key : String.fromCharCode(...key))
   return found === null ? null : rangeOfPrefix(bytesOf(found.input.slice(0, found.index + found[0].length)))
 }
 
@@ -43,7 +39,7 @@ export function isReservedRange({ from, to }: KeyRange): boolean {
 export function splitAroundReserved(range: KeyRange, prefix: Uint8Array): KeyRange[] {
   const parts: KeyRange[] = []
   let { from } = range
-  for (const kind of kinds) {
+  for (const kind of reservedKinds) {
     const reserved = rangeOfPrefix(concatBytes([prefix, bytesOf(`\0${kind}\0`)]))
     if (range.to !== null && compareBytes(range.to, reserved.to) < 0) break
     if (compareBytes(from, reserved.from) > 0 || reserved.to.length > keyBytesMax) continue

@@ -58,7 +58,8 @@ const kindNames: Readonly<Record<keyof typeof rowKind, string>> = {
   leaseSum: 'leaseSum',
   requestedCompaction: 'order',
   auth: 'users',
-  quotas: 'quotas'
+  quotas: 'quotas',
+  indexes: 'indexes'
 }
 const nameOfKind = new Map<number | undefined, string>(
   (Object.keys(kindNames) as (keyof typeof rowKind)[]).map(name => [rowKind[name], kindNames[name]])

@@ -157,6 +157,11 @@ export interface Expiry {
    */
   readonly dueAt?: number
   /**
+   * What the next step of some long work does to the size of the state; null, or absent, if there is no such work. Each
+   * expiry record does one step. The leader writes these between other records, and lets a full disk delay growth.
+   */
+  readonly backgroundWork?: 'grows' | 'shrinks' | null
+  /**
    * True if the commands of a record only postpone an expiry. Idle clients send such records all the time, so they
    * start no comparison of the replicas. It must depend only on the commands.
    */

@@ -13,13 +13,21 @@ class Harness {
   readonly inner = { dueAt: 1_000 }
   readonly machine = { applied: { term: 3, index: 7 }, inner: this.inner as StateMachine, time: 900 }
   wakes = 0
+  isDiskNearlyFull = false
   readonly expiry: LeaseExpiry
   #soon: (() => void)[] = []
 
   constructor() {
     const { raft, machine, counters } = this
     const env = { defer: (turn: () => void) => void this.#soon.push(turn) }
-    this.expiry = new LeaseExpiry({ env, raft, machine, counters, scheduleTurn: () => this.wakes++ })
+    this.expiry = new LeaseExpiry({
+      env,
+      raft,
+      machine,
+      counters,
+      scheduleTurn: () => this.wakes++,
+      isDiskNearlyFull: () => this.isDiskNearlyFull
+    })
   }
 
   /** One turn of the event loop. */
@@ -144,4 +152,20 @@ t.test('while a lease is about to end, cluster time is logged once a second', as
   t.equal(harness.kind(900 + 2 * unrecordedMsMin), recordKind.noop)
   harness.inner.dueAt = Number.POSITIVE_INFINITY
   t.equal(harness.kind(50_000), null, 'without a lease an idle cluster writes nothing')
+})
+
+t.test('steps of background work follow each other at once, and keep their distance beside other records', async t => {
+  const harness = new Harness()
+  Object.assign(harness.inner, { dueAt: Number.POSITIVE_INFINITY, backgroundWork: 'grows' })
+  const step = (time: number, otherRecords = 0): boolean => {
+    if (!harness.polled(time)) return false
+    harness.expiry.proposed((harness.machine.applied.index += 1 + otherRecords))
+    return true
+  }
+  t.same([step(5_000), step(5_010), step(5_011)], [true, false, true])
+  t.same([step(6_000), step(6_000), step(6_000, 1), step(6_010)], [true, true, true, false])
+  harness.isDiskNearlyFull = true
+  t.notOk(step(9_000), 'a build waits for space')
+  Object.assign(harness.inner, { backgroundWork: 'shrinks' })
+  t.ok(step(9_000), 'a drop does not')
 })

@@ -9,6 +9,8 @@
 // own no-op is applied, and with it all earlier renewals. Further renewals may have arrived but not been read when a
 // lease is due: the record is proposed only after a full poll of the input, and after the renewals that are queued here
 // (`proposer.ts`).
+//
+// The same records drive the background work of a machine, such as the build of an index.
 
 import type { Env } from '../../base/env.ts'
 import { encodeProposal, recordKind } from '../../protocol/record.ts'
@@ -19,6 +21,7 @@ import type { NodeContext } from '../node-run.ts'
 interface LeaseExpiryParts extends Pick<NodeContext, 'raft' | 'counters' | 'scheduleTurn'> {
   readonly env: Pick<Env, 'defer'>
   readonly machine: Pick<ReplicatedMachine, 'applied' | 'inner' | 'time'>
+  readonly isDiskNearlyFull: () => boolean
 }
 
 const nothing = new Uint8Array(0)
@@ -35,6 +38,9 @@ const renewalGapMs = 12_000
 const renewedLeftMsMin = 30_000 - renewalGapMs
 /** The first intervals of a term grow by this factor, so that a cluster which keeps crashing still counts its time. */
 const intervalGrowth = 4
+/** While other records have been written within `busyMs`, the steps of background work are this far apart. */
+const busyStepIntervalMs = 10
+const busyMs = 1_000
 
 /** Decides when a leader proposes an expiry record. */
 export class LeaseExpiry {
@@ -43,6 +49,9 @@ export class LeaseExpiry {
   #proposed: { readonly term: Term; readonly index: Index } = { term: 0, index: 0 }
   /** Cluster time at the election of this leader. */
   #ledSince = 0
+  /** The cluster times of the last expiry record, and of the last one that followed a record of another kind. */
+  #expiredAt = 0
+  #busyAt = 0
   /** Whether all input has been read that had arrived when a lease was first found due. */
   #polled: 'no' | 'asked' | 'yes' = 'no'
 
@@ -65,6 +74,7 @@ export class LeaseExpiry {
     if (this.#polled === 'yes') {
       this.#polled = 'no'
       this.#parts.counters.expiries++
+      this.#expiredAt = time
       return encodeProposal(recordKind.expiry, nothing)
     }
     if (this.#polled === 'no') this.#poll()
@@ -73,6 +83,7 @@ export class LeaseExpiry {
 
   /** The record that `recordToPropose` returned is in the log at `index`. */
   proposed(index: Index): void {
+    if (index > this.#proposed.index + 1) this.#busyAt = this.#expiredAt
     this.#proposed = { term: this.#parts.raft.status.term, index }
   }
 
@@ -83,7 +94,9 @@ export class LeaseExpiry {
 
   /** Cluster time after which the next expiry record is due. */
   get #dueAt(): number {
-    return this.#parts.machine.inner.dueAt ?? Number.POSITIVE_INFINITY
+    const { dueAt = Number.POSITIVE_INFINITY, backgroundWork = null } = this.#parts.machine.inner
+    if (backgroundWork === null || (backgroundWork === 'grows' && this.#parts.isDiskNearlyFull())) return dueAt
+    return this.#expiredAt - this.#busyAt < busyMs ? Math.min(dueAt, this.#expiredAt + busyStepIntervalMs) : 0
   }
 
   get #mayPropose(): boolean {

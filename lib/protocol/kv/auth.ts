@@ -14,7 +14,8 @@
 //   11 disable                 []
 //   12 token create            [name, user | null, hash, ttl ms, 1?]
 //   13 token revoke            [name]
-//   access: 1 read, 2 write, 3 both, 4 administration, which has no keys. `to` 0: of the key `from`; null: no end.
+//   access: 1 read, 2 write, 3 both, 4 administration, which has no keys, and from machine version 5 on 8 indexing.
+//   `to` 0: of the key `from`; null: no end.
 //   `user` null: the user that sends the command. The 1 is there if a new password of the user ends the token.
 // The answer: ["auth", revision of users and roles]; of a refused change: [reason].
 // Changes require machine version 3.
@@ -35,7 +36,7 @@ declare const TextEncoder: new () => { encode(text: string): Uint8Array }
 
 export const authCommandOp = 20
 export const authQueryOp = { status: 5, users: 6, roles: 7, tokens: 8 } as const
-export const access = { read: 1, write: 2, admin: 4 } as const
+export const access = { read: 1, write: 2, admin: 4, index: 8 } as const
 
 /** The role that may do everything. It always exists and cannot be changed. */
 export const rootRole = 'root'
@@ -182,7 +183,8 @@ export function packPermission({ access: kinds, from, to }: Permission): Msgpack
 export function readPermission([kinds, from, to]: readonly MsgpackValue[]): Permission {
   const sum = readNumber(kinds, 'an access', 1)
   if (sum === access.admin) return { access: sum, from: new Uint8Array(0), to: undefined }
-  if (sum > (access.read | access.write)) throw malformedError('an access that this version does not know')
+  if (sum > (access.read | access.write) && sum !== access.index)
+    throw malformedError('an access that this version does not know')
   return to === 0 ? { access: sum, from: readKey(from), to: undefined } : { access: sum, ...readKeyRange(from, to) }
 }
 

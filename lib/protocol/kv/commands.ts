@@ -11,6 +11,7 @@
 //   grant         [16, ttl ms, lease id | 0]      renew  [17, lease id, ...]      revoke  [18, lease id]
 //   auth          [20, ...]             a change of users, roles or tokens (`auth.ts`)
 //   quota         [21, ...]             sets a quota (`quotas.ts`)
+//   indexes       [22 to 24, ...]       declare, drop and rebuild an index (`indexes/commands.ts`)
 //   `if revision` 0 means only if absent. Flag 1 asks for the previous entry in the answer. A lease id or ttl of 0
 //   means none, and only one of them may be set: a ttl grants a lease for this key alone. The fencing key must exist,
 //   and must have been created at the fencing token.
@@ -21,6 +22,8 @@
 // A comparison: [target, relation, key or from, to, operand, flags]
 //   target    1 version · 2 create revision · 3 mod revision · 4 value · 5 lease id. For an absent key, all numbers
 //             are 0 and the value equals nothing
+//             6 observation, from version 5 on: the operand is what a query of an index has observed, the range is its
+//             namespace, and the relation is 1. It holds if no entry has come or gone, and does not count as a range
 //   relation  1 equal · 2 not equal · 3 less · 4 greater
 //   to        0: of one key; null or bytes: every key of the range has to hold
 //   flags     * 1 = an absent key and a range without keys compare as one entry whose numbers are 0 and whose value
@@ -50,9 +53,11 @@
 //   renew                  [ttl ms, ...], -1 for a lease that is not there
 //   CONDITION_FAILED       [current entry | null]
 //   compact: COMPACTED     [revision of the last compact command]
+
 import type { MsgpackValue } from '../msgpack.ts'
 import { type AuthCommand, authCommandOp, packAuthCommand } from './auth.ts'
 import type { LeaseId } from './fields.ts'
+import { type IndexCommand, indexCommandOp, packIndexCommand } from './indexes/commands.ts'
 import { packQuotaCommand, type QuotaCommand, quotaCommandOp } from './quotas.ts'
 
 export const commandOp = {
@@ -69,7 +74,8 @@ export const commandOp = {
   renew: 17,
   revoke: 18,
   auth: authCommandOp,
-  quota: quotaCommandOp
+  quota: quotaCommandOp,
+  ...indexCommandOp
 } as const
 export const operationOp = { get: 32, range: 33 } as const
 export const wantsPrevious = 1
@@ -80,11 +86,17 @@ export const mayRepeat = 2
 export const rangeFlag = { reverse: 1, keysOnly: 2, countOnly: 4 } as const
 
 /** The machine version that supports all commands above. */
-export const kvVersionMax = 4
+export const kvVersionMax = 5
 /** Later versions rise only on demand. Version 4 cannot, because it must be active before the first quota is set. */
 export const kvAutomaticVersionMax = 4
 /** For each machine version, the oldest release of which every build supports it. */
-export const kvFirstReleases: Readonly<Record<number, string>> = { 1: '0.1.0', 2: '0.1.0', 3: '0.2.0', 4: '0.4.0' }
+export const kvFirstReleases: Readonly<Record<number, string>> = {
+  1: '0.1.0',
+  2: '0.1.0',
+  3: '0.2.0',
+  4: '0.4.0',
+  5: '0.5.0'
+}
 
 /** The largest value of a put in a transaction, from version 3 on. All other values are limited by `valueBytesMax`. */
 export const largeValueBytesMax = 1_572_864
@@ -105,7 +117,7 @@ export const touchedKeysMax = 10_000
 export const touchedBytesMax = 4_194_304
 
 /** The order of targets and relations on the wire, from 1. */
-export const targets = ['version', 'createRevision', 'modRevision', 'value', 'leaseId'] as const
+export const targets = ['version', 'createRevision', 'modRevision', 'value', 'leaseId', 'observation'] as const
 export const relations = ['eq', 'ne', 'lt', 'gt'] as const
 export type Target = (typeof targets)[number]
 export type Relation = (typeof relations)[number]
@@ -123,6 +135,7 @@ export type Command =
   | RevokeCommand
   | AuthCommand
   | QuotaCommand
+  | IndexCommand
 
 /** The entry of `key` must exist and have been created at revision `token`. */
 export interface Fencing {
@@ -213,7 +226,7 @@ export interface PackedComparison {
   readonly from: Uint8Array
   /** Undefined: the key `from` alone. Else all keys from `from` up to `to`, exclusive; null for no end. */
   readonly to: Uint8Array | null | undefined
-  /** Bytes if the target is the value. */
+  /** Bytes if the target is the value or an observation. */
   readonly operand: LeaseId | Uint8Array
   /** An absent key and a range without keys compare as one entry of zeros, and lease ids are signed. */
   readonly absentAsZero?: boolean
@@ -280,6 +293,10 @@ export function packCommand(command: Command | TxnOperation): MsgpackValue {
       return packAuthCommand(command)
     case 'quota':
       return packQuotaCommand(command)
+    case 'declareIndex':
+    case 'dropIndex':
+    case 'rebuildIndex':
+      return packIndexCommand(command)
     case 'get':
       return [operationOp.get, command.key]
     case 'range': {

@@ -197,16 +197,16 @@ function readCompare(value: MsgpackValue, budget: TxnBudget): PackedComparison {
   const absentAsZero = readFlags(fields[5], 1) !== 0
   const target = targets[readNumber(fields[0], 'a target', 1) - 1]
   const relation = relations[readNumber(fields[1], 'a relation', 1) - 1]
-  if (target === undefined || relation === undefined)
+  if (target === undefined || relation === undefined || (target === 'observation' && relation !== 'eq'))
     throw malformedError('a comparison that this version does not know')
   const operand = readOperand(target, fields[4], absentAsZero)
   if (fields[3] === 0) return { target, relation, from: readKey(fields[2]), to: undefined, operand, absentAsZero }
-  spendRange(budget)
+  if (target !== 'observation') spendRange(budget)
   return { target, relation, ...readKeyRange(fields[2], fields[3]), operand, absentAsZero }
 }
 
 function readOperand(target: Target, value: MsgpackValue | undefined, isSigned: boolean): PackedComparison['operand'] {
-  if (target === 'value') return readValue(value)
+  if (target === 'value' || target === 'observation') return readValue(value)
   if (target === 'leaseId') return readLeaseId(value, 0)
   return readNumber(value, 'an operand', isSigned ? Number.MIN_SAFE_INTEGER : 0)
 }

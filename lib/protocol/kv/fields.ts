@@ -8,6 +8,11 @@ import { isCount } from '../msgpack-value.ts'
 export const keyBytesMax = 8192
 export const valueBytesMax = 1_048_576
 
+/** What stretto keeps in the namespaces of applications, in the order of the keys (`client/reserved-keys.ts`). */
+export const reservedKinds = ['election', 'jobqueue', 'lock', 'semaphore']
+/** Such keys are never records of an index, so a further kind needs a new machine version. */
+export const reservedKeyPattern = new RegExp(`\0(?:${reservedKinds.join('|')})\0[^\0]+\0`)
+
 export interface KeyRange {
   readonly from: Uint8Array
   /** Exclusive; null for no end. */
@@ -39,6 +44,12 @@ export function readKey(value: MsgpackValue | undefined): Uint8Array {
   if (!isBytes(value) || value.length === 0) throw malformedError('a key that is no bytes, or empty')
   checkSize('key', value.length, keyBytesMax)
   return value
+}
+
+/** @throws StrettoError BAD_REQUEST */
+export function readBytesOrNull(value: MsgpackValue | undefined): Uint8Array | null {
+  if (value === null || isBytes(value)) return value
+  throw malformedError('a field that is neither bytes nor null')
 }
 
 /** The bounds of a range: `to` is exclusive, null for no end. */

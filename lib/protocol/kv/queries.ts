@@ -3,12 +3,13 @@
 // A query: [request, ...], all answered from one revision
 //   get        [1, key, at revision | 0]
 //   count      [2, from, to | null, at revision | 0]
-//   and the requests about leases (`lease-queries.ts`), users (`auth.ts`) and quotas (`quotas.ts`)
+//   and the requests about leases (`lease-queries.ts`), users (`auth.ts`), quotas (`quotas.ts`) and `indexes/`
 // The answer: [revision, answer, ...]; of get: entry | null; of count: number.
 // A scan: [from, to | null, limit | 0, flags, at revision | 0]; flags: 1 = reverse, 2 = keys only. `to` null: no end.
 // A page: [revision, entry, ...].
 // An entry: [key, value | null, create revision, mod revision, version, lease id]; value null for keys only. A lease id
 // above 2^53 is rounded, and its exact decimal text follows.
+
 import { isBytes } from '../../base/bytes.ts'
 import { type MsgpackValue, pack, unpack } from '../msgpack.ts'
 import { type AuthQuery, authQueryOp, readAuthQuery } from './auth.ts'
@@ -22,10 +23,20 @@ import {
   readList,
   readNumber
 } from './fields.ts'
+import { type IndexInspection, indexInspectionOp, readIndexInspection } from './indexes/inspection.ts'
+import { type IndexQuery, indexQueryOp, readIndexQuery } from './indexes/query.ts'
 import { type LeaseQuery, leaseQueryOp, readLeaseQuery } from './lease-queries.ts'
 import { type QuotaQuery, quotaQueryOp } from './quotas.ts'
 
-export const queryOp = { get: 1, count: 2, ...leaseQueryOp, ...authQueryOp, quotas: quotaQueryOp } as const
+export const queryOp = {
+  get: 1,
+  count: 2,
+  ...leaseQueryOp,
+  ...authQueryOp,
+  quotas: quotaQueryOp,
+  index: indexQueryOp,
+  ...indexInspectionOp
+} as const
 const scanFlag = { reverse: 1, keysOnly: 2 } as const
 
 export interface StoredEntry {
@@ -42,6 +53,8 @@ export type ReadRequest =
   | LeaseQuery
   | AuthQuery
   | QuotaQuery
+  | IndexQuery
+  | IndexInspection
   | { readonly op: 'get'; readonly key: Uint8Array; readonly atRevision: number }
   | {
       readonly op: 'count'
@@ -74,7 +87,8 @@ function readRequest(value: MsgpackValue): ReadRequest {
     return { op: 'count', atRevision: revisionOf(fields[3]), ...readBounds(fields[1], fields[2]) }
   }
   if (fields[0] === queryOp.quotas) return { op: 'quotas' }
-  const request = readLeaseQuery(fields) ?? readAuthQuery(fields)
+  if (fields[0] === queryOp.index) return readIndexQuery(fields)
+  const request = readLeaseQuery(fields) ?? readAuthQuery(fields) ?? readIndexInspection(fields)
   if (request !== null) return request
   throw malformedError('a request that this version does not know')
 }

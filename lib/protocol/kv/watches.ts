@@ -1,22 +1,25 @@
 // Watch requests and the changes that they deliver, as msgpack arrays. Shared by client and machine.
 //
 // A watch: [from, to | 0 | null, flags, after revision | null, progress ms, scan revision | null,
-// scan after key | null]
+// scan after key | null, observation, [key, ...]]
 //   `to` 0: of one key; null: no end. Flags: 1 = present entries first, 2 = previous entries, 4 = no puts,
 //   8 = no deletions, 16 = ends if its history is compacted, instead of starting again with the current entries.
 //   `after revision`: changes up to here were delivered already; null: from now on.
 //   `scan revision` and `scan after key`: present entries first, as they were at that revision, after that key.
+//   The last two are present with flag 32, which follows a query of an index: see `ObservedResult`.
 // A change: [kind, entry] or [kind, entry, previous entry | null]. The entry of a deletion has no value, and all its
 //   numbers but the revision are 0.
-import { equalBytes } from '../../base/bytes.ts'
+
+import { equalBytes, isBytes } from '../../base/bytes.ts'
 import { type MsgpackValue, pack, unpack } from '../msgpack.ts'
 import { malformedError, readKey, readKeyRange, readList, readNumber } from './fields.ts'
+import { answerRecordsMax } from './indexes/query.ts'
 import { packEntry, type StoredEntry } from './queries.ts'
 import { EntryReader } from './read-page.ts'
 
 export const changeKind = { put: 0, delete: 1, expired: 2 } as const
-const watchFlag = { initial: 1, previous: 2, noPuts: 4, noDeletes: 8, whole: 16 } as const
-const flagsAll = 31
+const watchFlag = { initial: 1, previous: 2, noPuts: 4, noDeletes: 8, whole: 16, observed: 32 } as const
+const flagsAll = 63
 /** Approximate size of a change without its keys and values. */
 const changeCost = 64
 
@@ -25,6 +28,17 @@ interface ScanResumePoint {
   readonly revision: number
   /** Null: from the first key on. */
   readonly after: Uint8Array | null
+}
+
+/**
+ * The result of a query of an index (`indexes/query.ts`). A watch of it has the namespace as its range, continues after
+ * the revision of the result, and fails if that is compacted. It delivers the changes of `keys`, and of the observed
+ * entries, whose keys are opaque and begin with FF FF FF FF. It ends with CONDITION_FAILED unless the index is ready.
+ */
+export interface ObservedResult {
+  readonly observation: Uint8Array
+  /** The keys of the records, without their namespace. */
+  readonly keys: readonly Uint8Array[]
 }
 
 export interface WatchQuery {
@@ -44,18 +58,21 @@ export interface WatchQuery {
   readonly progressMs: number
   /** Where a watch continues that was interrupted while it delivered the current entries. */
   readonly scan: ScanResumePoint | null
+  readonly observed?: ObservedResult | undefined
 }
 
 export function packWatch(watch: WatchQuery): Uint8Array {
-  const { from, to, after, progressMs, scan } = watch
+  const { from, to, after, progressMs, scan, observed } = watch
   let flags = 0
   if (watch.initial) flags |= watchFlag.initial
   if (watch.previous) flags |= watchFlag.previous
   if (!watch.puts) flags |= watchFlag.noPuts
   if (!watch.deletes) flags |= watchFlag.noDeletes
   if (watch.failIfCompacted) flags |= watchFlag.whole
+  if (observed) flags |= watchFlag.observed
   const end = to !== null && isAfter(from, to) ? 0 : to
-  return pack([from, end, flags, after, progressMs, scan?.revision ?? null, scan?.after ?? null])
+  const fields = [from, end, flags, after, progressMs, scan?.revision ?? null, scan?.after ?? null]
+  return pack(observed ? [...fields, observed.observation, observed.keys] : fields)
 }
 
 /** @throws StrettoError BAD_REQUEST */
@@ -79,8 +96,19 @@ export function readWatch(bytes: Uint8Array): WatchQuery {
     failIfCompacted: has(watchFlag.whole),
     after: after === null ? null : readNumber(after, 'a revision', 0),
     progressMs: readNumber(progressMs ?? 0, 'an interval', 0),
-    scan
+    scan,
+    ...(has(watchFlag.observed) && { observed: readObserved(fields, flags) })
   }
+}
+
+function readObserved(fields: readonly MsgpackValue[], flags: number): ObservedResult {
+  const [scanRevision, , observation, packedKeys] = fields.slice(5)
+  const fault = 'the watch of an index is malformed'
+  const keys = readList(packedKeys, fault)
+  // Such a watch has no current entries with which it could begin.
+  if (flags !== (watchFlag.observed | watchFlag.whole) || scanRevision !== null) throw malformedError(fault)
+  if (!isBytes(observation) || keys.length > answerRecordsMax || !keys.every(isBytes)) throw malformedError(fault)
+  return { observation, keys }
 }
 
 export interface EntryChange {

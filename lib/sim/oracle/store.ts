@@ -114,6 +114,10 @@ export class OracleStore {
       case 'quota':
         this.quotas.set(latinTextOf(command.prefix), command)
         return null
+      case 'declareIndex':
+      case 'dropIndex':
+      case 'rebuildIndex':
+        throw new Error('the oracle has no indexes')
       default:
         return this.#change(command, id, time)
     }

@@ -108,6 +108,7 @@ function entryHolds(
     const compareIds = absentAsZero ? compareSignedLeaseIds : compareLeaseIds
     return orderHolds(relation, compareIds(before.leaseOf(key), operand as LeaseId))
   }
+  if (target === 'observation') throw new Error('the oracle has no indexes')
   return orderHolds(relation, (entry?.[target] ?? 0) - (operand as number))
 }
 

@@ -8,6 +8,7 @@
 // - `queries/` answers reads. A scan reads one revision from its first page to its last.
 // - `history/` serves past revisions. It reads old values from the Raft log instead of storing them twice, and copies
 //   those that are still needed before the log is compacted.
+// - `indexes/` derives the entries of indexes from their records, and stores them as hidden keys.
 // - `watch/` sends changes to watchers, and `leases/`, `auth/` and `quotas/` hold the rest of the replicated state.
 //
 // Memory is bounded: there are at most two memtables, and `apply` waits if the second fills before the first is on
@@ -38,7 +39,6 @@ import type { CommandBatch, LogReader, Outcomes, Replicas, Source, StateMachine 
 import { VersionNeeded } from '../version-needed.ts'
 import type { WatchFeed, WatchSink } from '../watch-feed.ts'
 import type { AuthTable } from './auth/auth-table.ts'
-import { guardRange } from './auth/read-guard.ts'
 import { codeOfRefusal } from './auth/refusals.ts'
 import { ApplyCall } from './commands/apply.ts'
 import { commandRefusal, findTooNew, mayGrow, readCommands, versionFor } from './commands/command-table.ts'
@@ -50,6 +50,7 @@ import { collectRecentHistory } from './history/recent-history.ts'
 import { RecordReader } from './history/record-reader.ts'
 import { findCompactionRevision, type RetentionPolicy } from './history/retention.ts'
 import { VersionLookup } from './history/version-lookup.ts'
+import type { IndexTable } from './indexes/index-table.ts'
 import { answerQuery, answerReservedBytes } from './queries/query.ts'
 import { openScan, openScanFor, restartingError, type ScanParts } from './queries/scan.ts'
 import { type HasHistorySpace, MemtableFlush } from './table/flush.ts'
@@ -57,6 +58,7 @@ import { loadState } from './table/load-state.ts'
 import { answerReplica, RowRepair } from './table/row-repair.ts'
 import { type ChangeListener, type KeyObserver, StateTable } from './table/state-table.ts'
 import { WatchHub } from './watch/hub.ts'
+import { watchedKeysOf } from './watch/watched-keys.ts'
 
 /** How often waiting scans are suspended while space is reclaimed, since more of them may begin to wait. */
 const suspendEveryMs = 1_000
@@ -136,11 +138,12 @@ export class KvMachine implements StateMachine {
     this.#hub = new WatchHub({
       env,
       table,
-      guard: (range, caller) => guardRange(table, range, caller),
-      scan: scan => openScan(this.#parts, scan),
-      changes: query => this.changes(query)
+      watchedKeys: (request, caller) => watchedKeysOf(table, request, caller),
+      scan: scan => openScan(this.#parts, table.indexes.visible(scan)),
+      changes: query => this.#changes(query)
     })
     this.#table.auth.onChange = () => this.#hub.endForbidden()
+    this.#table.indexes.onEnd = () => this.#hub.endForbidden()
   }
 
   open(done: Parameters<StateMachine['open']>[0]): void {
@@ -168,7 +171,7 @@ export class KvMachine implements StateMachine {
   #versionNeeded(command: Command, caller: Caller | null, time: number): VersionNeeded {
     if (!this.auth.enabled) return new VersionNeeded(versionFor(command), command.op, null)
     const rights = this.auth.rightsOf(caller, time)
-    const refusal = commandRefusal(rights, command, this.#table.leases)
+    const refusal = commandRefusal(rights, command, this.#table)
     const denial = refusal === null ? null : new StrettoError(codeOfRefusal(rights), refusal, { fate: 'not-applied' })
     const user = rights.user === null ? '' : ` of user '${rights.user}'`
     return new VersionNeeded(versionFor(command), command.op + user, denial)
@@ -193,6 +196,11 @@ export class KvMachine implements StateMachine {
 
   get dueAt(): number {
     return this.#table.quotas.uncounted === null ? this.#table.leases.dueAt : 0
+  }
+
+  get backgroundWork(): 'grows' | 'shrinks' | null {
+    const index = this.indexes.unfinished
+    return index && (index.isDropped ? 'shrinks' : 'grows')
   }
 
   mayReadAllAnswers(caller: Caller | null, time: number): boolean {
@@ -241,6 +249,10 @@ export class KvMachine implements StateMachine {
 
   /** @throws StrettoError COMPACTED, FUTURE_REVISION */
   changes(query: ChangesQuery): ChangeCursor {
+    return this.#changes({ ...query, wants: key => query.wants(key) && !this.indexes.hides(key) })
+  }
+
+  #changes(query: ChangesQuery): ChangeCursor {
     this.#table.checkRevision(query.upTo)
     const checkedLogBase = (): Index => this.#compaction.checkedLogBase
     return new ChangeScan({ ...this.#parts, checkedLogBase }, query)
@@ -347,6 +359,11 @@ export class KvMachine implements StateMachine {
   /** The quotas with their use, as applied so far. */
   get quotas(): readonly QuotaState[] {
     return this.#table.quotas.states
+  }
+
+  /** The indexes, as applied so far. */
+  get indexes(): IndexTable {
+    return this.#table.indexes
   }
 
   /** Replaces the observer of created and deleted keys. */

@@ -52,6 +52,8 @@
 //             value          msgpack: `auth/auth-row.ts`
 //   kind 10 quotas         one row, written by each flush once there has been a quota
 //             value          msgpack [[[quota as in a query's answer, first key not counted yet | null], ...]]
+//   kind 11 indexes        one row, written by each flush once there has been an index
+//             value          msgpack [last id, [index, ...]]: `indexes/declared-index.ts`
 
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
@@ -75,9 +77,10 @@ export const rowKind = {
   leaseSum: 7,
   requestedCompaction: 8,
   auth: 9,
-  quotas: 10
+  quotas: 10,
+  indexes: 11
 } as const
-const rowKindMax = rowKind.quotas
+const rowKindMax = rowKind.indexes
 /** Length of group and kind at the beginning of each key. */
 export const rowKeyPrefixBytes = 3
 /** Length of the CRC at the end of each value. */
@@ -306,6 +309,7 @@ export function readRequestedCompaction(row: Uint8Array): number {
 
 export const authKey: Buffer = newRowKey(rowKind.auth, 0)
 export const quotasKey: Buffer = newRowKey(rowKind.quotas, 0)
+export const indexesKey: Buffer = newRowKey(rowKind.indexes, 0)
 
 /** The revision from which on no version in this history row is the newest of its key, taken from the row key. */
 export function revisionOfHistory(rowKey: Uint8Array): number {

@@ -52,7 +52,14 @@ const read: fc.Arbitrary<TxnOperation> = fc.oneof(
     })
 )
 const compare: fc.Arbitrary<PackedComparison> = fc
-  .tuple(fc.constantFrom(...targets), fc.constantFrom(...relations), key, fc.option(range), value, fc.nat(60))
+  .tuple(
+    fc.constantFrom(...targets.filter(target => target !== 'observation')),
+    fc.constantFrom(...relations),
+    key,
+    fc.option(range),
+    value,
+    fc.nat(60)
+  )
   .map(([target, relation, from, bounds, bytes, number]) => ({
     target,
     relation,
@@ -76,7 +83,7 @@ type Steps = readonly Op<OpKind, Uint8Array>[]
 function comparisonOf({ target, relation, from, to, operand }: PackedComparison): Comparison<Uint8Array> {
   const tests = to === undefined ? cmp(from) : cmp({ from, ...(to !== null && { to }) })
   if (target === 'value') return tests.value[relation](operand as Uint8Array)
-  return tests[target === 'leaseId' ? 'lease' : target][relation](operand as number)
+  return tests[target === 'leaseId' ? 'lease' : (target as 'version')][relation](operand as number)
 }
 
 function boundsOf({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array | null }) {

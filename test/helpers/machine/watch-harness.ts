@@ -1,5 +1,6 @@
 // A watch hub on a store that the test changes, with connections that it opens and closes, and a
 // checker for each watch.
+
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { Namespace, utf8 } from '../../../lib/client/encoding.ts'
 import { decodeEntry } from '../../../lib/client/results.ts'
@@ -11,6 +12,7 @@ import type { WatchRecipient } from '../../../lib/protocol/watch.ts'
 import { WatchChecker } from '../../../lib/sim/checks/watch-checker.ts'
 import type { OracleEntry } from '../../../lib/sim/oracle/history.ts'
 import { OracleStore } from '../../../lib/sim/oracle/store.ts'
+import { textRangeOf } from '../../../lib/state/kv/auth/rights.ts'
 import type { ChangeCursor, ChangesQuery } from '../../../lib/state/kv/history/changes.ts'
 import { Version } from '../../../lib/state/kv/table/version.ts'
 import { WatchHub } from '../../../lib/state/kv/watch/hub.ts'
@@ -194,7 +196,13 @@ export class WatchHarness {
   constructor(limits: Partial<WatchLimits> = {}) {
     const env = this.time.env('hub')
     this.hub = new WatchHub(
-      { env, table: this.table, scan: asked => this.#scan(asked), changes: asked => this.#past(asked) },
+      {
+        env,
+        table: this.table,
+        watchedKeys: request => ({ ...textRangeOf(request), keys: [], hides: () => false, guard: () => null }),
+        scan: asked => this.#scan(asked),
+        changes: asked => this.#past(asked)
+      },
       { ...watchLimits, paceMs: 0, paceMsPerMessage: 0, ...limits }
     )
   }

@@ -37,9 +37,9 @@ export const users: readonly Mutant[] = [
     const users = this.#parts.users?.()
     if (frame[recordOffset.kind] === 1 && users?.enabled) {
       const rights = users.rightsOf(caller, 0)
-      const leases = { find: () => undefined } as never
+      const state = { leases: { find: () => undefined }, indexes: { find: () => ({}), withId: () => undefined } } as never
       for (const command of readCommands(frame.subarray(76), frame[50]! * 256 + frame[51]!)) {
-        const reason = commandRefusal(rights, command, leases)
+        const reason = commandRefusal(rights, command, state)
         if (reason !== null) return this.#refuse(number, new StrettoError('PERMISSION_DENIED', reason))
       }
     }

@@ -73,6 +73,10 @@ export function rangeOfKey(key: string): TextRange {
   return { from: key, to: `${key}\0` }
 }
 
+export function textRangeOfPrefix(prefix: string): TextRange {
+  return { from: prefix, to: endOfTextPrefix(prefix) }
+}
+
 /** The first key after all that begin with `prefix`; null where there is none. */
 export function endOfTextPrefix(prefix: string): string | null {
   let length = prefix.length

@@ -31,7 +31,7 @@ function createGuard(
 export function guardQuery(table: StateTable, request: Uint8Array, caller: Caller | null, time: number): ReadGuard {
   return createGuard(table, caller, time, rights => {
     for (const each of decodeReadRequests(request)) {
-      const reason = requestRefusal(rights, each, table.leases)
+      const reason = requestRefusal(rights, each, table)
       if (reason !== null) return reason
     }
     return null

@@ -1,5 +1,6 @@
 // Decides whether a user's permissions suffice for a key, a range, a lease or a request. Anything that reveals an entry
 // needs read permission, including a failed condition and a counter, which both answer with the current value.
+
 import { unreachable } from '../../../base/assert.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import type { AuthChange } from '../../../protocol/kv/auth.ts'
@@ -8,11 +9,18 @@ import type { LeaseId } from '../../../protocol/kv/fields.ts'
 import type { LeaseQuery } from '../../../protocol/kv/lease-queries.ts'
 import type { ReadRequest } from '../../../protocol/kv/queries.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
+import type { IndexTable } from '../indexes/index-table.ts'
 import type { LeaseTable } from '../leases/lease-table.ts'
-import { endOfTextPrefix, type TextRange } from './key-ranges.ts'
+import { type TextRange, textRangeOfPrefix } from './key-ranges.ts'
 import { type Rights, textRangeOf } from './rights.ts'
 
 type LeasesQuery = Extract<LeaseQuery, { readonly op: 'leases' }>
+
+/** The parts of the state on which a permission depends, beside the user's roles. */
+export interface GuardedState {
+  readonly leases: LeaseTable
+  readonly indexes: IndexTable
+}
 
 /** Returns the error code for refusing a request of this user. */
 export function codeOfRefusal({ user }: Rights): 'UNAUTHENTICATED' | 'PERMISSION_DENIED' {
@@ -24,7 +32,7 @@ export function refusalError(rights: Rights, reason: string): StrettoError {
 }
 
 /** Why the user may not send the request; null if it may. */
-export function requestRefusal(rights: Rights, request: ReadRequest, leases: LeaseTable): string | null {
+export function requestRefusal(rights: Rights, request: ReadRequest, { leases, indexes }: GuardedState): string | null {
   if (rights.root) return null
   if (rights.user === null && request.op !== 'authStatus') return loginNeededText
   switch (request.op) {
@@ -37,6 +45,15 @@ export function requestRefusal(rights: Rights, request: ReadRequest, leases: Lea
       const covered = lease === undefined || lease.hasOnlyKeysIn(rights.read)
       return covered ? null : `user '${rights.user}' may not read all keys of lease ${request.id}`
     }
+    case 'index':
+      return accessRefusal(rights, 'read', textRangeOfPrefix(keyText(request.namespace)))
+    case 'indexCheck': {
+      const records = textRangeOfPrefix(indexes.withId(request.id)?.rule.recordPrefix ?? '')
+      return rights.read.coversRange(records)
+        ? null
+        : `user '${rights.user}' may not read all records of index ${request.id}`
+    }
+    case 'indexes':
     case 'authStatus':
       return null
     case 'authUsers':
@@ -79,7 +96,13 @@ export function adminRefusal({ user, admin }: Rights): string | null {
  * may read all of these keys could count them itself, and an administrator may list all queues and quotas.
  */
 export function maySeeUsage({ admin, read }: Rights, prefix: string): boolean {
-  return admin || read.coversRange({ from: prefix, to: endOfTextPrefix(prefix) })
+  return admin || read.coversRange(textRangeOfPrefix(prefix))
+}
+
+/** Why the user may not declare or drop indexes of the keys with this prefix; null if it may. */
+export function indexingRefusal({ user, admin, index }: Rights, prefix: string): string | null {
+  if (admin || index.coversRange(textRangeOfPrefix(prefix))) return null
+  return `user '${user}' needs the permission 'index' for the keys that begin with ${quoted(prefix)} to declare a new index`
 }
 
 export const loginNeededText = 'the cluster requires a login: user and password, or a token'

@@ -12,16 +12,32 @@ export interface Rights {
   readonly admin: boolean
   readonly read: KeyRanges
   readonly write: KeyRanges
+  /** The keys for which the user may declare and drop indexes. */
+  readonly index: KeyRanges
 }
 
 const nothing = new KeyRanges([])
 const everything = new KeyRanges([{ from: '', to: null }])
 
 /** The permissions of a request whose user is unknown. */
-export const unknownUser: Rights = { user: null, root: false, admin: false, read: nothing, write: nothing }
+export const unknownUser: Rights = {
+  user: null,
+  root: false,
+  admin: false,
+  read: nothing,
+  write: nothing,
+  index: nothing
+}
 
 /** The permissions of the node itself, for its own work such as compaction. */
-export const nodeItself: Rights = { user: '', root: true, admin: true, read: everything, write: everything }
+export const nodeItself: Rights = {
+  user: '',
+  root: true,
+  admin: true,
+  read: everything,
+  write: everything,
+  index: everything
+}
 
 /** Combines the permissions of a user's `roles`, which are given by name. */
 export function rightsOf(user: string, roles: ReadonlyMap<string, readonly Permission[]>): Rights {
@@ -32,7 +48,8 @@ export function rightsOf(user: string, roles: ReadonlyMap<string, readonly Permi
     root: false,
     admin: permissions.some(permission => permission.access === access.admin),
     read: rangesFor(permissions, access.read),
-    write: rangesFor(permissions, access.write)
+    write: rangesFor(permissions, access.write),
+    index: rangesFor(permissions, access.index)
   }
 }
 

@@ -1,19 +1,23 @@
 // One call of `apply`: decodes the records and executes their commands, in turns of a few milliseconds.
+
 import { isDataLoss } from '../../../base/data-loss.ts'
 import type { Done, Env } from '../../../base/env.ts'
 import { asStrettoError, type StrettoError } from '../../../base/errors.ts'
 import { inTurns, type Pace } from '../../../base/in-turns.ts'
 import type { Command, PutCommand } from '../../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
+import { keyText } from '../../../storage/rows/row-format.ts'
 import type { CommandBatch, Outcomes } from '../../state-machine.ts'
 import { codeOfRefusal } from '../auth/refusals.ts'
 import type { BlockDecision } from '../table/row-repair.ts'
 import type { StateTable } from '../table/state-table.ts'
+import { CommandRefused } from './command-refused.ts'
 import { commandRefusal, executeCommand, readCommands } from './command-table.ts'
 import { Execution } from './execute.ts'
+import { stepUnfinishedIndex } from './indexes.ts'
 import { expire } from './leases.ts'
 import { countForQuota } from './quotas.ts'
-import { CommandRefused, type Staging } from './staging.ts'
+import type { Staging } from './staging.ts'
 
 /** Entries that are not in memory are read from disk, so that a record may take long. */
 const pace: Pace = { turnMs: 4, stepsPerLook: 16 }
@@ -95,7 +99,7 @@ export class ApplyCall {
     } else {
       const number = this.#command++
       const command = this.#commands![number]!
-      if (isUnconditionalPut(command)) this.#execution.replaceLost(command, number)
+      if (canReplaceLost(command, this.#parts.table)) this.#execution.replaceLost(command, number)
       else this.#execution.reject(number, new CommandRefused('CORRUPT'))
     }
     this.#parts.env.defer(() => this.run())
@@ -128,19 +132,21 @@ export class ApplyCall {
   #execute(execution: Execution, { skip }: CommandBatch, command: Command, number: number): void {
     if (skip?.[number] === true) return execution.skip(number)
     const rights = execution.rights()
-    const refusal = rights === null ? null : commandRefusal(rights, command, this.#parts.table.leases)
+    const refusal = rights === null ? null : commandRefusal(rights, command, this.#parts.table)
     if (refusal === null) executeCommand(command, number, execution)
     else execution.reject(number, new CommandRefused(codeOfRefusal(rights!), [refusal]))
   }
 }
 
-/** Its only read is that of the entry it replaces. */
-function isUnconditionalPut(command: Command): command is PutCommand {
-  return command.op === 'put' && command.ifRevision === null && !command.previous && command.fencing == null
+/** Only an unconditional put needs nothing of the entry that it replaces, and only unless an index has that entry. */
+function canReplaceLost(command: Command, { indexes }: StateTable): command is PutCommand {
+  if (command.op !== 'put' || indexes.covering(keyText(command.key)).length > 0) return false
+  return command.ifRevision === null && !command.previous && command.fencing == null
 }
 
 function executeExpiry(staging: Staging): MsgpackValue {
   const answer = expire(staging)
+  stepUnfinishedIndex(staging)
   countForQuota(staging)
   return answer
 }

@@ -4,7 +4,8 @@ import type { ErrorCode } from '../../../base/errors.ts'
 import { type AuthChange, type AuthCommand, access, type Permission, rootRole } from '../../../protocol/kv/auth.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { type AuthTable, sameKeys, type Token, type User, type UserRole } from '../auth/auth-table.ts'
-import { type AuthContext, CommandRefused, type Staging } from './staging.ts'
+import { CommandRefused } from './command-refused.ts'
+import type { AuthContext, Staging } from './staging.ts'
 
 /** The whole table is one row on disk, which each flush writes: so it must stay small. */
 const authBytesMax = 4_194_304
@@ -153,9 +154,10 @@ function isRoot({ roles }: User): boolean {
   return roles.includes(rootRole)
 }
 
+/** Reading and writing are one permission for their keys, whereas administration and indexing are separate ones. */
 function without({ permissions }: UserRole, permission: Permission): Permission[] {
-  const admin = permission.access === access.admin
-  return permissions.filter(each => (each.access === access.admin) !== admin || !sameKeys(each, permission))
+  const kindOf = (each: Permission): number => each.access & (access.admin | access.index)
+  return permissions.filter(each => kindOf(each) !== kindOf(permission) || !sameKeys(each, permission))
 }
 
 /** Arguments are views into the block of the record. */

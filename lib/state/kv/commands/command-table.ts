@@ -1,7 +1,7 @@
 // The table of all commands: how each is decoded, which machine version and permission it needs,
 // and how it is executed.
 
-import { readAuthCommand } from '../../../protocol/kv/auth.ts'
+import { access, readAuthCommand } from '../../../protocol/kv/auth.ts'
 import {
   type Command,
   commandOp,
@@ -30,6 +30,7 @@ import {
   type TxnBudget
 } from '../../../protocol/kv/decode-commands.ts'
 import { malformedError, readList, valueBytesMax } from '../../../protocol/kv/fields.ts'
+import { type IndexCommand, indexVersion } from '../../../protocol/kv/indexes/commands.ts'
 import { readQuotaCommand } from '../../../protocol/kv/quotas.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
@@ -39,16 +40,26 @@ import {
   adminRefusal,
   fencingRefusal,
   firstRefusal,
+  type GuardedState,
   isOwnChange,
   keyRefusal,
   leaseRefusal,
   loginNeededText
 } from '../auth/refusals.ts'
 import { type Rights, textRangeOf } from '../auth/rights.ts'
-import type { LeaseTable } from '../leases/lease-table.ts'
+import { readObservation } from '../indexes/observation.ts'
 import { packVersion } from '../table/version.ts'
 import { changeAuth } from './auth.ts'
 import type { Execution } from './execute.ts'
+import {
+  declareIndex,
+  dropIndex,
+  indexCommandRefusal,
+  readDeclareIndex,
+  readDropIndex,
+  readRebuildIndex,
+  rebuildIndex
+} from './indexes.ts'
 import { grant, renew, revoke } from './leases.ts'
 import { setQuota } from './quotas.ts'
 import type { Staging } from './staging.ts'
@@ -65,7 +76,7 @@ interface CommandKind<C extends Operation> {
   /** Whether it may make the state larger: such a command is refused while the disk is nearly full. */
   readonly mayGrow: (command: C) => boolean
   /** Why a user without the role `root` may not execute it; null if it may. */
-  readonly refusal: (rights: Rights, command: C, leases: LeaseTable) => string | null
+  readonly refusal: (rights: Rights, command: C, state: GuardedState) => string | null
   /** Absent: the command works only in a transaction. */
   readonly execute?: (command: C, number: number, execution: Execution) => void
   /** Executes it as an operation of a transaction, and returns the response. Absent: no transaction may contain it. */
@@ -88,10 +99,10 @@ const commandTable: { readonly [C in Operation as C['op']]: CommandKind<C> } = {
     read: readPut,
     version: versionOfPut,
     mayGrow: always,
-    refusal: (rights, { key, previous, ifRevision, leaseId = 0, fencing }, leases) =>
+    refusal: (rights, { key, previous, ifRevision, leaseId = 0, fencing }, state) =>
       keyRefusal(rights, key, previous || ifRevision !== null) ??
       fencingRefusal(rights, fencing) ??
-      (leaseId === 0 ? null : leaseRefusal(rights, leaseId, leases)),
+      (leaseId === 0 ? null : leaseRefusal(rights, leaseId, state.leases)),
     execute: (command, number, execution) => execution.put(command, number),
     respond: putInTxn
   },
@@ -127,17 +138,18 @@ const commandTable: { readonly [C in Operation as C['op']]: CommandKind<C> } = {
     respond: append
   },
   txn: {
-    read: (fields, txn) => readTxnCommand(fields, txn, (value, budget) => readOne(value, budget) as TxnOperation),
+    read: readTxn,
     version: ({ compares, onTrue, onFalse }) => {
+      if (compares.some(({ target }) => target === 'observation')) return indexVersion
       const signed = compares.some(({ absentAsZero, operand }) => absentAsZero === true || typeof operand === 'string')
       return Math.max(signed ? 3 : 2, ...onTrue.map(versionFor), ...onFalse.map(versionFor))
     },
     mayGrow: ({ onTrue, onFalse }) => onTrue.some(mayGrow) || onFalse.some(mayGrow),
     // Both branches count.
-    refusal: (rights, { compares, onTrue, onFalse }, leases) =>
+    refusal: (rights, { compares, onTrue, onFalse }, state) =>
       firstRefusal(compares, compare => accessRefusal(rights, 'read', textRangeOf(compare))) ??
-      firstRefusal(onTrue, each => commandRefusal(rights, each, leases)) ??
-      firstRefusal(onFalse, each => commandRefusal(rights, each, leases)),
+      firstRefusal(onTrue, each => commandRefusal(rights, each, state)) ??
+      firstRefusal(onFalse, each => commandRefusal(rights, each, state)),
     execute: staged((command, staging) => respond(chooseOperations(command, staging), staging)),
     respond: ({ succeeded, operations }, staging) => [
       succeeded ? 1 : 0,
@@ -176,19 +188,19 @@ const commandTable: { readonly [C in Operation as C['op']]: CommandKind<C> } = {
     read: readRenew,
     version: ({ leaseIds }) => (leaseIds.some(id => typeof id === 'string') ? 3 : 2),
     mayGrow: never,
-    refusal: (rights, { leaseIds }, leases) => firstRefusal(leaseIds, id => leaseRefusal(rights, id, leases)),
+    refusal: (rights, { leaseIds }, state) => firstRefusal(leaseIds, id => leaseRefusal(rights, id, state.leases)),
     execute: staged(renew)
   },
   revoke: {
     read: readRevoke,
     version: ({ leaseId }) => (typeof leaseId === 'string' ? 3 : 2),
     mayGrow: never,
-    refusal: (rights, { leaseId }, leases) => leaseRefusal(rights, leaseId, leases),
+    refusal: (rights, { leaseId }, state) => leaseRefusal(rights, leaseId, state.leases),
     execute: staged(revoke)
   },
   auth: {
     read: fields => readAuthCommand(fields, readTtl),
-    version: since(3),
+    version: ({ change }) => ('permission' in change && change.permission.access === access.index ? indexVersion : 3),
     mayGrow: never,
     refusal: (rights, { change }) => (isOwnChange(rights, change) ? null : adminRefusal(rights)),
     execute: staged(changeAuth)
@@ -202,7 +214,25 @@ const commandTable: { readonly [C in Operation as C['op']]: CommandKind<C> } = {
     mayGrow: never,
     refusal: adminRefusal,
     execute: staged(setQuota)
-  }
+  },
+  declareIndex: indexKind(readDeclareIndex, declareIndex),
+  dropIndex: indexKind(readDropIndex, dropIndex),
+  rebuildIndex: indexKind(readRebuildIndex, rebuildIndex)
+}
+
+/** These commands work on a nearly full disk, so that programs can start there. A build waits for space instead. */
+function indexKind<C extends IndexCommand>(
+  read: CommandKind<C>['read'],
+  run: (command: C, staging: Staging) => MsgpackValue
+): CommandKind<C> {
+  return { read, version: since(indexVersion), mayGrow: never, refusal: indexCommandRefusal, execute: staged(run) }
+}
+
+function readTxn(fields: readonly MsgpackValue[], outer: TxnBudget | null): TxnCommand {
+  const txn = readTxnCommand(fields, outer, (value, budget) => readOne(value, budget) as TxnOperation)
+  // An error while a command is executed would stop the replica, so a malformed observation is refused here.
+  for (const { target, operand } of txn.compares) if (target === 'observation') readObservation(operand as Uint8Array)
+  return txn
 }
 
 function numberKind(op: NumberCommand['op'], version: number): CommandKind<NumberCommand> {
@@ -270,10 +300,10 @@ export function mayGrow(command: Operation): boolean {
 }
 
 /** Why the user may not execute the command; null if it may. */
-export function commandRefusal(rights: Rights, command: Operation, leases: LeaseTable): string | null {
+export function commandRefusal(rights: Rights, command: Operation, state: GuardedState): string | null {
   if (rights.root) return null
   if (rights.user === null) return loginNeededText
-  return kindOf(command).refusal(rights, command, leases)
+  return kindOf(command).refusal(rights, command, state)
 }
 
 /** Executes command `number` of a record. @throws StrettoError if the state cannot be read */

@@ -3,7 +3,8 @@
 import type { GrantCommand, RenewCommand, RevokeCommand } from '../../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { type EndingLease, expiredBytesMax, expiredKeysMax } from '../leases/lease-table.ts'
-import { CommandRefused, type Staging } from './staging.ts'
+import { CommandRefused } from './command-refused.ts'
+import type { Staging } from './staging.ts'
 
 /**
  * Since version 3, an expiry record stops at this total size of deleted entries, and leaves the other leases to the
@@ -34,7 +35,7 @@ export function revoke({ leaseId }: RevokeCommand, staging: Staging): MsgpackVal
   if (lease === undefined) throw new CommandRefused('LEASE_NOT_FOUND')
   const keys = lease.keysAfter(null, expiredKeysMax, expiredBytesMax)
   endLeases([{ lease, keys }], staging)
-  return [keys.length]
+  return [staging.changes.size]
 }
 
 /** The answer is empty: no client waits for it. */
@@ -49,6 +50,8 @@ function endLeases(endings: readonly EndingLease[], staging: Staging): void {
     if (bytesLeft <= 0) break
     staging.leases.end(lease)
     for (const key of keys) {
+      // The lease has ended, so the next expiry record deletes its other keys.
+      if (staging.indexUpdate?.isFull === true) return
       const entry = staging.leased(key, lease.id)
       bytesLeft -= entry.length
       staging.delete(key, entry)

@@ -5,7 +5,8 @@ import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { isWithinQuota, type KeyCount, type Quota } from '../quotas/quota-table.ts'
 import type { Version } from '../table/version.ts'
-import { CommandRefused, type Staging } from './staging.ts'
+import { CommandRefused } from './command-refused.ts'
+import type { Staging } from './staging.ts'
 
 /** Each write looks for its quotas, and each flush stores all of them. */
 const quotasMax = 1_000
@@ -64,7 +65,7 @@ function countKeys({ prefix, uncountedFrom }: Pick<Quota, 'prefix' | 'uncountedF
       next = key
       return false
     }
-    const size = key.length + version!.length
+    const size = key.length + version!.length + staging.table.indexes.entryBytesOf(version!)
     visited.bytes += size
     visited.keys++
     if (isWithinQuota(key, prefix)) {

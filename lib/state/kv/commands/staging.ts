@@ -4,8 +4,6 @@
 // bytes; these limits do not depend on where an entry is stored, so every replica reaches them at the same point.
 
 import { assert } from '../../../base/assert.ts'
-import type { ErrorCode } from '../../../base/errors.ts'
-import { quote } from '../../../base/message-text.ts'
 import { touchedBytesMax, touchedKeysMax } from '../../../protocol/kv/commands.ts'
 import type { KeyRange } from '../../../protocol/kv/fields.ts'
 import { type LeaseId } from '../../../protocol/kv/fields.ts'
@@ -14,32 +12,21 @@ import { callerOf } from '../../../protocol/record.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
 import type { CommandBatch } from '../../state-machine.ts'
 import type { AuthTable, User } from '../auth/auth-table.ts'
+import type { DeclaredIndex } from '../indexes/declared-index.ts'
+import { IndexUpdate, tooManyEntriesRefusal } from '../indexes/index-update.ts'
 import { leaseIdAt, StagedLeases } from '../leases/staged-leases.ts'
 import type { QuotaTable } from '../quotas/quota-table.ts'
 import type { CommandEffect, EffectChange } from '../table/memtable.ts'
 import type { StateTable } from '../table/state-table.ts'
 import { unlessDeleted, Version } from '../table/version.ts'
+import { CommandRefused, formatStoredKey, hiddenKeyRefusal } from './command-refused.ts'
 
 /** Approximate size of an entry in an answer, without key and value. */
 const entryBytes = 28
 /** A larger value is read again when it is needed: a command may touch thousands of them. */
 const keptValueBytesMax = 4096
-
-/** Ends a command without effect; the code is returned to the client. */
-export class CommandRefused extends Error {
-  readonly code: ErrorCode
-  /** The answer for the client, such as the limit that was reached. */
-  readonly answer: MsgpackValue
-  /** In words, see `Outcome`. */
-  readonly reason: string | undefined
-
-  constructor(code: ErrorCode, answer: MsgpackValue = null, reason?: string) {
-    super(code)
-    this.code = code
-    this.answer = answer
-    this.reason = reason
-  }
-}
+/** No index refuses to delete this many keys: clients delete in pages of 1,000, which may have grown meanwhile. */
+const pagedDeletionKeysMax = 1_250
 
 interface StagingParts {
   readonly table: StateTable
@@ -84,6 +71,8 @@ export class Staging {
   /** The command names the only key that it changes, so the recorded effect need not. */
   namesItsKey = false
   readonly leases: StagedLeases
+  /** Null unless the command concerns an index. */
+  indexUpdate: IndexUpdate | null = null
   readonly #parts: StagingParts
   readonly #batch: CommandBatch
   readonly #number: number
@@ -114,7 +103,7 @@ export class Staging {
     if (this.changes.size === 0) return 0
     const effect: EffectChange[] = []
     for (const { key, version, valueInRecord } of this.changes.values()) {
-      if (this.namesItsKey) return version.value
+      if (this.namesItsKey && this.indexUpdate === null) return version.value
       if (version.deleted) effect.push([key, null])
       else effect.push(valueInRecord ? [key, version.at - this.#batch.at, version.length] : [key, version.value])
     }
@@ -143,6 +132,30 @@ export class Staging {
     return this.#parts.deletesLostRows === true
   }
 
+  /** The state before the command. */
+  get table(): StateTable {
+    return this.#parts.table
+  }
+
+  /** The cluster time of the command, in milliseconds. */
+  get time(): number {
+    return this.#batch.time
+  }
+
+  beginIndexUpdate(): IndexUpdate {
+    return (this.indexUpdate ??= new IndexUpdate(this.table))
+  }
+
+  /** An expiry must succeed even without a row of the only copy. The indexes that need that row can then be wrong. */
+  updateOrMarkDamaged(indexes: readonly DeclaredIndex[], run: (update: IndexUpdate) => void): void {
+    try {
+      run(this.beginIndexUpdate())
+    } catch (error) {
+      if (!this.deletesLostRows) throw error
+      for (const index of indexes) this.table.indexes.markDamaged(index)
+    }
+  }
+
   get quotas(): QuotaTable {
     return this.#parts.table.quotas
   }
@@ -156,6 +169,7 @@ export class Staging {
 
   /** The newest version before this command, which may be a deletion. Its value may not be loaded. */
   before(key: string): Version | null {
+    if (this.table.indexes.hides(key)) return null
     const found = this.#parts.table.find(key) ?? this.#loaded.get(key)
     if (found !== undefined) return found
     const version = this.#parts.table.read(key)
@@ -172,6 +186,7 @@ export class Staging {
     } catch (error) {
       if (!this.deletesLostRows) throw error
       entry = lostEntry(key, leaseId)
+      for (const index of this.table.indexes.covering(key)) this.table.indexes.markDamaged(index)
     }
     assert(entry !== null, 'a key attached to a lease exists')
     return entry
@@ -204,12 +219,12 @@ export class Staging {
   /** Visits the entries of a range as they were before this command. `keysOnly`: their versions are not asked for. */
   rangeBefore({ from, to }: KeyRange, { reverse = false, keysOnly = false }, visit: VisitEntry): void {
     const { table } = this.#parts
-    const cursor = table.cursor(table.present, { from, to, reverse, keysOnly })
+    const cursor = table.cursor(table.present, table.indexes.visible({ from, to, reverse, keysOnly }))
     try {
       for (;;) {
         const found = cursor.next()
         if (found === null || !visit(found.key, found.version)) return
-        if (--this.#entriesLeft < 0) throw new CommandRefused('TOO_LARGE')
+        this.countReadEntries(1)
       }
     } finally {
       cursor.close()
@@ -245,6 +260,12 @@ export class Staging {
     if (this.#answersLeft < 0) throw new CommandRefused('TOO_LARGE')
   }
 
+  /** Counts entries of a range against the read limit. */
+  countReadEntries(count: number): void {
+    this.#entriesLeft -= count
+    if (this.#entriesLeft < 0) throw new CommandRefused('TOO_LARGE')
+  }
+
   /** Counts bytes against the read limit. */
   countReadBytes(bytes: number): void {
     this.#bytesLeft -= bytes
@@ -256,6 +277,7 @@ export class Staging {
    * BAD_REQUEST, except among deletions that may be repeated.
    */
   markWritten(key: string, mayRepeat = false): Version | null {
+    if (this.table.indexes.hides(key)) throw hiddenKeyRefusal()
     const isTaken = (repeatable: boolean | undefined): boolean => repeatable !== undefined && !(mayRepeat && repeatable)
     const isCleared = this.#markedRanges.some(range => isTaken(range.mayRepeat) && isWithin(key, range))
     if (isCleared || isTaken(this.#markedKeys.get(key))) throw changedTwice(key)
@@ -299,9 +321,21 @@ export class Staging {
 
   #change(change: StagedChange): void {
     const { key, version } = change
+    this.#followInIndexes(change)
     this.changes.set(key, change)
     this.#changeBytesLeft -= key.length + Math.max(0, version.length)
     if (this.changes.size > touchedKeysMax || this.#changeBytesLeft < 0) throw new CommandRefused('TOO_LARGE')
+  }
+
+  #followInIndexes({ key, known, version }: StagedChange): void {
+    const indexes = this.table.indexes.covering(key)
+    if (indexes.length === 0) return
+    const update = this.beginIndexUpdate()
+    // The end of a lease never gets here, because it leaves its other keys to the next record.
+    if (update.isFull && this.changes.size >= pagedDeletionKeysMax) throw tooManyEntriesRefusal()
+    const value = version.deleted ? null : version.value
+    this.updateOrMarkDamaged(indexes, () => update.follow(indexes, key, unlessDeleted(known), value))
+    if (update.refusal !== null) throw update.refusal
   }
 
   #version(key: string): Version {
@@ -329,11 +363,6 @@ export function lostEntry(key: string, leaseId: LeaseId): Version {
 
 function changedTwice(key: string): CommandRefused {
   return new CommandRefused('BAD_REQUEST', null, `not applied: it changes ${formatStoredKey(key)} more than once`)
-}
-
-/** Formats a key for a message. */
-export function formatStoredKey(key: string): string {
-  return quote(Buffer.from(key, 'latin1').toString())
 }
 
 function isWithin(key: string, { from, to }: { readonly from: string; readonly to: string | null }): boolean {

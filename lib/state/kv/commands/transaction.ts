@@ -1,5 +1,6 @@
 // The comparisons of a transaction are evaluated on the state before it and choose the operations,
 // which then run in order.
+import { assert } from '../../../base/assert.ts'
 import { compareBytes } from '../../../base/bytes.ts'
 import type {
   DeleteCommand,
@@ -13,8 +14,12 @@ import type {
 import { compareLeaseIds, compareSignedLeaseIds, type LeaseId } from '../../../protocol/kv/fields.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import { textRangeOf } from '../auth/rights.ts'
+import { observedKeys, readObservation } from '../indexes/observation.ts'
+import { visitPresent } from '../indexes/visit-present.ts'
 import { packVersion, unlessDeleted, type Version } from '../table/version.ts'
-import { CommandRefused, type Staging } from './staging.ts'
+import { CommandRefused } from './command-refused.ts'
+import type { Staging } from './staging.ts'
 
 /** A transaction after its comparisons. */
 export interface ChosenTxn {
@@ -42,6 +47,7 @@ function allHold(compares: readonly PackedComparison[], staging: Staging): boole
 
 function compareHolds(compare: PackedComparison, staging: Staging): boolean {
   const { target, from, to, absentAsZero = false } = compare
+  if (target === 'observation') return observationHolds(compare, staging)
   if (to === undefined) {
     const entry = unlessDeleted(staging.before(keyText(from)))
     return entry !== null && target === 'value'
@@ -59,6 +65,16 @@ function compareHolds(compare: PackedComparison, staging: Staging): boolean {
   return isEmpty && absentAsZero ? entryHolds(compare, null) : all
 }
 
+function observationHolds(compare: PackedComparison, staging: Staging): boolean {
+  const observation = readObservation(compare.operand as Uint8Array)
+  const keys = observedKeys(staging.table.indexes, textRangeOf(compare), observation)
+  if (keys === null) return false
+  staging.countReadEntries(observation.count)
+  let left = observation.count
+  const wasObserved = ({ modRevision }: Version): boolean => modRevision <= observation.revision && left-- > 0
+  return visitPresent(staging.table, keys, false, wasObserved) && left === 0
+}
+
 function entryHolds({ target, relation, operand, absentAsZero }: PackedComparison, entry: Version | null): boolean {
   if (target === 'value') {
     if (entry === null) return relation === 'ne' && absentAsZero !== true
@@ -68,6 +84,7 @@ function entryHolds({ target, relation, operand, absentAsZero }: PackedCompariso
     const compareIds = absentAsZero === true ? compareSignedLeaseIds : compareLeaseIds
     return orderHolds(relation, compareIds(entry?.leaseId ?? 0, operand as LeaseId))
   }
+  assert(target !== 'observation', 'an observation is not compared with a single entry')
   return orderHolds(relation, (entry?.[target] ?? 0) - (operand as number))
 }
 

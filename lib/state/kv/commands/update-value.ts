@@ -4,7 +4,8 @@ import type { AppendCommand, DeleteRangeCommand, NumberCommand } from '../../../
 import { valueBytesMax } from '../../../protocol/kv/fields.ts'
 import { keyText } from '../../../storage/rows/row-format.ts'
 import { unlessDeleted, type Version } from '../table/version.ts'
-import { CommandRefused, formatStoredKey, type Staging } from './staging.ts'
+import { CommandRefused, formatStoredKey } from './command-refused.ts'
+import type { Staging } from './staging.ts'
 
 /** Returns the new number. */
 export function applyNumberCommand(command: NumberCommand, staging: Staging): number {

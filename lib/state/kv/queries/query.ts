@@ -1,9 +1,13 @@
-// A query: several gets, counts and lease requests, all answered from one revision.
+// A query: several gets, counts and lease requests, all answered from one revision. Requests that read an index follow
+// one after the other, and each has a revision of its own.
+
 import type { Done } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import { inTurns, type Pace } from '../../../base/in-turns.ts'
 import { queryHeaderBytes } from '../../../protocol/client.ts'
 import { type AuthQuery, packPermission } from '../../../protocol/kv/auth.ts'
+import { packIndexCheckPage, packIndexStatus } from '../../../protocol/kv/indexes/inspection.ts'
+import { packIndexAnswer } from '../../../protocol/kv/indexes/query.ts'
 import type { LeaseQuery } from '../../../protocol/kv/lease-queries.ts'
 import { decodeReadRequests, type ReadRequest } from '../../../protocol/kv/queries.ts'
 import { packQuotaState } from '../../../protocol/kv/quotas.ts'
@@ -12,13 +16,16 @@ import type { Caller } from '../../../protocol/record.ts'
 import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import type { AuthTable, User, UserRole } from '../auth/auth-table.ts'
 import { guardQuery } from '../auth/read-guard.ts'
+import { indexingRefusal, maySeeUsage } from '../auth/refusals.ts'
 import { RevisionCursor } from '../history/revision-cursor.ts'
 import { answerTooLargeError, type VersionQuery } from '../history/version-lookup.ts'
+import { checkIndex } from '../indexes/index-check.ts'
 import type { GrantedLease } from '../leases/lease.ts'
 import type { LeaseTable } from '../leases/lease-table.ts'
 import { type EntryCursor, visitEntries } from '../table/cursor.ts'
-import type { ReadView } from '../table/state-table.ts'
+import type { ReadView, StateTable } from '../table/state-table.ts'
 import { packVersion, type Version } from '../table/version.ts'
+import { answerIndexQuery } from './index-query.ts'
 import type { ScanParts } from './scan.ts'
 
 /** Largest total size of the values in one answer; a larger one has to be requested in parts. */
@@ -86,6 +93,8 @@ class Query {
     this.#flushedRevision = parts.table.flushedRevision
     let counts = 0
     for (const each of this.#requests) if (each.op === 'count') counts++
+    if (this.#requests.length > 1 && this.#requests.some(({ op }) => op === 'indexCheck'))
+      throw new StrettoError('TOO_LARGE', 'the check of an index must be the only request of its query')
     if (counts > countsMax) throw new StrettoError('TOO_LARGE', `a query has at most ${countsMax} counts; split it`)
   }
 
@@ -154,16 +163,8 @@ class Query {
     try {
       for (let number = 0; number < this.#requests.length; number++) {
         const request = this.#requests[number]!
-        if (request.op === 'lease' || request.op === 'leases') {
-          answer.push(answerLeaseQuery(table.leases, request, this.#asker.time))
-          continue
-        }
-        if (request.op === 'quotas') {
-          answer.push(table.quotas.states.map(packQuotaState))
-          continue
-        }
         if (request.op !== 'get' && request.op !== 'count') {
-          answer.push(answerAuthQuery(table.auth, request, this.#asker))
+          answer.push(request.op === 'index' ? null : answerAtOnce(table, request, this.#asker))
           continue
         }
         // The revision may have been compacted since the lookup.
@@ -177,13 +178,31 @@ class Query {
       return this.#done(asStrettoError(error), noAnswer)
     }
     if (this.#requests.some(({ op }) => op === 'count')) this.#count(answer)
-    else this.#done(null, packAnswer(answer))
+    else this.#queryIndexes(answer, 0)
+  }
+
+  /** Answers the queries of indexes from request `start` on, and then ends the query. */
+  #queryIndexes(answer: MsgpackValue[], start: number): void {
+    let number = start
+    while (number < this.#requests.length && this.#requests[number]!.op !== 'index') number++
+    const request = this.#requests[number]
+    if (request?.op !== 'index') return this.#done(null, packAnswer(answer))
+    const reason = this.#parts.ended()
+    if (reason !== null) return this.#done(reason, noAnswer)
+    answerIndexQuery(this.#parts, request, (error, found) => {
+      if (found === null) return this.#done(error, noAnswer)
+      this.#bytes += found.bytes
+      if (this.#bytes > answerBytesMax) return this.#done(answerTooLargeError(answerBytesMax), noAnswer)
+      answer[1 + number] = packIndexAnswer(found.answer)
+      this.#parts.later.call(() => this.#queryIndexes(answer, number + 1))
+    })
   }
 
   #versionAt(number: number, atRevision: number): Version | null {
-    if (atRevision !== 0) return this.#historicalVersions.get(number)!
     const { table } = this.#parts
     const key = this.#keys[number]!
+    if (table.indexes.hides(key)) return null
+    if (atRevision !== 0) return this.#historicalVersions.get(number)!
     // The key may have been written since it was loaded. Until a flush ends, the memtables show every such write.
     if (table.flushedRevision !== this.#flushedRevision) return table.get(key)
     return table.findUnflushed(key) ?? this.#loadedVersions[number]!
@@ -195,7 +214,7 @@ class Query {
     const cursors: (EntryCursor | null)[] = this.#requests.map(request => {
       if (request.op !== 'count') return null
       const { from, to, atRevision = 0 } = request
-      const range = { from, to, reverse: false, keysOnly: true }
+      const range = table.indexes.visible({ from, to, reverse: false, keysOnly: true })
       if (atRevision === 0 || atRevision === view.revision) return table.cursor(view, range)
       return new RevisionCursor(this.#parts, view, range, atRevision)
     })
@@ -208,7 +227,7 @@ class Query {
     const cursor = cursors[next]
     if (cursor === null || cursor === undefined) {
       this.#parts.table.closeView(view)
-      return this.#done(null, packAnswer(answer))
+      return this.#queryIndexes(answer, 0)
     }
     let count = 0
     const take = (): boolean => ++count > 0
@@ -227,6 +246,34 @@ class Query {
 
 function packAnswer(answer: MsgpackValue): Uint8Array {
   return pack(answer, answerReservedBytes).subarray(answerReservedBytes)
+}
+
+function answerAtOnce(
+  table: StateTable,
+  request: Exclude<ReadRequest, { op: 'get' | 'count' | 'index' }>,
+  asker: Asker
+): MsgpackValue {
+  switch (request.op) {
+    case 'lease':
+    case 'leases':
+      return answerLeaseQuery(table.leases, request, asker.time)
+    case 'quotas':
+      return table.quotas.states.map(packQuotaState)
+    case 'indexes':
+      return listIndexes(table, asker)
+    case 'indexCheck':
+      return packIndexCheckPage(checkIndex(table, request))
+    default:
+      return answerAuthQuery(table.auth, request, asker)
+  }
+}
+
+/** A user sees the indexes that it may drop, and those of which it may read all records. */
+function listIndexes({ auth, indexes }: StateTable, { caller, time }: Asker): MsgpackValue {
+  const rights = auth.rightsOf(caller, time)
+  const maySee = (prefix: string): boolean =>
+    !auth.enabled || maySeeUsage(rights, prefix) || indexingRefusal(rights, prefix) === null
+  return indexes.all.filter(({ rule }) => maySee(rule.recordPrefix)).map(index => packIndexStatus(index.status(time)))
 }
 
 /** `time`: cluster time in milliseconds, as known to this node. */

@@ -189,7 +189,7 @@ export function restartingError(cause: Error): StrettoError {
 export function openScanFor(parts: ScanParts, request: Uint8Array, caller: Caller | null): Source {
   try {
     const scan = readScan(request)
-    return openScan(parts, scan, guardRange(parts.table, textRangeOf(scan), caller))
+    return openScan(parts, parts.table.indexes.visible(scan), guardRange(parts.table, textRangeOf(scan), caller))
   } catch (error) {
     return failedScan(parts, asStrettoError(error))
   }

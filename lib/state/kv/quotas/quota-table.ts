@@ -92,9 +92,12 @@ export class QuotaTable {
     this.#changed()
   }
 
-  /** Counts the keys of all quotas from the beginning. */
-  countAgain(): void {
-    for (const quota of this.#quotas.values()) Object.assign(quota, { bytes: 0, keys: 0, uncountedFrom: '' })
+  /** Counts the keys from the beginning, for each quota that can contain a key with this prefix. */
+  countAgain(prefix = ''): void {
+    for (const quota of this.#quotas.values()) {
+      const overlaps = quota.prefix.startsWith(prefix) || prefix.startsWith(quota.prefix)
+      if (overlaps) Object.assign(quota, { bytes: 0, keys: 0, uncountedFrom: '' })
+    }
     this.#changed()
   }
 

@@ -72,7 +72,8 @@ export class EntryRows extends MergingCursor<Version, VersionChain> {
   }
 }
 
-class RowReader implements EntryPage {
+/** Takes the current entry of a cursor. */
+export class RowReader implements EntryPage {
   readonly #keysOnly: boolean
   entry: CursorRow | null = null
 

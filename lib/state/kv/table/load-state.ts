@@ -1,11 +1,12 @@
 // Loads what the machine keeps in memory of the state on disk: the leases with the names of their
-// keys, users and quotas.
+// keys, users, quotas and indexes.
 import type { Done, Env } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { unpack } from '../../../protocol/msgpack.ts'
 import {
   authKey,
+  indexesKey,
   quotasKey,
   readRequestedCompaction,
   requestedCompactionKey,
@@ -44,6 +45,8 @@ function loadTables(store: RowStore, table: StateTable, header: StateHeader): vo
   if (users !== undefined) loadAuthTable(table.auth, unpack(verifyRow(authKey, users)))
   const quotas = store.get(quotasKey)
   if (quotas !== undefined) table.quotas.load(unpack(verifyRow(quotasKey, quotas)))
+  const indexes = store.get(indexesKey)
+  if (indexes !== undefined) table.indexes.load(unpack(verifyRow(indexesKey, indexes)))
 }
 
 function loadLeases(store: RowStore, env: Env, leases: LeaseTable, done: Done): void {

@@ -8,7 +8,6 @@ import { readWatch } from '../../../protocol/kv/watches.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { WatchRecipient } from '../../../protocol/watch.ts'
 import type { WatchFeed, WatchSink } from '../../watch-feed.ts'
-import { textRangeOf } from '../auth/rights.ts'
 import { CatchUp } from './catch-up.ts'
 import type { PackedRevision } from './change-buffer.ts'
 import { InitialStateSender, newInitialState } from './initial-state.ts'
@@ -62,10 +61,10 @@ export class ConnectionWatches implements WatchFeed, WatchDelivery {
     if (this.#watches.has(number))
       throw new StrettoError('BAD_REQUEST', 'the watch number is already in use; choose another one')
     const progressMs = request.progressMs === 0 ? limits.progressMs : Math.max(progressMsMin, request.progressMs)
-    const guard = parts.guard?.(textRangeOf(request), this.#caller) ?? (() => null)
-    const refusal = guard()
+    const watched = parts.watchedKeys(request, this.#caller)
+    const refusal = watched.guard()
     if (refusal !== null) throw refusal
-    const terms = { credit: Math.min(credit, creditMax), progressMs: Math.min(progressMs, limits.progressMs), guard }
+    const terms = { credit: Math.min(credit, creditMax), progressMs: Math.min(progressMs, limits.progressMs), watched }
     const watch = new ServedWatch(this, number, request, terms)
     this.#watches.set(number, watch)
     this.#hub.added(watch)

@@ -2,22 +2,21 @@
 import type { Env } from '../../../base/env.ts'
 import type { StrettoError } from '../../../base/errors.ts'
 import type { Scan } from '../../../protocol/kv/queries.ts'
+import type { WatchQuery } from '../../../protocol/kv/watches.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { Source } from '../../state-machine.ts'
-import type { TextRange } from '../auth/key-ranges.ts'
-import type { ReadGuard } from '../auth/read-guard.ts'
 import type { ChangeCursor, ChangesQuery } from '../history/changes.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { ChangeBuffer } from './change-buffer.ts'
 import type { ConcurrencyLimit } from './concurrency-limit.ts'
 import type { ServedWatch } from './watch.ts'
+import type { WatchedKeys } from './watched-keys.ts'
 import type { WatcherIndex } from './watcher-index.ts'
 
 export interface WatchHubParts {
   readonly env: Env
   readonly table: Pick<StateTable, 'revision' | 'compacted' | 'cause' | 'listener'>
-  /** Decides whether a user may watch a range; absent: always. */
-  readonly guard?: (range: TextRange, caller: Caller | null) => ReadGuard
+  readonly watchedKeys: (request: WatchQuery, caller: Caller | null) => WatchedKeys
   readonly scan: (scan: Scan) => Source
   readonly changes: (asked: ChangesQuery) => ChangeCursor
 }

@@ -1,12 +1,12 @@
 // One watch: its filter, and the revision up to which it has received everything.
 
 import type { WatchQuery } from '../../../protocol/kv/watches.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
 import type { Source } from '../../state-machine.ts'
 import type { ReadGuard } from '../auth/read-guard.ts'
 import type { KeyChange } from '../history/changes.ts'
 import type { PackedRevision } from './change-buffer.ts'
 import type { KeyInterval } from './interval-tree.ts'
+import type { WatchedKeys } from './watched-keys.ts'
 
 /**
  * The state of a watch:
@@ -43,7 +43,7 @@ export interface InitialState {
 interface WatchTerms {
   readonly credit: number
   readonly progressMs: number
-  readonly guard: ReadGuard
+  readonly watched: WatchedKeys
 }
 
 /** A watch as the node sees it. */
@@ -52,6 +52,7 @@ export class ServedWatch implements KeyInterval {
   readonly delivery: WatchDelivery
   readonly from: string
   readonly to: string | null
+  readonly keys: readonly string[]
   readonly previous: boolean
   /** If the history is compacted, the watch ends instead of restarting. */
   readonly failIfCompacted: boolean
@@ -70,25 +71,28 @@ export class ServedWatch implements KeyInterval {
   progressAt = 0
   /** Positions of the matching changes in the revision being dispatched. */
   changeIndexes: number[] = []
+  readonly #hides: WatchedKeys['hides']
   readonly #puts: boolean
   readonly #deletes: boolean
 
   constructor(delivery: WatchDelivery, number: number, request: WatchQuery, terms: WatchTerms) {
     this.delivery = delivery
     this.number = number
-    this.from = keyText(request.from)
-    this.to = request.to === null ? null : keyText(request.to)
+    this.from = terms.watched.from
+    this.to = terms.watched.to
+    this.keys = terms.watched.keys
+    this.#hides = terms.watched.hides
     this.previous = request.previous
     this.failIfCompacted = request.failIfCompacted
     this.progressMs = terms.progressMs
     this.credit = terms.credit
-    this.guard = terms.guard
+    this.guard = terms.watched.guard
     this.#puts = request.puts
     this.#deletes = request.deletes
   }
 
   /** True if the watch wants this kind of change; its key matches already. */
   wants(change: KeyChange): boolean {
-    return change.deleted ? this.#deletes : this.#puts
+    return (change.deleted ? this.#deletes : this.#puts) && !this.#hides(change.key)
   }
 }

@@ -2,14 +2,15 @@
 import { endOfTextPrefix } from '../auth/key-ranges.ts'
 import { IntervalTree, type KeyInterval } from './interval-tree.ts'
 
-/** An index from a changed key to the watches that match it. */
-export class WatcherIndex<W extends KeyInterval> {
+/** An index from a changed key to the watches that match it. A watch has a range, and may have further `keys`. */
+export class WatcherIndex<W extends KeyInterval & { readonly keys?: readonly string[] }> {
   readonly #keys = new Map<string, Set<W>>()
   /** The prefix watches, by the length of the prefix and then by the prefix. */
   readonly #prefixes = new Map<number, Map<string, Set<W>>>()
   readonly #others = new IntervalTree<W>()
 
   add(watch: W): void {
+    for (const key of watch.keys ?? none) addTo(this.#keys, key, watch)
     if (isKey(watch)) return addTo(this.#keys, watch.from, watch)
     const prefix = prefixOf(watch)
     if (prefix === null) {
@@ -22,6 +23,7 @@ export class WatcherIndex<W extends KeyInterval> {
   }
 
   delete(watch: W): void {
+    for (const key of watch.keys ?? none) removeFrom(this.#keys, key, watch)
     if (isKey(watch)) return removeFrom(this.#keys, watch.from, watch)
     const prefix = prefixOf(watch)
     if (prefix === null) {

@@ -1,4 +1,5 @@
 // Permission checks compared with a simple model, and the permissions that each kind of command and request needs.
+
 import fc from 'fast-check'
 import { t } from 'tap'
 import { access, type Permission } from '../../../../lib/protocol/kv/auth.ts'
@@ -8,7 +9,10 @@ import { KeyRanges, type TextRange } from '../../../../lib/state/kv/auth/key-ran
 import { requestRefusal } from '../../../../lib/state/kv/auth/refusals.ts'
 import { type Rights, rightsOf, textRangeOf, unknownUser } from '../../../../lib/state/kv/auth/rights.ts'
 import { commandRefusal } from '../../../../lib/state/kv/commands/command-table.ts'
+import { IndexRule } from '../../../../lib/state/kv/indexes/index-rule.ts'
+import { IndexTable } from '../../../../lib/state/kv/indexes/index-table.ts'
 import { LeaseTable } from '../../../../lib/state/kv/leases/lease-table.ts'
+import { declaration, definitionOf, indexQuery } from '../../../helpers/machine/index-requests.ts'
 import { anyCommandArbitrary } from '../arbitrary-command.ts'
 import { bytes, text } from '../harness.ts'
 
@@ -98,7 +102,7 @@ t.test('a command is allowed if the user may access all its keys', async t => {
           covers(given(right), range)
         )
       })
-      const refusal = commandRefusal(rights, command, new LeaseTable())
+      const refusal = commandRefusal(rights, command, { leases: new LeaseTable(), indexes: new IndexTable() })
       if (refusal === null) allowed++
       t.equal(refusal === null, expected, refusal ?? JSON.stringify(command))
     }),
@@ -111,6 +115,10 @@ const leases = new LeaseTable()
 leases.grant(4096, 10_000, 0, false)
 leases.move('b/x', 0, 4096)
 leases.grant(8192, 10_000, 0, false)
+const indexes = new IndexTable()
+const shared = definitionOf('*/', ['status'])
+indexes.add(indexes.create(new IndexRule(shared), { stepWork: 1, declaredRevision: 1, usedAt: 0 }))
+const state = { leases, indexes }
 
 const key = bytes('b/x')
 const bounds = { from: bytes('b/'), to: bytes('b0') }
@@ -147,6 +155,9 @@ const foreign: Readonly<Record<Exclude<(Command | TxnOperation)['op'], 'grant'>,
     range: [{ op: 'range', ...bounds, limit: 1, reverse: false, keysOnly: true, countOnly: true }],
     compact: [{ op: 'compact', revision: 1 }],
     quota: [{ op: 'quota', prefix: bytes('a/'), bytesMax: null, keysMax: 1 }],
+    declareIndex: [declaration(shared, 'b/'), declaration(definitionOf('a/', ['new']), 'a/')],
+    dropIndex: [1, 2].map(id => ({ op: 'dropIndex', id, isForced: true })),
+    rebuildIndex: [{ op: 'rebuildIndex', id: 1 }],
     renew: [{ op: 'renew', leaseIds: [8192, 4096] }],
     revoke: [{ op: 'revoke', leaseId: 4096 }],
     auth: [
@@ -158,7 +169,7 @@ const foreign: Readonly<Record<Exclude<(Command | TxnOperation)['op'], 'grant'>,
   }
 
 const foreignRequests: Readonly<
-  Record<Exclude<ReadRequest['op'], 'authStatus' | 'authTokens'>, readonly ReadRequest[]>
+  Record<Exclude<ReadRequest['op'], 'authStatus' | 'authTokens' | 'indexes'>, readonly ReadRequest[]>
 > = {
   get: [
     { op: 'get', key, atRevision: 0 },
@@ -170,6 +181,8 @@ const foreignRequests: Readonly<
   ],
   lease: [{ op: 'lease', id: 4096, afterKey: null, limit: 1 }],
   leases: [{ op: 'leases', afterId: 0, limit: 1 }],
+  index: [indexQuery(shared, 'b/')],
+  indexCheck: [1, 2].map(id => ({ op: 'indexCheck', id, position: null })),
   quotas: [{ op: 'quotas' }],
   authUsers: [
     { op: 'authUsers', name: null },
@@ -183,26 +196,26 @@ t.test('a user with a role on `a/` cannot access other keys by any command or re
   const all: Rights = rightsOf('root', new Map([['root', []]]))
   for (const [op, commands] of Object.entries(foreign)) {
     for (const command of commands) {
-      t.match(commandRefusal(rights, command, leases), /'eve'/, op)
-      t.match(commandRefusal(unknownUser, command, leases), /requires a login/, op)
-      t.equal(commandRefusal(all, command, leases), null, op)
+      t.match(commandRefusal(rights, command, state), /'eve'/, op)
+      t.match(commandRefusal(unknownUser, command, state), /requires a login/, op)
+      t.equal(commandRefusal(all, command, state), null, op)
     }
   }
   for (const [op, requests] of Object.entries(foreignRequests)) {
     for (const request of requests) {
-      t.match(requestRefusal(rights, request, leases), /'eve'/, op)
-      t.match(requestRefusal(unknownUser, request, leases), /requires a login/, op)
-      t.equal(requestRefusal(all, request, leases), null, op)
+      t.match(requestRefusal(rights, request, state), /'eve'/, op)
+      t.match(requestRefusal(unknownUser, request, state), /requires a login/, op)
+      t.equal(requestRefusal(all, request, state), null, op)
     }
   }
-  t.equal(commandRefusal(rights, own, leases), null)
-  t.equal(commandRefusal(rights, { ...own, leaseId: 8192 }, leases), null, 'a lease without keys of others')
-  t.equal(commandRefusal(rights, { op: 'revoke', leaseId: 8192 }, leases), null)
+  t.equal(commandRefusal(rights, own, state), null)
+  t.equal(commandRefusal(rights, { ...own, leaseId: 8192 }, state), null, 'a lease without keys of others')
+  t.equal(commandRefusal(rights, { op: 'revoke', leaseId: 8192 }, state), null)
   t.equal(
-    commandRefusal(rights, { op: 'auth', change: { verb: 'userPasswd', name: 'eve', password: null } }, leases),
+    commandRefusal(rights, { op: 'auth', change: { verb: 'userPasswd', name: 'eve', password: null } }, state),
     null
   )
-  t.match(commandRefusal(unknownUser, { op: 'grant', ttlMs: 1000 }, leases), /requires a login/)
+  t.match(commandRefusal(unknownUser, { op: 'grant', ttlMs: 1000 }, state), /requires a login/)
 })
 
 t.test('a lock, semaphore or election needs the right to the key with its name', async t => {
@@ -219,8 +232,8 @@ t.test('a lock, semaphore or election needs the right to the key with its name',
     ]
     const reads: ReadRequest = { op: 'count', from: bytes(queue), to: bytes(`${queue.slice(0, -1)}\x01`) }
     const refusals = [
-      ...commands.map(each => commandRefusal(rights, each, locks)),
-      requestRefusal(rights, reads, locks)
+      ...commands.map(each => commandRefusal(rights, each, { ...state, leases: locks })),
+      requestRefusal(rights, reads, { ...state, leases: locks })
     ]
     t.equal(new Set(refusals.map(refusal => refusal === null)).size, 1, 'all or none')
     return refusals[0] === null
@@ -230,13 +243,40 @@ t.test('a lock, semaphore or election needs the right to the key with its name',
   t.notOk(allows('b/job'))
   t.notOk(allows('job'))
   const beyond: ReadRequest = { op: 'count', from: bytes('\0lock\0a/job\0'), to: bytes('\0lock\0a/z') }
-  t.match(requestRefusal(rights, beyond, locks), /may not read/)
+  t.match(requestRefusal(rights, beyond, { ...state, leases: locks }), /may not read/)
 })
 
 t.test('an error names the key in one short line', async t => {
   const rights = rightsOf('eve', new Map())
-  const refusal = commandRefusal(rights, { ...put, key: bytes(`b\n${'x'.repeat(500)}`) }, leases)!
+  const refusal = commandRefusal(rights, { ...put, key: bytes(`b\n${'x'.repeat(500)}`) }, state)!
   t.match(refusal, /^user 'eve' may not write the key "b\\nx+\.\.\."$/)
   t.ok(refusal.length < 120)
   t.equal(text(key), 'b/x')
 })
+
+t.test(
+  'a new index needs a permission for all its records, and an existing one only access to a namespace',
+  async t => {
+    const user = (access: number, to: string | null = 'a0'): Rights =>
+      rightsOf(
+        'eve',
+        new Map([['own', [{ access, from: bytes(to === null ? '' : 'a/'), to: to === null ? null : bytes(to) }]]])
+      )
+    const commands: Command[] = [
+      declaration(shared, 'a/'),
+      declaration(definitionOf('a/', ['new']), 'a/'),
+      declaration(definitionOf('*/', ['new']), 'a/'),
+      { op: 'dropIndex', id: 1, isForced: true }
+    ]
+    const allowed = (rights: Rights): boolean[] =>
+      commands.map(command => commandRefusal(rights, command, state) === null)
+    t.same(allowed(user(1)), [true, false, false, false])
+    t.same(allowed(user(2)), [true, false, false, false])
+    t.same(allowed(user(8)), [false, true, false, false])
+    t.same(allowed(user(8, null)), [true, true, true, true])
+    t.same(allowed(user(4)), [true, true, true, true])
+    t.equal(requestRefusal(user(1), indexQuery(shared, 'a/'), state), null)
+    t.match(requestRefusal(user(8), indexQuery(shared, 'a/'), state), /may not read/)
+    t.equal(requestRefusal(user(1, null), { op: 'indexCheck', id: 1, position: null }, state), null)
+  }
+)

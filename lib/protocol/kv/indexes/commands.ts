@@ -1,0 +1,49 @@
+// The commands that change the set of indexes. They require machine version 5.
+//
+//   declare   [22, definition, namespace, step work]   answers [id]. If the index exists, it only notes this use
+//   drop      [23, id, 1 to drop an index that is in use | 0]
+//   rebuild   [24, id]                                 answers [id of the index that replaces it]
+//
+// A write that a unique index refuses is BAD_REQUEST with the answer [`notUnique`, name of a field, ...].
+import type { MsgpackValue } from '../../msgpack.ts'
+
+export const indexCommandOp = { declareIndex: 22, dropIndex: 23, rebuildIndex: 24 } as const
+export const indexVersion = 5
+export const notUnique = 1
+
+/** This much work adds about a hundred small records, in a millisecond or two. */
+export const stepWorkDefault = 1_024
+export const stepWorkMax = 8_192
+/** A program repeats its declarations at this interval while it uses them. */
+export const redeclareAfterMs = 300_000
+/** An index counts as being in use for this long after a declaration. */
+export const inUseMs = 3_600_000
+
+export interface DeclareIndexCommand {
+  readonly op: 'declareIndex'
+  /** The result of `packDefinition`. */
+  readonly definition: Uint8Array
+  /** The namespace of the caller. Permission to read or write it suffices for an index that exists. */
+  readonly namespace: Uint8Array
+  /** The size of each step of the build. It is a part of the command so that a later release can choose another one. */
+  readonly stepWork: number
+}
+
+export interface DropIndexCommand {
+  readonly op: 'dropIndex'
+  readonly id: number
+  readonly isForced: boolean
+}
+
+export interface RebuildIndexCommand {
+  readonly op: 'rebuildIndex'
+  readonly id: number
+}
+
+export type IndexCommand = DeclareIndexCommand | DropIndexCommand | RebuildIndexCommand
+
+export function packIndexCommand(command: IndexCommand): MsgpackValue {
+  const op = indexCommandOp[command.op]
+  if (command.op === 'declareIndex') return [op, command.definition, command.namespace, command.stepWork]
+  return command.op === 'dropIndex' ? [op, command.id, command.isForced ? 1 : 0] : [op, command.id]
+}

@@ -1,0 +1,129 @@
+// The definition of an index, which is also its identity. It is a msgpack array that clients and the machine share.
+//
+//   definition  [1, namespace pattern, key pattern, [field, ...], unique, [condition, ...]]
+//   pattern     [bytes, ...]: literal parts, with any one segment between two of them. A segment ends before a slash,
+//               so each part after the first begins with one
+//   field       [[name | null, ...], flags, default]: null stands for each element of an array. Flag 1 sorts from the
+//               highest value, and flag 2 ignores the case of ASCII letters
+//   condition   [field, [value, ...]]
+//   value       null, a boolean, a number, or a string as its UTF-8 bytes
+import { compareBytes, isBytes } from '../../../base/bytes.ts'
+import { refuseInput } from '../../../base/errors.ts'
+import { type MsgpackValue, pack, unpack } from '../../msgpack.ts'
+import { checkSize, malformedError, readList } from '../fields.ts'
+
+const definitionFormat = 1
+const fieldFlag = { descending: 1, ignoreCase: 2 } as const
+const slash = 0x2f
+
+export const indexFieldsMax = 8
+export const definitionBytesMax = 2_048
+
+/** A value as an index compares it. Bytes are the UTF-8 form of a string. */
+export type FieldValue = null | boolean | number | Uint8Array
+
+export interface IndexField {
+  /** The names that lead to the value, in UTF-8. Null stands for each element of an array. */
+  readonly path: readonly (Uint8Array | null)[]
+  readonly isDescending: boolean
+  readonly ignoresCase: boolean
+  /** The value of a record that lacks the field. */
+  readonly defaultValue: FieldValue
+}
+
+/** A record has entries only if this field has one of these values. */
+export interface IndexCondition {
+  readonly field: IndexField
+  readonly values: readonly FieldValue[]
+}
+
+export interface IndexDefinition {
+  /** Matches the prefixes of the namespaces. Queries and uniqueness stay within one namespace. */
+  readonly namespacePattern: readonly Uint8Array[]
+  /** Matches how the key of a record begins after its namespace. One empty part matches every key. */
+  readonly keyPattern: readonly Uint8Array[]
+  readonly fields: readonly IndexField[]
+  readonly isUnique: boolean
+  readonly conditions: readonly IndexCondition[]
+}
+
+/** Encodes a definition. The order of conditions and of their values has no meaning, so they are sorted. */
+export function packDefinition(definition: IndexDefinition): Uint8Array {
+  const { namespacePattern, keyPattern, fields, isUnique } = definition
+  const conditions = asSortedSet(definition.conditions.map(each => [packField(each.field), asSortedSet(each.values)]))
+  return pack([definitionFormat, namespacePattern, keyPattern, fields.map(packField), isUnique, conditions])
+}
+
+function packField({ path, isDescending, ignoresCase, defaultValue }: IndexField): MsgpackValue {
+  return [path, (isDescending ? fieldFlag.descending : 0) | (ignoresCase ? fieldFlag.ignoreCase : 0), defaultValue]
+}
+
+function asSortedSet(values: readonly MsgpackValue[]): MsgpackValue[] {
+  const compare = (a: MsgpackValue, b: MsgpackValue): number => compareBytes(pack(a), pack(b))
+  return values.toSorted(compare).filter((value, at, all) => at === 0 || compare(all[at - 1]!, value) !== 0)
+}
+
+/** Decodes and validates a definition. Its parts are views into `bytes`. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function readDefinition(bytes: Uint8Array): IndexDefinition {
+  checkSize('definition of the index', bytes.length, definitionBytesMax)
+  const [format, namespacePattern, keyPattern, fields, isUnique, conditions] = readTuple(unpack(bytes), 6)
+  if (format !== definitionFormat || typeof isUnique !== 'boolean') throw malformedError(unknownText)
+  const definition = {
+    namespacePattern: readPattern(namespacePattern),
+    keyPattern: readPattern(keyPattern),
+    fields: readList(fields, unknownText).map(readField),
+    isUnique,
+    conditions: readList(conditions, unknownText).map(readCondition)
+  }
+  const { length } = definition.fields
+  if (length === 0 || length > indexFieldsMax)
+    refuseInput(`an index needs 1 to ${indexFieldsMax} fields, not ${length}`)
+  const arrays = definition.fields.flatMap(({ path }) => path.flatMap((name, at) => (name ? [] : [path.slice(0, at)])))
+  if (asSortedSet(arrays).length > 1) refuseInput('an index can reach into only one array')
+  return definition
+}
+
+const unknownText = 'this version does not know the definition of the index'
+
+function readTuple(value: MsgpackValue, length: number): readonly MsgpackValue[] {
+  const list = readList(value, unknownText)
+  if (list.length !== length) throw malformedError(unknownText)
+  return list
+}
+
+function readPattern(value: MsgpackValue | undefined): readonly Uint8Array[] {
+  const parts = readList(value, unknownText)
+  if (parts.length === 0 || !parts.every(isBytes)) throw malformedError(unknownText)
+  if (parts.slice(1).some(part => part[0] !== slash)) refuseInput('a slash must follow each star of a pattern')
+  return parts
+}
+
+function readField(value: MsgpackValue): IndexField {
+  const [names, flags, defaultValue] = readTuple(value, 3)
+  const path = readList(names, unknownText)
+  if (!isBytes(path[0]) || !path.every(name => name === null || isBytes(name))) throw malformedError(unknownText)
+  if (flags !== 0 && flags !== 1 && flags !== 2 && flags !== 3) throw malformedError(unknownText)
+  return {
+    path,
+    isDescending: (flags & fieldFlag.descending) !== 0,
+    ignoresCase: (flags & fieldFlag.ignoreCase) !== 0,
+    defaultValue: readFieldValue(defaultValue)
+  }
+}
+
+function readCondition(value: MsgpackValue): IndexCondition {
+  const [packedField, packedValues] = readTuple(value, 2)
+  const field = readField(packedField!)
+  const values = readList(packedValues, unknownText).map(readFieldValue)
+  if (field.path.includes(null)) refuseInput('the condition of an index cannot reach into an array')
+  if (values.length === 0) refuseInput('the condition of an index needs at least one value')
+  return { field, values }
+}
+
+/** @throws StrettoError BAD_REQUEST */
+export function readFieldValue(value: MsgpackValue | undefined): FieldValue {
+  if (value === null || typeof value === 'boolean' || isBytes(value)) return value
+  // Adding 0 turns -0 into 0.
+  if (typeof value === 'number' && !Number.isNaN(value)) return value + 0
+  refuseInput('the value of a field must be a string, a number, a boolean or null')
+}

@@ -1,0 +1,131 @@
+// One index of the cluster: its rule, how far it is built, and its size.
+//
+// A build visits the older records from the last key to the first, so that it never has to chase records that are
+// appended meanwhile. Every write gives its record its entries at once, wherever the build is.
+import { crc32 } from '../../../base/checksum/crc32.ts'
+import type { IndexState, IndexStatus } from '../../../protocol/kv/indexes/inspection.ts'
+import type { MsgpackValue } from '../../../protocol/msgpack.ts'
+import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import { endOfTextPrefix } from '../auth/key-ranges.ts'
+import type { Version } from '../table/version.ts'
+import {
+  type BoundedRange,
+  boundedRangeOf,
+  type HiddenKind,
+  hiddenKind,
+  hiddenPrefix,
+  kindOfHidden,
+  prefixOfIndex
+} from './hidden-keys.ts'
+import { IndexRule } from './index-rule.ts'
+import { endOfTerm } from './term.ts'
+
+/** The stored form of an index is [id, definition, position | null, is dropped, is damaged], and then these numbers. */
+const storedNumbers = [
+  'stepWork',
+  'declaredRevision',
+  'readyRevision',
+  'oversizedRevision',
+  'usedAt',
+  'visitedKeys',
+  'entries',
+  'bytes',
+  'duplicates',
+  'oversized'
+] as const
+
+type StoredIndex = readonly [number, Uint8Array, Uint8Array | null, boolean, boolean, ...number[]]
+
+/** The replicated state of an index, apart from its keys. */
+export class DeclaredIndex {
+  readonly id: number
+  readonly rule: IndexRule
+  /** Begins each cursor, so that another index refuses it. It stays the same when the index is built again. */
+  readonly cursorPrefix: string
+  readonly recordRange: BoundedRange
+  readonly hiddenRange: BoundedRange
+  /** The build or the drop has visited the keys from this one on. Null when a build is complete. */
+  position: string | null
+  isDropped = false
+  isDamaged = false
+  stepWork = 0
+  declaredRevision = 0
+  /** The index is exact from this revision on. */
+  readyRevision = 0
+  /** The revision at which the set of oversized records has last changed. */
+  oversizedRevision = 0
+  /** The cluster time of the last declaration. */
+  usedAt = 0
+  visitedKeys = 0
+  entries = 0
+  bytes = 0
+  duplicates = 0
+  oversized = 0
+
+  constructor(id: number, rule: IndexRule) {
+    const end = endOfTextPrefix(rule.recordPrefix) ?? hiddenPrefix
+    this.id = id
+    this.rule = rule
+    this.cursorPrefix = `${crc32(keyBytes(rule.identity)).toString(36)}:`
+    this.recordRange = { from: rule.recordPrefix, to: end }
+    this.hiddenRange = boundedRangeOf(prefixOfIndex(id))
+    this.position = end
+  }
+
+  static load(stored: MsgpackValue): DeclaredIndex {
+    const [id, definition, position, isDropped, isDamaged, ...numbers] = stored as StoredIndex
+    const index = new DeclaredIndex(id, new IndexRule(definition))
+    for (const [at, name] of storedNumbers.entries()) index[name] = numbers[at]!
+    return Object.assign(index, { position: position && keyText(position), isDropped, isDamaged })
+  }
+
+  pack(): StoredIndex {
+    const position = this.position === null ? null : keyBytes(this.position)
+    const numbers = storedNumbers.map(name => this[name])
+    return [this.id, keyBytes(this.rule.identity), position, this.isDropped, this.isDamaged, ...numbers]
+  }
+
+  get state(): IndexState {
+    if (this.isDamaged) return 'damaged'
+    if (this.isDropped) return 'dropping'
+    return this.position === null ? 'ready' : 'building'
+  }
+
+  /** Names the index in a message. It outlasts the release that declared it, so this says when that was. */
+  get label(): string {
+    return `index ${this.id} (${this.rule.fieldsText}; declared at revision ${this.declaredRevision})`
+  }
+
+  status(time: number): IndexStatus {
+    const { id, state, declaredRevision, visitedKeys, entries, bytes, duplicates, oversized } = this
+    const sizes = { visitedKeys, entries, bytes, duplicates, oversized }
+    const unusedMs = Math.max(0, Math.round(time - this.usedAt))
+    return { id, definition: keyBytes(this.rule.identity), state, declaredRevision, unusedMs, ...sizes }
+  }
+
+  /** Whether this current version of a record has got its entries. */
+  contains({ key, modRevision }: Version): boolean {
+    return this.position === null || key >= this.position || modRevision > this.declaredRevision
+  }
+
+  /** The beginning of all keys of one kind in a namespace. */
+  prefixOf(kind: HiddenKind, namespace: string): string {
+    return this.hiddenRange.from + kind + namespace.slice(this.rule.namespacePrefix.length)
+  }
+
+  /** Returns the key of the record of an entry. `position` is the key of the entry after its `prefixOf`. */
+  recordKeyAt(namespace: string, position: string): string {
+    return namespace + position.slice(endOfTerm(position, 0, this.rule.fields))
+  }
+
+  /** Counts a key of this index that is stored (1) or replaced (-1) at `revision`. */
+  count({ key, length }: Version, sign: 1 | -1, revision: number): void {
+    const kind = kindOfHidden(key)
+    this.bytes += sign * (key.length + length)
+    if (kind === hiddenKind.entry) this.entries += sign
+    else if (kind === hiddenKind.oversized) {
+      this.oversized += sign
+      this.oversizedRevision = revision
+    } else if (length > 0) this.duplicates += sign
+  }
+}

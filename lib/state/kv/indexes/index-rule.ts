@@ -1,0 +1,163 @@
+// The meaning of a definition: which keys are its records, and which entries each of them has.
+//
+// `entriesOf` is the one function that decides the content of an index. Writes, builds, queries, quotas and checks all
+// call it. Its results are stored, so a change to it, or to its limits, needs a new format of definitions.
+import { isBytes } from '../../../base/bytes.ts'
+import { keyBytesMax, reservedKeyPattern } from '../../../protocol/kv/fields.ts'
+import {
+  type FieldValue,
+  type IndexField,
+  packDefinition,
+  readDefinition
+} from '../../../protocol/kv/indexes/definition.ts'
+import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import { hiddenHeaderBytes } from './hidden-keys.ts'
+import { absent, type JsonDocument, type JsonScalar } from './json-document.ts'
+import { encodePart, type FieldOrder } from './term.ts'
+
+/** The limits for the entries that one record has in one index. */
+const recordEntriesMax = 256
+const recordEntryBytesMax = 65_536
+export const entryLimitsText =
+  `at most ${recordEntriesMax} entries and ${recordEntryBytesMax} bytes for a record, ` +
+  `and less than ${keyBytesMax} bytes for an entry`
+
+export interface RuleField extends FieldOrder {
+  /** The path as programs write it in a query, such as `address.city`. */
+  readonly name: string
+  /** If true, `names` begin at each element of the array. Otherwise they begin at the record. */
+  readonly isInArray: boolean
+  readonly names: readonly string[]
+  readonly defaultValue: JsonScalar
+}
+
+export interface RecordEntries {
+  /** For each term, whether no other record of the namespace may have it. Empty if the record is oversized. */
+  readonly terms: ReadonlyMap<string, boolean>
+  /** What the entries count towards a quota. */
+  readonly bytes: number
+  readonly isOversized: boolean
+}
+
+export const noEntries: RecordEntries = { terms: new Map(), bytes: 0, isOversized: false }
+
+/** A decoded definition. Its strings have one character for each byte. */
+export class IndexRule {
+  /** The definition in its canonical encoding. */
+  readonly identity: string
+  readonly fields: readonly RuleField[]
+  /** All namespaces begin with this, so entries leave it out. */
+  readonly namespacePrefix: string
+  /** The keys of all records begin with this. */
+  readonly recordPrefix: string
+  readonly #isUnique: boolean
+  readonly #namespacePattern: readonly string[]
+  readonly #keyPattern: readonly string[]
+  /** The path of the array; null if no field reaches into one. */
+  readonly #arrayNames: readonly string[] | null
+  readonly #conditions: readonly { readonly field: RuleField; readonly parts: ReadonlySet<string> }[]
+
+  /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
+  constructor(packed: Uint8Array) {
+    const definition = readDefinition(packed)
+    const arrayPath = definition.fields.find(({ path }) => path.includes(null))?.path
+    this.identity = keyText(packDefinition(definition))
+    this.fields = definition.fields.map(toRuleField)
+    this.#isUnique = definition.isUnique
+    this.#namespacePattern = definition.namespacePattern.map(keyText)
+    this.#keyPattern = definition.keyPattern.map(keyText)
+    this.namespacePrefix = this.#namespacePattern[0]!
+    this.recordPrefix = this.namespacePrefix + (this.#namespacePattern.length === 1 ? this.#keyPattern[0]! : '')
+    this.#arrayNames = arrayPath === undefined ? null : namesOf(arrayPath.slice(0, arrayPath.indexOf(null)))
+    this.#conditions = definition.conditions.map(({ field, values }) => ({
+      field: toRuleField(field),
+      parts: new Set(values.map(value => encodePart(toScalar(value), field)))
+    }))
+  }
+
+  /** Names the fields for a message. */
+  get fieldsText(): string {
+    return this.fields.map(({ name }) => name).join(', ')
+  }
+
+  /** Returns the namespace with which a text begins, or null. */
+  leadingNamespace(text: string): string | null {
+    const end = endOfPattern(this.#namespacePattern, text, 0)
+    return end === null ? null : text.slice(0, end)
+  }
+
+  /** Returns the namespace in which the key is a record, or null if it is not a record of this index. */
+  namespaceOf(key: string): string | null {
+    const namespace = this.leadingNamespace(key)
+    if (namespace === null || endOfPattern(this.#keyPattern, key, namespace.length) === null) return null
+    return reservedKeyPattern.test(key) ? null : namespace
+  }
+
+  entriesOf(key: string, record: JsonDocument): RecordEntries {
+    const terms = new Map<string, boolean>()
+    let bytes = 0
+    const isOversized = this.someTerm(record, (term, hasNull) => {
+      const entryBytes = hiddenHeaderBytes + key.length - this.namespacePrefix.length + term.length
+      if (!terms.has(term)) bytes += entryBytes
+      // As in SQL, nulls are never duplicates.
+      terms.set(term, this.#isUnique && !hasNull)
+      return terms.size > recordEntriesMax || bytes > recordEntryBytesMax || entryBytes >= keyBytesMax
+    })
+    if (isOversized) return { ...noEntries, isOversized }
+    // A unique index stores a second key beside each entry.
+    return { terms, bytes: this.#isUnique ? 2 * bytes : bytes, isOversized }
+  }
+
+  /** Visits the terms of a record, without any limit, until `test` returns true. */
+  someTerm(record: JsonDocument, test: (term: string, hasNull: boolean) => boolean): boolean {
+    const { root } = record
+    if (!this.#conditions.every(({ field, parts }) => parts.has(partOf(field, record, root)))) return false
+    const sharedParts = this.fields.map(field => (field.isInArray ? null : partOf(field, record, root)))
+    // A record without the array has one entry, like a record without any other field.
+    const elements = (this.#arrayNames && record.elements(record.find(root, this.#arrayNames))) ?? [absent]
+    return elements.some(element => {
+      const parts = this.fields.map((field, at) => sharedParts[at] ?? partOf(field, record, element))
+      return test(parts.join(''), parts.some(isNullPart))
+    })
+  }
+}
+
+function partOf(field: RuleField, record: JsonDocument, start: number): string {
+  if (record.root === absent) return encodePart(null, field)
+  const at = record.find(start, field.names)
+  return encodePart(at === absent ? field.defaultValue : record.scalar(at), field)
+}
+
+function isNullPart(part: string): boolean {
+  return part.length === 1
+}
+
+export function toScalar(value: FieldValue): JsonScalar {
+  return isBytes(value) ? keyText(value) : value
+}
+
+function toRuleField({ path, isDescending, ignoresCase, defaultValue }: IndexField): RuleField {
+  return {
+    name: keyBytes(namesOf(path).join('.')).toString(),
+    isInArray: path.includes(null),
+    names: namesOf(path.slice(path.indexOf(null) + 1)),
+    isDescending,
+    ignoresCase,
+    defaultValue: toScalar(defaultValue)
+  }
+}
+
+function namesOf(path: IndexField['path']): string[] {
+  return path.filter(isBytes).map(keyText)
+}
+
+/** Matches the pattern from `start` on. Returns the end of the match, or null. */
+function endOfPattern(parts: readonly string[], text: string, start: number): number | null {
+  let at = start
+  for (let number = 0; number < parts.length; number++) {
+    if (number > 0) at = text.indexOf('/', at)
+    if (at === -1 || !text.startsWith(parts[number]!, at)) return null
+    at += parts[number]!.length
+  }
+  return at
+}

@@ -1,0 +1,147 @@
+// The indexes of the cluster: a small part of the state that is always in memory, and one row on disk.
+//
+// The rule: an index is a function of the stored records. The machine changes it in the same revision as the record,
+// whoever writes. A query returns exactly what a scan at its revision would return, or it fails and says why. A unique
+// index refuses every write that would give its record the values of another entry.
+//
+// `index-rule.ts` says which entries a record has, `index-update.ts` derives their changes from a command, and
+// `index-step.ts` adds the records that are older than an index. docs/internals/indexes.md gives the reasons.
+import { compareBytes } from '../../../base/bytes.ts'
+import type { KeyRange } from '../../../protocol/kv/fields.ts'
+import type { MsgpackValue } from '../../../protocol/msgpack.ts'
+import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import type { Version } from '../table/version.ts'
+import { DeclaredIndex } from './declared-index.ts'
+import { hiddenPrefix } from './hidden-keys.ts'
+import { IndexRule } from './index-rule.ts'
+import { JsonDocument } from './json-document.ts'
+
+const hiddenStart = keyBytes(hiddenPrefix)
+const none: readonly DeclaredIndex[] = []
+
+/** The declared indexes, and those whose keys are still being deleted. */
+export class IndexTable {
+  /** Called when an index no longer answers queries. */
+  onEnd: (() => void) | null = null
+  #lastId = 0
+  /** In the order of their ids, which is the order of their changes within a revision. */
+  #all: readonly DeclaredIndex[] = []
+  /** These two hold the indexes that are not dropped. A key is compared only with those of its first byte. */
+  #byIdentity = new Map<string, DeclaredIndex>()
+  #byFirstByte: readonly (readonly DeclaredIndex[])[] = []
+
+  get all(): readonly DeclaredIndex[] {
+    return this.#all
+  }
+
+  /** True from the first declaration on, because entries stay in the history. Until then, no key is hidden. */
+  get isUsed(): boolean {
+    return this.#lastId > 0
+  }
+
+  /** The index that the next step works on. Drops free space, so they go first, and small builds precede long ones. */
+  get unfinished(): DeclaredIndex | null {
+    let next: DeclaredIndex | null = null
+    for (const index of this.#all) {
+      if (index.state === 'dropping') return index
+      if (index.state === 'building' && (next === null || index.visitedKeys < next.visitedKeys)) next = index
+    }
+    return next
+  }
+
+  /** Finds an index unless it is dropped. @throws StrettoError BAD_REQUEST or TOO_LARGE for an invalid definition */
+  find(definition: Uint8Array): DeclaredIndex | undefined {
+    return this.#byIdentity.get(keyText(definition)) ?? this.#byIdentity.get(new IndexRule(definition).identity)
+  }
+
+  /** Finds an index unless it is dropped. */
+  withId(id: number): DeclaredIndex | undefined {
+    return this.#all.find(index => index.id === id && !index.isDropped)
+  }
+
+  /** The indexes of which this key is a record. */
+  covering(key: string): readonly DeclaredIndex[] {
+    let found = none
+    for (const index of this.#byFirstByte[key.charCodeAt(0)] ?? none) {
+      if (index.rule.namespaceOf(key) !== null) found = [...found, index]
+    }
+    return found
+  }
+
+  /** What the stored entries of a current record count towards a quota. */
+  entryBytesOf(record: Version): number {
+    const indexes = this.covering(record.key).filter(index => index.contains(record))
+    if (indexes.length === 0) return 0
+    const document = new JsonDocument(keyText(record.value))
+    return indexes.reduce((sum, { rule }) => sum + rule.entriesOf(record.key, document).bytes, 0)
+  }
+
+  hides(key: string): boolean {
+    return this.isUsed && key >= hiddenPrefix
+  }
+
+  /** Ends a range of a client before the hidden keys. */
+  visible<Range extends KeyRange>(range: Range): Range {
+    const { from, to } = range
+    if (!this.isUsed || (to !== null && compareBytes(to, hiddenStart) <= 0)) return range
+    return { ...range, to: compareBytes(from, hiddenStart) < 0 ? hiddenStart : from }
+  }
+
+  /** Returns an index with the next id, which takes effect when it is added. */
+  create(rule: IndexRule, terms: Pick<DeclaredIndex, 'stepWork' | 'declaredRevision' | 'usedAt'>): DeclaredIndex {
+    return Object.assign(new DeclaredIndex(this.#lastId + 1, rule), terms)
+  }
+
+  add(index: DeclaredIndex): void {
+    this.#lastId = index.id
+    this.#setAll([...this.#all, index])
+  }
+
+  /** Writes and queries ignore the index from now on, and steps delete its keys. */
+  drop(index: DeclaredIndex): void {
+    Object.assign(index, { isDropped: true, isDamaged: false, position: index.hiddenRange.to, visitedKeys: 0 })
+    this.#setAll(this.#all)
+    this.onEnd?.()
+  }
+
+  /** Drops an index, and declares its definition again at the current `revision`. Returns the new index. */
+  rebuild(index: DeclaredIndex, revision: number): DeclaredIndex {
+    const { rule, stepWork, usedAt } = index
+    const successor = this.create(rule, { stepWork, usedAt, declaredRevision: revision })
+    this.drop(index)
+    this.add(successor)
+    return successor
+  }
+
+  /** Writes still change a damaged index, so that it keeps refusing the duplicates that it knows. */
+  markDamaged(index: DeclaredIndex): void {
+    index.isDamaged = true
+    this.onEnd?.()
+  }
+
+  /** Forgets a dropped index whose keys are all deleted. */
+  remove(index: DeclaredIndex): void {
+    this.#setAll(this.#all.filter(other => other !== index))
+  }
+
+  /** Returns the row on disk, or null if there has never been an index. */
+  pack(): MsgpackValue {
+    return this.isUsed ? [this.#lastId, this.#all.map(index => index.pack())] : null
+  }
+
+  /** Fills an empty table with the result of `pack`. */
+  load(value: MsgpackValue): void {
+    const [lastId, indexes] = value as readonly [number, readonly MsgpackValue[]]
+    this.#lastId = lastId
+    this.#setAll(indexes.map(each => DeclaredIndex.load(each)))
+  }
+
+  #setAll(all: readonly DeclaredIndex[]): void {
+    const declared = all.filter(({ isDropped }) => !isDropped)
+    this.#all = all
+    this.#byIdentity = new Map(declared.map(index => [index.rule.identity, index]))
+    this.#byFirstByte = Array.from({ length: 256 }, (_, byte) =>
+      declared.filter(({ rule: { recordPrefix } }) => recordPrefix === '' || recordPrefix.charCodeAt(0) === byte)
+    )
+  }
+}

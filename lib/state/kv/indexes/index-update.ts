@@ -1,0 +1,170 @@
+// Derives the changes of indexes from the changes that one command makes to records.
+//
+// The old entries of a record follow from its old value, and the new ones from its new value. Only those that differ
+// are written. Nothing here changes the state, because a command whose read fails is executed again.
+import { notUnique } from '../../../protocol/kv/indexes/commands.ts'
+import { keyText } from '../../../storage/rows/row-format.ts'
+import { CommandRefused, formatStoredKey } from '../commands/command-refused.ts'
+import type { SizeChange } from '../quotas/overdraft.ts'
+import type { StateTable } from '../table/state-table.ts'
+import { unlessDeleted, type Version } from '../table/version.ts'
+import type { DeclaredIndex } from './declared-index.ts'
+import { decodeHolderCount, encodeHolderCount, hiddenKind, markerValue } from './hidden-keys.ts'
+import { entryLimitsText, noEntries, type RecordEntries } from './index-rule.ts'
+import { JsonDocument } from './json-document.ts'
+
+/** The limits for the entries that one command adds and removes. */
+const commandEntriesMax = 100_000
+const commandEntryBytesMax = 16_777_216
+
+export interface HiddenChange {
+  readonly index: DeclaredIndex
+  readonly key: string
+  /** The newest version, which may be a deletion; null if there is none. */
+  readonly known: Version | null
+  /** Null for a deletion. */
+  readonly value: Uint8Array | null
+}
+
+/** A unique term that records gain or lose. */
+interface UniqueTerm extends Omit<HiddenChange, 'value'> {
+  readonly holdersBefore: number
+  holders: number
+  /** The key of a record to which the command gives these values; null if there is none. */
+  claimant: string | null
+}
+
+/** The changes of hidden keys that are stored at the revision of one command. */
+export class IndexUpdate {
+  /** Complete after `finish`. No key occurs twice, because a command changes each record only once. */
+  readonly changes: HiddenChange[] = []
+  /** How the entries of written records change in size. A quota may refuse these. */
+  readonly writtenSizes: SizeChange[] = []
+  /** The entries that a build adds. A quota counts them, but never stops a build. */
+  readonly builtSizes: SizeChange[] = []
+  /** Changes of the table of indexes, which run after the keys are stored. */
+  readonly onCommit: (() => void)[] = []
+  /** Why the command must be refused; null if no reason is known so far. */
+  refusal: CommandRefused | null = null
+  readonly #table: StateTable
+  readonly #uniqueTerms = new Map<string, UniqueTerm>()
+  #bytes = 0
+
+  constructor(table: StateTable) {
+    this.#table = table
+  }
+
+  /** True if the command has exceeded its limits. Only a deletion that must not fail may then still be committed. */
+  get isFull(): boolean {
+    return this.changes.length > commandEntriesMax || this.#bytes > commandEntryBytesMax
+  }
+
+  /** Follows the write of a record of these indexes. `previous` and `value` are null where it does not exist. */
+  follow(indexes: readonly DeclaredIndex[], key: string, previous: Version | null, value: Uint8Array | null): void {
+    const oldValue = previous && (previous.holdsValue ? previous : this.#table.read(key)!).value
+    const oldRecord = oldValue && new JsonDocument(keyText(oldValue))
+    const newRecord = value && new JsonDocument(keyText(value))
+    for (const index of indexes) {
+      const before = oldRecord === null ? noEntries : index.rule.entriesOf(key, oldRecord)
+      const after = newRecord === null ? noEntries : index.rule.entriesOf(key, newRecord)
+      const stored = previous !== null && index.contains(previous) ? before : noEntries
+      if (after.isOversized)
+        this.refusal ??= new CommandRefused('TOO_LARGE', null, `not applied: ${oversizedText(index, key)}`)
+      this.#move(index, key, { stored, before, after })
+      this.writtenSizes.push({ key, before: stored.bytes, after: after.bytes })
+    }
+    if (value !== null && this.isFull) this.refusal ??= tooManyEntriesRefusal()
+  }
+
+  /** Adds a record that is older than the index. Returns the number of its entries. */
+  build(index: DeclaredIndex, { key, value }: Version): number {
+    const entries = index.rule.entriesOf(key, new JsonDocument(keyText(value)))
+    this.#move(index, key, { stored: noEntries, before: entries, after: entries })
+    this.builtSizes.push({ key, before: 0, after: entries.bytes })
+    return entries.terms.size
+  }
+
+  /** Checks uniqueness after all changes, so that a transaction can exchange two values. */
+  finish(): void {
+    for (const { index, key, known, holdersBefore, holders, claimant } of this.#uniqueTerms.values()) {
+      if (claimant !== null && holders > 1) this.refusal ??= duplicateRefusal(index, claimant)
+      if (holders !== holdersBefore) this.changes.push({ index, key, known, value: encodeHolderCount(holders) })
+    }
+  }
+
+  /**
+   * Replaces the `stored` entries of a record by those `after`. A record claims only the values that it did not have
+   * `before`, so that an older duplicate can still be edited, whether the build has reached it or not.
+   */
+  #move(
+    index: DeclaredIndex,
+    key: string,
+    { stored, before, after }: Record<'stored' | 'before' | 'after', RecordEntries>
+  ): void {
+    const namespace = index.rule.namespaceOf(key)!
+    const prefix = index.prefixOf(hiddenKind.entry, namespace)
+    const rest = key.slice(namespace.length)
+    for (const [term, isUnique] of stored.terms) {
+      if (after.terms.has(term)) continue
+      this.#remove(index, prefix + term + rest)
+      if (!isUnique) continue
+      const unique = this.#uniqueTerm(index, namespace, term)
+      // A salvage may have lost the key of the term.
+      unique.holders = Math.max(0, unique.holders - 1)
+    }
+    for (const [term, isUnique] of after.terms) {
+      if (stored.terms.has(term)) continue
+      this.#add(index, prefix + term + rest)
+      if (!isUnique) continue
+      const unique = this.#uniqueTerm(index, namespace, term)
+      unique.holders++
+      if (!before.terms.has(term)) unique.claimant = key
+    }
+    if (stored.isOversized) this.#remove(index, index.prefixOf(hiddenKind.oversized, namespace) + rest)
+    else if (after.isOversized) this.#add(index, index.prefixOf(hiddenKind.oversized, namespace) + rest)
+  }
+
+  /** The key does not exist, so the disk is not read. A memtable may have its deletion. */
+  #add(index: DeclaredIndex, key: string): void {
+    this.changes.push({ index, key, known: this.#table.findUnflushed(key) ?? null, value: markerValue })
+    this.#bytes += key.length
+  }
+
+  #remove(index: DeclaredIndex, key: string): void {
+    const known = unlessDeleted(this.#table.getReplaced(key))
+    // A salvage may have lost the entry.
+    if (known !== null) this.changes.push({ index, key, known, value: null })
+    this.#bytes += key.length
+  }
+
+  #uniqueTerm(index: DeclaredIndex, namespace: string, term: string): UniqueTerm {
+    const key = index.prefixOf(hiddenKind.uniqueTerm, namespace) + term
+    let unique = this.#uniqueTerms.get(key)
+    if (unique === undefined) {
+      const known = this.#table.get(key)
+      const holders = decodeHolderCount(unlessDeleted(known)?.value)
+      unique = { index, key, known, holdersBefore: holders, holders, claimant: null }
+      this.#uniqueTerms.set(key, unique)
+    }
+    return unique
+  }
+}
+
+export function oversizedText(index: DeclaredIndex, key: string): string {
+  return `${formatStoredKey(key)} is too large for ${index.label}, which allows ${entryLimitsText}`
+}
+
+export function tooManyEntriesRefusal(): CommandRefused {
+  const limits = `${commandEntriesMax} index entries, or ${commandEntryBytesMax} bytes of them`
+  return new CommandRefused(
+    'TOO_LARGE',
+    null,
+    `not applied: it would change more than ${limits}; change fewer records at once`
+  )
+}
+
+/** The writer may have no permission to read the other record, so the refusal does not name it. */
+function duplicateRefusal(index: DeclaredIndex, key: string): CommandRefused {
+  const text = `not applied: ${formatStoredKey(key)} would have the same values as another record in the unique ${index.label}`
+  return new CommandRefused('BAD_REQUEST', [notUnique, ...index.rule.fields.map(({ name }) => name)], text)
+}

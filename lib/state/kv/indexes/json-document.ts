@@ -1,0 +1,143 @@
+// Finds values in a JSON text without decoding the rest. All strings here have one character for each byte.
+//
+// Replicas must find the same values on every runtime. `JSON.parse` cannot promise that: in some versions of V8, its
+// result for an escaped name depends on earlier calls. This scanner accepts exactly the grammar of RFC 8259, and the
+// last of two members with one name counts. It uses no recursion, so the depth of a value is not limited.
+
+/** A string is its UTF-8 bytes. Objects and arrays count as null. */
+export type JsonScalar = null | boolean | number | string
+
+/** Stands for the position of a value that does not exist or is not valid. */
+export const absent = -1
+
+const code = { quote: 0x22, comma: 0x2c, colon: 0x3a, backslash: 0x5c, array: 0x5b, object: 0x7b } as const
+/** The code of a closing bracket is that of its opening one plus this. */
+const closing = 2
+const literalPattern = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
+const escapePattern = /["\\/bfnrt]|u[\da-fA-F]{4}/y
+
+/** A JSON text, whose values are identified by the positions at which they begin. */
+export class JsonDocument {
+  /** The position of the outermost value, or `absent` unless the whole text is a valid object. */
+  readonly root: number
+  readonly #text: string
+  /** The members of the outermost object, which all indexes of a record read. */
+  readonly #members = new Map<string, number>()
+
+  constructor(text: string) {
+    this.#text = text
+    const start = skipSpace(text, 0)
+    const isObject = text.charCodeAt(start) === code.object
+    const end = isObject ? scanValue(text, start, (at, name) => this.#members.set(name, at)) : absent
+    this.root = end === text.length ? start : absent
+  }
+
+  /** Follows the names from the value at `start`. Returns `absent` if one of them does not exist. */
+  find(start: number, names: readonly string[]): number {
+    let at = start
+    for (const name of names) at = this.#member(at, name)
+    return at
+  }
+
+  #member(object: number, wanted: string): number {
+    if (this.#text.charCodeAt(object) !== code.object) return absent
+    if (object === this.root) return this.#members.get(wanted) ?? absent
+    let found = absent
+    scanValue(this.#text, object, (at, name) => {
+      if (name === wanted) found = at
+    })
+    return found
+  }
+
+  /** Returns the positions of the elements, or null if the value is not an array. */
+  elements(array: number): number[] | null {
+    if (this.#text.charCodeAt(array) !== code.array) return null
+    const positions: number[] = []
+    scanValue(this.#text, array, at => positions.push(at))
+    return positions
+  }
+
+  scalar(at: number): JsonScalar {
+    const text = this.#text
+    if (text.charCodeAt(at) === code.quote) return decodeString(text, at, endOfString(text, at))
+    const end = endOfMatch(literalPattern, text, at)
+    if (end === absent || text[at] === 'n') return null
+    return text[at] === 't' || text[at] === 'f' ? text[at] === 't' : Number(text.slice(at, end))
+  }
+}
+
+/**
+ * Validates the value at `start`, and reports each of its own members or elements. Returns the position after the value
+ * and any white space, or `absent`.
+ */
+function scanValue(text: string, start: number, visit: (at: number, name: string) => void): number {
+  const open: number[] = []
+  for (let at = start; ; ) {
+    let name = ''
+    if (open.at(-1) === code.object) {
+      const end = endOfString(text, at)
+      const colon = skipSpace(text, end)
+      if (text.charCodeAt(colon) !== code.colon) return absent
+      if (open.length === 1) name = decodeString(text, at, end)
+      at = skipSpace(text, colon + 1)
+    }
+    if (open.length === 1) visit(at, name)
+    const first = text.charCodeAt(at)
+    if (first === code.object || first === code.array) {
+      open.push(first)
+      at = skipSpace(text, at + 1)
+      if (text.charCodeAt(at) !== first + closing) continue
+    } else at = skipSpace(text, first === code.quote ? endOfString(text, at) : endOfMatch(literalPattern, text, at))
+    while (text.charCodeAt(at) !== code.comma) {
+      if (text.charCodeAt(at) !== open.pop()! + closing) return absent
+      at = skipSpace(text, at + 1)
+      if (open.length === 0) return at
+    }
+    at = skipSpace(text, at + 1)
+  }
+}
+
+/** No character is at `absent`, so that position passes through, and fails the next comparison. */
+function skipSpace(text: string, start: number): number {
+  for (let at = start; ; at++) {
+    const unit = text.charCodeAt(at)
+    if (unit !== 0x20 && unit !== 0x0a && unit !== 0x0d && unit !== 0x09) return at
+  }
+}
+
+function endOfMatch(pattern: RegExp, text: string, at: number): number {
+  pattern.lastIndex = at
+  return pattern.test(text) ? pattern.lastIndex : absent
+}
+
+function endOfString(text: string, start: number): number {
+  if (text.charCodeAt(start) !== code.quote) return absent
+  for (let at = start + 1; ; ) {
+    const unit = text.charCodeAt(at++)
+    if (unit === code.quote) return at
+    // This is also true of the NaN outside the text.
+    if (!(unit >= 0x20)) return absent
+    if (unit === code.backslash) at = endOfMatch(escapePattern, text, at)
+  }
+}
+
+const escapedLetters: Readonly<Record<string, string>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' }
+
+function decodeString(text: string, start: number, end: number): string {
+  const content = text.slice(start + 1, end - 1)
+  if (!content.includes('\\')) return content
+  return content.replaceAll(/\\ud[89ab]..\\ud[c-f]..|\\u....|\\./gi, escaped => {
+    if (escaped.length === 2) return escapedLetters[escaped[1]!] ?? escaped[1]!
+    const units = escaped.split('\\u').slice(1)
+    return encodeCodePoint(String.fromCharCode(...units.map(digits => Number.parseInt(digits, 16))).codePointAt(0)!)
+  })
+}
+
+/** Encodes a lone surrogate like any other code point, so that different strings stay different. */
+function encodeCodePoint(point: number): string {
+  const following = (shift: number): number => 0x80 | ((point >> shift) & 0x3f)
+  if (point < 0x80) return String.fromCharCode(point)
+  if (point < 0x800) return String.fromCharCode(0xc0 | (point >> 6), following(0))
+  if (point < 0x1_0000) return String.fromCharCode(0xe0 | (point >> 12), following(6), following(0))
+  return String.fromCharCode(0xf0 | (point >> 18), following(12), following(6), following(0))
+}

@@ -1,0 +1,81 @@
+// A term is the values of an index entry, encoded so that the order of its bytes is the order of the index.
+//
+// It has one part for each field. A part begins with its type, and no part is the beginning of another one:
+//
+//   null 01 · boolean 02, then 00 or 01 · number 03, then a double whose bits are changed so that they sort
+//   string 04, its bytes with each 00 as 00 FF, then 00 01
+//   long string 04, its first 512 bytes in the same way, then 00 02 and the SHA-256 of the whole string
+//
+// All bits of a descending part are inverted. Strings in this file have one character for each byte.
+import { createHash } from 'node:crypto'
+import type { IndexField } from '../../../protocol/kv/indexes/definition.ts'
+import type { JsonScalar } from './json-document.ts'
+
+export type FieldOrder = Pick<IndexField, 'isDescending' | 'ignoresCase'>
+
+/** Strings of at least this length are stored as their beginning and a hash. */
+export const longStringBytes = 512
+/** No term begins with this byte or a higher one. */
+export const afterAllTerms = '\xff'
+
+const hashBytes = 32
+/** The length of a part by its type, except for strings. */
+const partBytes: Readonly<Record<number, number>> = { 1: 1, 2: 2, 3: 9 }
+const double = new DataView(new ArrayBuffer(8))
+
+export function encodePart(value: JsonScalar, order: FieldOrder): string {
+  return directed(typeof value === 'string' ? stringPart(folded(value, order)) : fixedPart(value), order)
+}
+
+/** The parts of all strings that begin with `text`, which is not long, begin with the result. */
+export function encodePartPrefix(text: string, order: FieldOrder): string {
+  return directed(openStringPart(folded(text, order)), order)
+}
+
+function fixedPart(value: null | boolean | number): string {
+  if (value === null) return '\x01'
+  if (typeof value === 'boolean') return value ? '\x02\x01' : '\x02\x00'
+  // The sign bit is set for all numbers, including both zeros, and then negative numbers are inverted.
+  double.setFloat64(0, -Math.abs(value))
+  const bytes = [3]
+  for (let at = 0; at < 8; at++) bytes.push(value < 0 ? 0xff - double.getUint8(at) : double.getUint8(at))
+  return String.fromCharCode(...bytes)
+}
+
+function stringPart(text: string): string {
+  if (text.length < longStringBytes) return `${openStringPart(text)}\0\x01`
+  const hash = createHash('sha256').update(text, 'latin1').digest('binary')
+  return `${openStringPart(text.slice(0, longStringBytes))}\0\x02${hash}`
+}
+
+function openStringPart(text: string): string {
+  return `\x04${text.replaceAll('\0', '\0\xff')}`
+}
+
+/** The case of other letters depends on the version of Unicode, in which replicas may differ. */
+function folded(text: string, { ignoresCase }: FieldOrder): string {
+  return ignoresCase ? text.replaceAll(/[A-Z]+/g, letters => letters.toLowerCase()) : text
+}
+
+function directed(part: string, { isDescending }: FieldOrder): string {
+  if (!isDescending) return part
+  const bytes: number[] = []
+  for (let at = 0; at < part.length; at++) bytes.push(0xff - part.charCodeAt(at))
+  return String.fromCharCode(...bytes)
+}
+
+/** Returns where the term that begins at `start` ends. */
+export function endOfTerm(text: string, start: number, fields: readonly FieldOrder[]): number {
+  let at = start
+  for (const { isDescending } of fields) at = endOfPart(text, at, isDescending ? 0xff : 0)
+  return at
+}
+
+function endOfPart(text: string, start: number, mask: number): number {
+  const length = partBytes[text.charCodeAt(start) ^ mask]
+  if (length !== undefined) return start + length
+  const zero = String.fromCharCode(mask)
+  let at = text.indexOf(zero, start)
+  while ((text.charCodeAt(at + 1) ^ mask) === 0xff) at = text.indexOf(zero, at + 2)
+  return at + 2 + ((text.charCodeAt(at + 1) ^ mask) === 2 ? hashBytes : 0)
+}

@@ -1,0 +1,22 @@
+// Reads a short range of the current state within one turn. Unlike the reads of clients, it also sees hidden keys.
+import { keyBytes } from '../../../storage/rows/row-format.ts'
+import type { TextRange } from '../auth/key-ranges.ts'
+import type { StateTable } from '../table/state-table.ts'
+import type { Version } from '../table/version.ts'
+
+/** Visits the entries until `visit` returns false. Returns true if it never did. @throws StrettoError CORRUPT */
+export function visitPresent(
+  table: StateTable,
+  { from, to }: TextRange,
+  reverse: boolean,
+  visit: (version: Version) => boolean
+): boolean {
+  const range = { from: keyBytes(from), to: to === null ? null : keyBytes(to), reverse, keysOnly: false }
+  const cursor = table.cursor(table.present, range)
+  try {
+    for (let row = cursor.next(); row !== null; row = cursor.next()) if (!visit(row.version!)) return false
+    return true
+  } finally {
+    cursor.close()
+  }
+}
