@@ -15,6 +15,11 @@ export const nodeLimits = {
   inFlightBytesMax: 4_194_304,
   /** Size of one append, and of one batch that is applied. */
   appendBytesMax: 1_048_576,
+  /**
+   * The blocks of one batch that is applied. A flush can begin only between two batches, and a tiny record can change
+   * much of the state, as a step of an index does.
+   */
+  applyBlocksMax: 32,
   /** Timeout of a request that names none, and the longest timeout that a request may ask for. */
   timeoutMsDefault: 5_000,
   timeoutMsMax: 60_000,

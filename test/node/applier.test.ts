@@ -83,6 +83,17 @@ t.test('committed blocks are applied in order with one call at a time, and every
   t.equal(harness.machine.applies.length, 0, 'nothing is applied twice')
 })
 
+t.test('a flush can begin within a long run of small blocks', async t => {
+  const harness = new Harness({ applyBlocksMax: 2, flushLogBytes: 1 }).logOf(1, 1, 1, 1, 1)
+  harness.advance(5)
+  harness.machine.applied()
+  harness.advance(5)
+  t.same([harness.applier.applied, harness.counters.flushes], [2, 1])
+  harness.log.blocks.length = 0
+  harness.settle(5)
+  t.equal(harness.applier.applied, 5, 'the other blocks are not read again')
+})
+
 t.test('a block is applied whole or not at all', async t => {
   const harness = new Harness().logOf(2, 3)
   harness.advance(4)

@@ -37,6 +37,8 @@ export class Applier {
   /** Last log index on the local disk: the state on disk is never ahead of it. */
   #durable: Index = 0
   #applying = false
+  /** Committed blocks that have been read, and follow the batch that was applied last. */
+  #waiting: Block[] = []
   #logBytesSinceFlush = 0
   /** More than records of the cluster time has been applied since the last flush. */
   #hasChanges = false
@@ -80,6 +82,7 @@ export class Applier {
     const { log, limits } = this.#parts
     const from = this.applied + 1
     this.#applying = true
+    if (this.#waiting.length > 0) return this.#applyBatch()
     const hot = log.readCached(from, limits.appendBytesMax)
     if (hot !== null) {
       this.#apply(hot)
@@ -96,8 +99,13 @@ export class Applier {
   }
 
   #apply(found: readonly Block[]): void {
-    const { machine, counters } = this.#parts
-    const blocks = found.filter(block => lastIndexOf(block) <= this.#commit)
+    this.#waiting = found.filter(block => lastIndexOf(block) <= this.#commit)
+    this.#applyBatch()
+  }
+
+  #applyBatch(): void {
+    const { machine, counters, limits } = this.#parts
+    const blocks = this.#waiting.splice(0, limits.applyBlocksMax)
     if (blocks.length === 0) {
       this.#applying = false
       return

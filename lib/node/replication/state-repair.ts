@@ -251,7 +251,7 @@ export class StateRepair {
 }
 
 interface StateRebuildParts extends Pick<NodeContext, 'env' | 'log'> {
-  readonly limits: Pick<NodeLimits, 'appendBytesMax' | 'flushStateBytes'>
+  readonly limits: Pick<NodeLimits, 'appendBytesMax' | 'applyBlocksMax' | 'flushStateBytes'>
   /** An empty state to build in. */
   readonly target: SnapshotTarget
   /** Entries up to here are committed. */
@@ -263,6 +263,8 @@ export class StateRebuild {
   readonly #parts: StateRebuildParts
   readonly #machine: ReplicatedMachine
   readonly #done: Done<LogId>
+  /** Committed blocks that have been read, and follow the batch that was applied last. */
+  #waiting: Block[] = []
   #stopped: Done | null = null
 
   /** `done` gives the last entry that the state contains; the state is durable, and closed. */
@@ -285,6 +287,7 @@ export class StateRebuild {
     const { log, limits, commit } = this.#parts
     const from = this.#machine.applied.index + 1
     if (from > commit) return this.#finish()
+    if (this.#waiting.length > 0) return this.#applyBatch()
     log.readFromDisk(from, limits.appendBytesMax, (error, blocks) => {
       if (error !== null) this.#fail(error)
       else if (blocks === null) this.#fail(new Error(`the log no longer holds entry ${from}`))
@@ -293,7 +296,12 @@ export class StateRebuild {
   }
 
   #apply(found: readonly Block[]): void {
-    const blocks = found.filter(block => lastIndexOf(block) <= this.#parts.commit)
+    this.#waiting = found.filter(block => lastIndexOf(block) <= this.#parts.commit)
+    this.#applyBatch()
+  }
+
+  #applyBatch(): void {
+    const blocks = this.#waiting.splice(0, this.#parts.limits.applyBlocksMax)
     if (blocks.length === 0) return this.#finish()
     const applied = (error: Error | null): void => {
       if (error !== null) return this.#fail(error)
