@@ -81,7 +81,9 @@ export function obstacleIn(
   const differing = reports.find(({ status }) => status?.role === 'leader')?.status?.differing ?? []
   if (differing.length > 0) return differenceText(differing)
   // Nodes of earlier releases report no pending comparison.
-  const pending = awaited.find(({ status }) => status!.comparisonPending === true && (compare || isUpgrading(status!)))
+  const pending = awaited.find(
+    ({ status }) => status!.comparisonPending === true && (compare || isUpgrading(status!, reports))
+  )
   if (pending !== undefined) return `the state of ${pending.status!.id} has not been compared with the others yet`
   const voters = known.members.filter(({ role }) => role === 'voter').map(({ id }) => id)
   const ready = new Set(readyVoters(reports))
@@ -93,9 +95,16 @@ export function obstacleIn(
   return `only ${voters.length - down.length} of ${voters.length} voters are ready: ${why}`
 }
 
-/** The node runs a newer machine than the cluster does, which is when a changed rule can give other results. */
-function isUpgrading({ machineVersion, machineVersionMax = 0 }: NodeStatus): boolean {
-  return machineVersionMax > machineVersion
+/**
+ * The node runs a newer machine than another member may, which is when a changed rule can give other results. The
+ * active version alone does not show that, because a version that rises on demand may stay unused for ever.
+ */
+function isUpgrading(
+  { machineVersion, machineVersionMax = 0 }: NodeStatus,
+  reports: readonly NodeStatusReport[]
+): boolean {
+  const mayBeOlder = ({ status }: NodeStatusReport): boolean => (status?.machineVersionMax ?? 0) < machineVersionMax
+  return machineVersionMax > machineVersion && reports.some(mayBeOlder)
 }
 
 function notReadyText({ endpoint, status, error }: NodeStatusReport): string {

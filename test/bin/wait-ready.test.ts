@@ -46,6 +46,18 @@ t.test('no state may differ, and an upgraded node waits for one comparison', asy
   t.equal(obstacle({ comparisonPending: false, machineVersionMax: 2 }, true), null)
 })
 
+t.test('a version that all members support and that no call has needed is no upgrade', async t => {
+  const obstacle = (...supported: number[]) => {
+    const reports = reportsOf('rrr').map((report, at) => {
+      const facts = { comparisonPending: true, machineVersion: 4, machineVersionMax: supported[at]! }
+      return { ...report, status: { ...report.status!, ...facts } }
+    })
+    return obstacleIn(reports, ['h1:1'])
+  }
+  t.equal(obstacle(5, 5, 5), null)
+  t.match(obstacle(5, 5, 4), /has not been compared/)
+})
+
 t.test('a question that the timeout cuts short does not replace the reason of the node', async t => {
   const status = { id: 'n1', clusterId: 'c', members: [], ready: false, reasons: ['the bucket refuses'] }
   let questions = 0

@@ -19,7 +19,7 @@ interface Sent {
 }
 
 /** The first of five members; the others support these machine versions, null where they are not connected. */
-function requestsWith(versions: readonly (number | null)[]) {
+function requestsWith(versions: readonly (number | null)[], own = { version: 3, versionMax: 3 }) {
   const time = new VirtualTime()
   const raft = new FakeRaft()
   raft.status.membership = membershipOf([1, 2, 3, 4, 5])
@@ -29,7 +29,7 @@ function requestsWith(versions: readonly (number | null)[]) {
     raft,
     log: { base: { index: 9 } } as Log,
     machine: {
-      versionMax: 3,
+      ...own,
       inner: { answerRepair: (_request: unknown, done: Done<Uint8Array>) => done(null, page) }
     } as unknown as ReplicatedMachine,
     transport: { ask: (to, _question, done) => void sent.push({ to, done }) },
@@ -53,6 +53,12 @@ t.test('older members and those that are not connected are never asked', t => {
   )
   t.same(answers, ['no other member can send the corrupt data'])
   t.end()
+})
+
+t.test('members of the previous release are asked until a version is active that they lack', async t => {
+  const helpersAt = (version: number) => requestsWith([3, 4, 5, null], { version, versionMax: 5 }).requests.helpers
+  t.same(helpersAt(4), [keyOf(3), keyOf(4)])
+  t.same(helpersAt(5), [keyOf(4)])
 })
 
 t.test('a member that does not answer is skipped, and its late answer ignored', t => {

@@ -26,7 +26,7 @@ import { readBackup } from '../../lib/offline/backup-file.ts'
 import { inspectDirectory } from '../../lib/offline/inspect.ts'
 import { restoreBackup, verifyBackup } from '../../lib/offline/restore.ts'
 import { type ServerOptions } from '../../lib/options/options.ts'
-import { kvVersionMax } from '../../lib/protocol/kv/commands.ts'
+import { kvAutomaticVersionMax } from '../../lib/protocol/kv/commands.ts'
 import { locateNode } from '../../lib/server/locate-node.ts'
 import { startServer } from '../../lib/server/server.ts'
 import { KvMachine } from '../../lib/state/kv/kv-machine.ts'
@@ -58,7 +58,10 @@ const saved: Promise<Saved> = (async () => {
   const keys = new Map<string, string>()
   let revision = 0
   await runNode(options, async (client, server) => {
-    t.ok(await eventually(() => server.status().machineVersion === kvVersionMax), 'the cluster raises its version')
+    t.ok(
+      await eventually(() => server.status().machineVersion === kvAutomaticVersionMax),
+      'the cluster raises its version'
+    )
     for (let number = 0; number < 200; number++) keys.set(`key/${number}`, `${number} ${'y'.repeat(300)}`)
     await Promise.all([...keys].map(([key, value]) => client.put(key, value)))
     await client.delete('key/7')
@@ -104,7 +107,7 @@ t.test('a backup is verified by restoring it', async t => {
   t.ok(verified.keys === keys.size || verified.keys === keys.size + 1)
   t.match(verified, {
     members: [{ id: 'n1', address: options.advertise, role: 'voter' }],
-    machineVersion: kvVersionMax
+    machineVersion: kvAutomaticVersionMax
   })
   t.ok(verified.sessions >= 1)
   t.equal(verified.clusterId, (await inspectDirectory(join(home, 'n1'))).clusterId)

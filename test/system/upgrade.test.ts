@@ -87,15 +87,14 @@ t.test('calls that need version 2 are refused with a reason until all voters sup
   t.match(await cluster.clientOf('n3').get('k'), { value: '2' })
 })
 
-t.test('a release with version 5 leaves the way back open until an operator asks for that version', async t => {
-  const future = ['--machine-version', '5']
-  const cluster = await RealCluster.startInProcess(t, { args: future, ownArgs: { n3: ['--machine-version', '4'] } })
+t.test('the way back stays open until an operator asks for version 5', async t => {
+  const cluster = await RealCluster.startInProcess(t, { ownArgs: { n3: ['--machine-version', '4'] } })
   const cli = (...args: string[]) =>
     runCommand(['upgrade', ...args, '--endpoints', cluster.endpoints.join(','), '-o', 'table'])
   for (const address of cluster.endpoints) await statusOnce(address, ({ machineVersion }) => machineVersion === 4)
   t.match(await cli('--to', '5'), { code: 4, err: /cannot be activated, because n3 supports only up to 4/ })
   await cluster.node('n3').stop()
-  await cluster.start('n3', { args: future }).ready()
+  await cluster.start('n3').ready()
   const { out } = await cli()
   t.match(out, /^machine version 4 is active\nthe cluster can return to release 0.4.0 or any later one\n/)
   t.match(out, /\nversion 5 becomes active when a call needs it, or with --to 5\n$/)
@@ -105,7 +104,10 @@ t.test('a release with version 5 leaves the way back open until an operator asks
     ['--to', '5', '--force']
   ])
     t.match(await cli(...args), { code: 2 })
-  t.match(await cli('--to', '5'), { code: 0, out: /^machine version 5 is active\nn/ })
+  t.match(await cli('--to', '5'), {
+    code: 0,
+    out: /^machine version 5 is active\nthe cluster can return to release 0.5.0 /
+  })
   const lines = cluster.ids.flatMap(id => cluster.node(id).lines)
   t.ok(lines.some(({ msg }) => msg.startsWith('an operator raises the machine version to 5')))
   t.ok(

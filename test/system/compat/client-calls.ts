@@ -218,10 +218,10 @@ function errors(_: typeof Package, db: Client): Calls {
 function administration(_: typeof Package, db: Client): Calls {
   return {
     members: () => db.cluster.members(),
-    // A later release has a later version, which all its nodes support.
+    // A later release has a later version, and its nodes may support one that rises only on demand.
     'machine versions': async () => {
       const { inForce, voters } = await db.cluster.machineVersions()
-      return { inForce: inForce >= 2, voters: voters.map(({ id, max }) => ({ id, supports: max === inForce })) }
+      return { inForce: inForce >= 2, voters: voters.map(({ id, max }) => ({ id, supports: max! >= inForce })) }
     },
     plan: () => db.cluster.plan({ add: 'n9', address: '127.0.0.1:1' }),
     'transfer leadership to nobody': () => db.cluster.transferLeader('n9'),

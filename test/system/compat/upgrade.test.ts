@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Codec, connect } from 'stretto'
 import { t } from 'tap'
 import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { kvAutomaticVersionMax } from '../../../lib/protocol/kv/commands.ts'
 import { connectOnly } from '../../helpers/client/single-node-client.ts'
 import { InProcessNode } from '../../helpers/cluster/in-process-node.ts'
 import { ask, NodeProcess, RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
@@ -126,9 +127,8 @@ for (const release of releases) {
     await replace(third, old)
     await replace(third, presentProgram)
 
-    const { voters } = await oldClient.cluster.machineVersions()
-    const highest = Math.min(...voters.map(({ max }) => max!))
-    for (const address of cluster.endpoints) await statusOnce(address, status => status.machineVersion === highest)
+    for (const address of cluster.endpoints)
+      await statusOnce(address, status => status.machineVersion === kvAutomaticVersionMax)
     await more()
     for (const each of writers) {
       await each.stop()
