@@ -1,7 +1,9 @@
 // Nodes that stop in order leave a cluster that works, also if several stop at once or another one has just vanished.
 import { t } from 'tap'
 import { depart } from '../../lib/node/run/departure.ts'
+import { MachineRecorder } from '../../lib/sim/application/machine-recorder.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
+import { jsonMachine } from '../../lib/sim/simulate.ts'
 import { Scenario } from '../helpers/sim/scenario.ts'
 
 async function stop(scene: Scenario, node: SimNode): Promise<void> {
@@ -51,6 +53,25 @@ t.test('a node does not wait for a leader that nobody can elect', async t => {
   await scene.pass(2_000)
   const { now } = scene
   await stop(scene, third!)
+  t.ok(scene.now - now < 100, `after ${Math.round(scene.now - now)} ms`)
+})
+
+t.test('the only voter does not wait for a release if it lacks the machine version, and so cannot lead', async t => {
+  const machineOf = (version: number) => () =>
+    jsonMachine({ version, apply: () => 0, query: () => 0, save: () => 0, load: () => {} })
+  const recorder = new MachineRecorder(machineOf(2), machineOf(1))
+  const scene = new Scenario({ seed: 1, nodes: 1, machine: recorder.make })
+  const node = await scene.elect()
+  node.parts = { ...node.parts, options: { ...node.parts.options, ephemeral: true } }
+  for (const change of ['upgrade', 'rollBack'] as const) {
+    recorder[change](node.id)
+    node.crash('killed')
+    node.start()
+    await scene.pass(2_000)
+  }
+  t.match(node.node!.upgrade.refusal?.message, 'machine version 2')
+  const { now } = scene
+  await stop(scene, node)
   t.ok(scene.now - now < 100, `after ${Math.round(scene.now - now)} ms`)
 })
 
