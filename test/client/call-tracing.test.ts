@@ -6,6 +6,7 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import type { CallTrace } from '../../lib/client/call-tracing.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import type { StoreClient } from '../../lib/embedded/store.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 
 const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: t.testdir({}) })
@@ -91,9 +92,11 @@ t.test('an embedded store answers a traced get from its own node, even on a foll
   )
   t.teardown(() => Promise.all(stores.map(each => each.stop())))
   await stores[0]!.db.put('a', '1')
+  const { seenIndex } = (stores[0]!.db as StoreClient<string>).session.context
   for (const [at, { db, address }] of stores.entries()) {
     await db.ready()
-    t.ok(await eventually(() => stores[at]!.status().revision === 2))
+    // The revision rises while a node applies a batch, but the index, which a session needs too, only at its end.
+    t.ok(await eventually(() => stores[at]!.status().appliedIndex >= seenIndex))
     const { calls } = await traced(async () => {
       t.notOk('timings' in (await db.get('a', { consistency: 'session' }))!)
       t.match(await db.get('a', { consistency: 'session', explain: true }), { timings: { query: Number, reply: 0 } })
