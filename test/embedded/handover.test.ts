@@ -8,7 +8,13 @@ import { pathToFileURL } from 'node:url'
 import fc from 'fast-check'
 import { type Test, t } from 'tap'
 import { type StrettoError, startStore } from '../../lib/embedded/embed.ts'
-import { demandOf, handsOver, type InstanceState, needsNode } from '../../lib/embedded/handover/handover-policy.ts'
+import {
+  demandOf,
+  expiredLoanReason,
+  handsOver,
+  type InstanceState,
+  needsNode
+} from '../../lib/embedded/handover/handover-policy.ts'
 import { Visits, watchHttpServers } from '../../lib/embedded/handover/visits.ts'
 import { silentLog } from '../../lib/node/run/log.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
@@ -165,10 +171,11 @@ const unused: InstanceState = {
   since: 0,
   hasListened: true,
   hasLent: false,
+  trafficMs: 0,
   hasBorrowed: false,
   hasHandedOver: false
 }
-const visited = (at: number): InstanceState => ({ ...unused, visitedAt: at, calledAt: at })
+const visited = (at: number): InstanceState => ({ ...unused, visitedAt: at, calledAt: at, trafficMs: 60_000 })
 const starting: InstanceState = { ...unused, calledAt: 1, hasListened: false }
 
 void t.test('an instance asks only for recent calls, and not for background work once it has had visitors', async t => {
@@ -235,7 +242,7 @@ void t.test('an owner keeps the backup from background work, and while it has vi
 })
 
 void t.test(
-  'after a loan, the lender keeps a node for two minutes, and the borrower until it has had a visitor',
+  'after a loan, the lender keeps a node for two minutes, and the borrower until it has had the traffic',
   async t => {
     const lender = { ...visited(1), hasHandedOver: true, hasLent: true }
     t.strictSame([needsNode(lender, 119_999), needsNode(lender, 120_000)], [true, false])
@@ -246,3 +253,34 @@ void t.test(
     )
   }
 )
+
+void t.test('a lender serves for 5 s before the next loan, even if no new visitor comes', async t => {
+  const lender = { ...visited(1), since: 20_000, hasHandedOver: true, hasLent: true }
+  t.strictSame(
+    [24_999, 25_000].map(now => handsOver(lender, 'start', 0, now)),
+    [false, true]
+  )
+  t.equal(handsOver({ ...lender, hasLent: false }, 'start', 0, 20_000), true)
+})
+
+void t.test('an instance that has had visitors for less than 10 s keeps a node after a handover', async t => {
+  const tested = { ...visited(1), hasHandedOver: true }
+  t.strictSame(
+    [9_999, 10_000].map(trafficMs => needsNode({ ...tested, trafficMs }, 500_000)),
+    [true, false]
+  )
+  t.equal(needsNode({ ...unused, hasHandedOver: true }, 500_000), false, 'a worker without HTTP gets no smoke test')
+})
+
+void t.test('only a borrower that has not begun to listen is told that its loan has ended', async t => {
+  const late = { ...starting, hasBorrowed: true, hasHandedOver: true }
+  t.match(expiredLoanReason(late), 'did not listen within 15 s')
+  const others = [
+    { hasBorrowed: false },
+    { hasHandedOver: false },
+    { hasLent: true },
+    { hasListened: true },
+    { visitedAt: 1 }
+  ]
+  for (const other of others) t.equal(expiredLoanReason({ ...late, ...other }), null, JSON.stringify(other))
+})

@@ -39,6 +39,8 @@ export interface InstanceState extends Usage {
   readonly hasHandedOver: boolean
   /** Its last handover was for the start of another instance. */
   readonly hasLent: boolean
+  /** The longest time from the beginning of its service to a visit, as of its last handover. */
+  readonly trafficMs: number
 }
 
 /** How long an instance keeps asking after its last call. This is the timeout of calls that the manual recommends. */
@@ -50,6 +52,13 @@ const promptHandovers = 3
 const listenMs = 3_000
 /** How long such a program may keep the backup. The lender's visitors wait for this and for two restores. */
 const loanMsMax = 15_000
+/**
+ * How long a lender serves between two loans, so that the visitors who have waited for one are answered before the
+ * next. With a longer pause, the first call of a good revision would time out if it follows one that has crashed.
+ */
+const loanPauseMs = 5_000
+/** An instance whose visitors have all come within this time has only been tested, and has not had the traffic. */
+const smokeTestMsMax = 10_000
 /** How long after a loan its lender expects that the deploy may still fail, or be cancelled. */
 const deployMsMax = 120_000
 
@@ -69,13 +78,22 @@ export function demandOf(state: InstanceState, now: number): Demand | null {
 
 /**
  * Whether a waiting instance runs a node, which claims the backup as soon as that is free. After a handover it needs a
- * demand for that, or a retired revision would run its old code again. A loan does not show which revision is retired,
- * so both instances stay prepared to be the only one, whose jobs and mirrors must not wait for a visitor.
+ * demand for that, or a retired revision would run its old code again. Neither a loan nor a smoke test shows that a
+ * revision is retired, so it stays prepared to be the only one, whose jobs and mirrors must not wait for a visitor.
  */
 export function needsNode(state: InstanceState, now: number): boolean {
-  const { hasHandedOver, hasLent, hasBorrowed, visitedAt, since } = state
+  const { hasHandedOver, hasLent, hasBorrowed, visitedAt, since, trafficMs } = state
   if (!hasHandedOver || demandOf(state, now) !== null) return true
-  return hasLent ? now - since < deployMsMax : hasBorrowed && visitedAt === null
+  if (hasLent) return now - since < deployMsMax
+  return visitedAt === null ? hasBorrowed : trafficMs < smokeTestMsMax
+}
+
+/** Returns the reason for its calls if a waiting instance has had to return a loan before it listened, or else null. */
+export function expiredLoanReason(state: InstanceState): string | null {
+  const { hasBorrowed, hasHandedOver, hasLent, hasListened, visitedAt } = state
+  if (!hasBorrowed || !hasHandedOver || hasLent || hasListened || visitedAt !== null) return null
+  const cause = `the program did not listen within ${loanMsMax / 1_000} s`
+  return `the loan of the backup has ended, because ${cause}: let a server listen before it awaits the store`
 }
 
 /**
@@ -83,9 +101,9 @@ export function needsNode(state: InstanceState, now: number): boolean {
  * @param handovers - How often it has done so for the same instance and the same demand.
  */
 export function handsOver(state: InstanceState, demand: Demand, handovers: number, now: number): boolean {
-  const { visitedAt, calledAt, since, hasBorrowed, hasHandedOver } = state
+  const { visitedAt, calledAt, since, hasBorrowed, hasHandedOver, hasLent } = state
   if (isStarting(state) && now - since < loanMsMax) return false
-  if (demand === 'start' && handovers === 0) return true
+  if (demand === 'start' && handovers === 0) return !hasLent || now - since >= loanPauseMs
   if (demand === 'visitors' && hasBorrowed && !hasHandedOver && now - since < demandMs) return true
   if (demand === 'calls' && visitedAt !== null) return false
   if (state.isAnswering) return false

@@ -25,7 +25,7 @@ import type { NodeStatus, Readiness } from '../../node/status.ts'
 import { failedLink, type OwnLinks, type OwnReads } from '../../server/clients/own-node-net.ts'
 import type { ServerEvents } from '../../server/server-events.ts'
 import { type ControlledServer, type LinkedServer, readinessOf } from '../controlled-server.ts'
-import { demandOf, handsOver, type InstanceState, needsNode } from './handover-policy.ts'
+import { demandOf, expiredLoanReason, handsOver, type InstanceState, needsNode } from './handover-policy.ts'
 import { type OpenWatch, Visits } from './visits.ts'
 
 interface HandoverServerParts {
@@ -88,6 +88,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   #hasBorrowed = false
   /** The last handover was for the start of another instance. */
   #hasLent = false
+  #trafficMs = 0
   /** The last cluster that a node of this instance has entered. */
   #cluster: string | null = null
   #failure: Error | null = null
@@ -166,8 +167,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   }
 
   dialOwn(handler: ClientLinkHandler): ClientLink {
-    if (!this.#standsAside) return this.#node.links.dialOwn(handler)
-    return failedLink(this.#parts.env, handler, { by: 'them', reason: standAsideReason })
+    // A call that times out reports why the last link has failed. A waiting node knows nothing of a loan.
+    const expiry = this.#serves ? null : expiredLoanReason(this.#readState())
+    if (!this.#standsAside && expiry === null) return this.#node.links.dialOwn(handler)
+    return failedLink(this.#parts.env, handler, { by: 'them', reason: expiry ?? standAsideReason })
   }
 
   ownConnection(): OwnReads | null {
@@ -210,6 +213,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
       since: this.#since,
       hasListened: this.#hasListened,
       hasLent: this.#hasLent,
+      trafficMs: this.#trafficMs,
       hasBorrowed: this.#hasBorrowed,
       hasHandedOver: this.#handovers.size > 0
     }
@@ -240,7 +244,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     while (!this.#serves) {
       const [state, now] = [this.#readState(), env.now()]
       const demand = demandOf(state, now)
-      if (demand !== 'visitors') this.#endStreams()
+      this.#endStreams(demand)
       await this.#adjustNode(needsNode(state, now))
       if (demand !== null && now - askedAt >= askEveryMs[demand]) {
         askedAt = env.now()
@@ -262,7 +266,8 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   }
 
   /** A watch has no timeout, so its visitor would otherwise never reconnect to the instance that serves. */
-  #endStreams(): void {
+  #endStreams(demand: Demand | null): void {
+    if (demand === 'visitors') return
     const text =
       'the watch has ended, because this instance has handed the backup over or has not got it: connect again'
     for (const watch of this.#visits.takeStreams())
@@ -296,8 +301,11 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     log.info({ event: 'handover' }, 'this instance hands the backup over to one that needs it')
     this.#standsAside = true
     this.#serves = false
+    this.#trafficMs = Math.max(this.#trafficMs, (this.#visits.visitedAt ?? this.#since) - this.#since)
     this.#since = env.now()
     this.#events.emit('leader', null)
+    // The stop includes the last upload, which takes long if the bucket is slow.
+    this.#endStreams(demandOf(this.#readState(), env.now()))
     await this.#node.server.stop()
     client.leaveCluster()
   }

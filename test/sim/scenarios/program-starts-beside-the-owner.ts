@@ -5,7 +5,8 @@ export async function scenario(): Promise<void> {
   await checkTraffic(
     [
       { kind: 'deploy', idleMs: 0, sigtermAfterMs: 40_000 },
-      { kind: 'failed-starts', count: 2 }
+      { kind: 'failed-starts', count: 2, isMended: true },
+      { kind: 'long-start' }
     ],
     { startMs: 6_000 }
   )

@@ -123,7 +123,14 @@ export const recipes: readonly Mutant[] = [
   loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#hasBorrowed = true', ''),
   loan('stops-before-a-loan-returns', handover, 'const returnMsMax = 15_000', 'const returnMsMax = 0'),
   quietLoan('lender-ignores-a-cancelled-deploy', policy, 'now - since < deployMsMax', 'false'),
-  quietLoan('returned-loan-retires-the-borrower', policy, 'hasBorrowed && visitedAt === null', 'false'),
+  quietLoan('returned-loan-retires-the-borrower', policy, '? hasBorrowed :', '? false :'),
+  foundBy('smoke-test-retires-no-instance', 'IL13')(
+    'smoke-test-retires-the-new-instance',
+    policy,
+    'trafficMs < smokeTestMsMax',
+    'false'
+  ),
+  loan('lends-again-without-a-pause', policy, 'const loanPauseMs = 5_000', 'const loanPauseMs = 0'),
   revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
   revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
   revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),
@@ -133,8 +140,8 @@ export const recipes: readonly Mutant[] = [
     ' && !isIsolated',
     ''
   ),
-  streams('leaves-a-stream-silent', handover, "if (demand !== 'visitors') this", 'if (false) this'),
-  streams('ends-a-stream-during-a-loan', handover, "if (demand !== 'visitors') this", 'this'),
+  streams('leaves-a-stream-silent', handover, "if (demand === 'visitors') return", 'return'),
+  streams('ends-a-stream-during-a-loan', handover, "if (demand === 'visitors') return", ''),
   foundBy('killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
     'keeps-the-log-of-an-unfinished-restore',
     'lib/node/run/open-directory.ts',

@@ -129,6 +129,11 @@ export class Application {
     }
   }
 
+  /** Makes a further write as part of its start. */
+  async migrate(): Promise<undefined> {
+    await this.#store!.db.put('start', 'migrated')
+  }
+
   /** Watches the number of visits: for a request that stays open, perhaps after a read, or in the background. */
   watch(purpose: 'stream' | 'stream after a read' | 'background'): WatchedVisits {
     const watched: WatchedVisits = { isReady: false, visits: 0, error: null }

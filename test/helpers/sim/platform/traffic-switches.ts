@@ -24,8 +24,14 @@ export type TrafficSwitch =
   | { readonly kind: 'crash'; readonly who: 'old' | 'new'; readonly ms: number }
   /** The owner stops, and the next instance starts only `ms` later. */
   | { readonly kind: 'cold-start'; readonly ms: number }
-  /** So many new instances in a row await the store, and are killed before they listen. */
-  | { readonly kind: 'failed-starts'; readonly count: number }
+  /** So many new instances in a row await the store, and are killed before they listen. A good one may follow. */
+  | { readonly kind: 'failed-starts'; readonly count: number; readonly isMended?: boolean }
+  /** The new instance gets one visitor, and then the old one does. That one stops, and no further visitor comes. */
+  | { readonly kind: 'quiet-smoke-test' }
+  /** The old instance has an open stream, and its last upload takes `ms`. Only scenarios have this step. */
+  | { readonly kind: 'slow-handover'; readonly ms: number }
+  /** The start of a new instance needs the store for longer than a loan lasts. Only scenarios have this step. */
+  | { readonly kind: 'long-start' }
   /** A new instance borrows the backup for its start. Then the owner stops, and the other one gets no visitor. */
   | { readonly kind: 'quiet-loan'; readonly survivor: 'old' | 'new' }
   /** The old instance has an open stream, and the only request to the new one is a stream too. */
@@ -60,7 +66,8 @@ export function drawTraffic(random: Random, count: number): Traffic {
       { kind: 'three-revisions', hasStrayVisitor: random.chance(0.5) },
       { kind: 'crash', who: random.chance(0.5) ? 'old' : 'new', ms: random.below(30_000) },
       { kind: 'cold-start', ms: random.below(30_000) },
-      { kind: 'failed-starts', count: 1 + random.below(3) },
+      { kind: 'failed-starts', count: 1 + random.below(3), isMended: random.chance(0.5) },
+      { kind: 'quiet-smoke-test' },
       { kind: 'quiet-loan', survivor: random.chance(0.5) ? 'old' : 'new' },
       { kind: 'streams', readsFirst: random.chance(0.5) }
     ]

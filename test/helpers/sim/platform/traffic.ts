@@ -115,6 +115,12 @@ class TrafficRun {
         return this.#failStarts(step, old)
       case 'quiet-loan':
         return this.#lendQuietly(step, old)
+      case 'quiet-smoke-test':
+        return this.#smokeTestQuietly(old)
+      case 'slow-handover':
+        return this.#handOverSlowly(step, old)
+      case 'long-start':
+        return this.#startTooLong(old)
       case 'streams':
         return this.#moveStreams(step, old)
     }
@@ -205,6 +211,8 @@ class TrafficRun {
   }
 
   async #deployTwice({ hasStrayVisitor }: Switch<'three-revisions'>, old: Instance): Promise<Instance> {
+    // Fewer visitors would count as a smoke test, which retires no instance.
+    await this.#send(old, waitMsMax)
     const [second, third] = [await this.#startAndSettle(old), await this.#startAndSettle(old)]
     await this.#send(second, settleMs)
     this.#expectServed(1)
@@ -243,15 +251,66 @@ class TrafficRun {
     return next
   }
 
-  async #failStarts({ count }: Switch<'failed-starts'>, old: Instance): Promise<Instance> {
+  async #failStarts({ count, isMended = false }: Switch<'failed-starts'>, old: Instance): Promise<Instance> {
     for (let left = count; left > 0; left--) {
       const next = await this.#fleet.create({ ...firstRelease, startMs: settleMs })
       await this.#sendUntil(old, 'the new instance gets the backup for its start', () => next.wasReady)
       this.#fleet.vanish(next)
+      if (this.#traffic.hasBucketFaults !== true)
+        this.#loadPage(old).catch((error: Error) => this.#fleet.cluster.fail(error))
     }
+    const mended = isMended ? await this.#startBeside(old, 0) : null
     await this.#send(old, settleMs)
-    this.#expectServed(2 * count, silenceMs + waitMsMax)
+    this.#expectServed(2 * (count + Number(isMended)), silenceMs + waitMsMax)
+    if (mended !== null) this.#fleet.terminate([mended])
     return old
+  }
+
+  /** A visitor who has waited for a loan makes a second call, which must not have to wait for the next loan. */
+  async #loadPage(lender: Instance): Promise<void> {
+    const { handovers } = lender.application!
+    await this.#visit(lender)
+    await this.#fleet.pass(3_000)
+    await this.#visit(lender)
+    expect(lender.application!.handovers === handovers, 'a visitor has waited for two loans')
+  }
+
+  async #startTooLong(old: Instance): Promise<Instance> {
+    const next = await this.#fleet.create({ ...firstRelease, startMs: 3 * settleMs })
+    await this.#send(old, settleMs)
+    const [failure] = await Promise.all([next.application!.migrate().catch(String), this.#send(old, settleMs)])
+    expect(/timed out.*loan of the backup has ended/.test(failure ?? ''), `a call after the loan ends with: ${failure}`)
+    this.#expectServed(2, settleMs)
+    this.#fleet.vanish(next)
+    return old
+  }
+
+  async #smokeTestQuietly(old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    const next = await this.#startAndSettle(old)
+    for (const each of [next, old]) await Promise.all([this.#visit(each), fleet.pass(settleMs)])
+    next.hasRestored = false
+    fleet.terminate([old])
+    await fleet.pass(settleMs)
+    expect(next.hasRestored, 'after a smoke test, the only instance leaves its jobs and mirrors waiting for a visitor')
+    this.#expectServed(3)
+    return next
+  }
+
+  async #handOverSlowly({ ms }: Switch<'slow-handover'>, old: Instance): Promise<Instance> {
+    const fleet = this.#fleet
+    const { handovers } = old.application!
+    const stream = old.application!.watch('stream')
+    const next = await this.#startAndSettle(old)
+    const { transferMsOf } = fleet.bucket!
+    const hasBegun = (): boolean => old.application!.handovers > handovers
+    fleet.bucket!.transferMsOf = () => (hasBegun() ? ms : 0)
+    await this.#sendUntil(next, 'the handover begins', hasBegun)
+    expect(stream.error !== null, 'a stream stays open until the last upload has ended')
+    fleet.bucket!.transferMsOf = transferMsOf
+    await this.#send(next, settleMs)
+    fleet.terminate([old])
+    return next
   }
 
   async #lendQuietly(step: Switch<'quiet-loan'>, old: Instance): Promise<Instance> {
@@ -320,8 +379,8 @@ class TrafficRun {
   }
 
   /** Resolves when the next revision passes its health check. The old one has the visitors meanwhile. */
-  async #startBeside(old: Instance): Promise<Instance> {
-    const next = await this.#fleet.create({ ...firstRelease, startMs: this.#traffic.startMs })
+  async #startBeside(old: Instance, startMs = this.#traffic.startMs): Promise<Instance> {
+    const next = await this.#fleet.create({ ...firstRelease, startMs })
     await this.#sendUntil(old, 'the new instance listens', () => next.application?.listens === true)
     return next
   }
