@@ -51,7 +51,7 @@ export class TypeComparison {
 
   constructor(project: Project, ...packages: readonly DeclaredPackage[]) {
     this.#project = project
-    this.#checker = project.checker
+    this.#checker = memoized(project.checker)
     this.#packages = packages
     const files = packages.flatMap(({ modules }) => [...modules.values()])
     this.#exported = new Set(files.flatMap(file => [...this.#exportsOf(file).values()].map(({ id }) => id)))
@@ -303,6 +303,27 @@ export class TypeComparison {
       if (meant !== undefined) this.#defaults.set(added.id, meant)
     }
   }
+}
+
+/**
+ * Each question goes to the process of the compiler, and nine of ten are repeated. Answers are kept if all arguments
+ * are numbers or have ids, as types, symbols and signatures do.
+ */
+function memoized(checker: Checker): Checker {
+  const answers = new Map<string, unknown>()
+  const ask = (method: string, args: readonly (number | { readonly id?: unknown })[]): unknown => {
+    const ids = args.map(each => (typeof each === 'number' ? each : each.id))
+    const key = `${method} ${ids.join()}`
+    if (ids.includes(undefined) || !answers.has(key))
+      answers.set(key, Reflect.apply(Reflect.get(checker, method), checker, args))
+    return answers.get(key)
+  }
+  return new Proxy(checker, {
+    get:
+      (_, method: string) =>
+      (...args: never[]) =>
+        ask(method, args)
+  })
 }
 
 function fewest(findings: readonly Findings[]): Findings {
