@@ -109,7 +109,11 @@ writeBundledPackages([page.metafile, library], 'dist/BUNDLED.md')
 
 // Only the queue has code of another package, croner, which the library has too.
 await build({
-  entryPoints: { stretto: 'lib/client/browser.ts', queue: 'lib/queue/queue.ts' },
+  entryPoints: {
+    stretto: 'lib/client/browser.ts',
+    queue: 'lib/queue/queue.ts',
+    collection: 'lib/collection/collection.ts'
+  },
   outdir: 'dist/browser',
   bundle: true,
   platform: 'browser',

@@ -84,8 +84,11 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'STOPPED'
 ])
 
-/** `no-leader`: the node that was asked knows no leader. */
-export type ErrorReason = 'no-leader'
+/**
+ * `no-leader`: the node that was asked knows no leader. `not-unique`: two records have, or would have, the same values
+ * in a unique index.
+ */
+export type ErrorReason = 'no-leader' | 'not-unique'
 
 export interface ErrorDetails {
   /** The fate of the operation. It defaults to `unknown` for codes that can end a request at any stage. */
@@ -94,8 +97,10 @@ export interface ErrorDetails {
   readonly operationId?: string | undefined
   /** Milliseconds after which a retry may succeed. */
   readonly retryAfterMs?: number
-  /** What the call was waiting for, if applications need to distinguish that from other causes. */
+  /** The cause, if applications need to distinguish it from other causes of the same code. */
   readonly reason?: ErrorReason | undefined
+  /** With the reason `not-unique`: the fields of the index. */
+  readonly fields?: readonly string[]
   /** The entry that failed a condition; null if the key is absent. */
   readonly current?: unknown
   readonly cause?: unknown
@@ -125,6 +130,8 @@ export class StrettoError extends Error {
   readonly operationId?: string
   readonly retryAfterMs?: number
   readonly reason?: ErrorReason
+  /** With the reason `not-unique`: the fields of the index. */
+  declare readonly fields?: readonly string[]
   /** The entry that failed a condition; null if the key is absent. */
   readonly current?: unknown
 
@@ -136,6 +143,7 @@ export class StrettoError extends Error {
     if (details.operationId !== undefined) this.operationId = details.operationId
     if (details.retryAfterMs !== undefined) this.retryAfterMs = details.retryAfterMs
     if (details.reason !== undefined) this.reason = details.reason
+    if (details.fields !== undefined) this.fields = details.fields
     if (details.current !== undefined) this.current = details.current
   }
 

@@ -68,9 +68,12 @@ function publish<T>(context: CallTrace, isWrite: boolean, run: (answered: Answer
 }
 
 function contextOf(packed: MsgpackValue, names: ReadonlyMap<unknown, string>, other: string): CallTrace {
-  const [operation, key] = Array.isArray(packed) ? (packed as readonly MsgpackValue[]) : []
+  const [operation, first, second] = Array.isArray(packed) ? (packed as readonly MsgpackValue[]) : []
+  const command = names.get(operation) ?? other
+  // The definition of an index precedes its namespace.
+  const key = command === 'index' || command === 'declareIndex' ? second : first
   return {
-    command: names.get(operation) ?? other,
+    command,
     key: isBytes(key) ? Buffer.from(key).toString() : undefined
   }
 }

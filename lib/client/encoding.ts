@@ -15,6 +15,7 @@ import { catchRejection, printFailureOf } from '../base/process/guard.ts'
 import type { KeyRange } from '../protocol/kv/fields.ts'
 import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
+import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { checkJsonSize } from './json-size.ts'
 import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
 
@@ -259,12 +260,22 @@ export function isCodec(value: unknown): value is Codec<unknown> {
   return typeof encode === 'function' && typeof decode === 'function'
 }
 
+/** Lets a collection declare its indexes when its namespace is used, or a namespace inside it. */
+export interface NamespaceHook {
+  /** Called whenever a call names a key or a range. */
+  noteUse(): void
+  /** Returns what the write has to wait for, or null. If that rejects, the write fails without having been sent. */
+  beforeWrite(write: { readonly command: MsgpackValue; readonly settled: boolean }): Promise<unknown> | null
+}
+
 /** A key prefix and a codec, which translate between what callers see and what is stored. */
 export class Namespace {
   readonly prefix: Uint8Array
   readonly codec: ValueCodec
   /** A typed namespace does not contain the keys that stretto keeps for itself. */
   readonly isTyped: boolean
+  /** @internal */
+  declare hooks?: readonly NamespaceHook[]
 
   constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false) {
     this.prefix = prefix
@@ -274,7 +285,9 @@ export class Namespace {
 
   /** A namespace inside this one. @throws StrettoError BAD_REQUEST, TOO_LARGE */
   within(prefix: Key, codec = this.codec, isTyped = this.isTyped): Namespace {
-    return new Namespace(this.bound(prefix), codec, isTyped)
+    const inner = new Namespace(this.bound(prefix), codec, isTyped)
+    if (this.hooks) inner.hooks = this.hooks
+    return inner
   }
 
   /** A namespace inside this one that shows all keys, and values as they are stored, for internal use. */
@@ -284,6 +297,7 @@ export class Namespace {
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   toStoredKey(key: Key): Uint8Array {
+    this.#noteUse()
     return this.#withPrefix(encodeKey(key))
   }
 
@@ -342,6 +356,7 @@ export class Namespace {
 
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   range({ prefix, from, to }: Bounds): KeyRange {
+    this.#noteUse()
     if (prefix === undefined) {
       return { from: this.bound(from ?? ''), to: to === undefined ? endOfPrefix(this.prefix) : this.bound(to) }
     }
@@ -372,6 +387,10 @@ export class Namespace {
         throw new UndecodableValue(new Error('its key lies outside of this namespace'))
     }
     return isText ? key.slice(prefix.length) : decodeText(key.subarray(prefix.length))
+  }
+
+  #noteUse(): void {
+    if (this.hooks) for (const hook of this.hooks) hook.noteUse()
   }
 
   #withPrefix(key: Uint8Array): Uint8Array {

@@ -105,6 +105,7 @@ export class SessionClient implements AsyncDisposable {
   readonly #writes: WriteQueue
   /** Writes with a session of their own, so that no other write delays them. */
   readonly #urgent: WriteQueue
+  #declarations: WriteQueue | undefined
   readonly #reads: ReadQueue
   #isTurnScheduled = false
   /** The active connection may have changed since the last turn. */
@@ -258,6 +259,16 @@ export class SessionClient implements AsyncDisposable {
     return this.#send(this.#urgent, request, options, this.deadline(options))
   }
 
+  /**
+   * Sends the declaration of an index. It has a session of its own, because other writes may wait for it, and because
+   * nodes refuse it until the machine version has risen, which must delay no renewal of a lease.
+   * @internal
+   */
+  sendDeclaration(request: WriteRequest): Promise<never> {
+    this.#declarations ??= new WriteQueue(this.context, this.outcomeResolver)
+    return this.#send(this.#declarations, request, noOptions, this.deadline(noOptions))
+  }
+
   #send(writes: WriteQueue, request: WriteRequest, options: ChangeOptions, deadline: number): Promise<never> {
     const { explain, notAfter, signal } = options
     const calledAt = this.#tickNow
@@ -323,6 +334,7 @@ export class SessionClient implements AsyncDisposable {
       requests.follow(active)
     }
     this.#urgent.turn(active, now)
+    this.#declarations?.turn(active, now)
     this.#writes.turn(active, now, this.watches.firstPending)
     // Writes may have closed a connection whose cluster time is too old: the other requests use the next one.
     const path = this.#connections.active

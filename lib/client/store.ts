@@ -597,7 +597,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
   }
 
   /**
-   * What queues need, which are in a module of their own. `raw` has the same keys with their values as bytes.
+   * What queues and collections need, which are in modules of their own. `raw` has the same keys, with bytes as values.
    * @internal
    */
   get internals(): { readonly session: SessionClient; readonly namespace: Namespace; readonly raw: Store<Uint8Array> } {

@@ -25,7 +25,11 @@ export interface Page<V> {
 }
 
 export function cursorAfter({ key, keyBytes }: Entry<unknown>): string {
-  const base64 = btoa(toBinaryString(keyBytes ?? encodeKey(key)))
+  return cursorText(keyBytes ?? encodeKey(key))
+}
+
+export function cursorText(position: Uint8Array): string {
+  const base64 = btoa(toBinaryString(position))
   return base64.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '')
 }
 

@@ -134,7 +134,7 @@ function spend({ compares, onTrue, onFalse }: TxnCommand, left: { steps: number;
   left.steps -= compares.length + onTrue.length + onFalse.length
   if (left.steps < 0)
     throw new StrettoError('TOO_LARGE', `the transaction has more than ${txnStepsMax} operations and comparisons`)
-  for (const { to } of compares) if (to !== undefined) left.ranges--
+  for (const { to, target } of compares) if (to !== undefined && target !== 'observation') left.ranges--
   for (const branch of [onTrue, onFalse]) {
     for (const operation of branch) {
       if (operation.op === 'range' || operation.op === 'deleteRange') left.ranges--

@@ -50,7 +50,7 @@ export async function runOptimisticTxn<V, In, T>(
   }
 }
 
-/** What `tx.in` accepts: a namespace or a queue. `View` has its methods inside the transaction. */
+/** What `tx.in` accepts: a namespace, an index or a queue. `View` has its methods inside the transaction. */
 export interface TransactionParticipant<View> {
   /** Called by `tx.in`. */
   joinTransaction(attempt: TransactionAttempt): View
@@ -70,7 +70,7 @@ export class Transaction<V, In = V> {
    * Returns the same transaction in another namespace of this client, with the prefix, encoding and types of that
    * namespace. Throws a StrettoError BAD_REQUEST if it belongs to another client.
    *
-   * @param participant - A namespace or a queue.
+   * @param participant - A namespace, a collection, one of its indexes, or a queue.
    * @example
    * tx.in(db.sub('users/', 'json')).put('ada', { admin: true })
    */

@@ -18,6 +18,7 @@ import {
   fromBinaryString,
   type Key,
   type Namespace,
+  type NamespaceHook,
   toBinaryString
 } from '../encoding.ts'
 import {
@@ -54,6 +55,15 @@ interface Written {
   readonly options: LeaseOptions
 }
 
+/** The result of a read that another module has sent. */
+export interface ComparedRead {
+  readonly revision: number
+  /** The stored entries that it has returned. */
+  readonly stored: readonly RawEntry[]
+  /** They hold while no entry has entered or left the result. */
+  readonly comparisons: readonly PackedComparison[]
+}
+
 /** All namespaces of a transaction share one attempt, which knows keys by their full names. */
 export class TransactionAttempt {
   /** The commit has begun, or the function has failed: later reads and writes throw. */
@@ -76,6 +86,8 @@ export class TransactionAttempt {
   readonly #compares = new Map<string, PackedComparison[]>()
   readonly #written = new Map<string, Written>()
   readonly #included = new Map<string, TxnOperation>()
+  /** The hooks of the namespaces in which the transaction stores values. */
+  readonly #hooks = new Set<NamespaceHook>()
   /** A lower bound of the size of the commit. */
   #bytes = 0
 
@@ -153,6 +165,26 @@ export class TransactionAttempt {
     return (limit === 0 ? all : all.slice(0, limit)).map(entry => toEntry(entry, namespace))
   }
 
+  /** The writes so far, by their full keys. @internal */
+  get written(): ReadonlyMap<string, Written> {
+    return this.#written
+  }
+
+  /**
+   * Runs the query of an index at the revision of the transaction. Conflicting transactions take turns by `name`.
+   * @internal
+   */
+  async query<T extends ComparedRead>(
+    name: string,
+    ask: (atRevision: number, options: CallOptions) => Promise<T>
+  ): Promise<T> {
+    this.#refuseIfOver()
+    const result = await this.#reading([name], at => ask(at, this.#attempts.options))
+    for (const entry of result.stored) this.#noteRead(entry.key, entry)
+    for (const comparison of result.comparisons) this.#compare(name, comparison)
+    return result
+  }
+
   /** Call it before each write. @throws StrettoError BAD_REQUEST if the transaction has ended */
   beginWrite(): void {
     this.#refuseIfOver()
@@ -163,7 +195,7 @@ export class TransactionAttempt {
     this.beginWrite()
     rejectUnknownOptions(options, knownOptions.lease)
     leaseOf(options)
-    const name = toBinaryString(namespace.toWrittenKey(key))
+    const name = this.#writtenName(namespace, key)
     // Only a key that the transaction has read keeps its unknown fields, and not after its deletion.
     const before = this.#read.has(name) ? this.#entryAfter(name, this.#written.get(name)) : null
     this.#write(name, { value: namespace.rewritten(before?.value, namespace.value(value)), options })
@@ -174,7 +206,7 @@ export class TransactionAttempt {
     rejectUnknownOptions(options, knownOptions.opAdd)
     leaseOf(options)
     checkNumber('increment', by)
-    const name = toBinaryString(namespace.toWrittenKey(key))
+    const name = this.#writtenName(namespace, key)
     const validator = namespace.codec.format === 'schema' ? namespace : undefined
     const before = this.#written.get(name)
     if (before?.value === undefined) {
@@ -188,6 +220,11 @@ export class TransactionAttempt {
   delete(namespace: Namespace, key: Key): void {
     this.beginWrite()
     this.#write(toBinaryString(namespace.toStoredKey(key)), { value: null, options: {} })
+  }
+
+  #writtenName(namespace: Namespace, key: Key): string {
+    for (const hook of namespace.hooks ?? []) this.#hooks.add(hook)
+    return toBinaryString(namespace.toWrittenKey(key))
   }
 
   /** A write that exceeds the limit is kept, so that the commit fails even if the function catches the error. */
@@ -228,12 +265,14 @@ export class TransactionAttempt {
       ...written.map(([name, change]) => operationOf(fromBinaryString(name), change))
     ]
     const counters = written.filter(([, { validator }]) => validator).map(([name]) => name)
+    const namespace =
+      this.#hooks.size === 0 ? rawNamespace : Object.assign(rawNamespace.raw(), { hooks: [...this.#hooks] })
     for (;;) {
       const reads = new Map(this.#compares)
       if (counters.length > 0) await this.#validateCounters(counters, reads)
       const parts = { compares: [{ pack: () => [...reads.values()].flat() }], onTrue, onFalse: [] }
       const { succeeded } = await client.attempt((): Promise<{ readonly succeeded: boolean }> => {
-        return sendTxn(client, rawNamespace, parts, { ...attempts.options, fencing })
+        return sendTxn(client, namespace, parts, { ...attempts.options, fencing })
       })
       if (succeeded) return true
       const key = await conflictingKey(client, reads, attempts)

@@ -31,6 +31,11 @@ export class ReceivedChanges {
     }
   }
 
+  /** The keys and values are views into a frame. @internal */
+  get undecoded(): readonly WireChange[] {
+    return this.#changes
+  }
+
   /** Returns only the changes at these positions. */
   only(positions: readonly number[]): ReceivedChanges {
     return new ReceivedChanges(

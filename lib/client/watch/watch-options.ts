@@ -1,6 +1,8 @@
 // The options and events of watches.
+
 import { compareBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
+import type { ObservedResult } from '../../protocol/kv/watches.ts'
 import { changeKind, keyAfter, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
 import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
 import { type Duration, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
@@ -104,6 +106,8 @@ export interface WatchSettings {
   readonly skipUndecodable: boolean
   readonly hidesReserved: boolean
   readonly signal: AbortSignal | null
+  /** @internal */
+  readonly observed?: ObservedResult
 }
 
 const names =

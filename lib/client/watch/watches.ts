@@ -1,4 +1,5 @@
 // The open watches of a client: dispatches frames that concern several watches, and knows their order.
+
 import { type ErrorDetails, StrettoError } from '../../base/errors.ts'
 import { clientFrameKind } from '../../protocol/client.ts'
 import { readChanges } from '../../protocol/kv/watches.ts'
@@ -7,7 +8,8 @@ import type { Connection } from '../connection/connection.ts'
 import { type ClientContext } from '../connection/requests.ts'
 import { recordSeenRevision } from '../connection/seen-state.ts'
 import { ReceivedChanges } from './received-changes.ts'
-import { Subscription, type SubscriptionOwner, type SubscriptionRequest } from './subscription.ts'
+import { type Subscriber, Subscription, type SubscriptionOwner, type SubscriptionRequest } from './subscription.ts'
+import type { WatchSettings } from './watch-options.ts'
 
 /** The subscriptions of one client. */
 export class ClientWatches implements SubscriptionOwner {
@@ -41,6 +43,11 @@ export class ClientWatches implements SubscriptionOwner {
     if (subscription.revision === null && !subscription.initial) this.#beginning.set(subscription, ++this.#lastStarted)
     this.#open.add(subscription)
     subscription.open()
+  }
+
+  /** In a browser, live queries are in another bundle, whose own copy of the class would get no frames. @internal */
+  createSubscription(settings: WatchSettings, subscriber: Subscriber): Subscription {
+    return new Subscription(this, settings, subscriber)
   }
 
   begun(subscription: SubscriptionRequest): void {

@@ -1,4 +1,5 @@
 // Writes and their batches. The writes of a batch share one frame, one log entry and one response.
+
 import { fromHex, toHex, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { codeOfNumber, type ErrorDetails, type Fate, refuseInput, StrettoError } from '../../base/errors.ts'
@@ -9,6 +10,7 @@ import {
   readWriteReply,
   type WriteReply
 } from '../../protocol/client.ts'
+import { notUnique } from '../../protocol/kv/indexes/commands.ts'
 import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
 import {
   commandHeaderBytes,
@@ -68,6 +70,8 @@ export class PendingWrite extends BatchedCall {
   readonly namespace: Namespace | null
   readonly command: MsgpackValue
   readonly ownValue: Uint8Array | undefined
+  /** It waits for a hook of its namespace, and keeps its place in the order of the writes. */
+  isHeld = false
 
   constructor({ read, namespace, command, contentBytes, ownValue }: WriteRequest) {
     super(contentBytes + commandOverheadBytes)
@@ -312,6 +316,10 @@ function refusalOf(result: CommandReply, operationId: string, { command, namespa
       if (!(error instanceof UndecodableValue)) throw error
       details.cause = error.cause
     }
+  }
+  if (code === 'BAD_REQUEST' && result.answer !== null && Array.isArray(command)) {
+    const [kind, ...fields] = unpackResult(result.answer)
+    if (kind === notUnique) Object.assign(details, { reason: 'not-unique', fields })
   }
   return new StrettoError(code, commandErrorText(code, result, command), details)
 }

@@ -64,6 +64,7 @@ class QueuedWrites extends CallBatch<PendingWrite> {
   take(countMax: number, costMax: number): PendingWrite[] {
     let count = 0
     for (let cost = 0; count < this.calls.length && count < countMax && cost < costMax; count++) {
+      if (this.calls[count]!.isHeld) break
       cost += this.calls[count]!.cost
     }
     return this.#remove(0, count)
@@ -80,11 +81,14 @@ class QueuedWrites extends CallBatch<PendingWrite> {
 
   override abandon(write: PendingWrite): void {
     this.#remove(this.calls.indexOf(write), 1)
+    if (write.isHeld) this.context.scheduleTurn()
   }
 
   override end(): void {
     super.end()
     this.#queue.ended(this)
+    // Later writes may have waited behind a held one.
+    if (this.calls[0]?.isHeld) this.context.scheduleTurn()
   }
 
   /** Queued writes are never sent themselves. They become a `WriteBatch` first. */
@@ -92,7 +96,7 @@ class QueuedWrites extends CallBatch<PendingWrite> {
 
   protected override timeoutError(): StrettoError {
     const { connections, env } = this.context
-    const isHeldUp = connections.active === null || this.#queue.holdsBack(this.terms)
+    const isHeldUp = connections.active === null || this.#queue.holdsBack(this.terms) || this.calls[0]?.isHeld
     return (isHeldUp ? null : this.lane.flow.overloadError(env.now())) ?? super.timeoutError()
   }
 
@@ -154,6 +158,21 @@ export class WriteQueue implements WriteOwner {
     if (this.#joinable?.joins(terms, write.bytes) !== true) this.#joinable = this.#open(terms)
     this.#joinable.add(write)
     this.#joinable.timedSince = terms.calledAt
+    const waits = write.namespace?.hooks?.flatMap(hook => hook.beforeWrite(write) ?? [])
+    if (waits?.length) void this.#hold(write, waits)
+  }
+
+  async #hold(write: PendingWrite, waits: readonly Promise<unknown>[]): Promise<void> {
+    write.isHeld = true
+    try {
+      await Promise.all(waits)
+      write.isHeld = false
+      this.#context.scheduleTurn()
+    } catch (error) {
+      if (write.settled) return
+      write.fail(error)
+      write.request!.abandon(write)
+    }
   }
 
   #open(terms: WriteTerms): QueuedWrites {
@@ -231,7 +250,7 @@ export class WriteQueue implements WriteOwner {
       while (queued.calls.length > 0) {
         const { available } = this.#flow
         const isFull = available === 0 || session.availableSerials <= 0 || this.#flightBytes >= inFlightBytesMax
-        if (isFull || this.holdsBack(terms)) return
+        if (isFull || this.holdsBack(terms) || queued.calls[0]!.isHeld) return
         if (!queued.isDue(now)) break
         const writes = queued.take(session.availableSerials, available)
         const batch = this.#begin({ terms, deadline, session, serial: session.nextSerial, writes, notAfter })

@@ -1,0 +1,100 @@
+// Creates a collection: a namespace of JSON records, with the queries of its indexes.
+import { refuseInput } from '../base/errors.ts'
+import { encodeBound, type Key } from '../client/encoding.ts'
+import { rejectUnknownOptions } from '../client/options.ts'
+import type { StandardSchema } from '../client/schema.ts'
+import type { Store } from '../client/store.ts'
+import type { CounterKeyFor } from '../client/txn/number-commands.ts'
+import { type CollectionIndex, IndexQueries, type UniqueIndex } from './collection-index.ts'
+import { CollectionScope } from './definition/collection-scope.ts'
+import type { CheckedIndexes, CollectionOptions, FieldsOf, NamedIndexes } from './definition/index-options.ts'
+import { parseIndexes } from './definition/parse-indexes.ts'
+import { parsePattern } from './definition/pattern.ts'
+import type { FilterOf, UniqueValuesOf } from './query/query-options.ts'
+import { type RewriteOptions, type RewriteResult, rewrite } from './rewrite.ts'
+
+/** What a collection has beyond the calls of a namespace. */
+export interface CollectionMembers<By> {
+  /** The indexes, by their names in `indexes` and `unique`. */
+  readonly by: By
+  /**
+   * Stores each record again that differs from the output of the schema, so that indexes see its computed fields. A
+   * record keeps its lease and its unknown fields, and no concurrent write is lost.
+   *
+   * @example
+   * const { rewritten } = await tickets.rewrite()
+   */
+  rewrite(options?: RewriteOptions): Promise<RewriteResult>
+}
+
+/** A namespace of JSON records with indexes, which the cluster keeps right whoever writes. */
+export interface Collection<V = unknown, In = V, By = unknown>
+  extends Store<V, In, CounterKeyFor<V>>,
+    CollectionMembers<By> {}
+
+type IndexesByName<V, Indexes, Unique> = {
+  readonly [Name in keyof Indexes | keyof Unique]: Name extends keyof Unique
+    ? UniqueIndex<V, FilterOf<V, FieldsOf<Unique[Name]>>, UniqueValuesOf<V, FieldsOf<Unique[Name]>>>
+    : CollectionIndex<V, FilterOf<V, FieldsOf<Indexes[Name & keyof Indexes]>>>
+}
+
+/** A client, or a namespace of one, with any encoding of values. */
+type CollectionHome = Pick<Store<unknown>, 'sub'>
+
+/** Options that are absent, or whose type is not inferred, have an index signature. */
+type Inferred<Indexes> = string extends keyof Indexes ? Record<never, never> : Indexes
+
+/** The type of `createCollection`: the schema gives the type of the records, and the options those of the queries. */
+export type CreateCollection = <
+  V = unknown,
+  In = V,
+  const Indexes extends NamedIndexes<V> = NamedIndexes<V>,
+  const Unique extends NamedIndexes<V> = NamedIndexes<V>
+>(
+  db: CollectionHome,
+  prefix: Key,
+  described: StandardSchema<In, V> | 'json',
+  options?: CollectionOptions<Indexes, Unique> & CheckedIndexes<V, In, Inferred<Indexes> & Inferred<Unique>>
+) => Collection<
+  V,
+  In,
+  string extends keyof Indexes & keyof Unique
+    ? Readonly<Record<string, UniqueIndex<V>>>
+    : IndexesByName<V, Inferred<Indexes>, Inferred<Unique>>
+>
+
+/**
+ * Returns a namespace with indexes, without sending a request. Its first call declares the indexes, and the cluster
+ * builds them in the background. Throws a StrettoError BAD_REQUEST or TOO_LARGE for an invalid prefix or option.
+ *
+ * @param db - A client, or a namespace of one.
+ * @param prefix - Added to every key, as in `db.sub`.
+ * @param described - The schema of the records, or `json`.
+ * @example
+ * const accounts = createCollection(db, 'accounts/', 'json', { indexes: { plan: ['plan'] }, unique: { email: ['email'] } })
+ */
+export const createCollection = ((
+  db: CollectionHome,
+  prefix: Key,
+  described: 'json',
+  options: CollectionOptions = {}
+) => {
+  // Checking for `sub` alone would accept a prefix in place of `db`, because strings have such a method too.
+  if (typeof db !== 'object' || typeof db?.sub !== 'function')
+    refuseInput('`createCollection` takes a client such as `store.db` or a namespace, and then the prefix')
+  if (described !== 'json' && !('~standard' in Object(described)))
+    refuseInput("the third argument of `createCollection` must be a schema or 'json', because indexes read JSON")
+  rejectUnknownOptions(options, ['indexes', 'unique', 'pattern'])
+  const store = db.sub(prefix, described)
+  const { session, namespace } = store.internals
+  const homePrefix = namespace.prefix.subarray(0, namespace.prefix.length - encodeBound(prefix).length)
+  const patterns = parsePattern(options.pattern, homePrefix, namespace.prefix)
+  const indexes = parseIndexes(options, patterns)
+  const scope = new CollectionScope(session, namespace, indexes)
+  namespace.hooks = [...(namespace.hooks ?? []), scope]
+  // A subclass would bring a second copy of the client into the bundle for browsers.
+  return Object.assign(store, {
+    by: Object.fromEntries(indexes.map(index => [index.name, new IndexQueries({ scope, index })])),
+    rewrite: (given?: RewriteOptions) => rewrite(store, patterns, given)
+  })
+}) as CreateCollection

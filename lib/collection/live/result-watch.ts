@@ -1,0 +1,56 @@
+// Watches one answer of a query: the entries that it has observed, and the records that it shows.
+import type { Env } from '../../base/env.ts'
+import type { StrettoError } from '../../base/errors.ts'
+import type { ReceivedChanges } from '../../client/watch/received-changes.ts'
+import type { Subscriber, Subscription } from '../../client/watch/subscription.ts'
+import { parseWatchOptions } from '../../client/watch/watch-options.ts'
+import type { CollectionScope } from '../definition/collection-scope.ts'
+import type { Answer } from '../query/send-query.ts'
+
+export interface ResultListener {
+  changed(changes: ReceivedChanges): void
+  watchFailed(reason: StrettoError): void
+}
+
+export class ResultWatch implements Subscriber {
+  /** Changes are handled when they arrive, however slow the readers are. */
+  readonly waitingBytes = 0
+  readonly observation: Uint8Array
+  subscription: Subscription
+  #listener: ResultListener | null
+
+  constructor({ session, namespace }: CollectionScope, answer: Answer, listener: ResultListener) {
+    this.#listener = listener
+    // The copies let go of the frame of the answer.
+    this.observation = new Uint8Array(answer.observation)
+    const keys = answer.records.map(({ key }) => new Uint8Array(key.subarray(namespace.prefix.length)))
+    const settings = {
+      ...parseWatchOptions({ fromRevision: answer.revision + 1, lost: 'throw' }, namespace),
+      clusterId: session.clusterId,
+      observed: { observation: this.observation, keys }
+    }
+    this.subscription = session.watches.createSubscription(settings, this)
+    session.watches.start(this.subscription)
+  }
+
+  receive(changes: ReceivedChanges): void {
+    this.subscription.taken(0)
+    this.#listener?.changed(changes)
+  }
+
+  mark(): void {}
+
+  fail(reason: StrettoError): void {
+    this.#listener?.watchFailed(reason)
+  }
+
+  /** Reports nothing more, but stays open until the next turn of the client has sent the watch that replaces it. */
+  closeAfterTurn(env: Env): void {
+    this.#listener = null
+    env.defer(() => this.close())
+  }
+
+  close(): void {
+    this.subscription.leave(this)
+  }
+}

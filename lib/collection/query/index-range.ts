@@ -1,0 +1,69 @@
+// Streams the records of a query at one revision. It asks for the next ones when the consumer has taken all others.
+import { PagedIterator } from '../../client/core/queued-iterator.ts'
+import type { Key } from '../../client/encoding.ts'
+import type { Range } from '../../client/read/range.ts'
+import type { Entry } from '../../client/results.ts'
+import { decodeRecords } from './decode-result.ts'
+import type { IndexReadOptions } from './query-options.ts'
+import type { QueryTarget, Selection } from './selection.ts'
+import { type Answer, readAnswer, termsOf } from './send-query.ts'
+
+/** The records of a query in the order of their index, or in reverse. */
+export interface IndexRange<V> extends Omit<Range<V>, 'timings'> {}
+
+/** A consumer that stops early has made the node read at most this many records in vain. */
+const recordsPerRequest = 1_000
+
+export class IndexRangeStream<V> extends PagedIterator<Entry<V>> implements IndexRange<V> {
+  readonly undecodable: Key[] = []
+  readonly #target: QueryTarget
+  readonly #selection: Selection
+  readonly #options: IndexReadOptions
+  readonly #ending = new AbortController()
+  #previous: Answer | undefined
+  #remaining: number
+  #isAsking = false
+
+  constructor(target: QueryTarget, selection: Selection, options: IndexReadOptions) {
+    super(options.signal ?? null)
+    this.#target = target
+    this.#selection = selection
+    this.#options = { ...options, signal: this.#ending.signal }
+    this.#remaining = selection.limit || Infinity
+  }
+
+  get revision(): number | null {
+    return this.#previous?.revision ?? null
+  }
+
+  async toArray(): Promise<Entry<V>[]> {
+    const entries: Entry<V>[] = []
+    for await (const entry of this as AsyncIterable<Entry<V>>) entries.push(entry)
+    return entries
+  }
+
+  protected override resolveWaiting(): void {
+    super.resolveWaiting()
+    if (this.hasWaiting && !this.#isAsking && this.listenToSignal()) this.#ask().catch(error => this.fail(error))
+  }
+
+  async #ask(): Promise<void> {
+    const target = this.#target
+    const selection = { ...this.#selection, limit: Math.min(this.#remaining, recordsPerRequest) }
+    this.#isAsking = true
+    const answer = await readAnswer(target, selection, termsOf(target, this.#options), this.#previous)
+    this.#isAsking = false
+    if (this.isEnded) return
+    this.#previous = answer
+    this.#remaining -= answer.count
+    this.addPage(decodeRecords(target, answer.records, selection.skipsUndecodable ? this.undecodable : null), 0)
+    if (answer.cursor === null || this.#remaining === 0) this.end()
+    this.resolveWaiting()
+  }
+
+  protected override consumed(): void {}
+
+  protected override stop(): void {
+    if (this.#isAsking) this.#ending.abort()
+  }
+}

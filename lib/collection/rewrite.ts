@@ -1,0 +1,89 @@
+// `rewrite`: stores the output of the schema for each record that differs from it, so that indexes see computed fields.
+import { encodeKey, json, type Key, toBinaryString } from '../client/encoding.ts'
+import { type CallOptions, knownOptions, rejectUnknownOptions, skipsUndecodable } from '../client/options.ts'
+import type { Page } from '../client/read/page.ts'
+import { decodeOrSkip, type Entry } from '../client/results.ts'
+import type { Store } from '../client/store.ts'
+import { valueDifference } from '../client/value-difference.ts'
+import { OptimisticRetry } from '../client/write/optimistic-retry.ts'
+import { isConflict } from '../client/write/update.ts'
+import { matchesKey, type Patterns } from './definition/pattern.ts'
+
+/** Options of `rewrite`. The timeout applies to each record. */
+export interface RewriteOptions extends CallOptions {
+  /**
+   * What to do with a record that the schema rejects. `fail` rejects with BAD_REQUEST. `skip` leaves it as it is.
+   * @defaultValue `'fail'`
+   */
+  readonly undecodable?: 'fail' | 'skip' | undefined
+}
+
+/** The result of `rewrite`. */
+export interface RewriteResult {
+  /** The number of records that were read. */
+  readonly checked: number
+  /** The number of records that were stored again. */
+  readonly rewritten: number
+  /** With `undecodable: 'skip'`: the keys of the records that the schema rejects. */
+  readonly undecodable?: Key[]
+}
+
+/** Other writes of the client wait behind at most this many. */
+const recordsPerPage = 100
+
+export async function rewrite(
+  store: Store<unknown>,
+  patterns: Patterns,
+  options: RewriteOptions = {}
+): Promise<RewriteResult> {
+  rejectUnknownOptions(options, [...knownOptions.call, 'undecodable'])
+  const call = { timeout: options.timeout, signal: options.signal }
+  const undecodable = skipsUndecodable(options) ? [] : null
+  const counts = { checked: 0, rewritten: 0 }
+  let cursor: string | null = null
+  do {
+    const page: Page<Uint8Array> = await store.sub('', 'bytes').page({ limit: recordsPerPage, cursor, ...call })
+    const records = page.entries.filter(({ key, keyBytes }) => matchesKey(patterns, keyBytes ?? encodeKey(key)))
+    // No write is still on its way when the call rejects.
+    for (const outcome of await Promise.allSettled(
+      records.map(each => rewriteRecord(store, each, undecodable, call))
+    )) {
+      if (outcome.status === 'rejected') throw outcome.reason
+      counts.checked++
+      if (outcome.value) counts.rewritten++
+    }
+    cursor = page.cursor
+  } while (cursor !== null)
+  return { ...counts, ...(undecodable && { undecodable }) }
+}
+
+/** Returns whether it has stored the record. Unlike `update`, it writes neither an equal nor a deleted record. */
+async function rewriteRecord(
+  store: Store<unknown>,
+  first: Entry<Uint8Array>,
+  skipped: Key[] | null,
+  options: CallOptions
+): Promise<boolean> {
+  const { session, namespace, raw } = store.internals
+  const key = first.keyBytes ?? first.key
+  const attempts = new OptimisticRetry(session, options)
+  try {
+    for (let stored: typeof first | null = first; stored !== null; stored = await raw.get(key, attempts.options)) {
+      const [entry] = decodeOrSkip([stored], namespace, skipped)
+      if (entry === undefined) break
+      const output = namespace.rewritten(stored.value, namespace.value(entry.value))
+      if (valueDifference(json.decode(stored.value), json.decode(output)) === null) break
+      const lease = stored.leaseIdText ?? (stored.leaseId || undefined)
+      try {
+        await raw.put(key, output, { ifRevision: stored.modRevision, lease, ...attempts.options })
+        return true
+      } catch (error) {
+        if (!isConflict(error)) throw error
+      }
+      await attempts.rest(toBinaryString(namespace.toStoredKey(key)))
+    }
+    return false
+  } finally {
+    attempts.end()
+  }
+}
