@@ -1,8 +1,8 @@
 // The commands that change the set of indexes. They require machine version 5.
 //
-//   declare   [22, definition, namespace, step work]   answers [id]. If the index exists, it only notes this use
+//   declare   [22, definition, namespace, step work]   answers [id, true], or [id] if it only notes a further use
 //   drop      [23, id, 1 to drop an index that is in use | 0]
-//   rebuild   [24, id]                                 answers [id of the index that replaces it]
+//   rebuild   [24, id]                                 answers [id of the index that replaces it, true]
 //
 // A write that a unique index refuses is BAD_REQUEST with the answer [`notUnique`, name of a field, ...].
 import type { MsgpackValue } from '../../msgpack.ts'

@@ -88,7 +88,7 @@ export function declareIndex({ definition, stepWork }: DeclareIndexCommand, stag
   const update = staging.beginIndexUpdate()
   update.onCommit.push(() => indexes.add(index))
   stepIndex(table, index, update, staging.changes)
-  return [index.id]
+  return [index.id, true]
 }
 
 export function dropIndex({ id, isForced }: DropIndexCommand, staging: Staging): MsgpackValue {
@@ -106,7 +106,7 @@ export function rebuildIndex({ id }: RebuildIndexCommand, staging: Staging): Msg
   const { indexes, revision } = staging.table
   const successor = indexes.rebuild(existingIndex(id, staging), revision)
   staging.quotas.countAgain(successor.rule.recordPrefix)
-  return [successor.id]
+  return [successor.id, true]
 }
 
 function existingIndex(id: number, { table }: Staging): DeclaredIndex {

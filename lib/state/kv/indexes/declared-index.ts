@@ -17,7 +17,7 @@ import {
   kindOfHidden,
   prefixOfIndex
 } from './hidden-keys.ts'
-import { IndexRule } from './index-rule.ts'
+import { IndexRule, type RecordEntries } from './index-rule.ts'
 import { endOfTerm } from './term.ts'
 
 /** The stored form of an index is [id, definition, position | null, is dropped, is damaged], and then these numbers. */
@@ -111,6 +111,18 @@ export class DeclaredIndex {
   /** The beginning of all keys of one kind in a namespace. */
   prefixOf(kind: HiddenKind, namespace: string): string {
     return this.hiddenRange.from + kind + namespace.slice(this.rule.namespacePrefix.length)
+  }
+
+  /** Returns all keys that the index needs for a record with these entries. */
+  hiddenKeysOf(key: string, { terms, isOversized }: RecordEntries): string[] {
+    const namespace = this.rule.namespaceOf(key)!
+    const rest = key.slice(namespace.length)
+    const keys = isOversized ? [this.prefixOf(hiddenKind.oversized, namespace) + rest] : []
+    for (const [term, isUnique] of terms) {
+      keys.push(this.prefixOf(hiddenKind.entry, namespace) + term + rest)
+      if (isUnique) keys.push(this.prefixOf(hiddenKind.uniqueTerm, namespace) + term)
+    }
+    return keys
   }
 
   /** Returns the key of the record of an entry. `position` is the key of the entry after its `prefixOf`. */

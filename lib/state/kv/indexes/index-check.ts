@@ -57,16 +57,8 @@ class IndexCheck {
   }
 
   #checkRecord(record: Version): void {
-    const index = this.#index
-    const namespace = index.rule.namespaceOf(record.key)
-    if (namespace === null) return
-    const rest = record.key.slice(namespace.length)
-    const { terms, isOversized } = this.#entriesOf(record)
-    const expected = isOversized ? [index.prefixOf(hiddenKind.oversized, namespace) + rest] : []
-    for (const [term, isUnique] of terms) {
-      expected.push(index.prefixOf(hiddenKind.entry, namespace) + term + rest)
-      if (isUnique) expected.push(index.prefixOf(hiddenKind.uniqueTerm, namespace) + term)
-    }
+    if (this.#index.rule.namespaceOf(record.key) === null) return
+    const expected = this.#index.hiddenKeysOf(record.key, this.#entriesOf(record))
     if (expected.some(key => this.#get(key) === null)) this.#report('missing', [record.key])
   }
 

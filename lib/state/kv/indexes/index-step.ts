@@ -28,7 +28,7 @@ export function stepIndex(
     return isDue ? update.build(index, record) : 0
   }
   const drop = (known: Version): number => {
-    update.changes.push({ index, key: known.key, known, value: null })
+    update.discard(index, known)
     return 1
   }
   let position = index.position!

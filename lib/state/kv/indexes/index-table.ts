@@ -26,8 +26,9 @@ export class IndexTable {
   #lastId = 0
   /** In the order of their ids, which is the order of their changes within a revision. */
   #all: readonly DeclaredIndex[] = []
-  /** These two hold the indexes that are not dropped. A key is compared only with those of its first byte. */
+  /** The indexes that are not dropped. */
   #byIdentity = new Map<string, DeclaredIndex>()
+  /** A key is compared only with the indexes that can have its first byte. */
   #byFirstByte: readonly (readonly DeclaredIndex[])[] = []
 
   get all(): readonly DeclaredIndex[] {
@@ -59,7 +60,7 @@ export class IndexTable {
     return this.#all.find(index => index.id === id && !index.isDropped)
   }
 
-  /** The indexes of which this key is a record. */
+  /** The indexes of which this key is a record, including those that are being dropped. */
   covering(key: string): readonly DeclaredIndex[] {
     let found = none
     for (const index of this.#byFirstByte[key.charCodeAt(0)] ?? none) {
@@ -70,7 +71,7 @@ export class IndexTable {
 
   /** What the stored entries of a current record count towards a quota. */
   entryBytesOf(record: Version): number {
-    const indexes = this.covering(record.key).filter(index => index.contains(record))
+    const indexes = this.covering(record.key).filter(index => !index.isDropped && index.contains(record))
     if (indexes.length === 0) return 0
     const document = new JsonDocument(keyText(record.value))
     return indexes.reduce((sum, { rule }) => sum + rule.entriesOf(record.key, document).bytes, 0)
@@ -97,7 +98,7 @@ export class IndexTable {
     this.#setAll([...this.#all, index])
   }
 
-  /** Writes and queries ignore the index from now on, and steps delete its keys. */
+  /** The index answers no query and gets no entry from now on, and steps delete its keys. */
   drop(index: DeclaredIndex): void {
     Object.assign(index, { isDropped: true, isDamaged: false, position: index.hiddenRange.to, visitedKeys: 0 })
     this.#setAll(this.#all)
@@ -116,6 +117,7 @@ export class IndexTable {
   /** Writes still change a damaged index, so that it keeps refusing the duplicates that it knows. */
   markDamaged(index: DeclaredIndex): void {
     index.isDamaged = true
+    this.#setAll(this.#all)
     this.onEnd?.()
   }
 
@@ -138,10 +140,12 @@ export class IndexTable {
 
   #setAll(all: readonly DeclaredIndex[]): void {
     const declared = all.filter(({ isDropped }) => !isDropped)
+    // The lost rows of a dropped index must not make writes fail.
+    const followed = all.filter(({ isDropped, isDamaged }) => !(isDropped && isDamaged))
     this.#all = all
     this.#byIdentity = new Map(declared.map(index => [index.rule.identity, index]))
     this.#byFirstByte = Array.from({ length: 256 }, (_, byte) =>
-      declared.filter(({ rule: { recordPrefix } }) => recordPrefix === '' || recordPrefix.charCodeAt(0) === byte)
+      followed.filter(({ rule: { recordPrefix } }) => recordPrefix === '' || recordPrefix.charCodeAt(0) === byte)
     )
   }
 }

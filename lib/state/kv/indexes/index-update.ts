@@ -48,6 +48,8 @@ export class IndexUpdate {
   refusal: CommandRefused | null = null
   readonly #table: StateTable
   readonly #uniqueTerms = new Map<string, UniqueTerm>()
+  /** The keys of dropped indexes that the command deletes. Several records and a step may name the same one. */
+  #discarded: Set<string> | null = null
   #bytes = 0
 
   constructor(table: StateTable) {
@@ -66,6 +68,11 @@ export class IndexUpdate {
     const newRecord = value && new JsonDocument(keyText(value))
     for (const index of indexes) {
       const before = oldRecord === null ? noEntries : index.rule.entriesOf(key, oldRecord)
+      if (index.isDropped) {
+        // The steps of the drop would delete these keys at a later revision, which an erasure of the record may miss.
+        for (const hiddenKey of index.hiddenKeysOf(key, before)) this.discard(index, this.#table.getReplaced(hiddenKey))
+        continue
+      }
       const after = newRecord === null ? noEntries : index.rule.entriesOf(key, newRecord)
       const stored = previous !== null && index.contains(previous) ? before : noEntries
       if (after.isOversized)
@@ -82,6 +89,14 @@ export class IndexUpdate {
     this.#move(index, key, { stored: noEntries, before: entries, after: entries })
     this.builtSizes.push({ key, before: 0, after: entries.bytes })
     return entries.terms.size
+  }
+
+  /** Deletes a key of a dropped index, if it still exists. */
+  discard(index: DeclaredIndex, known: Version | null): void {
+    this.#discarded ??= new Set()
+    if (known === null || known.deleted || this.#discarded.has(known.key)) return
+    this.#discarded.add(known.key)
+    this.changes.push({ index, key: known.key, known, value: null })
   }
 
   /** Checks uniqueness after all changes, so that a transaction can exchange two values. */

@@ -19,7 +19,7 @@ t.test('a build takes steps of the declared size, and queries say how far it is'
   const harness = await IndexHarness.create(t)
   await harness.run(...users(7))
   t.same(await harness.answer(all), { kind: 'undeclared' })
-  t.same(unpack((await harness.outcome(declaration(byMail, 'r/', 18))).answer!), [1])
+  t.same(unpack((await harness.outcome(declaration(byMail, 'r/', 18))).answer!), [1, true])
   t.same(await harness.answer(all), { kind: 'building', visitedKeys: 2 })
   t.equal(harness.state.machine.backgroundWork, 'grows')
   await t.rejects(harness.check(1), /before its build has ended/)
@@ -69,13 +69,35 @@ t.test('a definition is its identity, and each declaration counts as a use', asy
   t.same(await harness.run(drop(1, false), drop(2)), ['CONDITION_FAILED', 'BAD_REQUEST'])
   harness.time++
   t.same(await harness.run(drop(1, false), drop(1), declaration(definition, 'r/')), ['ok', 'BAD_REQUEST', 'ok'])
-  t.same(unpack((await harness.outcome({ op: 'rebuildIndex', id: 2 })).answer!), [3])
+  t.same(unpack((await harness.outcome({ op: 'rebuildIndex', id: 2 })).answer!), [3, true])
   await harness.settle()
   t.same(
     (await harness.list()).map(({ id }) => id),
     [3]
   )
 })
+
+t.test(
+  'during a drop, the entries of a record still go in its own revision, where an erasure expects them',
+  async t => {
+    const harness = await IndexHarness.create(t)
+    const oversized = `r/${'k'.repeat(8_190)}`
+    await harness.run(
+      ...['r/a', 'r/b', oversized].map(key => putJson(key, { mail: 1 })),
+      putJson('r/c', { mail: 2 }, { ttlMs: 1_000 })
+    )
+    await harness.run(
+      declaration(byMail, 'r/'),
+      drop(1),
+      txn([del('r/a'), del(oversized), putJson('r/b', { mail: 2 })])
+    )
+    const [index] = harness.state.machine.indexes.all
+    t.match(index, { entries: 1, bytes: 19 + 18, oversized: 0, duplicates: 0 })
+    harness.time += 2_000
+    await harness.step()
+    t.match(index, { entries: 0, bytes: 0 }, 'an expiry and its step delete each key once')
+  }
+)
 
 t.test('older duplicates are listed and can be edited, but get no company', async t => {
   const harness = await IndexHarness.create(t)
