@@ -13,9 +13,10 @@ interface RoleOptions extends ClientOptions, KeyOptions {
   readonly prefix?: boolean
   readonly fromKey?: boolean
   readonly admin?: boolean
+  readonly index?: boolean
 }
 
-const kinds: readonly AccessKind[] = ['read', 'write', 'readwrite', 'admin']
+const kinds: readonly AccessKind[] = ['read', 'write', 'readwrite', 'index', 'admin']
 
 const actions: Actions<RoleOptions> = {
   add: {
@@ -56,10 +57,11 @@ const actions: Actions<RoleOptions> = {
   },
   'grant-permission': {
     takes: 'ROLE TYPE [KEY] [END]',
-    summary: 'TYPE read, write or readwrite: for KEY, or from KEY up to END; TYPE admin: without a key',
+    summary: 'TYPE read, write, readwrite or index: for KEY, or from KEY up to END; admin: no key',
     prepare: ([role, type, key, end], options) => {
       const kind = kinds.find(each => each === type)
       if (kind === undefined) throw new UsageError(`invalid type '${type}': use one of ${kinds.join(', ')}`)
+      if (options.index === true) throw new UsageError('--index is only for revoke-permission: write index as the TYPE')
       const keys = kind === 'admin' && key === undefined ? {} : keysOf(key, end, options)
       return async db => {
         await db.auth.grantPermission(role!, kind, keys)
@@ -69,9 +71,12 @@ const actions: Actions<RoleOptions> = {
   },
   'revoke-permission': {
     takes: 'ROLE [KEY] [END]',
-    summary: 'revoke the permission for exactly these keys, or the admin permission with --admin',
+    summary: 'revoke reading and writing of exactly these keys; see also --index and --admin',
     prepare: ([role, key, end], options) => {
-      const keys = options.admin === true && key === undefined ? 'admin' : keysOf(key, end, options)
+      const { admin = false, index = false } = options
+      if (admin && index) throw new UsageError('--admin and --index cannot be used together')
+      const access = index ? ('index' as const) : undefined
+      const keys = admin && key === undefined ? 'admin' : { ...keysOf(key, end, options), access }
       return async db => {
         await db.auth.revokePermission(role!, keys)
         printDone(options, { role: role! }, `permission revoked from ${role}`)
@@ -84,6 +89,7 @@ export function role(command: Command): void {
   command
     .option('--prefix', 'all keys that start with KEY')
     .option('--from-key', 'all keys from KEY on')
+    .option('--index', 'revoke-permission: the permission index for these keys')
     .option('--admin', 'revoke-permission: administration')
   addKeyOption(command)
   addActions(command, actions)

@@ -2,7 +2,7 @@
 //
 // A node hashes passwords and creates tokens: only their hashes are in the log and in backups.
 import { equalBytes, isBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors.ts'
 import {
   type AuthChange,
   type AuthQuery,
@@ -81,6 +81,7 @@ const accessOf = {
   read: access.read,
   write: access.write,
   readwrite: access.read | access.write,
+  index: access.index,
   admin: access.admin
 } as const
 const accessKinds = Object.keys(accessOf) as readonly AccessKind[]
@@ -231,8 +232,8 @@ export class Auth {
   }
 
   /**
-   * Allows a role to `read`, `write`, `readwrite` or `admin`.
-   * It replaces an earlier permission of the role for exactly these keys.
+   * Allows a role to `read`, `write`, `readwrite`, `index` or `admin`. The first three replace each other for exactly
+   * these keys. `index` allows declaring and dropping their indexes, and needs machine version 5.
    *
    * @param keys - A `key`, a `prefix`, or `from` and `to`. The kind `admin` takes no keys.
    * @example
@@ -245,17 +246,26 @@ export class Auth {
     options: CallOptions = {}
   ): Promise<void> {
     const permission = this.#permission(kind, keys)
-    await this.#change({ verb: 'roleGrantPermission', name: role, permission }, options)
+    await this.#change({ verb: 'roleGrantPermission', name: role, permission }, options).catch((error: unknown) => {
+      if (error instanceof StrettoError && error.message.includes('an access that this version does not know'))
+        refuseInput(`the ${kind} permission needs stretto 0.5.0 or later: upgrade all nodes of the cluster`)
+      throw error
+    })
   }
 
   /**
-   * Takes a permission from a role, named by its keys or as `admin`.
+   * Takes a permission from a role, named by its keys or as `admin`. For the permission `index`, add
+   * `access: 'index'` to the keys.
    *
    * @example
    * await db.auth.revokePermission('billing', { prefix: 'invoices/' })
    */
-  async revokePermission(role: string, keys: PermissionKeys | 'admin', options: CallOptions = {}): Promise<void> {
-    const permission = keys === 'admin' ? this.#permission('admin', {}) : this.#permission('read', keys)
+  async revokePermission(
+    role: string,
+    keys: (PermissionKeys & { readonly access?: 'index' | undefined }) | 'admin',
+    options: CallOptions = {}
+  ): Promise<void> {
+    const permission = keys === 'admin' ? this.#permission('admin', {}) : this.#revokedPermission(keys)
     await this.#change({ verb: 'roleRevokePermission', name: role, permission }, options)
   }
 
@@ -355,6 +365,14 @@ export class Auth {
     })
   }
 
+  /** Reading and writing are one permission for their keys, so `read` stands for both. */
+  #revokedPermission(keys: PermissionKeys & { readonly access?: 'index' | undefined }): Permission {
+    rejectUnknownOptions(keys, [...knownOptions.permission, 'access'])
+    const { access: kind, ...rest } = keys
+    if (kind !== undefined) checkChoice(kind, 'the access', ['index'])
+    return this.#permission(kind ?? 'read', rest)
+  }
+
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   #permission(kind: AccessKind, keys: PermissionKeys): Permission {
     checkChoice(kind, 'the access', accessKinds)
@@ -369,6 +387,7 @@ export class Auth {
     if ((key !== undefined) === isRange) {
       refuseInput('a permission needs a key, or the bounds of a range: { prefix: "" } is all keys')
     }
+    if (kind === 'index' && !isRange) refuseInput('the index permission needs a prefix or a range, not a single key')
     if (key !== undefined) return { access: kinds, from: encodeKey(key), to: undefined }
     return { access: kinds, ...rawNamespace.orderedRange(bounds) }
   }
@@ -403,8 +422,11 @@ function secretOf(packed: MsgpackValue): Secret {
   return { hash, token }
 }
 
-/** What a role allows. `admin` is for members, backups, compaction and users, and has no keys. */
-export type AccessKind = 'read' | 'write' | 'readwrite' | 'admin'
+/**
+ * What a role allows. `index` is for declaring, dropping and rebuilding indexes. `admin` includes that, is also for
+ * members, backups, compaction and users, and has no keys.
+ */
+export type AccessKind = 'read' | 'write' | 'readwrite' | 'index' | 'admin'
 
 /** What a role allows. */
 export interface PermissionInfo {
