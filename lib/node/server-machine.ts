@@ -1,9 +1,11 @@
 // The state machine of one run of a node, and what the server reports about it.
+
 import type { Done } from '../base/env.ts'
 import type { QuotaState } from '../protocol/kv/quotas.ts'
 import type { AuthTable } from '../state/kv/auth/auth-table.ts'
 import type { StateErasure } from '../state/kv/erasure.ts'
 import type { RetentionPolicy } from '../state/kv/history/retention.ts'
+import type { DeclaredIndex } from '../state/kv/indexes/declared-index.ts'
 import type { KeyObserver } from '../state/kv/table/state-table.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { DescribeRequest } from './request-content.ts'
@@ -34,6 +36,8 @@ export interface ServerMachine {
   readonly counts?: () => { readonly leases: number; readonly watches: number }
   /** Quotas with their use; absent for a machine that has none. */
   readonly quotas?: () => readonly QuotaState[]
+  /** Indexes with their state and size; absent for a machine that has none. */
+  readonly indexes?: () => readonly DeclaredIndex[]
   /** Absent for a machine without keys. */
   readonly keys?: ObservableKeys
   /** Users and roles; absent for a machine that has none. */

@@ -53,6 +53,7 @@ export function createKvMachine(
     counts: machine.counts,
     users: machine.auth,
     quotas: () => machine.quotas,
+    indexes: () => machine.indexes.all,
     keys: machine,
     erasure: machine.erasure,
     hasOldFormat: () => hasOldState(directory),

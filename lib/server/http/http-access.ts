@@ -22,7 +22,7 @@ export const httpPaths = {
   // Both only answer that they need a WebSocket.
   '/v1': 'admission',
   '/peer': 'admission',
-  // Each user gets only the series of the queues and quotas that it may see.
+  // Each user gets only the series of the queues, quotas and indexes that it may see.
   '/metrics': 'login',
   '/status': 'login',
   '/init': 'login',

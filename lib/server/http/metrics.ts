@@ -3,6 +3,7 @@
 //
 // Every label needs a bound on the number and the length of its values, which `docs/reference/metrics.md` states. A
 // series that names keys is shown only to users who may see them: `maySeeUsage` decides that.
+
 import { monitorEventLoopDelay } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
@@ -16,6 +17,7 @@ import { splitQueueKey } from '../../queue/format/queue-keys.ts'
 import type { QueueStats } from '../../queue/store/job-listing.ts'
 import { maySeeUsage } from '../../state/kv/auth/refusals.ts'
 import { nodeItself, type Rights } from '../../state/kv/auth/rights.ts'
+import type { DeclaredIndex } from '../../state/kv/indexes/declared-index.ts'
 import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 import type { RequestSeries } from '../clients/traffic-history.ts'
 import { ListedQueues, type QueueSelection } from './listed-queues.ts'
@@ -34,6 +36,7 @@ export interface MetricSource {
   peers(): readonly PeerState[]
   usage(): NodeUsage
   quotas(): readonly QuotaState[]
+  indexes(): readonly DeclaredIndex[]
   /** Resolves with null if the queues have not been counted. */
   queues(): Promise<readonly QueueSummary[] | null>
 }
@@ -118,6 +121,9 @@ export function createMetrics(source: MetricSource): RenderMetrics {
     // The permissions are read after the wait, so that they are not older than the data that they guard.
     const rights = currentRights()
     const visibleQuotas = source.quotas().filter(({ prefix }) => maySeeUsage(rights, keyText(prefix)))
+    const visibleIndexes = source
+      .indexes()
+      .filter(each => !each.isDropped && maySeeUsage(rights, each.rule.recordPrefix))
     const selection = queueSummaries === null ? null : await listedQueues.select(queueSummaries, rights)
     const status = source.status()
     info.reset()
@@ -133,6 +139,7 @@ export function createMetrics(source: MetricSource): RenderMetrics {
       gaugesText(peers, source.peers(), ({ id }) => ({ peer: id })),
       gaugesText(restriction, [rights]),
       gaugesText(quotas, visibleQuotas, ({ prefix }) => ({ prefix: labelValueOf(prefix) })),
+      gaugesText(indexes, visibleIndexes, labelsOfIndex),
       queuesText(selection),
       requestText(source.requests()),
       ...groups.flatMap(histogramsIn)
@@ -180,10 +187,22 @@ const quotas: readonly GaugeOf<QuotaState>[] = [
   ['quota_limit_keys', 'Limit for that number.', ({ keysMax }) => keysMax]
 ]
 
+const indexes: readonly GaugeOf<DeclaredIndex>[] = [
+  ['index_entries', 'Number of entries of an index.', ({ entries }) => entries],
+  ['index_bytes', 'Size of these entries.', ({ bytes }) => bytes],
+  ['index_not_ready', '1 while an index is being built or is damaged.', ({ state }) => (state === 'ready' ? 0 : 1)],
+  ['index_duplicates', 'Values of a unique index that several records have.', ({ duplicates }) => duplicates],
+  ['index_oversized_records', 'Records that exceed the limits of an index.', ({ oversized }) => oversized]
+]
+
+function labelsOfIndex({ id, rule }: DeclaredIndex): Readonly<Record<string, string>> {
+  return { index: String(id), prefix: labelValueOf(keyBytes(rule.recordPrefix)) }
+}
+
 const restriction: readonly GaugeOf<Rights>[] = [
   [
     'metrics_restricted',
-    '1 if the login of this scrape may not see all queues and quotas.',
+    '1 if the login of this scrape may not see all queues, quotas and indexes.',
     rights => (maySeeUsage(rights, '') ? 0 : 1)
   ]
 ]

@@ -64,6 +64,7 @@ export class NodeReport {
       peers: () => peerStatesOf(parts.supervisor.runtime)?.filter(({ isExpected }) => isExpected) ?? [],
       usage: () => this.#usage(),
       quotas: () => parts.machine()?.quotas?.() ?? [],
+      indexes: () => parts.machine()?.indexes?.() ?? [],
       // The other metrics matter most when the state cannot be read.
       queues: () => this.queues(0).catch(() => null)
     })

@@ -1,4 +1,5 @@
 // The metrics of a node with as many and as awkward label values as its members and clients can cause.
+
 import { errorCodes } from '../../../lib/base/errors.ts'
 import type { PeerState } from '../../../lib/cluster/build-status.ts'
 import { Counters } from '../../../lib/node/counters.ts'
@@ -8,7 +9,10 @@ import { RequestTimes } from '../../../lib/server/clients/request-observers.ts'
 import { SlowLog } from '../../../lib/server/clients/slow-log.ts'
 import { labelValueOf } from '../../../lib/server/http/metric-labels.ts'
 import { createMetrics } from '../../../lib/server/http/metrics.ts'
+import { DeclaredIndex } from '../../../lib/state/kv/indexes/declared-index.ts'
+import { IndexRule } from '../../../lib/state/kv/indexes/index-rule.ts'
 import { keyText } from '../../../lib/storage/rows/row-format.ts'
+import { definitionOf } from '../machine/index-requests.ts'
 
 const long = 'x'.repeat(4_000)
 const awkwardNames = [
@@ -34,6 +38,11 @@ const queues = Array.from({ length: 3_000 }, (_, at) => ({
   paused: false
 }))
 
+const indexes = Array.from({ length: 256 }, (_, at) => {
+  const definition = definitionOf(keyText(nameOf(at)).slice(-1_000), ['status'])
+  return new DeclaredIndex(at + 1, new IndexRule(definition))
+})
+
 /** Returns the text of a scrape that follows a deploy, which has replaced the id of the node and all other members. */
 export async function crowdedMetrics(status: NodeStatus): Promise<string> {
   const requests = new RequestTimes()
@@ -50,6 +59,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     requests: () => requests.series(),
     peers: () => Array.from({ length: 63 }, (_, at) => peerOf(at)),
     quotas: () => Array.from({ length: 1_000 }, (_, at) => ({ ...usage, prefix: nameOf(at) })),
+    indexes: () => indexes,
     queues: async () => queues,
     usage: () => ({ clients: 0, sessions: 0, leases: 0, watches: 0, lastBackupAt: 0, backupLagMs: 0 })
   })
