@@ -109,6 +109,12 @@ export const commands: readonly CommandEntry[] = [
     load: async () => (await import('./queue.ts')).queue
   },
   {
+    name: 'index',
+    summary: 'list, query, check, drop and rebuild indexes',
+    writes: true,
+    load: async () => (await import('./indexes.ts')).index
+  },
+  {
     name: 'compact',
     summary: 'compact history older than a revision',
     writes: true,

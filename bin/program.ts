@@ -109,7 +109,7 @@ export async function createProgram(streams: Streams, which: string): Promise<Co
 }
 
 /** Actions of `stretto lease` and others that change nothing. */
-const readingActions: readonly unknown[] = ['list', 'get', 'ttl', 'status']
+const readingActions: readonly unknown[] = ['list', 'get', 'ttl', 'status', 'query', 'check']
 
 function onlyReads({ registeredArguments: [first], processedArgs }: Command): boolean {
   return first?.name() === 'action' && readingActions.includes(processedArgs[0])

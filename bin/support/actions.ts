@@ -11,7 +11,7 @@ import { formatText, outputOf, printJson, printLine } from './print.ts'
 export type Work = (db: Client<Uint8Array>, login: Login) => Promise<void>
 
 export interface Action<Options extends ClientOptions> {
-  /** Names of the arguments, such as `NAME [END]`. */
+  /** Names of the arguments, such as `NAME [END]`. A last one like `[KEY...]` may be repeated. */
   readonly takes: string
   readonly summary: string
   /** Reads all that it needs before the client connects, so that the timeout does not run while a user types. */
@@ -41,7 +41,7 @@ export function addActions<Options extends ClientOptions>(
     const least = taken.filter(each => !each.startsWith('[')).length
     const usage = `write 'stretto ${[name, verb, ...taken].join(' ')}'`
     if (names.length < least) throw new UsageError(`the argument ${taken[names.length]} is missing: ${usage}`)
-    const unexpected = names[taken.length]
+    const unexpected = takes.endsWith('...]') ? undefined : names[taken.length]
     if (unexpected !== undefined) throw new UsageError(`unexpected argument '${formatText(unexpected)}': ${usage}`)
     await useClient(options, await prepare(names, options))
   })

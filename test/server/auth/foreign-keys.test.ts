@@ -179,6 +179,8 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   token: ['create ci root', 'revoke ci'],
   auth: ['disable'],
   queue: ['list', 'list b/mail', 'dead b/mail', 'retry b/mail 1', 'remove mail 1 --namespace b/'],
+  // It does not find the indexes of others, which test/bin/indexes.test.ts checks.
+  index: null,
   quota: ['set b/ --max-keys 0', 'list', 'delete b/'],
   // Counts refusals as errors of its result.
   bench: null,

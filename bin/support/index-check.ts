@@ -1,0 +1,59 @@
+// `stretto index check`: prints the problems of indexes while they are found, and says what to do about them.
+import { type AdminStore, type ListedIndex, readCheckPages } from '../../lib/collection/admin/index-admin.ts'
+import { jsonOfBytes } from '../../lib/node/json-entry.ts'
+import type { IndexFinding } from '../../lib/protocol/kv/indexes/inspection.ts'
+import type { ClientOptions } from './client-options.ts'
+import { CommandError, exitCode } from './exit-code.ts'
+import { noIndexText, refuseUnlessReady } from './index-list.ts'
+import { formatKey, outputDrained, outputOf, printJson, printLine, printValue } from './print.ts'
+
+const explanations: Readonly<Record<IndexFinding['kind'], string>> = {
+  duplicate: 'these records are duplicates',
+  oversized: 'this record is oversized',
+  missing: 'an entry of this record is missing',
+  stale: 'an entry does not match its record'
+}
+
+/** Checks all indexes that are ready. @throws CommandError for any problem, and if an index is not ready */
+export async function checkIndexes(
+  db: AdminStore,
+  indexes: readonly ListedIndex[],
+  options: ClientOptions
+): Promise<void> {
+  if (indexes.length === 0) throw new CommandError(exitCode.notFound, `nothing was checked, because ${noIndexText}`)
+  const advice = new Set<string>()
+  let total = 0
+  for (const { id } of indexes.filter(({ state }) => state === 'ready')) {
+    let problems = 0
+    let checkedKeys = 0
+    for await (const part of readCheckPages(db, id)) {
+      checkedKeys = part.checkedKeys
+      problems += part.findings.length
+      for (const finding of part.findings) {
+        printFinding(id, finding, options)
+        const isOfRecords = finding.kind === 'duplicate' || finding.kind === 'oversized'
+        advice.add(isOfRecords ? `change or delete the ${finding.kind} records` : `run 'stretto index rebuild ${id}'`)
+      }
+      await outputDrained()
+    }
+    process.stderr.write(`index ${id}: ${problemsText(problems)} in ${checkedKeys} keys\n`)
+    total += problems
+  }
+  const unchecked = indexes.filter(({ state }) => state !== 'ready')
+  if (indexes.length > 1)
+    for (const { id, state } of unchecked) process.stderr.write(`index ${id}: not checked, because it is ${state}\n`)
+  if (total > 0) throw new CommandError(exitCode.failed, `${problemsText(total)} found: ${[...advice].join('; ')}`)
+  const worst = unchecked.find(({ state }) => state === 'damaged') ?? unchecked[0]
+  if (worst !== undefined) refuseUnlessReady(worst)
+}
+
+function problemsText(count: number): string {
+  return count === 1 ? '1 problem' : `${count || 'no'} problems`
+}
+
+function printFinding(id: number, { kind, keys }: IndexFinding, options: ClientOptions): void {
+  const output = outputOf(options)
+  if (output === 'json') printJson({ id, kind, records: keys.map(key => jsonOfBytes('key', key)) })
+  else if (output === 'value') for (const key of keys) printValue(key)
+  else printLine(`index ${id}: ${explanations[kind]}: ${keys.map(formatKey).join(', ') || 'the record is gone'}`)
+}
