@@ -1,9 +1,11 @@
 // The console in the browser: login, navigation and the selected view.
+
 import { type ComponentType, options, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { StrettoError } from '../client/browser.ts'
 import { BackupView } from './backup-view.tsx'
 import { ClusterView } from './cluster/cluster-view.tsx'
+import { CollectionsView } from './collections/collections-view.tsx'
 import { visibleText } from './elements/format.ts'
 import { KeysView } from './keys/keys-view.tsx'
 import { LeasesView } from './locks/leases-view.tsx'
@@ -18,6 +20,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly view: Co
   cluster: { title: 'Cluster', view: ClusterView },
   traffic: { title: 'Traffic', view: TrafficView },
   keys: { title: 'Keys', view: KeysView },
+  collections: { title: 'Collections', view: CollectionsView },
   leases: { title: 'Leases', view: LeasesView },
   locks: { title: 'Locks', view: LocksView },
   queues: { title: 'Queues', view: QueuesView },

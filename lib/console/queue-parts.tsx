@@ -3,7 +3,7 @@
 import { formatDuration, parseDuration } from '../base/duration-text.ts'
 import type { GroupStats, JobGroupLimits, JobQueue, JobState } from '../queue/queue.ts'
 import { jobStates } from '../queue/store/job-listing.ts'
-import { Fault, Table } from './elements/components.tsx'
+import { Button, Fault, Table } from './elements/components.tsx'
 import { formatNumber } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 
@@ -92,14 +92,6 @@ export function QueueSchedules({ queue, changes, act }: PartProps) {
       </Table>
       {data?.length === 0 && <p class="quiet">This queue has no schedule.</p>}
     </div>
-  )
-}
-
-export function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
-  return (
-    <button type="button" class="plain" onClick={click}>
-      {text}
-    </button>
   )
 }
 

@@ -6,11 +6,11 @@ import { createQueue, type JobInfo, type JobQueue, type JobState } from '../queu
 import { jobStates } from '../queue/store/job-listing.ts'
 import { listQueues } from '../queue/store/queue-names.ts'
 import type { QueueRow } from '../server/http/queue-row.ts'
-import { Fault, NamespaceInput, Table } from './elements/components.tsx'
+import { Button, Fault, NamespaceInput, Table } from './elements/components.tsx'
 import { countText, formatNumber, previewOf } from './elements/format.ts'
 import { usePolling } from './elements/polling.ts'
 import { displayKey, type StoredKey, toPath } from './keys/key-path.ts'
-import { type Act, Button, QueueGroups, QueueSchedules } from './queue-parts.tsx'
+import { type Act, QueueGroups, QueueSchedules } from './queue-parts.tsx'
 import type { ConsoleSession, ViewProps } from './session/session.ts'
 
 const jobsPerPage = 20

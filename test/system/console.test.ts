@@ -1,8 +1,10 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
+
 import { t } from 'tap'
 import { tupleKey } from '../../lib/client/tuple-key.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
+import { declareIndex } from '../helpers/client/declare-index.ts'
 import { RealCluster } from '../helpers/cluster/real-cluster.ts'
 
 const options = { skip: chromiumFile === null ? 'no Chromium here' : false }
@@ -94,6 +96,36 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.click('1 delayed')
   await page.click('Run now')
   await page.shows('2 waiting')
+
+  await page.click('Collections')
+  await page.shows('There is no collection')
+  const ticketOf = (at: number): string => JSON.stringify({ title: `ticket ${at}`, room: String(at % 2), rank: at })
+  await Promise.all(Array.from({ length: 22 }, (_, at) => db.put(`t/acme/tickets/${100 + at}`, ticketOf(at))))
+  await declareIndex(db, 't/*/tickets/', ['room', '-rank'])
+  await page.evaluate("location.hash = '#/keys/in/t/acme/tickets/'")
+  await page.click('Show as a table')
+  await page.click('Next page')
+  await page.shows('title\troom\trank\n120\tticket 20')
+  await page.evaluate("document.querySelector('[type=checkbox]').click()")
+  await page.click('Next page')
+  await page.shows('rank\n101\tticket 1')
+  await page.click('t/*/tickets/')
+  await page.click('t/acme/tickets/')
+  await page.click('room, -rank')
+  await page.shows('22 records')
+  await page.evaluate(`(input => {
+    input.value = '1'
+    input.dispatchEvent(new Event('input'))
+  })(document.querySelector('.filter input'))`)
+  await page.click('Filter')
+  await page.click('room = "1"')
+  await page.shows('room\trank\ttitle\n121\t"1"\t21\tticket 21')
+  await page.click('121')
+  await page.shows('Created at')
+  await page.evaluate('history.back(); window.confirm = () => true')
+  await page.shows('11 records with room = "1"')
+  await page.click('Drop')
+  await page.shows('These keys have no index')
 
   await db.quotas.set('config/', { maxKeys: 5 })
   await page.click('Quotas')

@@ -37,6 +37,14 @@ export function Table({ columns, children }: { readonly columns: string[]; reado
   )
 }
 
+export function Button({ text, click }: { readonly text: string; readonly click: () => void }) {
+  return (
+    <button type="button" class="plain" onClick={click}>
+      {text}
+    </button>
+  )
+}
+
 export function NamespaceInput({ changed }: { readonly changed: (namespace: string) => void }) {
   return (
     <input

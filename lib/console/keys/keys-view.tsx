@@ -1,7 +1,9 @@
 // Browses the keys by prefix, searches them, and shows changes as they happen.
+
 import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
+import { CollectionLink } from '../collections/collection-link.tsx'
 import { Fault } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
@@ -61,6 +63,7 @@ function TableDirectory({ session, prefix }: FolderProps) {
           <input name="name" placeholder="new key" aria-label="New key" required />
           <button class="plain">Open</button>
         </form>
+        <CollectionLink db={session.db} prefix={prefix} />
       </div>
       <Fault text={fault} variant="card" />
       {search !== '' ? (

@@ -1,0 +1,121 @@
+// The indexes of one collection with their state, size and last use. It also drops and rebuilds them.
+import { useState } from 'preact/hooks'
+import { formatSize } from '../../base/size-text.ts'
+import { errorText } from '../../base/usage-error.ts'
+import {
+  type AdminStore,
+  countBuildKeys,
+  isIndexInUse,
+  type ListedIndex,
+  requestDrop,
+  requestRebuild
+} from '../../collection/admin/index-admin.ts'
+import {
+  collectionText,
+  definitionText,
+  lastUseText,
+  problemTexts,
+  stateText
+} from '../../collection/admin/index-text.ts'
+import { Button, Fault, Table } from '../elements/components.tsx'
+import { formatNumber } from '../elements/format.ts'
+import { usePolling } from '../elements/polling.ts'
+import { addressOf } from './selection.ts'
+
+interface IndexTableProps {
+  readonly db: AdminStore
+  readonly indexes: readonly ListedIndex[]
+  readonly namespace: string
+  readonly changed: () => void
+}
+
+export function IndexTable({ db, indexes, namespace, changed }: IndexTableProps) {
+  const [fault, setFault] = useState<string | null>(null)
+  const building = indexes.find(({ state }) => state === 'building')
+  // A count visits every key, so it is repeated far less often than the list.
+  const { data } = usePolling(async () => building && countBuildKeys(db, building), 60_000, [building?.id])
+  const act = (question: string, work: () => Promise<unknown>): void => {
+    if (!confirm(question)) return
+    work()
+      .then(
+        () => setFault(null),
+        (reason: unknown) => setFault(errorText(reason))
+      )
+      .finally(changed)
+  }
+  return (
+    <>
+      <Fault text={fault} />
+      <div class="wide indexes">
+        <Table columns={['Index', 'Id', 'State', 'Entries', 'Size', 'Last used', '']}>
+          {indexes.map(index => (
+            <tr key={index.id}>
+              <td>
+                <a href={addressOf({ collection: collectionText(index), namespace, indexId: index.id })}>
+                  {definitionText(index)}
+                </a>
+              </td>
+              <td>{index.id}</td>
+              <StateCell index={index} totalKeys={data ?? null} />
+              <td>{formatNumber(index.entries)}</td>
+              <td>{formatSize(index.bytes)}</td>
+              <td>{lastUseText(index)}</td>
+              <td>
+                {index.state !== 'dropping' && (
+                  <>
+                    <Button
+                      text="Rebuild"
+                      click={() => act(rebuildQuestion(index), () => requestRebuild(db, index.id))}
+                    />{' '}
+                    <Button
+                      text="Drop"
+                      click={() => act(dropQuestion(index), () => requestDrop(db, index.id, isIndexInUse(index)))}
+                    />
+                  </>
+                )}
+              </td>
+            </tr>
+          ))}
+        </Table>
+      </div>
+      {indexes.some(index => problemTexts(index).length > 0) && (
+        <p class="quiet">
+          <code>stretto index check</code> names the duplicates and oversized records.
+        </p>
+      )}
+    </>
+  )
+}
+
+function StateCell({ index, totalKeys }: { readonly index: ListedIndex; readonly totalKeys: number | null }) {
+  const { state, visitedKeys } = index
+  return (
+    <td>
+      <div class={state === 'damaged' ? 'bad' : undefined}>{stateText(index, totalKeys)}</div>
+      {state === 'building' && totalKeys !== null && (
+        <progress aria-label="Progress of the build" value={visitedKeys} max={totalKeys} />
+      )}
+      {problemTexts(index).map(text => (
+        <div key={text} class="warn">
+          {text}
+        </div>
+      ))}
+    </td>
+  )
+}
+
+function nameOf(index: ListedIndex): string {
+  return `index ${index.id} of ${collectionText(index)} (${definitionText(index)})`
+}
+
+function rebuildQuestion(index: ListedIndex): string {
+  const risk = index.isUnique ? ', and it can miss duplicates' : ''
+  return `Rebuild ${nameOf(index)}? Until the build ends, its queries wait${risk}.`
+}
+
+function dropQuestion(index: ListedIndex): string {
+  const use = isIndexInUse(index)
+    ? ' It was used within the last hour, and an application that uses it declares it again.'
+    : ''
+  return `Drop ${nameOf(index)}? Its records stay${index.isUnique ? ', but duplicates are no longer refused' : ''}.${use}`
+}

@@ -1,0 +1,54 @@
+// Lets the operator choose one of the namespaces that share the indexes of a pattern.
+import { listFolder } from '../../client/read/key-tree.ts'
+import type { AdminStore } from '../../collection/admin/index-admin.ts'
+import { patternText } from '../../collection/admin/patterns.ts'
+import { Fault } from '../elements/components.tsx'
+import { usePolling } from '../elements/polling.ts'
+import { addressOf, type TableSelection } from './selection.ts'
+
+const suggestionsMax = 30
+
+interface NamespaceChoiceProps {
+  readonly db: AdminStore
+  readonly pattern: readonly Uint8Array[]
+  readonly selection: TableSelection
+}
+
+export function NamespaceChoice({ db, pattern, selection }: NamespaceChoiceProps) {
+  const parts = pattern.map(part => patternText([part]))
+  const { data, error } = usePolling(() => suggest(db, parts[0]!, parts.slice(1)), 60_000, [db])
+  const open = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const namespace = new FormData(event.currentTarget as HTMLFormElement).get('namespace') as string
+    location.hash = addressOf({ ...selection, namespace })
+  }
+  return (
+    <section class="card">
+      <h2>Choose a namespace</h2>
+      <form class="tools" onSubmit={open}>
+        <input type="search" name="namespace" aria-label="Namespace" placeholder={parts.join('NAME')} required />
+        <button>Open</button>
+      </form>
+      <Fault text={selection.namespace === '' ? error : `${selection.namespace} does not match ${parts.join('*')}`} />
+      <p class="names">
+        {data?.slice(0, suggestionsMax).map(namespace => (
+          <a key={namespace} href={addressOf({ ...selection, namespace })}>
+            {namespace}
+          </a>
+        ))}
+        {data !== null && data.length > suggestionsMax && <span class="quiet">and more</span>}
+      </p>
+    </section>
+  )
+}
+
+/** Replaces each star with the first folders that exist in its place. */
+async function suggest(db: AdminStore, prefix: string, [part, ...rest]: readonly string[]): Promise<string[]> {
+  if (part === undefined) return [prefix]
+  const found: string[] = []
+  for (const item of (await listFolder(db, prefix, { itemsMax: suggestionsMax + 1 })).items) {
+    if (item.kind === 'folder' && found.length <= suggestionsMax)
+      found.push(...(await suggest(db, item.prefix + part.slice(1), rest)))
+  }
+  return found
+}
