@@ -33,7 +33,7 @@ const actions: Actions<IndexOptions> = {
         const read = (): Promise<ListedIndex[]> => readIndexes(db, id)
         const indexes = await (options.wait === true ? waitForBuilds(db, read) : read())
         await printIndexes(db, indexes, options)
-        if (options.wait === true) indexes.filter(({ state }) => state === 'damaged').forEach(refuseUnlessReady)
+        if (options.wait === true) indexes.filter(({ state }) => state === 'invalid').forEach(refuseUnlessReady)
       }
     }
   },

@@ -43,7 +43,7 @@ export async function checkIndexes(
   if (indexes.length > 1)
     for (const { id, state } of unchecked) process.stderr.write(`index ${id}: not checked, because it is ${state}\n`)
   if (total > 0) throw new CommandError(exitCode.failed, `${problemsText(total)} found: ${[...advice].join('; ')}`)
-  const worst = unchecked.find(({ state }) => state === 'damaged') ?? unchecked[0]
+  const worst = unchecked.find(({ state }) => state === 'invalid') ?? unchecked[0]
   if (worst !== undefined) refuseUnlessReady(worst)
 }
 

@@ -39,8 +39,8 @@ export async function findIndex(db: AdminStore, id: number): Promise<ListedIndex
 /** @throws CommandError */
 export function refuseUnlessReady({ id, state }: ListedIndex): void {
   if (state === 'dropping') throw new CommandError(exitCode.notFound, `index ${id} has been dropped`)
-  if (state === 'damaged')
-    throw new CommandError(exitCode.failed, `index ${id} is damaged: run 'stretto index rebuild ${id}'`)
+  if (state === 'invalid')
+    throw new CommandError(exitCode.failed, `index ${id} is invalid: run 'stretto index rebuild ${id}'`)
   if (state === 'building')
     throw new CommandError(
       exitCode.unavailable,

@@ -91,7 +91,7 @@ function StateCell({ index, totalKeys }: { readonly index: ListedIndex; readonly
   const { state, visitedKeys } = index
   return (
     <td>
-      <div class={state === 'damaged' ? 'bad' : undefined}>{stateText(index, totalKeys)}</div>
+      <div class={state === 'invalid' ? 'bad' : undefined}>{stateText(index, totalKeys)}</div>
       {state === 'building' && totalKeys !== null && (
         <progress aria-label="Progress of the build" value={visitedKeys} max={totalKeys} />
       )}

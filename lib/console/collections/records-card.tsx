@@ -74,7 +74,7 @@ function show(selection: TableSelection, change: Partial<TableSelection>): void 
 function obstacleOf(index: ListedIndex | undefined, { indexId, filter }: TableSelection): string | null {
   if (index === undefined) return `Index ${indexId} has been dropped or rebuilt. Choose another order.`
   if (index.state === 'building') return 'This index is being built. Its records appear here when it is ready.'
-  if (index.state === 'damaged') return 'This index is damaged, and answers no query until you rebuild it.'
+  if (index.state === 'invalid') return 'This index is invalid, and answers no query until you rebuild it.'
   const open = index.fields.slice(filter.values.length)
   if (!open.some(({ path }) => path.includes(null))) return null
   return `Enter a value for ${fieldName(open[0]!)}, because this index has an entry for each element of an array.`

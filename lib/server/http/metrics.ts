@@ -190,7 +190,7 @@ const quotas: readonly GaugeOf<QuotaState>[] = [
 const indexes: readonly GaugeOf<DeclaredIndex>[] = [
   ['index_entries', 'Number of entries of an index.', ({ entries }) => entries],
   ['index_bytes', 'Size of these entries.', ({ bytes }) => bytes],
-  ['index_not_ready', '1 while an index is being built or is damaged.', ({ state }) => (state === 'ready' ? 0 : 1)],
+  ['index_not_ready', '1 while an index is being built or is invalid.', ({ state }) => (state === 'ready' ? 0 : 1)],
   ['index_duplicates', 'Values of a unique index that several records have.', ({ duplicates }) => duplicates],
   ['index_oversized_records', 'Records that exceed the limits of an index.', ({ oversized }) => oversized]
 ]

@@ -32,8 +32,8 @@ export const state: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/node/apply/applier.ts',
-        find: 'const blocks = found.filter(block => lastIndexOf(block) <= this.#commit)',
-        replace: 'const blocks = found'
+        find: 'this.#waiting = found.filter(block => lastIndexOf(block) <= this.#commit)',
+        replace: 'this.#waiting = [...found]'
       }
     ],
     by: { faults: commonFaults }

@@ -8,8 +8,8 @@ import { malformedError, readBytesOrNull, readKey, readList, readNumber } from '
 
 export const indexInspectionOp = { indexes: 11, indexCheck: 12 } as const
 
-/** An index is `damaged` once the only replica could not read a row that it needed. It then has to be built again. */
-const indexStates = ['building', 'ready', 'dropping', 'damaged'] as const
+/** An index is `invalid` once the only replica could not read a row that it needed. It then has to be built again. */
+const indexStates = ['building', 'ready', 'dropping', 'invalid'] as const
 const findingKinds = ['duplicate', 'oversized', 'missing', 'stale'] as const
 
 export type IndexState = (typeof indexStates)[number]

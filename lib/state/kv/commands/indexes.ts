@@ -119,5 +119,5 @@ function existingIndex(id: number, { table }: Staging): DeclaredIndex {
 export function stepUnfinishedIndex(staging: Staging): void {
   const { table } = staging
   const index = table.indexes.unfinished
-  if (index !== null) staging.updateOrMarkDamaged([index], update => stepIndex(table, index, update, staging.changes))
+  if (index !== null) staging.updateOrMarkInvalid([index], update => stepIndex(table, index, update, staging.changes))
 }

@@ -147,12 +147,12 @@ export class Staging {
   }
 
   /** An expiry must succeed even without a row of the only copy. The indexes that need that row can then be wrong. */
-  updateOrMarkDamaged(indexes: readonly DeclaredIndex[], run: (update: IndexUpdate) => void): void {
+  updateOrMarkInvalid(indexes: readonly DeclaredIndex[], run: (update: IndexUpdate) => void): void {
     try {
       run(this.beginIndexUpdate())
     } catch (error) {
       if (!this.deletesLostRows) throw error
-      for (const index of indexes) this.table.indexes.markDamaged(index)
+      for (const index of indexes) this.table.indexes.markInvalid(index)
     }
   }
 
@@ -186,7 +186,7 @@ export class Staging {
     } catch (error) {
       if (!this.deletesLostRows) throw error
       entry = lostEntry(key, leaseId)
-      for (const index of this.table.indexes.covering(key)) this.table.indexes.markDamaged(index)
+      for (const index of this.table.indexes.covering(key)) this.table.indexes.markInvalid(index)
     }
     assert(entry !== null, 'a key attached to a lease exists')
     return entry
@@ -334,7 +334,7 @@ export class Staging {
     // The end of a lease never gets here, because it leaves its other keys to the next record.
     if (update.isFull && this.changes.size >= pagedDeletionKeysMax) throw tooManyEntriesRefusal()
     const value = version.deleted ? null : version.value
-    this.updateOrMarkDamaged(indexes, () => update.follow(indexes, key, unlessDeleted(known), value))
+    this.updateOrMarkInvalid(indexes, () => update.follow(indexes, key, unlessDeleted(known), value))
     if (update.refusal !== null) throw update.refusal
   }
 

@@ -20,7 +20,7 @@ import {
 import { IndexRule, type RecordEntries } from './index-rule.ts'
 import { endOfTerm } from './term.ts'
 
-/** The stored form of an index is [id, definition, position | null, is dropped, is damaged], and then these numbers. */
+/** The stored form of an index is [id, definition, position | null, is dropped, is invalid], and then these numbers. */
 const storedNumbers = [
   'stepWork',
   'declaredRevision',
@@ -47,7 +47,7 @@ export class DeclaredIndex {
   /** The build or the drop has visited the keys from this one on. Null when a build is complete. */
   position: string | null
   isDropped = false
-  isDamaged = false
+  isInvalid = false
   stepWork = 0
   declaredRevision = 0
   /** The index is exact from this revision on. */
@@ -73,20 +73,20 @@ export class DeclaredIndex {
   }
 
   static load(stored: MsgpackValue): DeclaredIndex {
-    const [id, definition, position, isDropped, isDamaged, ...numbers] = stored as StoredIndex
+    const [id, definition, position, isDropped, isInvalid, ...numbers] = stored as StoredIndex
     const index = new DeclaredIndex(id, new IndexRule(definition))
     for (const [at, name] of storedNumbers.entries()) index[name] = numbers[at]!
-    return Object.assign(index, { position: position && keyText(position), isDropped, isDamaged })
+    return Object.assign(index, { position: position && keyText(position), isDropped, isInvalid })
   }
 
   pack(): StoredIndex {
     const position = this.position === null ? null : keyBytes(this.position)
     const numbers = storedNumbers.map(name => this[name])
-    return [this.id, keyBytes(this.rule.identity), position, this.isDropped, this.isDamaged, ...numbers]
+    return [this.id, keyBytes(this.rule.identity), position, this.isDropped, this.isInvalid, ...numbers]
   }
 
   get state(): IndexState {
-    if (this.isDamaged) return 'damaged'
+    if (this.isInvalid) return 'invalid'
     if (this.isDropped) return 'dropping'
     return this.position === null ? 'ready' : 'building'
   }

@@ -100,7 +100,7 @@ export class IndexTable {
 
   /** The index answers no query and gets no entry from now on, and steps delete its keys. */
   drop(index: DeclaredIndex): void {
-    Object.assign(index, { isDropped: true, isDamaged: false, position: index.hiddenRange.to, visitedKeys: 0 })
+    Object.assign(index, { isDropped: true, isInvalid: false, position: index.hiddenRange.to, visitedKeys: 0 })
     this.#setAll(this.#all)
     this.onEnd?.()
   }
@@ -114,9 +114,9 @@ export class IndexTable {
     return successor
   }
 
-  /** Writes still change a damaged index, so that it keeps refusing the duplicates that it knows. */
-  markDamaged(index: DeclaredIndex): void {
-    index.isDamaged = true
+  /** Writes still change an invalid index, so that it keeps refusing the duplicates that it knows. */
+  markInvalid(index: DeclaredIndex): void {
+    index.isInvalid = true
     this.#setAll(this.#all)
     this.onEnd?.()
   }
@@ -141,7 +141,7 @@ export class IndexTable {
   #setAll(all: readonly DeclaredIndex[]): void {
     const declared = all.filter(({ isDropped }) => !isDropped)
     // The lost rows of a dropped index must not make writes fail.
-    const followed = all.filter(({ isDropped, isDamaged }) => !(isDropped && isDamaged))
+    const followed = all.filter(({ isDropped, isInvalid }) => !(isDropped && isInvalid))
     this.#all = all
     this.#byIdentity = new Map(declared.map(index => [index.rule.identity, index]))
     this.#byFirstByte = Array.from({ length: 256 }, (_, byte) =>

@@ -63,14 +63,14 @@ function beginSearch(parts: ScanParts, query: IndexQuery): IndexSearch | IndexAn
   const revision = query.atRevision || table.revision
   const index = table.indexes.find(query.definition)
   if (index === undefined) return { kind: 'undeclared' }
-  if (index.state === 'damaged') throw damagedError(index)
+  if (index.state === 'invalid') throw invalidIndexError(index)
   if (index.state === 'building') return { kind: 'building', visitedKeys: index.visitedKeys }
   if (revision < index.readyRevision) return { kind: 'too-early', readyRevision: index.readyRevision }
   return new IndexSearch(new RevisionReader(parts, revision), index, query)
 }
 
 /** The code is not CORRUPT, because no repair of this node's files would help. */
-function damagedError({ label, id }: DeclaredIndex): StrettoError {
+function invalidIndexError({ label, id }: DeclaredIndex): StrettoError {
   const advice = `salvage or restore the data if it is still corrupt, and otherwise run \`stretto index rebuild ${id}\``
   return new StrettoError('CONDITION_FAILED', `${label} may be wrong, because rows were lost: ${advice}`)
 }
@@ -161,7 +161,7 @@ class IndexSearch {
     }
     let bytes = 0
     const examine = (record: Version | null, at: number): boolean => {
-      if (record === null) throw damagedError(index)
+      if (record === null) throw invalidIndexError(index)
       bytes += record.length
       const mayMatch = at === examinedRecordsMax || bytes > examinedBytesMax || this.#wouldMatch(record)
       if (!mayMatch) return true
@@ -218,7 +218,7 @@ class IndexSearch {
         this.#entries.push(
           packEntry({ key: keyBytes(key), value, createRevision: 0, modRevision: 0, version: 0, leaseId: 0 })
         )
-      else if (record === null) throw damagedError(this.#index)
+      else if (record === null) throw invalidIndexError(this.#index)
       else this.#entries.push(packVersion(record, keyBytes(key), this.#isKnown(position, record)))
       this.#bytes += key.length + (value ?? record!).length
       return this.#bytes < answerRecordBytesMax

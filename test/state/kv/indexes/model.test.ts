@@ -80,13 +80,13 @@ const query = fc
     index: fc.constantFrom(...indexes),
     values: fc.array(value, { maxLength: 1 }),
     bounds: fc.oneof(
-      fc.constant([]),
+      fc.constant<never[]>([]),
       fc.array(fc.record({ relation: fc.constantFrom(...boundRelations), value: short }), { maxLength: 2 })
     ),
     limit: fc.nat(3),
     reverse: fc.boolean(),
     back: fc.oneof(fc.constant(0), fc.nat(8)),
-    pending: fc.oneof(fc.constant([]), changes)
+    pending: fc.oneof(fc.constant<never[]>([]), changes)
   })
   .filter(
     ({ index: { fields }, values, bounds }) =>
