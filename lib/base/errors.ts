@@ -168,6 +168,10 @@ export function asStrettoError(error: unknown): StrettoError {
   throw error
 }
 
+export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
+  return error instanceof StrettoError && codes.includes(error.code)
+}
+
 /** @throws StrettoError BAD_REQUEST */
 export function refuseInput(text: string, details?: ErrorDetails): never {
   throw new StrettoError('BAD_REQUEST', text, details)

@@ -20,8 +20,8 @@ import {
   type UniqueValues
 } from './query/query-options.ts'
 import {
+  type IndexSelection,
   type QueryTarget,
-  type Selection,
   selectCount,
   selectList,
   selectPage,
@@ -83,6 +83,7 @@ export interface UniqueIndex<V, Filter = IndexFilter, Values = UniqueValues> ext
   joinTransaction(attempt: TransactionAttempt): UniqueIndexTransaction<V, Filter, Values>
 }
 
+/** Validates and sends the queries of one index. Its `get` refuses an index that is not unique. */
 export class IndexQueries<V> implements UniqueIndex<V> {
   readonly #target: QueryTarget
 
@@ -141,7 +142,7 @@ export class IndexQueries<V> implements UniqueIndex<V> {
     rejectUnknownOptions(options, names)
   }
 
-  #read(selection: Selection, options: IndexReadOptions): Promise<QueryResult> {
+  #read(selection: IndexSelection, options: IndexReadOptions): Promise<QueryResult> {
     return readResult(this.#target, selection, termsOf(this.#target, options))
   }
 }

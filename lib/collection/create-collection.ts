@@ -42,7 +42,7 @@ type IndexesByName<V, Indexes, Unique> = {
 type CollectionHome = Pick<Store<unknown>, 'sub'>
 
 /** Options that are absent, or whose type is not inferred, have an index signature. */
-type Inferred<Indexes> = string extends keyof Indexes ? Record<never, never> : Indexes
+type Inferred<Indexes> = string extends keyof Indexes ? object : Indexes
 
 /** The type of `createCollection`: the schema gives the type of the records, and the options those of the queries. */
 export type CreateCollection = <
@@ -71,7 +71,7 @@ export type CreateCollection = <
  * @param prefix - Added to every key, as in `db.sub`.
  * @param described - The schema of the records, or `json`.
  * @example
- * const accounts = createCollection(db, 'accounts/', 'json', { indexes: { plan: ['plan'] }, unique: { email: ['email'] } })
+ * const accounts = createCollection(db, 'accounts/', 'json', { unique: { email: ['email'] } })
  */
 export const createCollection = ((
   db: CollectionHome,

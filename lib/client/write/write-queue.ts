@@ -96,7 +96,9 @@ class QueuedWrites extends CallBatch<PendingWrite> {
 
   protected override timeoutError(): StrettoError {
     const { connections, env } = this.context
-    const isHeldUp = connections.active === null || this.#queue.holdsBack(this.terms) || this.calls[0]?.isHeld
+    if (this.calls[0]?.isHeld)
+      return this.backoff.timeoutError('not-applied', ', waiting for the declaration of a unique index')
+    const isHeldUp = connections.active === null || this.#queue.holdsBack(this.terms)
     return (isHeldUp ? null : this.lane.flow.overloadError(env.now())) ?? super.timeoutError()
   }
 
@@ -158,7 +160,7 @@ export class WriteQueue implements WriteOwner {
     if (this.#joinable?.joins(terms, write.bytes) !== true) this.#joinable = this.#open(terms)
     this.#joinable.add(write)
     this.#joinable.timedSince = terms.calledAt
-    const waits = write.namespace?.hooks?.flatMap(hook => hook.beforeWrite(write) ?? [])
+    const waits = write.namespace?.hooks?.flatMap(hook => hook.beforeWrite(write, terms.deadline) ?? [])
     if (waits?.length) void this.#hold(write, waits)
   }
 

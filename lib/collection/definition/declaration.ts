@@ -8,36 +8,48 @@ import { packIndexCommand, redeclareAfterMs, stepWorkDefault } from '../../proto
 import type { ParsedIndex } from './parse-indexes.ts'
 
 /** For this long after a failure, calls get the same error, and send no further declaration. */
-export const retryAfterFailureMs = 1_000
+export const retryAfterFailureMs = 250
 /** This is four times the indexes that a cluster can have. A forgotten index is only declared once more. */
 export const declarationsMax = 1_024
+
+/** A call that needs an index. */
+export interface DeclarationWaiter {
+  readonly isWanted: () => boolean
+  /** In milliseconds of the Env's clock. */
+  readonly deadline: number
+  /** The call waits only until the rise of the machine version has been delayed for this long. */
+  readonly patienceMs: number
+}
 
 interface Failure {
   readonly error: StrettoError
   readonly namespace: Uint8Array
 }
 
-const declarationsByClient = new WeakMap<SessionClient, Map<string, Declaration>>()
+const declarationsByClient = new WeakMap<SessionClient, Map<string, IndexDeclaration>>()
 
-export function declarationOf(session: SessionClient, { identity, definition }: ParsedIndex): Declaration {
+export function declarationOf(session: SessionClient, { identity, definition }: ParsedIndex): IndexDeclaration {
   let declarations = declarationsByClient.get(session)
   if (declarations === undefined) declarationsByClient.set(session, (declarations = new Map()))
   let declaration = declarations.get(identity)
   if (declaration === undefined) {
     if (declarations.size === declarationsMax) declarations.delete(declarations.keys().next().value!)
-    declarations.set(identity, (declaration = new Declaration(session, new Uint8Array(definition))))
+    declarations.set(identity, (declaration = new IndexDeclaration(session, new Uint8Array(definition))))
   }
   return declaration
 }
 
-export class Declaration {
+/** Sends one declaration at a time, and remembers its outcome until the next one is due. */
+export class IndexDeclaration {
   /** The cluster that has confirmed the index. Each confirmation is a new object. */
   confirmation: { readonly clusterId: string | null } | null = null
   readonly #session: SessionClient
   readonly #definition: Uint8Array
-  #running: Promise<Failure | null> | null = null
+  #running: Promise<void> | null = null
   #failure: Failure | null = null
   #dueAt = -Infinity
+  /** Since when the leader has been unable to raise the machine version for a reason that may pass. */
+  #delayedSince: number | null = null
 
   constructor(session: SessionClient, definition: Uint8Array) {
     this.#session = session
@@ -55,16 +67,27 @@ export class Declaration {
   }
 
   /** Waits until the index is declared, or no longer wanted. Returns the error if it cannot be declared. */
-  async confirm(namespace: Uint8Array, isWanted: () => boolean): Promise<StrettoError | null> {
-    let failure = this.#now < this.#dueAt ? this.#failure : null
-    while (!this.isConfirmed && isWanted()) {
-      if (failure !== null && isFinal(failure, namespace)) return failure.error
-      failure = await this.#declare(namespace)
+  async confirm(namespace: Uint8Array, waiter: DeclarationWaiter): Promise<StrettoError | null> {
+    const { env } = this.#session.context
+    while (!this.isConfirmed && waiter.isWanted()) {
+      const failure = this.#now < this.#dueAt ? this.#failure : null
+      if (failure === null || !concerns(failure, namespace)) await this.#declare(namespace)
+      else if (this.#mayOutwaitDelay(waiter))
+        await new Promise<void>(resolve => env.after(retryAfterFailureMs, resolve))
+      else return failure.error
     }
     return null
   }
 
-  #declare(namespace: Uint8Array): Promise<Failure | null> {
+  /** A call gives up before its deadline, so that its error names the cause of the delay. */
+  #mayOutwaitDelay({ deadline, patienceMs }: DeclarationWaiter): boolean {
+    const now = this.#session.context.env.now()
+    return (
+      this.#delayedSince !== null && now + 2 * retryAfterFailureMs < Math.min(deadline, this.#delayedSince + patienceMs)
+    )
+  }
+
+  #declare(namespace: Uint8Array): Promise<void> {
     const definition = this.#definition
     this.#running ??= this.#session
       .sendDeclaration({
@@ -74,20 +97,21 @@ export class Declaration {
         contentBytes: definition.length + namespace.length
       })
       .then(
-        () => this.#finish(null),
-        (error: StrettoError) => this.#finish({ error, namespace })
+        () => this.#finish(null, namespace),
+        (error: StrettoError) => this.#finish(error, namespace)
       )
     return this.#running
   }
 
-  #finish(failure: Failure | null): Failure | null {
+  #finish(error: StrettoError | null, namespace: Uint8Array): void {
+    const delay = error && delayError(error)
     this.#running = null
-    this.#failure = failure
-    this.#dueAt = this.#now + (failure === null ? redeclareAfterMs : retryAfterFailureMs)
-    if (failure === null) this.confirmation = { clusterId: this.#session.clusterId }
+    this.#failure = error && { error: delay ?? error, namespace }
+    this.#dueAt = this.#now + (error === null ? redeclareAfterMs : retryAfterFailureMs)
+    this.#delayedSince = delay && (this.#delayedSince ?? this.#session.context.env.now())
+    if (error === null) this.confirmation = { clusterId: this.#session.clusterId }
     // An index that exists is never refused for good, so this one has been dropped.
-    else if (!failure.error.retryable) this.confirmation = null
-    return failure
+    else if (!error.retryable) this.confirmation = null
   }
 
   get #now(): number {
@@ -96,7 +120,7 @@ export class Declaration {
 }
 
 /** A call may have more time than a declaration, and a user may have permissions for only some of the namespaces. */
-function isFinal(failure: Failure, namespace: Uint8Array): boolean {
+function concerns(failure: Failure, namespace: Uint8Array): boolean {
   const { code } = failure.error
   return code === 'PERMISSION_DENIED' ? equalBytes(failure.namespace, namespace) : code !== 'TIMED_OUT'
 }
@@ -104,9 +128,18 @@ function isFinal(failure: Failure, namespace: Uint8Array): boolean {
 /** Returns an error that says what to do if the nodes are too old for indexes; null for any other cause. */
 export function upgradeError(cause: unknown): StrettoError | null {
   if (!(cause instanceof StrettoError) || cause.code !== 'BAD_REQUEST') return null
-  if (!/(command|request) that this version does not know|needs machine version/.test(cause.message)) return null
+  if (!/(command|request) that this version does not know|supports only up to/.test(cause.message)) return null
   const advice = 'upgrade stretto in one deploy, and add indexes in the next'
   return new StrettoError('BAD_REQUEST', `indexes need stretto 0.5.0 on every node: ${advice} (${cause.message})`, {
     cause
   })
+}
+
+/** Returns a retryable error if the machine version cannot rise now, although no member is known to be too old. */
+function delayError(cause: StrettoError): StrettoError | null {
+  if (!cause.message.startsWith('the call needs machine version') || upgradeError(cause) !== null) return null
+  const advice = cause.message.includes('is unreachable')
+    ? '; start that member, remove it, or run `stretto upgrade --force`'
+    : ''
+  return new StrettoError('UNAVAILABLE', cause.message + advice, { fate: 'not-applied', cause })
 }

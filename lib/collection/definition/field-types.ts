@@ -8,7 +8,7 @@ export type FieldPath = readonly (string | readonly [])[]
 
 type Join<Path extends string, Name extends string> = Path extends '' ? Name : `${Path}.${Name}`
 
-/** The paths of all plain values in `V`. Below five levels, and below a value of unknown type, every path is allowed. */
+/** The paths of all plain values in `V`. Below five levels, and below an unknown type, every path is allowed. */
 export type PathOf<V, Path extends string = '', Depth extends 0[] = []> = unknown extends V
   ? AnyPathFrom<Path>
   : V extends PlainValue | undefined

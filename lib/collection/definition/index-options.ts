@@ -16,10 +16,10 @@ export interface FieldOptions<Path extends string = string> {
   readonly default?: PlainValue | undefined
 }
 
-export type Field<Path extends string = string> = Path | `-${Path}` | FieldPath | FieldOptions<Path>
+type Field<Path extends string = string> = Path | `-${Path}` | FieldPath | FieldOptions<Path>
 
 /** The values of a field in `only`. */
-export type Condition<Value = PlainValue> =
+type Condition<Value = PlainValue> =
   | Value
   | readonly Value[]
   | { readonly values: readonly Value[]; readonly default?: Value; readonly ignoreCase?: boolean }
@@ -58,7 +58,7 @@ export type CheckedIndexes<V, In, Indexes> = {
 }
 
 type IndexMistake<V, In, Index> =
-  | (FieldsOf<Index> extends readonly (infer Each)[] ? FieldMistake<V, In, Each> : never)
+  | FieldMistake<V, In, Extract<FieldsOf<Index>, readonly unknown[]>[number]>
   | (Index extends { readonly only: infer Only }
       ? { [Path in keyof Only & string]: ConditionMistake<V, In, Path, Only[Path]> }[keyof Only & string]
       : never)

@@ -4,8 +4,8 @@ import type { Key } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
 import type { StoredEntry } from '../../protocol/kv/queries.ts'
 import { decodeRecords } from '../query/decode-result.ts'
-import type { QueryTarget, Selection } from '../query/selection.ts'
-import { type ResultReader, type SharedQuery, type StoredResult, sharedQueryOf } from './shared-query.ts'
+import type { IndexSelection, QueryTarget } from '../query/selection.ts'
+import { type ResultReader, type SharedQuery, type SharedResult, sharedQueryOf } from './shared-query.ts'
 
 /** The whole result of a live query at one revision. */
 export interface LiveResult<V> {
@@ -20,11 +20,12 @@ export interface LiveResult<V> {
 /** The current result of a query, and each later one. It ends with `return` (as by `break`), its signal or an error. */
 export interface LiveQuery<V> extends AsyncItems<LiveResult<V>> {}
 
+/** The iterator that `live` returns. */
 export class LiveReader<V> extends QueuedIterator implements ResultReader, LiveQuery<V> {
   readonly target: QueryTarget
   #skipsUndecodable = false
   #query: SharedQuery | null = null
-  #unread: StoredResult | null = null
+  #unread: SharedResult | null = null
   /** The records of the last result that was taken; null before the first. */
   #records: readonly StoredEntry[] | null = null
   /** Their entries at the same positions. Each reader has its own, because its consumer may change them. */
@@ -35,14 +36,14 @@ export class LiveReader<V> extends QueuedIterator implements ResultReader, LiveQ
     this.target = target
   }
 
-  start(selection: Selection): void {
+  start(selection: IndexSelection): void {
     if (!this.listenToSignal()) return
     this.#skipsUndecodable = selection.skipsUndecodable
     this.#query = sharedQueryOf(this.target, selection)
     this.#query.join(this)
   }
 
-  show(result: StoredResult): void {
+  show(result: SharedResult): void {
     const { records } = result
     const isSame = this.#records?.length === records.length && this.#records.every((each, at) => each === records[at])
     this.#unread = isSame ? null : result
@@ -60,7 +61,7 @@ export class LiveReader<V> extends QueuedIterator implements ResultReader, LiveQ
     }
   }
 
-  #decode({ records, revision }: StoredResult): LiveResult<V> {
+  #decode({ records, revision }: SharedResult): LiveResult<V> {
     const undecodable = this.#skipsUndecodable ? [] : null
     const former = this.#records ?? []
     const moved = new Map<StoredEntry, Entry<V> | undefined>()

@@ -12,6 +12,7 @@ export interface ResultListener {
   watchFailed(reason: StrettoError): void
 }
 
+/** Passes the changes after the revision of an answer to a listener, without decoding them. */
 export class ResultWatch implements Subscriber {
   /** Changes are handled when they arrive, however slow the readers are. */
   readonly waitingBytes = 0

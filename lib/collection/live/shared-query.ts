@@ -1,8 +1,8 @@
 // Keeps the result of a query current for all equal live queries of one client.
 //
 // A revision that only edits shown records is applied as it arrives. After any other change, the query is sent again,
-// and a new watch continues after the revision of that answer. So no change is missed, although the old watch is ignored
-// in between.
+// and a new watch continues after the revision of that answer. So no change is missed, although the old watch is
+// ignored in between.
 import { equalBytes } from '../../base/bytes.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { toBinaryString } from '../../client/encoding.ts'
@@ -13,26 +13,26 @@ import { packIndexQuery } from '../../protocol/kv/indexes/query.ts'
 import type { StoredEntry } from '../../protocol/kv/queries.ts'
 import { changeKind } from '../../protocol/kv/watches.ts'
 import { pack } from '../../protocol/msgpack.ts'
-import type { QueryTarget, Selection } from '../query/selection.ts'
+import type { IndexSelection, QueryTarget } from '../query/selection.ts'
 import { type QueryResult, readResult, termsOf } from '../query/send-query.ts'
 import { backoffMs, pause } from '../query/wait.ts'
 import { type ResultListener, ResultWatch } from './result-watch.ts'
 
 /** A record is the same object in all results until it changes. */
-export interface StoredResult {
+export interface SharedResult {
   readonly revision: number
   readonly records: readonly StoredEntry[]
 }
 
 export interface ResultReader {
   readonly target: QueryTarget
-  show(result: StoredResult): void
+  show(result: SharedResult): void
   fail(reason: unknown): void
 }
 
 const queriesByClient = new WeakMap<SessionClient, Map<string, SharedQuery>>()
 
-export function sharedQueryOf(target: QueryTarget, selection: Selection): SharedQuery {
+export function sharedQueryOf(target: QueryTarget, selection: IndexSelection): SharedQuery {
   const { session } = target.scope
   const queries = queriesByClient.get(session) ?? new Map<string, SharedQuery>()
   const name = toBinaryString(pack(packIndexQuery({ atRevision: 0, ...selection })))
@@ -41,10 +41,11 @@ export function sharedQueryOf(target: QueryTarget, selection: Selection): Shared
   return query
 }
 
+/** A running query. It ends when its last reader leaves. */
 export class SharedQuery implements ResultListener {
   readonly #target: QueryTarget
   readonly #session: SessionClient
-  readonly #selection: Selection
+  readonly #selection: IndexSelection
   readonly #onEnd: () => void
   readonly #ending = new AbortController()
   /** For each reader, the number of the first read that begins after its call, and so reflects all earlier writes. */
@@ -62,7 +63,7 @@ export class SharedQuery implements ResultListener {
   /** There is one watch, unless the result is too large for one answer. */
   #watches: readonly ResultWatch[] = []
 
-  constructor(target: QueryTarget, selection: Selection, onEnd: () => void) {
+  constructor(target: QueryTarget, selection: IndexSelection, onEnd: () => void) {
     this.#target = target
     this.#session = target.scope.session
     this.#selection = selection
@@ -141,7 +142,7 @@ export class SharedQuery implements ResultListener {
       const result = await readResult(this.#target, this.#selection, terms, known)
       return known.length === 0 || isSameCluster() ? result : null
     } catch (error) {
-      if (error instanceof StrettoError && error.retryable && !this.#session.context.connections.refusal) return null
+      if (error instanceof StrettoError && error.retryable) return null
       throw error
     }
   }
@@ -160,7 +161,7 @@ export class SharedQuery implements ResultListener {
     this.#publish({ revision, records })
   }
 
-  #publish(result: StoredResult): void {
+  #publish(result: SharedResult): void {
     this.#records = result.records
     for (const [reader, firstRead] of this.#readers) if (firstRead <= this.#begunReads) reader.show(result)
   }

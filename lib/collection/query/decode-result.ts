@@ -5,7 +5,7 @@ import type { Key } from '../../client/encoding.ts'
 import { cursorText, type Page } from '../../client/read/page.ts'
 import { decodeOrSkip, type Entry, withoutValue } from '../../client/results.ts'
 import type { StoredEntry } from '../../protocol/kv/queries.ts'
-import type { QueryTarget, Selection } from './selection.ts'
+import type { IndexSelection, QueryTarget } from './selection.ts'
 import type { QueryResult } from './send-query.ts'
 
 /** Adds the keys of undecodable records to `skipped`. @throws StrettoError BAD_REQUEST for them if that is null */
@@ -21,7 +21,7 @@ export function decodeRecords<V>(
 
 export function decodePage<V>(
   target: QueryTarget,
-  selection: Selection,
+  selection: IndexSelection,
   { records, cursor, revision }: QueryResult
 ): Page<V> {
   const undecodable = selection.skipsUndecodable ? [] : null

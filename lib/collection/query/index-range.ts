@@ -5,7 +5,7 @@ import type { Range } from '../../client/read/range.ts'
 import type { Entry } from '../../client/results.ts'
 import { decodeRecords } from './decode-result.ts'
 import type { IndexReadOptions } from './query-options.ts'
-import type { QueryTarget, Selection } from './selection.ts'
+import type { IndexSelection, QueryTarget } from './selection.ts'
 import { type Answer, readAnswer, termsOf } from './send-query.ts'
 
 /** The records of a query in the order of their index, or in reverse. */
@@ -14,17 +14,18 @@ export interface IndexRange<V> extends Omit<Range<V>, 'timings'> {}
 /** A consumer that stops early has made the node read at most this many records in vain. */
 const recordsPerRequest = 1_000
 
+/** The iterator that `range` returns. It starts with the first `next`. */
 export class IndexRangeStream<V> extends PagedIterator<Entry<V>> implements IndexRange<V> {
   readonly undecodable: Key[] = []
   readonly #target: QueryTarget
-  readonly #selection: Selection
+  readonly #selection: IndexSelection
   readonly #options: IndexReadOptions
   readonly #ending = new AbortController()
   #previous: Answer | undefined
   #remaining: number
   #isAsking = false
 
-  constructor(target: QueryTarget, selection: Selection, options: IndexReadOptions) {
+  constructor(target: QueryTarget, selection: IndexSelection, options: IndexReadOptions) {
     super(options.signal ?? null)
     this.#target = target
     this.#selection = selection

@@ -1,5 +1,7 @@
 // Queries inside `transact`. The node answers as if the writes of the transaction were applied, and the commit compares
 // the observed entries and the returned records.
+
+import { hasCode } from '../../base/errors.ts'
 import { endOfPrefix, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
 import { rejectUnknownOptions } from '../../client/options.ts'
 import type { Page } from '../../client/read/page.ts'
@@ -18,8 +20,15 @@ import {
   pagingNames,
   type UniqueValues
 } from './query-options.ts'
-import { type QueryTarget, type Selection, selectCount, selectList, selectPage, selectUnique } from './selection.ts'
-import { hasCode, type QueryResult, type QueryTerms, readResult, termsOf } from './send-query.ts'
+import {
+  type IndexSelection,
+  type QueryTarget,
+  selectCount,
+  selectList,
+  selectPage,
+  selectUnique
+} from './selection.ts'
+import { type QueryResult, type QueryTerms, readResult, termsOf } from './send-query.ts'
 
 /** An index inside a transaction. Results include its writes, and the function runs again if a result has changed. */
 export interface IndexTransaction<V, Filter = IndexFilter> {
@@ -48,6 +57,7 @@ interface OwnWrites {
   readonly counters: Uint8Array[]
 }
 
+/** The queries of one index in one attempt of a transaction. */
 export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
   readonly #attempt: TransactionAttempt
   readonly #target: QueryTarget
@@ -78,11 +88,11 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
     return (await this.#read(selectCount(this.#target, query))).count
   }
 
-  #read(selection: Selection): Promise<QueryResult> {
+  #read(selection: IndexSelection): Promise<QueryResult> {
     return this.#attempt.calls.track(this.#query(selection))
   }
 
-  async #query(selection: Selection): Promise<QueryResult> {
+  async #query(selection: IndexSelection): Promise<QueryResult> {
     const { candidates, others, counters } = this.#ownWrites(selection)
     if (counters.length > 0) {
       const entries = (await this.#attempt.get(rawNamespace, counters)) as RawEntry[]
@@ -97,7 +107,7 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
     })
   }
 
-  #ownWrites({ namespace, values }: Selection): OwnWrites {
+  #ownWrites({ namespace, values }: IndexSelection): OwnWrites {
     const prefix = toBinaryString(namespace)
     const required = requiredScalars(this.#target.index, values)
     const own: OwnWrites = { candidates: [], others: [], counters: [] }
@@ -112,7 +122,7 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
   }
 
   /** Reads as if these keys were deleted. Few results contain one of them, so the first attempt does not send them. */
-  async #readWithout(names: readonly string[], selection: Selection, terms: QueryTerms): Promise<QueryResult> {
+  async #readWithout(names: readonly string[], selection: IndexSelection, terms: QueryTerms): Promise<QueryResult> {
     if (names.length > 0 && !selection.countOnly) {
       try {
         const result = await readResult(this.#target, selection, terms)

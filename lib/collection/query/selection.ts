@@ -15,12 +15,12 @@ export interface QueryTarget {
   readonly index: ParsedIndex
 }
 
-export interface Selection extends Omit<IndexQuery, 'op' | 'atRevision'> {
+export interface IndexSelection extends Omit<IndexQuery, 'op' | 'atRevision'> {
   readonly skipsUndecodable: boolean
 }
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function selectList({ scope, index }: QueryTarget, options: IndexFilter & ListOptions): Selection {
+export function selectList({ scope, index }: QueryTarget, options: IndexFilter & ListOptions): IndexSelection {
   const { where = {}, bounds = {}, limit, reverse = false } = options
   const values = parseWhere(index, where)
   return {
@@ -38,11 +38,11 @@ export function selectList({ scope, index }: QueryTarget, options: IndexFilter &
   }
 }
 
-export function selectCount(target: QueryTarget, filter: IndexFilter): Selection {
+export function selectCount(target: QueryTarget, filter: IndexFilter): IndexSelection {
   return { ...selectList(target, filter), countOnly: true }
 }
 
-export function selectPage(target: QueryTarget, options: IndexFilter & PagingOptions): Selection {
+export function selectPage(target: QueryTarget, options: IndexFilter & PagingOptions): IndexSelection {
   parseCount(options.limit, 'limit', 1)
   const selection = selectList(target, options)
   const text = options.cursor ?? ''
@@ -52,7 +52,7 @@ export function selectPage(target: QueryTarget, options: IndexFilter & PagingOpt
 }
 
 /** Asks for two records, because duplicates can be older than the index. */
-export function selectUnique(target: QueryTarget, where: UniqueValues): Selection {
+export function selectUnique(target: QueryTarget, where: UniqueValues): IndexSelection {
   const { index } = target
   if (!index.isUnique) refuseInput(`\`get\` needs a unique index; use \`page\` for ${describe(index)}`)
   const selection = selectList(target, { where, limit: 2 })
@@ -61,7 +61,7 @@ export function selectUnique(target: QueryTarget, where: UniqueValues): Selectio
   return selection
 }
 
-function parseWhere(index: ParsedIndex, where: unknown): Selection['values'] {
+function parseWhere(index: ParsedIndex, where: unknown): IndexSelection['values'] {
   const given = new Map(propertiesOf(where, 'where'))
   for (const name of given.keys()) {
     if (!index.fields.some(field => field.name === name))

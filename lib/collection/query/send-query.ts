@@ -1,5 +1,5 @@
 // Sends a query until its index can answer, and continues an answer that has ended early.
-import { StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { closedError } from '../../client/connection/retry-policy.ts'
 import { recordSeenRevision } from '../../client/connection/seen-state.ts'
@@ -10,7 +10,7 @@ import { readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import { declarationOf, upgradeError } from '../definition/declaration.ts'
 import type { IndexReadOptions } from './query-options.ts'
-import type { QueryTarget, Selection } from './selection.ts'
+import type { IndexSelection, QueryTarget } from './selection.ts'
 import { backoffMs, pause, type WaitLimits, waitFor } from './wait.ts'
 
 export interface QueryTerms extends ReadRequirements, WaitLimits {
@@ -37,7 +37,7 @@ export function termsOf({ scope }: QueryTarget, options: IndexReadOptions): Quer
 /** `known` has the observations of the answers of an earlier result, whose unchanged values are then left out. */
 export async function readResult(
   target: QueryTarget,
-  selection: Selection,
+  selection: IndexSelection,
   terms: QueryTerms,
   known: readonly Uint8Array[] = []
 ): Promise<QueryResult> {
@@ -58,7 +58,7 @@ export async function readResult(
 /** Reads the first answer of a query, or the one after `previous` at the same revision. */
 export async function readAnswer(
   target: QueryTarget,
-  selection: Selection,
+  selection: IndexSelection,
   terms: QueryTerms,
   previous: Answer | undefined
 ): Promise<Answer> {
@@ -77,7 +77,7 @@ export async function readAnswer(
   }
 }
 
-async function askUntilReady(target: QueryTarget, selection: Selection, terms: QueryTerms): Promise<Answer> {
+async function askUntilReady(target: QueryTarget, selection: IndexSelection, terms: QueryTerms): Promise<Answer> {
   const { scope, index } = target
   const { context } = scope.session
   const declaration = declarationOf(scope.session, index)
@@ -102,13 +102,15 @@ async function askUntilReady(target: QueryTarget, selection: Selection, terms: Q
         progress = 'is not declared yet'
         // The answer says nothing about a declaration that was confirmed after the question.
         if (declaration.confirmation === confirmation) declaration.confirmation = null
-        await waitFor(context, terms, isWanted => scope.declare(index, isWanted))
+        await waitFor(context, terms, isWanted =>
+          scope.declare(index, { isWanted, deadline: terms.deadline, patienceMs: Infinity })
+        )
       }
       await pause(context, terms, backoffMs(pauses))
     }
   } catch (cause) {
     // Flow control refuses a last attempt as OVERLOADED if too little of the time is left.
-    const isLate = hasCode(cause, 'TIMED_OUT') || hasCode(cause, 'OVERLOADED')
+    const isLate = hasCode(cause, 'TIMED_OUT', 'OVERLOADED')
     if (progress === null || !isLate) throw cause
     throw new StrettoError('TIMED_OUT', `the query timed out: the index ${quote(index.name)} ${progress}`, {
       fate: 'not-applied',
@@ -117,7 +119,7 @@ async function askUntilReady(target: QueryTarget, selection: Selection, terms: Q
   }
 }
 
-async function ask({ scope }: QueryTarget, selection: Selection, terms: QueryTerms): Promise<IndexAnswer> {
+async function ask({ scope }: QueryTarget, selection: IndexSelection, terms: QueryTerms): Promise<IndexAnswer> {
   const { session, namespace } = scope
   // This is not `refuseIfClosed`, which an embedded store counts as a new call of the application.
   if (session.isClosing) throw closedError()
@@ -128,8 +130,4 @@ async function ask({ scope }: QueryTarget, selection: Selection, terms: QueryTer
   } catch (error) {
     throw upgradeError(error) ?? error
   }
-}
-
-export function hasCode(error: unknown, code: StrettoError['code']): boolean {
-  return error instanceof StrettoError && error.code === code
 }

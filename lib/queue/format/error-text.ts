@@ -1,14 +1,10 @@
 // Describes what a handler has thrown, for the record of its job.
-import { type ErrorCode, isError, retryableCodes, StrettoError } from '../../base/errors.ts'
+import { hasCode, isError, retryableCodes, StrettoError } from '../../base/errors.ts'
 import { stringOfThrown } from '../../base/message-text.ts'
 import { errorLengthMax, type JobHeader } from './job-record.ts'
 
 const causesMax = 5
 const stackLengthMax = 2000
-
-export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
-  return error instanceof StrettoError && codes.includes(error.code)
-}
 
 /** Whether the cluster has no room for a write, or has not answered it. The same write may succeed later. */
 export function isPassingFault(error: unknown): error is StrettoError {

@@ -1,11 +1,11 @@
 // Stores what a handler has returned, and waits for it.
-import { StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { addAbortListener, removeAbortListener } from '../../client/core/call.ts'
 import { decodeText, encodeText, encodeValue, json } from '../../client/encoding.ts'
 import { withRetries } from '../../client/lock/wait-queue.ts'
 import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
-import { describeFailure, hasCode } from '../format/error-text.ts'
+import { describeFailure } from '../format/error-text.ts'
 import type { KeyWrite } from '../format/job-moves.ts'
 import { emptyValue, recordOf } from '../format/job-record.ts'
 import { deadKey, jobKey, resultKey } from '../format/queue-keys.ts'

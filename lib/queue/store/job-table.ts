@@ -14,7 +14,7 @@
 // - A worker can claim only while it is registered (`registration.ts`), and no name is registered twice. So once a
 //   registration is gone, no further claim can appear under its name, and any worker may release the existing ones.
 import type { Env } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import { hasCode, StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { clockToleranceMs } from '../../base/remote-clock.ts'
 import type { Namespace } from '../../client/encoding.ts'
@@ -26,7 +26,6 @@ import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import type { TxnAnswer } from '../../client/txn/encode-txn.ts'
 import { op } from '../../client/txn/operations.ts'
 import { txnRangesMax } from '../../protocol/kv/commands.ts'
-import { hasCode } from '../format/error-text.ts'
 import { type Wake, Wakes, wakeKeys } from '../format/group-tickets.ts'
 import { completingMove, type KeyWrite, type Move, withWrites, writeOperationsOf } from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, type JobRecord, recordOf, type Terms } from '../format/job-record.ts'

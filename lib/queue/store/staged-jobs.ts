@@ -1,6 +1,6 @@
 // Changes jobs within an optimistic transaction, which may also write the data of the application.
 import { compareBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { hasCode, refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
@@ -8,7 +8,6 @@ import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
-import { hasCode } from '../format/error-text.ts'
 import { reviewStep, Wakes } from '../format/group-tickets.ts'
 import {
   addingMove,

@@ -9,8 +9,9 @@
 // While jobs are waiting, no worker needs to watch. But all workers would try to claim the same first jobs, and only
 // one would succeed. After such a collision, a worker therefore reads more jobs than it needs and picks among them at
 // random. A worker without collisions takes jobs in order, and reads ahead for its next rounds.
+
+import { hasCode } from '../../base/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
-import { hasCode } from '../format/error-text.ts'
 import { isDue, isTicketSection, orderOf, ranksPerMs, sections } from '../format/queue-keys.ts'
 import type { Candidate, Claim, Registration, StepSize } from '../store/job-table.ts'
 import { DueBacklog } from './due-backlog.ts'

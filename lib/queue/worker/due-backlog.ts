@@ -9,10 +9,11 @@
 // all of those are moved. Reading a job's position costs far less than moving the job, and shows its group and
 // priority. So the worker reads all due positions, and promotes one batch in each round, beginning with the jobs that
 // are needed first. `round.ts` takes the remaining ones into account, so that no less urgent job overtakes them.
+
+import { hasCode } from '../../base/errors.ts'
 import { encodeText } from '../../client/encoding.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
-import { hasCode } from '../format/error-text.ts'
 import { issueTicket, wakeKeys } from '../format/group-tickets.ts'
 import { dyingMove, leaving, type Move, promotingMove, withWrites } from '../format/job-moves.ts'
 import { isMalformed, type JobRecord, recordOf } from '../format/job-record.ts'

@@ -3,9 +3,10 @@
 // A transaction reads many groups with one request, but it is an entry of the log, so it waits for the disks. That
 // would slow down a worker with one slot, which reads one group for each job. A single group is therefore read with
 // queries.
+
+import { hasCode } from '../../base/errors.ts'
 import type { Entry } from '../../client/results.ts'
 import { op } from '../../client/txn/operations.ts'
-import { hasCode } from '../format/error-text.ts'
 import { decodeTerms, emptyValue, type GroupSettings } from '../format/job-record.ts'
 import { heldKey, limitsKey, linePrefix, rateKey, runningPrefix, statusKey } from '../format/queue-keys.ts'
 import { concurrencyMax } from '../queue-options.ts'

@@ -1,5 +1,5 @@
 // One attempt at a job: calls the handler, and then completes or releases the claim.
-import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { textOfThrown } from '../../base/message-text.ts'
 import { LazySignal } from '../../client/lock/lazy-signal.ts'
 import {
@@ -10,7 +10,7 @@ import {
   parseMs,
   rejectUnknownOptions
 } from '../../client/options.ts'
-import { hasCode, isPassingFault } from '../format/error-text.ts'
+import { isPassingFault } from '../format/error-text.ts'
 import { completingMove, type KeyWrite, type Move } from '../format/job-moves.ts'
 import { isMalformed, type JobRecord } from '../format/job-record.ts'
 import { cancelKey } from '../format/queue-keys.ts'

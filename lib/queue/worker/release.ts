@@ -1,5 +1,7 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
-import { describeFailure, hasCode, isPassingFault } from '../format/error-text.ts'
+
+import { hasCode } from '../../base/errors.ts'
+import { describeFailure, isPassingFault } from '../format/error-text.ts'
 import { completingMove, deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'
 import { limitsKey, parseClaimKey, parseWaiting } from '../format/queue-keys.ts'
