@@ -20,6 +20,7 @@ import Keyv from 'keyv'
 import cron from 'node-cron'
 import type { Server } from 'socket.io'
 import { createStorage } from 'unstorage'
+import { createCollection } from './lib/collection/collection.ts'
 import { type ActiveJob, createQueue, type JobQueue, type QueueWorker } from './lib/queue/queue.ts'
 import { cmp, connect, connectMachine, jsonClient, op, StrettoError, tupleKey } from './lib/index.ts'
 import type { Client, Election, Lock, MachineConnection, Mirror, Store, Transaction } from './lib/index.ts'
@@ -43,6 +44,7 @@ declare const error: StrettoError, id: number, orders: MachineConnection
 declare const mails: JobQueue<Mail>, mail: Mail, job: ActiveJob<Mail>, jobId: string, worker: QueueWorker
 declare const sent: Store<boolean>, send: (mail: Mail) => Promise<void>
 declare const store: EmbeddedStore, node: EmbeddedNode, options: StoreOptions
+const tickets = createCollection(db, 't/', 'json', { indexes: { status: ['status', 'priority'] }, unique: { code: ['code'] } })
 declare const app: Express, io: Server, secret: string
 `
 

@@ -12,7 +12,14 @@ const adapters = [
   'node-cron',
   'verrou'
 ].map(name => `lib/adapters/${name}.ts`)
-const modules = ['lib/index.ts', 'lib/client/browser.ts', 'lib/queue/queue.ts', 'lib/embedded/embed.ts', ...adapters]
+const modules = [
+  'lib/index.ts',
+  'lib/client/browser.ts',
+  'lib/queue/queue.ts',
+  'lib/collection/collection.ts',
+  'lib/embedded/embed.ts',
+  ...adapters
+]
 
 t.test('public names have a description', async t => {
   const api = new API({ cwd: root })

@@ -14,7 +14,7 @@ t.test('the client can be bundled for a web page and stays small', async t => {
   const bytes = gzipSync(text, { level: 9 }).length
   t.comment(`the client of a page takes ${(bytes / 1024).toFixed(1)} KiB, gzipped`)
   t.ok(bytes < bytesMax, `${bytes} bytes`)
-  t.notMatch(files.join(), /lib\/queue/, 'job queues are a module of their own')
+  t.notMatch(files.join(), /lib\/(queue|collection)/, 'job queues and collections are modules of their own')
   const own = files
   t.same(
     own.filter(file => !/^lib\/(base|client|network|protocol|raft\/types)/.test(file) && file !== '<stdin>'),

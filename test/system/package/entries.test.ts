@@ -36,6 +36,7 @@ t.test('strict TypeScript compiles without types of Node and without special set
   project.write(
     'client.ts',
     `import { connect, type Client, type Held, StrettoError } from 'stretto'
+     import { createCollection } from 'stretto/collection'
      import { RateLimitStore } from 'stretto/express-rate-limit'
      import { SessionStore } from 'stretto/express-session'
      import { KeyvStore } from 'stretto/keyv'
@@ -51,6 +52,8 @@ t.test('strict TypeScript compiles without types of Node and without special set
      }
      const db = connect(['127.0.0.1:7001'])
      export const stores = [new KeyvStore(db), new RateLimitStore(db), new SessionStore(db), lockStore(db)]
+     export const accounts = createCollection(db, 'accounts/', 'json', { unique: { email: ['email'] } })
+     export const found = db.transact(tx => tx.in(accounts.by.email).get({ email: 'ada' }))
      export const added = db.transact(tx => tx.in(createQueue<number>(db, 'jobs')).add(1))
      export const others = [createCacheHandler(() => db), runCoordinator(db), strettoDriver({ db })]`
   )

@@ -103,7 +103,7 @@ function resultOf({ result }: Shape, types: ExportedTypes): string {
 /** Without type parameters that say nothing to a reader. */
 function shortened(type: string): string {
   return type
-    .replace(/^(Op|Range|Txn|TxnResult|JsonClient|Store|Election|JobQueue|QueueGroup)<.*>$/, '$1')
+    .replace(/^(Op|Range|Txn|TxnResult|JsonClient|Store|Election|Collection|JobQueue|QueueGroup)<.*>$/, '$1')
     .replaceAll(/<(V|ArrayBufferLike|string)>/g, '')
     .replaceAll(/, (void|any|undefined)(?=[,>])/g, '')
     .replaceAll('readonly ', '')

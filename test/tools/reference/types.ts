@@ -7,7 +7,7 @@ import { API, type Checker, type Signature, SignatureKind, SymbolFlags, type Typ
 type TypeSymbol = ReturnType<Type['getSymbol']> & object
 
 export const root = fileURLToPath(new URL('../../..', import.meta.url))
-const modules = ['index', 'queue/queue', 'embedded/embed', 'sim/simulate']
+const modules = ['index', 'queue/queue', 'collection/collection', 'embedded/embed', 'sim/simulate']
 /** `NodeBuilderFlags.NoTruncation`. */
 const wholeText = 1
 

@@ -1,0 +1,73 @@
+// Calls that the compiler accepts. `types.test.ts` compiles this file with mistakes added, and nothing runs it.
+import * as v from 'valibot'
+import { type Collection, createCollection } from '../../lib/collection/collection.ts'
+import type { Client, Store } from '../../lib/index.ts'
+
+declare const db: Client
+
+const Ticket = v.object({
+  id: v.string(),
+  status: v.picklist(['open', 'closed']),
+  priority: v.number(),
+  urgent: v.boolean(),
+  due: v.date(),
+  owner: v.optional(v.string()),
+  plan: v.optional(v.picklist(['free', 'paid']), 'free'),
+  tags: v.optional(v.array(v.string()), []),
+  address: v.optional(v.object({ city: v.string() }), { city: 'Bern' }),
+  billing: v.optional(v.object({ city: v.string() })),
+  items: v.array(v.object({ sku: v.string() })),
+  labels: v.record(v.string(), v.string()),
+  'a.b': v.number()
+})
+type Ticket = v.InferOutput<typeof Ticket>
+
+const tickets = createCollection(db, 'tickets/', Ticket, {
+  indexes: {
+    status: ['status', '-priority', 'id'],
+    tag: ['tags[]', '-due'],
+    sku: ['items[].sku', 'billing.city', 'urgent', 'labels.colour', ['a.b']],
+    plan: [
+      { field: 'plan', default: 'free' },
+      { field: 'address.city', default: 'Bern' }
+    ]
+  },
+  unique: {
+    owner: [{ field: 'owner', ignoreCase: true }],
+    slot: {
+      fields: ['id', 'tags[]'],
+      only: { status: ['open'], urgent: true, plan: { values: ['paid'], default: 'free' } }
+    }
+  }
+})
+const { by } = tickets
+const query = { where: { status: 'open' }, bounds: { priority: { gte: 3 } } } as const
+
+export const store: Store<Ticket, v.InferInput<typeof Ticket>, never> = tickets
+export const collection: Collection<Ticket, v.InferInput<typeof Ticket>> = tickets
+export const found: (Ticket | undefined)[] = [
+  (await by.status.page({ ...query, limit: 20, cursor: null })).entries[0]?.value,
+  (await by.owner.get({ owner: 'ada' }))?.value,
+  (await by.status.live(query).next()).value?.entries[0]?.value,
+  (await db.transact(tx => tx.in(by.slot).get({ id: '1', tags: 'a' })))?.value,
+  (await db.transact(tx => tx.in(tickets).get('1')))?.value
+]
+await by.status.count()
+await by.status.count({ bounds: { status: { startsWith: 'o' } } })
+await by.owner.count({ where: { owner: null } })
+await by.tag.count({ where: { tags: 'a' }, bounds: { due: { lt: new Date(), startsWith: '2026' } } })
+await by.sku.count({
+  where: { 'items.sku': 'a', 'billing.city': null, urgent: true, 'labels.colour': 'red', 'a.b': 1 }
+})
+
+createCollection(db, 't/', Ticket, {})
+
+const untyped = createCollection(db, 'u/', 'json', { indexes: { x: { fields: ['a.b', '-c'], only: { d: [1] } } } })
+await untyped.by.x.count({ where: { 'a.b': 1 }, bounds: { c: { startsWith: 'a' } } })
+
+interface Tree {
+  readonly name: string
+  readonly parent?: Tree
+}
+const trees = createCollection<Tree>(db, 'trees/', 'json', { unique: { name: ['parent.name', 'name'] } })
+export const tree: Tree | undefined = (await trees.by['name']!.get({ 'parent.name': 'a', name: 'b' }))?.value

@@ -1,0 +1,71 @@
+// The compiler refuses mistakes in fields and queries, and its errors say what is wrong.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { API, type Diagnostic } from 'typescript/unstable/sync'
+
+/** Each statement with a part of its error. */
+const mistakes = [
+  ["await by.status.count({ where: { status: 'opne' } })", '"opne"'],
+  ["await by.status.count({ where: { status: 'open', id: '1' } })", "type 'never'"],
+  ["await by.status.count({ where: { status: 'open', owner: 'ada' } })", "'owner' does not exist"],
+  ['await by.status.count({ bounds: { priority: { gt: 1 } } })', "'where' is missing"],
+  [
+    "await by.status.count({ where: { status: 'open' }, bounds: { priority: { startsWith: '1' } } })",
+    "'string' is not assignable"
+  ],
+  ['await by.tag.page({ limit: 1 })', "'where' is missing"],
+  ["await by.status.get({ status: 'open', priority: 1, id: '1' })", "'get' does not exist"],
+  ['await by.owner.get({ owner: null })', "'null' is not assignable"],
+  ["await by.slot.get({ id: '1' })", "'tags' is missing"],
+  ['await by.other.count()', "'other' does not exist"],
+  ["createCollection(db, 't/', Ticket, { indexes: { x: ['stauts'] } })", 'Did you mean \'"status"\''],
+  ["createCollection(db, 't/', Ticket, { indexes: { x: [['a.c']] } })", 'no plain value at a.c'],
+  ["createCollection(db, 't/', Ticket, { indexes: { x: ['tags'] } })", '\'"tags"\' is not assignable'],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: ['id', '-plan'] } })",
+    'the schema has a default for plan, so the index'
+  ],
+  [
+    "createCollection(db, 't/', Ticket, { unique: { x: [{ field: 'address.city' }] } })",
+    'the schema has a default for address.city'
+  ],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: [{ field: 'plan', default: 'gold' }] } })",
+    'the default of plan is not a value'
+  ],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { plan: ['free'] } } } })",
+    'the schema has a default for plan, so the condition'
+  ],
+  ["createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { status: ['opne'] } } } })", '"opne"'],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { id: '1', stauts: ['open'] } } } })",
+    'no plain value at stauts'
+  ],
+  ["await untyped.by.x.count({ where: { 'a.b': { gt: '' } } })", "'gt' does not exist"]
+] as const
+
+function wholeText({ text, messageChain = [] }: Diagnostic): string {
+  return [text, ...messageChain.map(wholeText)].join('\n')
+}
+
+void t.test('each mistake gives one error, and the other calls give none', async t => {
+  const root = process.cwd()
+  const config = join(root, 'tsconfig.mistakes.json')
+  const file = join(root, 'test/collection/typed-calls.ts')
+  const inMemory = new Map([
+    [config, JSON.stringify({ extends: './tsconfig.json', include: ['lib/**/*.d.ts'], files: [file] })],
+    [file, readFileSync(file, 'utf8') + mistakes.map(([statement]) => statement).join('\n')]
+  ])
+  const fs = {
+    readFile: (path: string) => inMemory.get(path),
+    fileExists: (path: string) => inMemory.has(path) || undefined
+  }
+  const api = new API({ cwd: root, fs })
+  t.teardown(() => api.close())
+  const { program } = api.updateSnapshot({ openProjects: [config] }).getProject(config)!
+  const errors = program.getSemanticDiagnostics(file).map(wholeText)
+  t.equal(errors.length, mistakes.length)
+  for (const [at, [statement, text]] of mistakes.entries()) t.match(errors[at], text, statement)
+})
