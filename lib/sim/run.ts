@@ -165,7 +165,7 @@ class Run {
     await this.#awaitConvergence(core)
     await this.#checkStableTerms(core)
     await this.#checkContents(core)
-    await this.#awaitFinalReads(this.#workload.readFinalState())
+    await this.#awaitFinalReads(this.#workload.readFinalState(core))
     await this.#loseMinority()
     this.#workload.check()
     this.#checkFinalStates(core)
@@ -326,9 +326,9 @@ class Run {
       'IL1',
       () => `no leader within ${electionMsMax} ms after a majority restarted: ${describe(cluster.nodes)}`
     )
-    await this.#awaitFinalReads(this.#workload.readFinalState())
-    // Everything in memory was lost, so this compares what is on the disks.
     const survivors = cluster.nodes.filter(node => !node.diskLost)
+    await this.#awaitFinalReads(this.#workload.readFinalState(survivors))
+    // Everything in memory was lost, so this compares what is on the disks.
     await this.#awaitConvergence(survivors)
     await this.#checkContents(survivors)
   }

@@ -3,6 +3,7 @@
 import { isDataLoss } from '../../base/data-loss.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
+import { nodeCaller } from '../../protocol/record.ts'
 import { latinTextOf } from '../latin-text.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { isSameEntry, type OracleEntry } from '../oracle/history.ts'
@@ -67,7 +68,7 @@ function readContents(node: SimNode): Promise<Contents | null> {
     if (node.machine === null) return
     // An event of the node's process, like the queries of clients.
     world.after(0, node.processRun, () => {
-      const source = node.machine?.scan(everything)
+      const source = node.machine?.scan(everything, nodeCaller)
       const entries: OracleEntry[] = []
       const next = (): void =>
         source?.page(pageBytes, (error, page) => {

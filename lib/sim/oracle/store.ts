@@ -1,6 +1,8 @@
 // The reference model of the key-value store, with all its changes. The simulator and the unit tests compare production
 // code with it.
+
 import { codeOfNumber, type ErrorCode, numberOfCode } from '../../base/errors.ts'
+import type { Outcome } from '../../protocol/command-result.ts'
 import type {
   Command,
   DeleteCommand,
@@ -11,11 +13,14 @@ import type {
   TxnOperation
 } from '../../protocol/kv/commands.ts'
 import type { LeaseId } from '../../protocol/kv/fields.ts'
-import { callerOf, commandCountMax } from '../../protocol/record.ts'
+import { type IndexCommand, indexCommandOp } from '../../protocol/kv/indexes/commands.ts'
+import { type Caller, callerOf, commandCountMax } from '../../protocol/record.ts'
 import { readCommands } from '../../state/kv/commands/command-table.ts'
 import type { CommandBatch, Outcomes } from '../../state/state-machine.ts'
 import { latinTextOf } from '../latin-text.ts'
 import { type OracleEntry, OracleHistory } from './history.ts'
+import type { OracleIndex } from './indexes/declared-index.ts'
+import { OracleIndexes } from './indexes/indexes.ts'
 import { OracleLeases } from './leases.ts'
 import { OracleQuotas } from './quotas.ts'
 import { execute, OracleRefusal, type OracleResult, type OracleState } from './transaction.ts'
@@ -31,6 +36,7 @@ export interface OracleChange {
 
 interface OracleRevision {
   readonly revision: number
+  /** Empty if only a step of an index has taken the revision. */
   readonly changes: readonly OracleChange[]
   /** The change is an expiry of leases. */
   readonly expired: boolean
@@ -57,7 +63,8 @@ export class OracleStore {
   readonly leases = new OracleLeases()
   readonly users = new OracleUsers()
   readonly history = new OracleHistory()
-  readonly quotas = new OracleQuotas(this.history)
+  readonly indexes = new OracleIndexes(this.history)
+  readonly quotas = new OracleQuotas(this.history, this.indexes)
   /** Revision of the last compaction; 0 before the first one. */
   compactedRevision = 0
   /** Called after each transaction with its expected result and the revision of the store. */
@@ -82,8 +89,9 @@ export class OracleStore {
       if (skip?.[at] === true) continue
       const status = outcome?.status ?? 0
       if ('fencing' in command && command.fencing != null) this.#checkFencing(command.fencing, status)
+      if (isIndexCommand(command)) this.#checkPermission(command, callerOf(block.bytes, offset), status)
       if (status !== 0) {
-        this.#runRefused(command, codeOfNumber(status), index * commandCountMax + at, time)
+        this.#runRefused(command, outcome!, index * commandCountMax + at, time)
         continue
       }
       const before = this.revisions.length
@@ -115,17 +123,27 @@ export class OracleStore {
         this.quotas.set(latinTextOf(command.prefix), command)
         return null
       case 'declareIndex':
+        return this.#step(this.indexes.declare(command.definition, command.stepWork, time), [])
       case 'dropIndex':
       case 'rebuildIndex':
-        throw new Error('the oracle has no indexes')
+        return this.quotas.countAgain(this.indexes.drop(command, time).prefix)
       default:
         return this.#change(command, id, time)
     }
   }
 
-  /** Ends all leases whose deadline has passed. */
+  /** Ends all leases whose deadline has passed, and does one step of the work in the background. */
   expire(time: number): void {
-    this.#deleteAll(this.leases.expire(time), true)
+    const keys = this.leases.expire(time)
+    this.quotas.countNext()
+    this.#step(this.indexes.unfinished, keys)
+    this.#deleteAll(keys, true)
+  }
+
+  /** A step shares the revision of the keys that expire with it. */
+  #step(index: OracleIndex | null | undefined, expiring: readonly string[]): void {
+    if (index?.step(this.revision, expiring) === true && expiring.length === 0)
+      this.revisions.push({ revision: this.revision + 1, changes: [], expired: false })
   }
 
   /** Applies several changes at one revision; null deletes a key. No change makes no revision. */
@@ -137,6 +155,7 @@ export class OracleStore {
       if (value === null && previous === null) continue
       const { createRevision = modRevision, version = 0 } = previous ?? {}
       const entry = value === null ? null : { key, value, createRevision, modRevision, version: version + 1 }
+      if (previous !== null) for (const index of this.indexes.all) index.discardKeysOf(previous)
       this.history.add(key, modRevision, entry)
       changes.push({ key, entry, previous })
     }
@@ -153,9 +172,11 @@ export class OracleStore {
   }
 
   /** A command that was refused must be refused here as well, with the same code. */
-  #runRefused(command: Command, code: ErrorCode, id: number, time: number): void {
+  #runRefused(command: Command, { status, reason }: Outcome, id: number, time: number): void {
+    const code = codeOfNumber(status)
+    if (unverifiedCodes.has(code) && reason?.includes('is too large for index') !== true) return
     // Changes of users are executed here without their conditions.
-    if (unverifiedCodes.has(code) || (command.op === 'auth' && code !== 'QUOTA_EXCEEDED')) return
+    if (command.op === 'auth' && code !== 'QUOTA_EXCEEDED') return
     let expected = 'executed'
     try {
       this.run(command, id, time)
@@ -175,9 +196,11 @@ export class OracleStore {
       get: key => history.get(key),
       range: (from, to) => history.range(from, to),
       leaseOf: key => leases.leaseOf(key),
-      hasLease: lease => leases.get(lease) !== undefined
+      hasLease: lease => leases.get(lease) !== undefined,
+      isUnchanged: (namespace, observation) => this.indexes.isUnchanged(namespace, observation, revision)
     }
     const { response, writes, ttlMs } = execute(command, before, id)
+    this.indexes.check(writes)
     this.quotas.check(writes)
     if (ttlMs !== 0) leases.grant(id, ttlMs, time, true)
     leases.attach(writes)
@@ -224,6 +247,14 @@ export class OracleStore {
     )
   }
 
+  #checkPermission(command: IndexCommand, caller: Caller | null, status: number): void {
+    if (status === numberOfCode('UNAUTHENTICATED')) return
+    const isPermitted = this.indexes.permits(command, (kind, prefix) => this.users.may(caller?.user, kind, prefix))
+    check(isPermitted === (status !== numberOfCode('PERMISSION_DENIED')), 'IR1', () => {
+      return `${command.op} is ${isPermitted ? 'denied despite' : 'executed without'} the permission`
+    })
+  }
+
   #check(what: string, revision: number): void {
     if (revision === this.revision) return
     throw new Violation('IA3', `${what} is answered with revision ${revision} instead of ${this.revision}`)
@@ -238,6 +269,10 @@ export class OracleStore {
     )
     return keys.length
   }
+}
+
+function isIndexCommand(command: Command): command is IndexCommand {
+  return command.op in indexCommandOp
 }
 
 function commandsOf(bytes: Uint8Array, count: number): readonly Command[] {

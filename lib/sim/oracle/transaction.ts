@@ -25,6 +25,8 @@ export interface OracleState {
   /** Returns the lease of a key; 0 for none. */
   leaseOf(key: string): LeaseId
   hasLease(id: LeaseId): boolean
+  /** Whether the entries that a query of an index has covered are the same as then. */
+  isUnchanged(namespace: string, observation: Uint8Array): boolean
 }
 
 /** A change of one key; null deletes it. */
@@ -84,7 +86,7 @@ function choose({ compares, onTrue, onFalse }: TxnCommand, before: OracleState):
 
 function holds(compare: PackedComparison, before: OracleState): boolean {
   const { from, to, absentAsZero } = compare
-  if (to === undefined) return entryHolds(compare, latinTextOf(from), before)
+  if (to === undefined || compare.target === 'observation') return entryHolds(compare, latinTextOf(from), before)
   const entries = before.range(latinTextOf(from), to === null ? null : latinTextOf(to))
   if (entries.length === 0 && absentAsZero === true) return entryHolds(compare, absentKey, before)
   return entries.every(({ key }) => entryHolds(compare, key, before))
@@ -108,7 +110,7 @@ function entryHolds(
     const compareIds = absentAsZero ? compareSignedLeaseIds : compareLeaseIds
     return orderHolds(relation, compareIds(before.leaseOf(key), operand as LeaseId))
   }
-  if (target === 'observation') throw new Error('the oracle has no indexes')
+  if (target === 'observation') return before.isUnchanged(key, operand as Uint8Array)
   return orderHolds(relation, (entry?.[target] ?? 0) - (operand as number))
 }
 

@@ -85,6 +85,25 @@ export class OracleUsers {
     })
   }
 
+  /** The number of changes so far. */
+  get version(): number {
+    return this.#history.length - 1
+  }
+
+  /** Whether one permission gives the user, by name or id, this kind of access to all keys with a prefix. */
+  may(nameOrId: string | number | undefined, kind: number, prefix: string, version = this.version): boolean {
+    const { enabled, users, roles } = this.#history[version]!
+    const user = [...users.values()].find(({ name, id }) => name === nameOrId || id === nameOrId)
+    if (!enabled || user?.roles.has(rootRole) === true) return true
+    const covers = ({ from, to }: Permission): boolean => {
+      if (to === undefined || latinTextOf(from) > prefix) return false
+      return to === null || latinTextOf(to).slice(0, prefix.length) > prefix
+    }
+    return [...(user?.roles ?? [])]
+      .flatMap(name => roles.get(name) ?? [])
+      .some(permission => (permission.access & kind) !== 0 && (kind === access.admin || covers(permission)))
+  }
+
   get #now(): OracleRights {
     return this.#history.at(-1)!
   }

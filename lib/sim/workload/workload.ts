@@ -5,6 +5,7 @@ import type { Random } from '../../base/random.ts'
 import type { ClientParts } from '../../client/session-client.ts'
 import { MemoryNet } from '../../network/memory-net.ts'
 import type { SimCluster } from '../cluster.ts'
+import type { SimNode } from '../node/sim-node.ts'
 import type { OracleStore } from '../oracle/store.ts'
 import { Violation } from '../oracle/violation.ts'
 import { ProcessRun } from '../world/scheduler.ts'
@@ -31,8 +32,8 @@ export interface Workload {
   start(): void
   /** Stops new calls. */
   stop(): void
-  /** Reads the final state with a new client, after the recovery of the cluster. */
-  readFinalState(): Promise<void>
+  /** Reads the final state with a new client, after the recovery of these nodes. */
+  readFinalState(recovered: readonly SimNode[]): Promise<void>
   /** @throws Violation */
   check(): void
 }

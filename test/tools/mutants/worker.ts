@@ -3,6 +3,7 @@ import { json } from 'node:stream/consumers'
 import { pathToFileURL } from 'node:url'
 import { Violation } from '../../../lib/sim/oracle/violation.ts'
 import { runSeed } from '../../../lib/sim/run.ts'
+import { runCollectionSeed } from '../../sim/collections/workload.ts'
 import type { Scenario, SeededRuns } from './mutant.ts'
 
 export interface Task {
@@ -30,14 +31,10 @@ async function detect({ by, first, last }: Task): Promise<Finding | null> {
 
 async function runWithFaults(by: SeededRuns, seed: number): Promise<void> {
   const { faults, nodes = 3, clients = 3, durationMs = 20_000, schedule } = by
-  const { violation } = await runSeed({
-    seed,
-    faults,
-    nodes,
-    clients,
-    durationMs,
-    ...(schedule && { schedule })
-  })
+  const { violation } =
+    by.workload === 'collections'
+      ? await runCollectionSeed(seed, new Map(), faults)
+      : await runSeed({ seed, faults, nodes, clients, durationMs, ...(schedule && { schedule }) })
   if (violation !== null) throw new Violation(violation.invariant, violation.message)
 }
 

@@ -1,0 +1,137 @@
+// What a definition of an index means, computed with `JSON.parse` and plain comparisons. Nothing in this directory
+// shares code with `state/kv/indexes/`. Records must be valid UTF-8 without lone surrogates.
+import { createHash } from 'node:crypto'
+import { isBytes } from '../../../base/bytes.ts'
+import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
+import type { FieldValue, IndexDefinition, IndexField } from '../../../protocol/kv/indexes/definition.ts'
+import type { IndexBound, IndexQuery } from '../../../protocol/kv/indexes/query.ts'
+import { latinTextOf } from '../../latin-text.ts'
+import type { OracleEntry } from '../history.ts'
+
+/** A value as it is compared. A string has one character for each byte, and a long one ends with its hash. */
+export type Scalar = null | boolean | number | string
+/** The values of one entry, in the order of the fields. */
+export type Tuple = readonly Scalar[]
+export type ScannedRecord = Pick<OracleEntry, 'key' | 'value'>
+
+export interface ScanMatch<R extends ScannedRecord = ScannedRecord> {
+  readonly record: R
+  readonly tuple: Tuple
+}
+
+export interface ScanQuery extends Pick<IndexQuery, 'values' | 'bounds' | 'reverse'> {
+  readonly namespace: string
+  /** The last match of the previous page. */
+  readonly after?: ScanMatch | undefined
+}
+
+export const keptStringBytes = 512
+/** The results of `typeof` in the order of an index. Null is the only object. */
+const typeOrder = ['object', 'boolean', 'number', 'string']
+
+/** Answers the queries of one definition by looking at every record. */
+export class IndexScan {
+  readonly definition: IndexDefinition
+  readonly #keys: RegExp
+
+  constructor(definition: IndexDefinition) {
+    this.definition = definition
+    this.#keys = new RegExp(`^(${sourceOf(definition.namespacePattern)})${sourceOf(definition.keyPattern)}`)
+  }
+
+  /** Returns null if the key is not a record. */
+  namespaceOf(key: string): string | null {
+    return reservedKeyPattern.test(key) ? null : (this.#keys.exec(key)?.[1] ?? null)
+  }
+
+  /** Returns one tuple for each element of the array, including equal ones. */
+  tuplesOf(value: string): Tuple[] {
+    const { fields, conditions } = this.definition
+    const record = parseObject(value)
+    const read = (field: IndexField, element = 0): Scalar => {
+      if (record === null) return null
+      const found = follow(record, field.path, element)
+      if (found === undefined) return comparable(field.defaultValue, field)
+      if (typeof found === 'string') return comparable(Buffer.from(found), field)
+      return typeof found === 'object' ? null : (found as boolean | number)
+    }
+    if (!conditions.every(({ field, values }) => values.some(each => comparable(each, field) === read(field))))
+      return []
+    const path = fields.find(field => field.path.includes(null))?.path
+    const array = path && follow(record, path.slice(0, path.indexOf(null)), 0)
+    const length = Array.isArray(array) ? array.length : 1
+    return Array.from({ length }, (_, element) => fields.map(field => read(field, element)))
+  }
+
+  /** Returns all matches in the order of the query. */
+  find<R extends ScannedRecord>(records: readonly R[], query: ScanQuery): ScanMatch<R>[] {
+    const { namespace, values, bounds, reverse, after } = query
+    const { fields } = this.definition
+    const fits = (tuple: Tuple): boolean =>
+      values.every((value, at) => comparable(value, fields[at]!) === tuple[at]) &&
+      bounds.every(bound => isWithin(tuple[values.length]!, bound, fields[values.length]!))
+    const compare = (a: ScanMatch, b: ScanMatch): number => (reverse ? this.#compare(b, a) : this.#compare(a, b))
+    return records
+      .filter(({ key }) => this.namespaceOf(key) === namespace)
+      .flatMap(record => {
+        const tuple = this.tuplesOf(record.value).find(fits)
+        return tuple === undefined ? [] : [{ record, tuple }]
+      })
+      .filter(match => after === undefined || compare(after, match) < 0)
+      .sort(compare)
+  }
+
+  #compare(a: ScanMatch, b: ScanMatch): number {
+    for (const [at, { isDescending }] of this.definition.fields.entries()) {
+      const order = compareScalars(a.tuple[at]!, b.tuple[at]!)
+      if (order !== 0) return isDescending ? -order : order
+    }
+    return compareScalars(a.record.key, b.record.key)
+  }
+}
+
+function sourceOf(pattern: readonly Uint8Array[]): string {
+  return pattern.map(part => Buffer.from(part).toString('hex').replaceAll(/../g, '\\x$&')).join('[^/]*')
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+function parseObject(value: string): object | null {
+  try {
+    const parsed: unknown = JSON.parse(Buffer.from(value, 'latin1').toString())
+    return isObject(parsed) ? parsed : null
+  } catch {
+    return null
+  }
+}
+
+/** Returns undefined if the path leads to nothing. */
+function follow(record: unknown, path: IndexField['path'], element: number): unknown {
+  return path.reduce((value, step): unknown => {
+    if (step === null) return Array.isArray(value) ? value[element] : undefined
+    const name = Buffer.from(step).toString()
+    return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined
+  }, record)
+}
+
+function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
+  if (!isBytes(value)) return value
+  const bytes = ignoresCase ? value.map(byte => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte)) : value
+  if (bytes.length < keptStringBytes) return latinTextOf(bytes)
+  return latinTextOf(bytes.subarray(0, keptStringBytes)) + latinTextOf(createHash('sha256').update(bytes).digest())
+}
+
+function compareScalars(a: Scalar, b: Scalar): number {
+  if (a === b) return 0
+  return typeOrder.indexOf(typeof a) - typeOrder.indexOf(typeof b) || (a! < b! ? -1 : 1)
+}
+
+function isWithin(value: Scalar, bound: IndexBound, field: IndexField): boolean {
+  const limit = comparable(bound.value, field)
+  if (typeof value !== typeof limit) return false
+  if (bound.relation === 'startsWith') return String(value).startsWith(String(limit))
+  const order = compareScalars(value, limit)
+  return { gt: order > 0, gte: order >= 0, lt: order < 0, lte: order <= 0 }[bound.relation]
+}

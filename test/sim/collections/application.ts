@@ -1,0 +1,140 @@
+// The calls of an application that uses collections: queries, writes, and transactions with queries.
+import type { Client } from '../../../lib/client/kv-client.ts'
+import type { Transaction } from '../../../lib/client/txn/optimistic-txn.ts'
+import type { IndexReadOptions, UniqueIndex } from '../../../lib/collection/collection.ts'
+import type { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
+import { type Answered, type AskedQuery, CallChecker, type Result } from './call-checker.ts'
+import type { RunContext, User } from './context.ts'
+import {
+  drawKey,
+  drawNamespace,
+  drawQuery,
+  drawRecord,
+  listOptionsOf,
+  openRecords,
+  pick,
+  type Query
+} from './records.ts'
+
+/** Each attempt of a transaction writes its number here, so that the model recognizes its commit. */
+const attemptKey = 't/a/attempt'
+const queryKinds = ['page', 'page', 'list', 'count', 'get'] as const
+
+export interface Process {
+  readonly caller: SimulatedCaller
+  readonly db: Client
+  readonly user: User
+}
+
+export class Application {
+  readonly #context: RunContext
+  /** What each attempt has read. */
+  readonly #attempts: (readonly Answered[])[] = []
+
+  constructor(context: RunContext) {
+    this.#context = context
+    context.store.onTransaction = ({ compares }, { succeeded }, revision) => {
+      if (!compares.some(({ target }) => target === 'observation')) return
+      const attempt = context.store.history.get(attemptKey)
+      if (!succeeded) context.count('transaction conflicts')
+      else if (attempt?.modRevision === revision) this.#checkCommit(Number(attempt.value), revision)
+    }
+  }
+
+  async round(process: Process): Promise<void> {
+    const { random } = process.caller
+    const dice = random.below(10)
+    const namespace = drawNamespace(random, process.user)
+    if (dice === 0) await openRecords(process.db, namespace).put(drawKey(random), drawRecord(random))
+    else if (dice < 4) await process.db.transact(tx => this.#attempt(process, tx, namespace))
+    else await this.#query(process, drawQuery(random, pick(random, queryKinds), namespace))
+  }
+
+  /** Follows the cursors of a page to the end. */
+  async #query(process: Process, query: AskedQuery, cursor?: string): Promise<void> {
+    const { caller, db, user } = process
+    const context = this.#context
+    const checker = new CallChecker(context, user)
+    const { random } = caller
+    const atRevision = random.chance(0.3) ? Math.max(1, checker.firstRevision - random.below(60)) : undefined
+    const index = openRecords(db, query.namespace).by[query.index]
+    const options = { atRevision, ...(cursor !== undefined && { cursor }) }
+    if (context.store.indexes.unfinished !== undefined) context.count('query during a build or drop')
+    const answer = query.kind === 'list' ? list(index, query, options) : ask(index, query, options)
+    const result = await this.#settle(caller, answer).catch((error: unknown) =>
+      checker.resultOfError(query, error, atRevision ?? Number.POSITIVE_INFINITY)
+    )
+    checker.checkResults([[query, result]], atRevision ?? checker.firstRevision, atRevision ?? context.store.revision)
+    if (typeof result === 'string') return context.count(`query meets ${result}`)
+    if ((typeof result === 'number' ? result : result.entries.length) > 0) {
+      context.count(cursor === undefined ? query.kind : 'page after a cursor')
+      if (atRevision !== undefined) context.count('query of the past')
+    }
+    if (typeof result === 'number' || typeof result.cursor !== 'string') return
+    const after = checker.matches(query, result.revision!)[query.limit - 1]
+    await this.#query(process, { ...query, after }, result.cursor)
+  }
+
+  async #attempt({ caller, db, user }: Process, tx: Transaction<string>, namespace: string): Promise<void> {
+    const { random } = caller
+    const checker = new CallChecker(this.#context, user)
+    const records = openRecords(db, namespace)
+    const pending = new Map<string, object | null>()
+    const answers: Answered[] = []
+    do {
+      while (random.chance(0.4)) {
+        // Whether an oversized write fails a query that it cannot match is not specified, so there is only one tag.
+        const [key, record] = [drawKey(random), random.chance(0.3) ? null : { ...drawRecord(random), tags: ['red'] }]
+        if (record === null) tx.in(records).delete(key)
+        else tx.in(records).put(key, record)
+        pending.set(namespace + key, record)
+      }
+      const query = drawQuery(random, pick(random, ['page', 'count', 'count', 'get'] as const), namespace)
+      const result = await this.#settle(caller, ask(tx.in(records.by[query.index]), query, {})).catch(
+        (error: unknown) => checker.resultOfError(query, error, checker.firstRevision)
+      )
+      answers.push([{ ...query, pending: new Map(pending) }, result])
+      checker.checkResults(answers, checker.firstRevision, this.#context.store.revision)
+    } while (typeof answers.at(-1)![1] !== 'string' && random.chance(0.4))
+    await caller.sleep(random.below(40))
+    tx.put(attemptKey, String(this.#attempts.push(answers) - 1))
+  }
+
+  /** Settles like the answer, once the model has reached its revision. */
+  async #settle(caller: SimulatedCaller, answer: Promise<Result>): Promise<Result> {
+    try {
+      return await answer
+    } finally {
+      await this.#context.catchUp(caller)
+    }
+  }
+
+  /** A transaction is serializable if its queries would have had the same results just before its commit. */
+  #checkCommit(attempt: number, revision: number): void {
+    const checker = new CallChecker(this.#context, 'root')
+    // A commit compares neither failed queries nor the records after a page.
+    const answers = this.#attempts[attempt]!.filter(([, result]) => typeof result !== 'string').map(
+      ([query, result]): Answered => [query.kind === 'page' ? { ...query, kind: 'list' } : query, result]
+    )
+    if (answers.every(answer => checker.isExact(answer, revision - 1))) this.#context.count('transaction commits')
+    else this.#context.cluster.fail(checker.violation(answers, revision - 1, 'a committed transaction'))
+  }
+}
+
+async function ask(
+  index: Pick<UniqueIndex<unknown>, 'page' | 'count' | 'get'>,
+  query: Query,
+  options: IndexReadOptions
+): Promise<Result> {
+  const { kind, where, bounds } = query
+  if (kind === 'page') return await index.page({ ...listOptionsOf(query), ...options })
+  if (kind === 'count') return await index.count({ where, bounds, ...options })
+  const entry = await index.get(where as Record<string, string | number>, options)
+  return { entries: entry === null ? [] : [entry] }
+}
+
+async function list(index: UniqueIndex<unknown>, query: Query, options: IndexReadOptions): Promise<Result> {
+  const range = index.range({ ...listOptionsOf(query), ...options })
+  const entries = await range.toArray()
+  return { entries, undecodable: range.undecodable, revision: range.revision! }
+}

@@ -1,0 +1,138 @@
+// The indexes of the simulated application, with random records and queries. Values are few, so that they collide.
+
+import type { Random } from '../../../lib/base/random.ts'
+import type { Client } from '../../../lib/client/kv-client.ts'
+import { type Collection, createCollection, type UniqueIndex } from '../../../lib/collection/collection.ts'
+import { boundRelations } from '../../../lib/protocol/kv/indexes/query.ts'
+import { definitionOf, type Scalar } from '../../helpers/machine/index-requests.ts'
+import type { User } from './context.ts'
+
+const pattern = 't/*/r/'
+export const namespaces = ['t/a/r/', 't/b/r/'] as const
+const keysPerNamespace = 12
+
+/** The model has its own definitions, so a client that translates its options wrongly gets other results. */
+export const indexes = {
+  status: {
+    fields: ['status', 'rank'],
+    definition: definitionOf(pattern, ['status', '-rank'], { defaults: { status: 'open' } })
+  },
+  tag: { fields: ['tags', 'owner.name'], definition: definitionOf(pattern, ['tags.[]', '-~owner.name']) },
+  email: { fields: ['email'], definition: definitionOf(pattern, ['~email'], { unique: true }) },
+  seat: {
+    fields: ['seats.number'],
+    definition: definitionOf(pattern, ['seats.[].number'], { unique: true, only: { status: ['open', 'held'] } })
+  }
+} as const
+
+export type IndexName = keyof typeof indexes
+export const indexNames = Object.keys(indexes) as readonly IndexName[]
+export type Records = Collection<unknown, unknown, Record<IndexName, UniqueIndex<unknown>>>
+
+export function openRecords(db: Client, namespace: string): Records {
+  return createCollection(db, namespace, 'json', {
+    pattern,
+    indexes: {
+      status: [{ field: 'status', default: 'open' }, '-rank'],
+      tag: ['tags[]', { field: '-owner.name', ignoreCase: true }]
+    },
+    unique: {
+      email: [{ field: 'email', ignoreCase: true }],
+      seat: { fields: ['seats[].number'], only: { status: ['held', 'open'] } }
+    }
+  }) as unknown as Records
+}
+
+const longText = 'l'.repeat(512)
+const valuesOf = {
+  status: ['open', 'open', 'held', 'done', null],
+  rank: [-2.5, -1, 0, 1, 2, 1e21, false, true, '1', null],
+  tags: ['red', 'red', 'green', 7, null],
+  // UTF-16 and UTF-8 order the last two differently.
+  'owner.name': ['', 'ad', 'Ada', 'ada\0', 'É', 'é', '\uffee', '😀'],
+  email: ['a@x', 'A@X', 'b@x', 'B@x', 'c@x', 'd@x', 'e@x', 'f@x', 'g@x', 'h@x', `${longText}1`, `${longText}2`],
+  'seats.number': Array.from({ length: 24 }, (_, number) => number)
+} satisfies Record<string, readonly Scalar[]>
+
+/** Values that other writers store, and that `JSON.stringify` would not make of an object. */
+const oddValues = ['', '7', '[]', '{"status":"held"', '{ "rank": 1, "r\\u0061nk": -0.0 }', '{"rank":2e0,"tags":"red"}']
+
+export function pick<T>(random: Random, items: readonly T[]): T {
+  return items[random.below(items.length)]!
+}
+
+/** The guest seldom tries the namespace of the other customer. */
+export function drawNamespace(random: Random, user: User): string {
+  return namespaces[Number(random.chance(user === 'guest' ? 0.1 : 0.5))]!
+}
+
+/** Returns a key without its namespace. */
+export function drawKey(random: Random): string {
+  return String(random.below(keysPerNamespace))
+}
+
+export function drawRecord(random: Random, oversizedShare = 0.02): Record<string, unknown> {
+  const draw = (field: keyof typeof valuesOf): unknown => (random.chance(0.05) ? {} : pick(random, valuesOf[field]))
+  const several = (make: () => unknown): unknown[] => Array.from({ length: random.below(3) }, make)
+  // The limit is 256 entries. A record at the limit would make every later build and drop slow.
+  const isOversized = random.chance(oversizedShare)
+  const fields = {
+    status: draw('status'),
+    rank: draw('rank'),
+    tags: isOversized ? Array.from({ length: 257 }, (_, tag) => tag || 'red') : several(() => draw('tags')),
+    owner: { name: draw('owner.name') },
+    email: draw('email'),
+    seats: several(() => ({ number: draw('seats.number') }))
+  }
+  return Object.fromEntries(Object.entries(fields).filter(() => random.chance(0.75)))
+}
+
+/** These records precede all indexes, so some are duplicates or oversized. No writer mends the last ones. */
+export function drawOlderRecords(random: Random): (readonly [key: string, value: string])[] {
+  const duplicate = { email: 'a@x', status: 'held', seats: [0, 1, 2].map(number => ({ number })) }
+  const oversized = { tags: Array.from({ length: 257 }, (_, tag) => tag) }
+  return namespaces.flatMap(namespace => [
+    ...Array.from({ length: keysPerNamespace }, (_, key) => [namespace + key, drawValue(random, 0.1)] as const),
+    ...[duplicate, duplicate, oversized].map((record, at) => [`${namespace}old${at}`, JSON.stringify(record)] as const)
+  ])
+}
+
+export function drawValue(random: Random, oversizedShare?: number): string {
+  return random.chance(0.08) ? pick(random, oddValues) : JSON.stringify(drawRecord(random, oversizedShare))
+}
+
+export interface Query {
+  /** A page also says whether more records follow, which a list does not. */
+  readonly kind: 'page' | 'list' | 'count' | 'get'
+  readonly index: IndexName
+  readonly namespace: string
+  readonly where: Readonly<Record<string, Scalar>>
+  readonly bounds: Readonly<Record<string, Readonly<Record<string, NonNullable<Scalar>>>>>
+  readonly limit: number
+  readonly reverse: boolean
+}
+
+export function drawQuery(random: Random, kind: Query['kind'], namespace: string): Query {
+  const index = pick<IndexName>(random, kind === 'get' ? ['email', 'seat'] : ['status', ...indexNames])
+  const { fields } = indexes[index]
+  const required = kind === 'get' || index === 'tag' || index === 'seat' ? 1 : 0
+  const given = fields.slice(0, Math.max(required, pick(random, [0, 0, 0, 1, 1, 2])))
+  const where = Object.fromEntries(given.map(field => [field, pick<Scalar>(random, valuesOf[field])]))
+  const next = fields[given.length]
+  const bounds = next === undefined || random.chance(0.5) ? {} : { [next]: drawBounds(random, valuesOf[next]) }
+  return { kind, index, namespace, where, bounds, limit: pick(random, [1, 2, 3, 100]), reverse: random.chance(0.5) }
+}
+
+function drawBounds(random: Random, values: readonly Scalar[]): Query['bounds'][string] {
+  const bounds: Record<string, NonNullable<Scalar>> = {}
+  do {
+    const [relation, value] = [pick(random, boundRelations), pick(random, values) ?? 0]
+    const isText = typeof value === 'string' || relation === 'startsWith'
+    bounds[relation] = isText ? String(value).slice(0, pick(random, [2, 10])) : value
+  } while (random.chance(0.3))
+  return bounds
+}
+
+export function listOptionsOf({ where, bounds, limit, reverse }: Query) {
+  return { where, bounds, limit, reverse, undecodable: 'skip' } as const
+}

@@ -1,0 +1,62 @@
+// Collections under faults, with other seeds each day. SIM_SCALE multiplies their number, and SIM_SEED names the first.
+import { t } from 'tap'
+import { dailySeeds } from '../../helpers/daily.ts'
+import type { Tally } from './context.ts'
+import { runCollectionSeed } from './workload.ts'
+
+const scale = Number(process.env['SIM_SCALE'] ?? 1)
+const firstSeed = process.env['SIM_SEED']
+t.setTimeout(600_000 + scale * 120_000)
+
+/** Any two consecutive seeds reach these. */
+const commonFeatures = [
+  'page',
+  'page after a cursor',
+  'list',
+  'count',
+  'query of the past',
+  'query during a build or drop',
+  'query fails with PERMISSION_DENIED',
+  'transaction commits',
+  'live result changes',
+  'live query is current in the end',
+  'call fails with not-unique',
+  'step takes a revision',
+  'record expires',
+  'index passes the check on a replica'
+]
+
+/** The faults of a day may prevent these. If a change of the code makes the fixed seed miss one, choose another. */
+const rarerFeatures = [
+  'get',
+  'query meets duplicates',
+  'query meets oversized',
+  'transaction conflicts',
+  'call fails with TOO_LARGE',
+  'call fails with QUOTA_EXCEEDED',
+  'call fails with an older release',
+  'index after an upgrade',
+  'drop',
+  'rebuild',
+  'undone transaction',
+  'erasure',
+  'snapshot',
+  'corruption',
+  'crash'
+]
+const fixedSeed = 4
+
+const tally: Tally = new Map()
+const missing = (features: readonly string[]): string[] => features.filter(feature => !tally.get(feature))
+
+t.test('each query of the daily seeds returns what a scan would', async t => {
+  const seeds = dailySeeds(2 * scale).map((seed, at) => (firstSeed === undefined ? seed : Number(firstSeed) + at))
+  for (const seed of seeds) t.equal((await runCollectionSeed(seed, tally)).violation, null, `SIM_SEED=${seed}`)
+  t.same(missing(commonFeatures), [])
+})
+
+t.test('together with a fixed seed, they reach all features', async t => {
+  t.equal((await runCollectionSeed(fixedSeed, tally)).violation, null)
+  t.same(missing(rarerFeatures), [])
+  t.comment(JSON.stringify(Object.fromEntries(tally)))
+})
