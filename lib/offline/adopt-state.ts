@@ -17,6 +17,7 @@ import {
   writePacked,
   writeStateHeader
 } from '../storage/rows/row-format.ts'
+import { rebuildIndexes } from './salvage-indexes.ts'
 import { type MachineKind, type StateLocation, stateMachineOf } from './state-directory.ts'
 
 /**
@@ -39,6 +40,7 @@ interface AdoptionOptions {
   readonly membership: Membership
   /** `removed`: every request is allowed again; `lost`: only `root` can log in, with a client certificate. */
   readonly users: 'kept' | 'removed' | 'lost'
+  readonly rebuildsIndexes?: boolean | undefined
   readonly origin: ClusterOrigin
   /** The first revision of a key-value store, where `revisionOffset` above that of the state is not enough. */
   readonly revision?: number | undefined
@@ -66,6 +68,7 @@ async function adoptStore(location: StateLocation, options: AdoptionOptions): Pr
     batch.put(stateHeaderKey, writeStateHeader(changed))
     if (users === 'removed') batch.del(authKey)
     if (users === 'lost') batch.put(authKey, writePacked(authKey, packOnlyRoot()))
+    if (options.rebuildsIndexes === true) rebuildIndexes(store, revision, batch)
     await toPromise(done => store.write(batch, true, done))
     return { revision, machineVersion: sidecar.machineVersion, time: sidecar.time }
   } finally {

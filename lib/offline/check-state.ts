@@ -8,6 +8,7 @@ import { nullIfAbsent } from '../base/process/absent-files.ts'
 import { type LogId, logOrigin } from '../raft/types.ts'
 import { applicationMarkName, memoryStateName } from '../state/application/state-file.ts'
 import { newerFormatError } from '../state/format-error.ts'
+import { hiddenPrefix } from '../state/kv/indexes/hidden-keys.ts'
 import { LeaseTable } from '../state/kv/leases/lease-table.ts'
 import { readEntryRow } from '../state/kv/table/entry-row.ts'
 import { readLease, readLeasedKey, readLeaseSum } from '../state/kv/table/lease-rows.ts'
@@ -162,6 +163,7 @@ class StateReader {
   readonly #leases = new LeaseTable()
   #leaseSum: LeaseTable['sum'] = { count: 0, sum: 0 }
   #strayLeaseKeys = 0
+  #keysWithHiddenPrefix = 0
   #revisionMax = 0
   #indexMax = 0
 
@@ -199,6 +201,7 @@ class StateReader {
   #takeEntry(key: Uint8Array, row: Uint8Array): void {
     verifyRow(key, row)
     const version = readEntryRow(entryKeyText(key), row)
+    if (version.key >= hiddenPrefix) this.#keysWithHiddenPrefix++
     this.#revisionMax = Math.max(this.#revisionMax, version.modRevision)
     this.#indexMax = Math.max(this.#indexMax, version.index)
   }
@@ -220,7 +223,15 @@ class StateReader {
       this.addFinding('the leases differ from those of the last flush')
   }
 
+  /** Only the row of the indexes, which follows all entries, shows that the keys with their prefix are no user's. */
+  #countIndexKeysApart(): void {
+    if (this.#rows[kindNames.indexes] === undefined || this.#keysWithHiddenPrefix === 0) return
+    this.#rows[kindNames.entry]! -= this.#keysWithHiddenPrefix
+    this.#rows['indexKeys'] = this.#keysWithHiddenPrefix
+  }
+
   end(name: string): StateCheck {
+    this.#countIndexKeysApart()
     const header = this.#header
     if (this.#corrupt > rowFindingsMax) this.addFinding(`${this.#corrupt} rows of the state are corrupt in total`)
     if (this.#count > 0 && this.#corrupt === this.#count && !this.#headerSeen) {

@@ -48,6 +48,8 @@ export interface InitialContent {
    * certificate. Default: `kept`.
    */
   readonly users?: 'kept' | 'removed' | 'lost'
+  /** True after a salvage, whose indexes may differ from their records. */
+  readonly rebuildsIndexes?: boolean
   readonly origin: ClusterOrigin
   /** The first revision of a key-value store. Default: 2^32 above that of the state. */
   readonly revision?: number
@@ -125,7 +127,7 @@ export async function fillMember(
   disk: StateDisk,
   level: Level,
   cluster: BootstrappedCluster,
-  { snapshot, earlier = null, users = 'kept', origin, revision, pauseMs }: InitialContent
+  { snapshot, earlier = null, users = 'kept', rebuildsIndexes, origin, revision, pauseMs }: InitialContent
 ): Promise<Pick<NewCluster, 'machine' | 'revision'> & { readonly tail: ChainedLogId }> {
   const { clusterId } = cluster
   const membership = earlier?.membership ?? cluster.membership
@@ -133,7 +135,9 @@ export async function fillMember(
   const restored = snapshot === null ? null : await restoreState(state, snapshot)
   const { last, kind } = restored ?? { last: logOrigin, kind: 'memory' }
   const adopted =
-    restored === null ? nothing : await adoptState(state, { ...restored, membership, users, origin, revision })
+    restored === null
+      ? nothing
+      : await adoptState(state, { ...restored, membership, users, rebuildsIndexes, origin, revision })
   const start = earlier?.start ?? { ...last, chain: crc32(clusterId), machineVersion: adopted.machineVersion }
   const pause =
     pauseMs === undefined ? null : { ms: pauseMs, stateTime: adopted.time, endsLeases: kind === 'key-value' }

@@ -189,12 +189,17 @@ function byWorth(a: Survivor, b: Survivor): number {
 
 const namedKeysMax = 20
 
-function describeLosses({ ranges, leases, users, quotas }: StateLosses): readonly string[] {
+function describeLosses({ ranges, leases, users, quotas, indexes }: StateLosses): readonly string[] {
   const lost = ranges.map(describeRange)
   for (const { id, keys } of leases)
     lost.push(`the end of lease ${id} is lost: its keys stay until they are deleted${namesOf(keys, ': ')}`)
   if (users) lost.push('all users, roles and tokens are lost: only `root` can log in, with a client certificate')
   if (quotas) lost.push('all quotas are lost')
+  if (indexes) {
+    const cause =
+      ranges.length === 0 ? 'keys of indexes are corrupt, but no record is' : 'indexes may list lost records'
+    lost.push(`${cause}: the new cluster builds all indexes again`)
+  }
   return lost
 }
 
@@ -299,7 +304,8 @@ export async function recoverCluster({ comparison, directory, id, address }: Rec
       const cluster = await createClusterFromState({
         ...target,
         snapshot: piecesOf(source),
-        users: lost.users ? 'lost' : 'kept'
+        users: lost.users ? 'lost' : 'kept',
+        rebuildsIndexes: lost.indexes
       })
       source.close()
       return cluster

@@ -9,6 +9,8 @@ import type { TakeBlocks } from './rewrite-log.ts'
 import type { StateLocation } from './state-directory.ts'
 
 const flushBytes = 33_554_432
+/** A flush can begin only between two calls of `apply`, and a tiny step of an index changes much of the state. */
+const applyBlocksMax = 32
 const pieceBytes = 1_048_576
 
 /**
@@ -22,7 +24,7 @@ export async function replayLog(
   const store = new KvMachine(rows(), env)
   const machine = new ReplicatedMachine(store)
   const flush = (): Promise<LogId> => toPromise<LogId>(done => machine.flush(done))
-  const take: TakeBlocks = async blocks => {
+  const apply: TakeBlocks = async blocks => {
     await toPromise(done =>
       machine.apply(
         blocks,
@@ -31,6 +33,9 @@ export async function replayLog(
       )
     )
     if (store.unflushedBytes > flushBytes) await flush()
+  }
+  const take: TakeBlocks = async blocks => {
+    for (let at = 0; at < blocks.length; at += applyBlocksMax) await apply(blocks.slice(at, at + applyBlocksMax))
   }
   try {
     await toPromise(done => machine.open(error => done(versionRefusal(machine) ?? error)))

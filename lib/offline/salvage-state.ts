@@ -6,9 +6,8 @@ import { join } from 'node:path'
 import { StrettoError } from '../base/errors.ts'
 import { exists } from '../base/process/absent-files.ts'
 import { toPromise } from '../base/process/to-promise.ts'
-import { unpack } from '../protocol/msgpack.ts'
+import { hiddenPrefix } from '../state/kv/indexes/hidden-keys.ts'
 import { LeaseTable } from '../state/kv/leases/lease-table.ts'
-import { QuotaTable } from '../state/kv/quotas/quota-table.ts'
 import { readEntryRow } from '../state/kv/table/entry-row.ts'
 import {
   allLeasedKeys,
@@ -34,15 +33,13 @@ import {
   entryKeyText,
   historyRange,
   isSoundRow,
-  quotasKey,
   rowKeyPrefixBytes,
-  rowKind,
-  verifyRow,
-  writePacked
+  rowKind
 } from '../storage/rows/row-format.ts'
 import { type RowStore, storedOnce } from '../storage/rows/row-store.ts'
 import type { DirectoryCheck } from './check-directory.ts'
 import { checkRows } from './check-state.ts'
+import { countQuotasAgain, loadIndexes, mendIndexes } from './salvage-indexes.ts'
 import { asDataFault } from './temporary-directory.ts'
 
 /** The entries of a corrupt block. Keys are latin1 text. */
@@ -69,6 +66,8 @@ export interface StateLosses {
   users: boolean
   /** True if all quotas are lost. */
   quotas: boolean
+  /** True if records or keys of indexes are lost, so that the indexes must be built again. */
+  indexes: boolean
 }
 
 export interface Salvage {
@@ -78,7 +77,7 @@ export interface Salvage {
 }
 
 function noLosses(): StateLosses {
-  return { ranges: [], leases: [], users: false, quotas: false }
+  return { ranges: [], leases: [], users: false, quotas: false, indexes: false }
 }
 
 /**
@@ -124,8 +123,10 @@ async function salvageState(directory: string): Promise<StateLosses> {
     detachLostKeys(store, lost, batch)
     if (lost.ranges.length > 0) countQuotasAgain(store, batch)
     if (store.get(leaseSumKey)?.equals(unknownLeaseSum) === true || lost.leases.length > 0) sumLeasesAgain(store, batch)
+    lost.indexes = lost.ranges.length > 0 && loadIndexes(store).isUsed
+    if (lost.indexes) mendIndexes(store, key => rangeWith(key, lost.ranges) !== undefined, batch)
     await toPromise(done => store.write(batch, true, done))
-    return lost
+    return lost.indexes ? { ...lost, ranges: withoutHiddenKeys(lost.ranges) } : lost
   } finally {
     await toPromise(done => store.close(done)).catch(() => {})
   }
@@ -229,18 +230,23 @@ function detachLostKeys(store: RowStore, { ranges, leases }: StateLosses, batch:
       continue
     }
     batch.del(Buffer.from(rows.key))
-    const range = ranges.find(({ from, to }) => from <= key && (to === null || key < to))
+    const range = rangeWith(key, ranges)
     if (range !== undefined && !range.keys.includes(key)) range.keys.push(key)
   }
   rows.close()
 }
 
-/** The use of a quota contains the lost entries. */
-function countQuotasAgain(store: RowStore, batch: RowBatch): void {
-  const row = store.get(quotasKey)
-  if (row === undefined) return
-  const quotas = new QuotaTable()
-  quotas.load(unpack(verifyRow(quotasKey, row)))
-  quotas.countAgain()
-  batch.put(quotasKey, writePacked(quotasKey, quotas.pack()))
+/** The keys of indexes follow from the records, so they are no loss of data. */
+function withoutHiddenKeys(ranges: readonly LostRange[]): LostRange[] {
+  return ranges
+    .filter(({ from }) => from < hiddenPrefix)
+    .map(({ from, to, keys }) => ({
+      from,
+      to: to !== null && to < hiddenPrefix ? to : null,
+      keys: keys.filter(key => key < hiddenPrefix)
+    }))
+}
+
+function rangeWith(key: string, ranges: readonly LostRange[]): LostRange | undefined {
+  return ranges.find(({ from, to }) => from <= key && (to === null || key < to))
 }
