@@ -4,6 +4,9 @@ import type { Command } from 'commander'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
+import type { Client } from '../lib/client/client.ts'
+import { listIndexes } from '../lib/collection/admin/index-admin.ts'
+import { indexVersion } from '../lib/protocol/kv/indexes/commands.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { eraseMembers, type MemberErasure } from './support/erase-members.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
@@ -54,7 +57,9 @@ async function runCompact(text: string, options: CompactOptions): Promise<void> 
 
 async function compactPhysically(revision: number, options: CompactOptions): Promise<void> {
   const limits = { timeoutMs: parseDuration(options.timeout), waitMs: parseDuration(options.maxWait ?? maxWaitDefault) }
-  await useClient(options, async ({ cluster }, login) => {
+  await useClient(options, async (db, login) => {
+    const { cluster } = db
+    await requireReadyIndexes(db)
     await cluster.compact(revision).catch((error: unknown) => {
       // The command may be repeated, or follow an ordinary compaction.
       if (!(error instanceof StrettoError && error.code === 'COMPACTED')) throw error
@@ -70,6 +75,18 @@ async function compactPhysically(revision: number, options: CompactOptions): Pro
     printResult(options, { compactedRevision: revision, erased: isComplete, members }, revision, lines.join('\n'))
     if (!isComplete) throw incompleteError(members)
   })
+}
+
+/** An unfinished build or drop stores the key at which it continues, which may be that of a deleted record. */
+async function requireReadyIndexes(db: Client<Uint8Array>): Promise<void> {
+  if ((await db.cluster.machineVersions()).inForce < indexVersion) return
+  const index = (await listIndexes(db)).find(({ state }) => state !== 'ready')
+  if (index === undefined) return
+  const advice = "run the command again when 'stretto index list' shows only ready indexes"
+  throw new CommandError(
+    exitCode.unavailable,
+    `index ${index.id} is ${index.state}, and may hold deleted data: ${advice}`
+  )
 }
 
 function incompleteError(members: readonly MemberErasure[]): CommandError {

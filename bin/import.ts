@@ -44,6 +44,7 @@ export function importKeys(command: Command): void {
 Each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored. Importing a line twice is harmless.
 With "ttl": "30s", the key is deleted after this time. Keys that have only a "leaseId", such as locks, are left out.
 A job of a queue is imported whole, unless it exists or this cluster has completed it.
+Lines that an index refuses are tried again at the end, so records can exchange unique values. The rest of them are listed.
 A JSON array of such objects is read, too: each element counts as a line. So is the output of consul kv export, with its values in base64.
 --from-etcd reads ETCDCTL_USER, ETCDCTL_PASSWORD, ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY, as etcdctl does.`
   )
@@ -73,21 +74,28 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
       const resumed = `all lines before ${next} are imported: continue with --from-line ${next}`
       throw new CommandError(exitCodeOf(error), `${errorLine(error)}; ${resumed}`)
     }
-    const { leased, counts } = entries
-    if (leased > 0) {
-      const keys = leased === 1 ? '1 key with a lease' : `${leased} keys with a lease`
-      process.stderr.write(
-        `left out ${keys}, whose remaining time is not in the file: to import such a key, add "ttl"\n`
-      )
-    }
-    const { imported, kept, completedJobs, unclearJobs } = counts
-    if (completedJobs > 0) process.stderr.write(`left out ${completedJobs} jobs that this cluster has completed\n`)
-    if (outputOf(options) === 'json') printJson({ imported, kept })
-    else printLine(`${imported} keys imported${kept === 0 ? '' : `, ${kept} existing keys kept`}`)
-    if (unclearJobs === 0) return
-    const why = 'since the history cannot tell whether this cluster has completed them'
-    throw new CommandError(exitCode.failed, `${unclearJobs} jobs are left out, ${why}: add --all-jobs`)
+    report(entries, options)
   })
+}
+
+/** @throws CommandError if entries are left out that the user has to decide on */
+function report({ leased, counts, refused }: EntryImport, options: ImportOptions): void {
+  if (leased > 0) {
+    const keys = leased === 1 ? '1 key with a lease' : `${leased} keys with a lease`
+    process.stderr.write(`left out ${keys}, whose remaining time is not in the file: to import such a key, add "ttl"\n`)
+  }
+  const { imported, kept, completedJobs, unclearJobs } = counts
+  if (completedJobs > 0) process.stderr.write(`left out ${completedJobs} jobs that this cluster has completed\n`)
+  if (outputOf(options) === 'json') printJson({ imported, kept })
+  else printLine(`${imported} keys imported${kept === 0 ? '' : `, ${kept} existing keys kept`}`)
+  for (const { line, refusal } of refused) process.stderr.write(`line ${line}: ${refusal}\n`)
+  const why = 'since the history cannot tell whether this cluster has completed them'
+  const lines = refused.length === 1 ? '1 line is' : `${refused.length} lines are`
+  const leftOut = [
+    refused.length > 0 && `${lines} left out because of an index: remove the cause and import again`,
+    unclearJobs > 0 && `${unclearJobs} jobs are left out, ${why}: add --all-jobs`
+  ].filter(Boolean)
+  if (leftOut.length > 0) throw new CommandError(exitCode.failed, leftOut.join('; '))
 }
 
 async function runEtcdImport(file: string, endpoints: string, options: ImportOptions): Promise<void> {

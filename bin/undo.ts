@@ -252,13 +252,14 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
     unknownTtl: 0,
     deletedLater: 0,
     superseded: 0,
-    unclearJobs: 0
+    unclearJobs: 0,
+    refused: 0
   }
   const first: Uint8Array[] = []
   for await (const [{ key }, outcome] of putBack.run()) {
     if (++counts[outcome] <= keysShown && outcome === 'restored') first.push(key)
   }
-  const { restored, kept, expired, unknownTtl, deletedLater, superseded, unclearJobs } = counts
+  const { restored, kept, expired, unknownTtl, deletedLater, superseded, unclearJobs, refused } = counts
   if (Object.values(counts).every(count => count === 0))
     throw new CommandError(exitCode.notFound, `no such key existed at revision ${revision}`)
   const output = outputOf(options)
@@ -279,7 +280,10 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
   if (!writes && !putBack.knowsAllChanges)
     note(`the history no longer reaches revision ${revision}: a key that was created and deleted again may return`)
   if (!writes) note('nothing was changed: add --yes to write the keys')
+  for (const refusal of putBack.refusals) note(refusal)
   const leftOut = [
+    refused > 0 &&
+      `${refused === 1 ? '1 key is' : `${refused} keys are`} left out because of an index: remove the cause and run the command again`,
     unknownTtl > 0 &&
       `${unknownTtl} keys are left out, since the history does not have their ttl: add --from URL, or --ttl`,
     unclearJobs > 0 &&

@@ -30,6 +30,7 @@ export function keptSummary({ kept }: UndoReport): string {
     counterSetBack:
       'records would return without their counter (also select the undo of the counter, or add --all-counters)',
     unknownTtl: 'the history does not have the ttl of a key (add --from URL, or --ttl)',
+    index: 'an index refuses an earlier value (remove the cause and run the command again)',
     tooLarge: 'the undo does not fit into one transaction (add --paged)'
   }
   return Object.entries(explanations)
@@ -74,12 +75,13 @@ function printText({ report, after, until, isPreview }: PrintedUndo): void {
   printLine(`revisions ${after + 1} to ${until}: ${what} ${isPreview ? 'would be taken back' : 'taken back'}`)
 }
 
-function keptLine({ revision, reason, key, changedAt, isPartial }: KeptTransaction): string {
+function keptLine({ revision, reason, key, changedAt, refusal, isPartial }: KeptTransaction): string {
   const reasons = {
     conflict: `${shownKey(key)} was changed again at revision ${changedAt}`,
     counterInUse: `${shownKey(key)} may have issued an id that revision ${changedAt} uses`,
     counterSetBack: `the counter ${shownKey(key)} was set back at revision ${changedAt}`,
     unknownTtl: `the earlier ttl of ${shownKey(key)} is unknown`,
+    index: refusal,
     tooLarge: `the undo of ${shownKey(key)} and its other keys does not fit into one transaction`
   }
   return `keep    ${isPartial ? 'the rest of ' : ''}revision ${revision}: ${reasons[reason]}`

@@ -8,6 +8,8 @@ import { GroupedJobs, roleOf } from '../queue/bulk/put-job.ts'
 import { splitQueueKey } from '../queue/format/queue-keys.ts'
 import { keyText } from '../storage/rows/row-format.ts'
 import { batchesOf } from './batches.ts'
+import { type DeferredPut, DeferredPuts } from './deferred-puts.ts'
+import { type IndexRefusal, indexRefusalOf } from './index-refusal.ts'
 
 export interface ImportedEntry {
   readonly line: number
@@ -46,29 +48,37 @@ export class EntryImport {
   readonly #db: Client<Uint8Array>
   readonly #terms: ImportTerms
   readonly #jobs: JobImport
+  readonly #deferred: DeferredPuts<ImportedEntry & DeferredPut>
+  /** The first line that is written only at the end: a job of a group, or a record that an index has refused. */
+  #firstHeldLine = Number.POSITIVE_INFINITY
 
   constructor(db: Client<Uint8Array>, terms: ImportTerms) {
     this.nextLine = terms.fromLine
     this.#db = db
     this.#terms = terms
     this.#jobs = new JobImport(db, terms.allJobs)
+    this.#deferred = new DeferredPuts(db)
+  }
+
+  /** The entries that indexes have refused, in the order of their lines. */
+  get refused(): readonly (ImportedEntry & DeferredPut)[] {
+    return this.#deferred.remaining
   }
 
   /** Reads the next batch while it writes the current one. */
   async run(batches: AsyncIterable<readonly ImportedEntry[]>, interrupted: AbortSignal): Promise<void> {
     let writing = Promise.resolve()
     const grouped = new GroupedJobs<ImportedEntry>()
-    let firstGroupedLine = Number.POSITIVE_INFINITY
     try {
       for await (const batch of batches) {
         await writing
         const others: ImportedEntry[] = []
         for (const entry of batch) {
-          if (grouped.holds(entry)) firstGroupedLine = Math.min(firstGroupedLine, entry.line)
+          if (grouped.holds(entry)) this.#firstHeldLine = Math.min(this.#firstHeldLine, entry.line)
           else others.push(entry)
         }
         writing = this.#write(others).then(
-          () => void (this.nextLine = Math.min(batch.at(-1)!.line + 1, firstGroupedLine))
+          () => void (this.nextLine = Math.min(batch.at(-1)!.line + 1, this.#firstHeldLine))
         )
         writing.catch(() => {})
       }
@@ -78,6 +88,8 @@ export class EntryImport {
         await this.#write(batch)
       }
       interrupted.throwIfAborted()
+      // An import that replaces no record frees no unique value.
+      if (!this.#terms.ifAbsent) this.counts.imported += await this.#deferred.write()
     } catch (error) {
       await writing.catch(() => {})
       throw error
@@ -87,13 +99,24 @@ export class EntryImport {
   async #write(batch: readonly ImportedEntry[]): Promise<void> {
     const deadline = performance.now() + this.#terms.timeoutMs
     const entries = batch.filter(({ isLeased }) => !isLeased)
-    for (const outcome of await Promise.all(entries.map(entry => this.#writeEntry(entry, deadline))))
-      this.counts[outcome]++
+    const outcomes = await Promise.all(entries.map(entry => this.#writeEntry(entry, deadline)))
+    for (const [at, entry] of entries.entries()) this.#record(entry, outcomes[at]!)
     this.leased += batch.length - entries.length
   }
 
+  #record(entry: ImportedEntry, outcome: Outcome | IndexRefusal): void {
+    const replacesDeferred = !this.#terms.ifAbsent && this.#deferred.discard(entry.key)
+    // A line that a later one has overwritten counts as imported, as it does without an index.
+    if (replacesDeferred && outcome === 'imported') this.counts.imported++
+    if (typeof outcome === 'string') this.counts[outcome]++
+    else {
+      this.#deferred.add({ ...entry, refusal: outcome.text })
+      this.#firstHeldLine = Math.min(this.#firstHeldLine, entry.line)
+    }
+  }
+
   /** Waits for a busy cluster until `deadline`. */
-  async #writeEntry(entry: ImportedEntry, deadline: number): Promise<Outcome> {
+  async #writeEntry(entry: ImportedEntry, deadline: number): Promise<Outcome | IndexRefusal> {
     try {
       return await putEntry(this.#db, this.#jobs, entry, this.#terms.ifAbsent)
     } catch (error) {
@@ -103,6 +126,8 @@ export class EntryImport {
         await sleep(retryAfterMs)
         return this.#writeEntry(entry, deadline)
       }
+      const refusal = indexRefusalOf(error)
+      if (refusal !== null) return refusal
       if (!(error instanceof StrettoError) || error.retryable) throw error
       throw this.#terms.errorAtLine(error, entry.line)
     }

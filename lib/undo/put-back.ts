@@ -10,6 +10,7 @@ import { reservedRangeOf } from '../client/reserved-keys.ts'
 import { type ReplayedChange, replayChanges } from '../client/watch/key-changes.ts'
 import { putValue } from '../etcd/import/put-value.ts'
 import { batchesOf } from '../import/batches.ts'
+import { indexRefusalOf } from '../import/index-refusal.ts'
 import type { KeyRange, LeaseId } from '../protocol/kv/fields.ts'
 import { JobHistory } from '../queue/bulk/job-history.ts'
 import { GroupedJobs, putJob, roleOf } from '../queue/bulk/put-job.ts'
@@ -21,7 +22,8 @@ import { livingLeases, restoredExpiry } from './restored-expiry.ts'
 /**
  * What becomes of an entry or a job. It is `kept` if its key exists, `deletedLater` if a change after the named one has
  * deleted it, and `superseded` if it has been created again, or completed, and is gone now. With `unknownTtl` its lease
- * is gone and its ttl is unknown, and with `unclearJobs` it may have been completed.
+ * is gone and its ttl is unknown, and with `unclearJobs` it may have been completed. It is `refused` if an
+ * index does not accept it, as when another record has taken its unique values.
  */
 export type PutBackOutcome =
   | 'restored'
@@ -31,6 +33,7 @@ export type PutBackOutcome =
   | 'deletedLater'
   | 'superseded'
   | 'unclearJobs'
+  | 'refused'
 
 export interface PutBackTerms {
   readonly range: KeyRange
@@ -53,6 +56,8 @@ export interface PutBackTerms {
 export class PutBack {
   /** False if the history lacks some of the changes since the revision of the entries. */
   knowsAllChanges = true
+  /** Why indexes have refused entries. Each text names the key and the index. */
+  readonly refusals: string[] = []
   readonly #db: Client<Uint8Array>
   readonly #terms: PutBackTerms
   readonly #jobs = new JobHistory()
@@ -126,7 +131,10 @@ export class PutBack {
       return (await putValue(this.#db, key, value, { ifAbsent: true, ...expiry })) ? 'restored' : 'kept'
     } catch (error) {
       if (error instanceof StrettoError && error.code === 'LEASE_NOT_FOUND') return 'expired'
-      throw error
+      const refusal = indexRefusalOf(error)
+      if (refusal === null) throw error
+      this.refusals.push(refusal.text)
+      return 'refused'
     }
   }
 

@@ -8,6 +8,9 @@ import type { Batch, Change } from '../../client/watch/watch-options.ts'
 import { keyText } from '../../storage/rows/row-format.ts'
 import type { PastChange, TakeTransaction } from './past-transaction.ts'
 
+/** A step of an index takes a revision without a visible change, which only a report of progress passes. */
+const progressMs = 50
+
 /** A position in the history. Close it to end its watch. */
 export class ClusterHistoryReader {
   /** All transactions up to this revision have been passed on. */
@@ -61,7 +64,7 @@ export class ClusterHistoryReader {
   }
 
   async #next(previous: boolean): Promise<Batch<Uint8Array>> {
-    const terms = { prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw' } as const
+    const terms = { prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw', progress: progressMs } as const
     this.#watch ??= this.#db.watch(terms)[Symbol.asyncIterator]()
     const next = await this.#watch.next()
     if (next.done === true)
@@ -71,7 +74,7 @@ export class ClusterHistoryReader {
 
   #pass({ revision, changes }: Batch<Uint8Array>): void {
     const isExpiry = changes.some(change => change.type === 'delete' && change.cause === 'expired')
-    this.#take({ revision, isExpiry, changes: changes.map(pastChangeOf) })
+    if (changes.length > 0) this.#take({ revision, isExpiry, changes: changes.map(pastChangeOf) })
     this.reached = revision
   }
 }

@@ -21,13 +21,23 @@ const encodingBytes = 80
 /** A selected transaction that is not taken back. */
 export interface KeptTransaction {
   readonly revision: number
-  readonly reason: 'conflict' | 'unknownTtl' | 'tooLarge' | CounterObstacle['reason']
+  readonly reason: 'conflict' | 'unknownTtl' | 'tooLarge' | 'index' | CounterObstacle['reason']
   /** A key to which the reason applies, with one character for each byte. */
   readonly key: string
   /** For a conflict or a counter: the revision of the later write that stays. */
   readonly changedAt?: number
+  /** For an index: the refusal of the cluster, which names the record and the index. */
+  readonly refusal?: string
   /** True if a run in pages has taken back some of its keys. */
   readonly isPartial: boolean
+}
+
+/** Only the cluster knows what its indexes accept, so a run learns these limits from refused commits. */
+export interface IndexLimits {
+  /** Why the undo of a transaction is refused. */
+  readonly refusal?: string
+  /** The number of keys to try next, after more of them have changed too many entries for one command. */
+  readonly keysMax?: number
 }
 
 /** Writes that the batch takes back. After a `page`, more writes of the same transaction remain. */
@@ -86,8 +96,11 @@ export class UndoBatch {
     this.#findCounterObstacle = findCounterObstacle
   }
 
-  /** Decides the next older transaction, and adds its writes if they can be taken back. */
-  decide(transaction: SelectedTransaction): UndoDecision {
+  /**
+   * Decides the next older transaction, and adds its writes if they can be taken back.
+   * @param limits - What the cluster has refused of this transaction so far.
+   */
+  decide(transaction: SelectedTransaction, limits: IndexLimits = {}): UndoDecision {
     const isInEffect = ({ write }: SelectedWrite): boolean => write.isInEffect
     const isNewest = ({ timeline, write }: SelectedWrite): boolean => this.#newestOf(timeline) === write
     const writes = transaction.writes.filter(isInEffect)
@@ -101,7 +114,11 @@ export class UndoBatch {
 
     const keep = (reason: KeptTransaction['reason'], { timeline }: SelectedWrite): UndoDecision => {
       const cause = reason === 'conflict' && { changedAt: this.#newestOf(timeline)?.revision ?? timeline.changedAt }
-      return { kind: 'kept', kept: { revision: transaction.revision, reason, key: timeline.key, ...cause, isPartial } }
+      const refusal = reason === 'index' && { refusal: limits.refusal! }
+      return {
+        kind: 'kept',
+        kept: { revision: transaction.revision, reason, key: timeline.key, ...cause, ...refusal, isPartial }
+      }
     }
     const changed = writes.find(write => !isNewest(write))
     if (changed !== undefined) return keep('conflict', changed)
@@ -109,7 +126,8 @@ export class UndoBatch {
     if (obstacle !== null) return { kind: 'kept', kept: { revision: transaction.revision, ...obstacle, isPartial } }
     const withoutTtl = writes.find(({ previous }) => previous !== null && this.expiryOf(previous) === 'unknownTtl')
     if (withoutTtl !== undefined) return keep('unknownTtl', withoutTtl)
-    const space = new TransactionSpace()
+    if (limits.refusal !== undefined) return keep('index', first)
+    const space = new TransactionSpace(limits.keysMax)
     const fittingJobs = waitingJobs.filter(job => space.take(job))
     const fitting = writes.filter(write => space.take([write]))
     const isWhole = fitting.length === writes.length && fittingJobs.length === waitingJobs.length

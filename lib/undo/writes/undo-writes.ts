@@ -4,6 +4,9 @@
 // repeats three steps: read what has been committed meanwhile, decide the next transactions (`undo-batch.ts`), and
 // commit their undo as one transaction.
 //
+// If an index refuses a commit, the batches shrink until the transaction is found, which is then kept. At the end, such
+// transactions are tried together with the older ones that they have held back, because only the final values count.
+//
 // Invariants:
 // - A commit takes back only whole transactions, unless the user allows pages. So a run may end after any commit.
 // - A commit compares the revision of each of its keys, so it never overwrites an entry that the decision has not seen.
@@ -16,13 +19,15 @@ import { UsageError } from '../../base/usage-error.ts'
 import { type Client, cmp, op } from '../../client/client.ts'
 import { isCompacted } from '../../client/watch/key-changes.ts'
 import { putOfAnySize } from '../../etcd/import/put-value.ts'
+import { type IndexRefusal, indexRefusalOf } from '../../import/index-refusal.ts'
+import { orderForUniqueIndexes } from '../../import/unique-order.ts'
 import { keyBytes } from '../../storage/rows/row-format.ts'
 import { livingLeases, restoredExpiry } from '../restored-expiry.ts'
 import { ClusterHistoryReader } from './history-reader.ts'
 import type { TakeTransaction, UndoSelection } from './past-transaction.ts'
 import { packReceipt, receiptKey } from './receipt.ts'
 import { type SelectedTransaction, SelectedTransactions } from './selected-transactions.ts'
-import { TransactionSpace, UndoBatch } from './undo-batch.ts'
+import { type IndexLimits, TransactionSpace, UndoBatch } from './undo-batch.ts'
 import { UndoReport } from './undo-report.ts'
 
 export interface UndoWritesTerms extends Pick<UndoSelection, 'from' | 'to' | 'after'> {
@@ -101,6 +106,7 @@ class UndoRun {
   readonly #terms: UndoWritesTerms
   readonly #selected: SelectedTransactions
   readonly #history: ClusterHistoryReader
+  readonly #indexLimits = new Map<SelectedTransaction, IndexLimits>()
   #hasWritten = false
   /** The revision of the receipt when the history was last read; 0 if there was none. */
   #receiptRevision = 0
@@ -125,10 +131,10 @@ class UndoRun {
     for (let [left, keys] = [length, 1]; left > 0; ) {
       const transactions = this.#nextTransactions(left, keys)
       const batch = await this.#emptyBatchFor(transactions)
-      const decisions = transactions.map(transaction => batch.decide(transaction))
+      const decisions = transactions.map(transaction => batch.decide(transaction, this.#indexLimits.get(transaction)))
       if (isPreview) {
         for (const [timeline, { write }] of batch.oldest) timeline.rewind(Number.POSITIVE_INFINITY, write.revision)
-      } else if (batch.oldest.size > 0 && !(await this.#commit(batch))) {
+      } else if (batch.oldest.size > 0 && !(await this.#commitOrLimit(batch, transactions))) {
         keys = Math.ceil(keys / 2)
         continue
       }
@@ -137,18 +143,63 @@ class UndoRun {
       keys = Math.min(2 * keys, batchKeysMax)
       progress?.(length - left, length)
     }
+    if (report.kept.some(({ reason }) => reason === 'index')) await this.#undoKeptTogether(report)
     if (this.#hasWritten) await this.#db.delete(receiptKey)
     return report
   }
 
-  /** Returns the newest of the first `left` transactions: as many as fit into one batch, and at least one. */
+  /** Returns false if the transactions must be decided again. A refusal of a single one limits its next decision. */
+  async #commitOrLimit(batch: UndoBatch, transactions: readonly SelectedTransaction[]): Promise<boolean> {
+    const outcome = await this.#commit(batch)
+    if (typeof outcome === 'boolean') return outcome
+    const keysMax = Math.floor(batch.oldest.size / 2)
+    const mayFitInPages = outcome.kind === 'tooManyEntries' && keysMax > 0
+    if (transactions.length === 1)
+      this.#indexLimits.set(transactions[0]!, mayFitInPages ? { keysMax } : { refusal: outcome.text })
+    return false
+  }
+
+  /** Takes back those kept transactions for which only the values on the way to the oldest ones are refused. */
+  async #undoKeptTogether(report: UndoReport): Promise<void> {
+    const revisions = new Set(report.kept.map(({ revision }) => revision))
+    const kept = this.#selected.list.filter(({ revision }) => revisions.has(revision)).toReversed()
+    const plan = await this.#emptyBatchFor(kept)
+    const possible = kept.filter(transaction => plan.decide(transaction).kind === 'undone')
+    const groups = await orderForUniqueIndexes(this.#db, possible, ({ writes }) =>
+      writes.map(({ timeline }) => ({ key: timeline.key, value: plan.oldest.get(timeline)?.previous?.value ?? null }))
+    )
+    for (const group of groups)
+      await this.#undoGroup(
+        group.toSorted((a, b) => b.revision - a.revision),
+        report
+      )
+  }
+
+  /** Commits the undo of these transactions, if it fits into one transaction and the indexes accept it. */
+  async #undoGroup(transactions: readonly SelectedTransaction[], report: UndoReport): Promise<void> {
+    for (let outcome: boolean | IndexRefusal = false; outcome === false; ) {
+      const batch = await this.#emptyBatchFor(transactions)
+      const decisions = transactions.map(transaction => batch.decide(transaction))
+      if (!new TransactionSpace().take([...batch.oldest.values()])) return
+      outcome = batch.oldest.size === 0 || (await this.#commit(batch))
+      if (outcome === true)
+        for (const [at, decision] of decisions.entries()) report.add(transactions[at]!, decision, batch)
+    }
+  }
+
+  /**
+   * Returns the newest of the first `left` transactions: as many as fit into one batch, and at least one. The smallest
+   * batch has exactly one, even if others have no keys, so that a refusal can be attributed to it.
+   */
   #nextTransactions(left: number, keys: number): SelectedTransaction[] {
     const space = new TransactionSpace(keys)
     const transactions: SelectedTransaction[] = []
-    for (let at = left - 1; at >= 0; at--) {
+    for (let at = left - 1; at >= 0 && transactions.length < keys; at--) {
       const transaction = this.#selected.list[at]!
       if (!space.take([...transaction.writes, ...transaction.addedJobs.flat()]) && transactions.length > 0) break
       transactions.push(transaction)
+      // It may be taken back in pages, which must end before an older transaction is decided.
+      if (this.#indexLimits.has(transaction)) break
     }
     return transactions
   }
@@ -166,7 +217,7 @@ class UndoRun {
   }
 
   /** Returns false if a key or a lease has changed since the decision, so that the batch must be decided again. */
-  async #commit(batch: UndoBatch): Promise<boolean> {
+  async #commit(batch: UndoBatch): Promise<boolean | IndexRefusal> {
     const hasAbsentKey = [...batch.oldest.keys()].some(({ modRevision }) => modRevision === 0)
     const receiptRevision = hasAbsentKey ? this.#receiptRevision : null
     if (receiptRevision === 0) {
@@ -181,6 +232,8 @@ class UndoRun {
     try {
       hasSucceeded = await this.#send(batch, decidedAt, receiptRevision)
     } catch (error) {
+      const refusal = indexRefusalOf(error)
+      if (refusal !== null) return refusal
       // After SESSION_EXPIRED the answer is lost, but the history shows whether the batch was applied.
       if (!(error instanceof StrettoError) || !['LEASE_NOT_FOUND', 'SESSION_EXPIRED'].includes(error.code)) throw error
     }

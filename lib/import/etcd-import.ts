@@ -1,11 +1,13 @@
 // Copies keys and leases of a running etcd into the store, and follows its changes until its clients have moved.
 import { setTimeout as pass } from 'node:timers/promises'
-import { StrettoError } from '../../base/errors.ts'
-import { cmp } from '../../client/client.ts'
-import type { Store } from '../../client/store.ts'
-import { op } from '../../client/txn/operations.ts'
-import { grpcCode } from '../errors.ts'
-import { etcdLeaseId, storeLeaseId } from '../node-view.ts'
+import { StrettoError } from '../base/errors.ts'
+import { cmp } from '../client/client.ts'
+import type { Store } from '../client/store.ts'
+import { op } from '../client/txn/operations.ts'
+import { grpcCode } from '../etcd/errors.ts'
+import { type GrpcClient, GrpcError } from '../etcd/import/grpc-client.ts'
+import { putValue } from '../etcd/import/put-value.ts'
+import { etcdLeaseId, storeLeaseId } from '../etcd/node-view.ts'
 import {
   type Event,
   eventType,
@@ -18,9 +20,9 @@ import {
   timeToLiveResponse,
   watchRequest,
   watchResponse
-} from '../wire/messages.ts'
-import { type GrpcClient, GrpcError } from './grpc-client.ts'
-import { putValue } from './put-value.ts'
+} from '../etcd/wire/messages.ts'
+import { type DeferredPut, DeferredPuts } from './deferred-puts.ts'
+import { indexRefusalOf } from './index-refusal.ts'
 
 const firstKey = new Uint8Array(1)
 const noEnd = new Uint8Array(1)
@@ -60,6 +62,7 @@ export class EtcdImporter {
   readonly #leases = new Map<bigint, CopiedLease>()
   /** Leases whose copies have ended too early and were granted again: the keys that they had are missing. */
   readonly #incomplete = new Set<bigint>()
+  readonly #deferred: DeferredPuts<DeferredPut>
   #isCompleting = false
   #hasStoreOutage = false
   #writing: Promise<unknown> = Promise.resolve()
@@ -67,6 +70,7 @@ export class EtcdImporter {
   constructor(etcd: GrpcClient, db: Store<Uint8Array>) {
     this.etcd = etcd
     this.#db = db
+    this.#deferred = new DeferredPuts(db)
   }
 
   get leases(): number {
@@ -84,6 +88,7 @@ export class EtcdImporter {
     const renewing = setInterval(() => void this.#renewLeases(), checkMs.min)
     try {
       await this.#copyKeys(signal)
+      await this.#writeDeferred()
       await this.#alone(() => this.#completeLeases())
     } finally {
       clearInterval(renewing)
@@ -161,6 +166,7 @@ export class EtcdImporter {
   async #apply(events: readonly Partial<Event>[], stop: AbortSignal): Promise<void> {
     const last = new Map(events.map(event => [Buffer.from(event.kv!.key!).toString('latin1'), event]))
     await this.#write(last.values(), stop)
+    await this.#repeat(() => this.#writeDeferred(), stop)
     this.changes += events.length
     this.#hasStoreOutage = false
   }
@@ -186,7 +192,10 @@ export class EtcdImporter {
     let writes: Promise<void>[] = []
     let bytes = 0
     for (const { type, kv } of changes) {
-      writes.push(this.#repeat(() => (type === eventType.delete ? this.#delete(kv!.key!) : this.#put(kv!)), stop))
+      this.#deferred.discard(kv!.key!)
+      writes.push(
+        this.#repeat(() => (type === eventType.delete ? this.#delete(kv!.key!) : this.#putOrDefer(kv!)), stop)
+      )
       bytes += kv!.key!.length + kv!.value!.length
       if (writes.length < parallel.changes && bytes < parallel.bytes) continue
       await allEnded(writes)
@@ -220,6 +229,30 @@ export class EtcdImporter {
     const lease = this.#leases.get(id)
     if (lease === undefined) return false
     return performance.now() < lease.endsAt - secondMs || !hasEnded(await this.#timeToLive(id))
+  }
+
+  /** The changes of a transaction are copied one by one, so another one may still free the unique values of a put. */
+  async #putOrDefer(kv: Partial<KeyValue>): Promise<void> {
+    try {
+      await this.#put(kv)
+    } catch (error) {
+      const refusal = indexRefusalOf(error)
+      if (refusal === null) throw error
+      const { key, value, lease = 0n } = kv
+      this.#deferred.add({
+        key: key!,
+        value: value!,
+        lease: lease === 0n ? undefined : storeLeaseId(lease),
+        refusal: refusal.text
+      })
+    }
+  }
+
+  /** A copy that lacks a key must not look complete, so a put that is still refused ends the import. */
+  async #writeDeferred(): Promise<void> {
+    await this.#deferred.write()
+    const [first] = this.#deferred.remaining
+    if (first !== undefined) throw new StrettoError('BAD_REQUEST', `the copy is incomplete: ${first.refusal}`)
   }
 
   async #put(kv: Partial<KeyValue>): Promise<void> {

@@ -1,0 +1,19 @@
+// Recognizes the errors with which an index refuses a write.
+import { StrettoError } from '../base/errors.ts'
+
+export interface IndexRefusal {
+  /** `oversized` concerns the entries of one record, and `tooManyEntries` those of the whole command. */
+  readonly kind: 'notUnique' | 'oversized' | 'tooManyEntries'
+  /** The words of the cluster, which name the record and the index. */
+  readonly text: string
+}
+
+/** Returns null for any other error. Only their texts distinguish the limits of indexes from other limits. */
+export function indexRefusalOf(error: unknown): IndexRefusal | null {
+  if (!(error instanceof StrettoError)) return null
+  const text = error.message.replace(/^not applied: /, '')
+  if (error.reason === 'not-unique') return { kind: 'notUnique', text }
+  if (error.code !== 'TOO_LARGE') return null
+  if (text.includes(' is too large for index ')) return { kind: 'oversized', text }
+  return text.includes(' index entries, or ') ? { kind: 'tooManyEntries', text } : null
+}
