@@ -69,5 +69,8 @@ export function toEtcdError(error: unknown): EtcdError {
   if (error.reason === 'no-leader' && error.fate === 'not-applied') return noLeader
   // The text says what to do, such as where a change of members is refused.
   if (error.code === 'CONDITION_FAILED') return knownError('failedPrecondition', error.message)
+  // A small request can exceed the limits of an index, so etcd's words would mislead.
+  if (error.code === 'TOO_LARGE' && / for index | index entries/.test(error.message))
+    return new EtcdError('invalidArgument', error.message)
   return ofCode[error.code] ?? new EtcdError('invalidArgument', error.message)
 }

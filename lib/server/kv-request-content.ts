@@ -10,6 +10,8 @@ import { queryOp } from '../protocol/kv/queries.ts'
 import { type MsgpackValue, unpack } from '../protocol/msgpack.ts'
 import { commandOffset, commandsIn } from '../protocol/record.ts'
 import { readCommands } from '../state/kv/commands/command-table.ts'
+import { IndexRule } from '../state/kv/indexes/index-rule.ts'
+import { keyBytes } from '../storage/rows/row-format.ts'
 import { prefixOf } from './key-prefix.ts'
 
 export const describeKvRequest: DescribeRequest = frame => new KvRequestContent(frame)
@@ -30,9 +32,9 @@ class KvRequestContent implements RequestContent {
     return arrayLength(this.#frame, this.#bodyAt)
   }
 
-  /** The first byte string is a key in every request that has keys. */
+  /** The first byte string is a key or a namespace, once the opaque fields of requests about indexes are left out. */
   firstKey(): Uint8Array | null {
-    const operations: readonly unknown[] = this.#operations()
+    const operations: readonly unknown[] = this.#operations().map(each => withoutOpaqueFields(each, this.#isCommand))
     return operations.flat(Number.POSITIVE_INFINITY).find(isBytes) ?? null
   }
 
@@ -52,6 +54,8 @@ class KvRequestContent implements RequestContent {
     for (let at = 0; at < count; at++) {
       const result = results[at] ?? null
       if (!includesWrites && !isNotableOutcome(result)) continue
+      // Programs repeat their declarations every few minutes, which changes nothing.
+      if (commands?.[at]!.op === 'declareIndex' && !isNotableOutcome(result)) continue
       const [action, target] = commands === null ? ['unknown', ''] : subjectOf(commands[at]!)
       audited.push({ action, target, status: result?.status ?? 0 })
     }
@@ -109,12 +113,25 @@ function visitKeysOfCommand(command: MsgpackValue, visit: KeyVisitor): void {
   else if (keyedOps.has(op)) visit('write', key)
 }
 
+/** A definition precedes the namespace, and the position of a check may contain the values of a record. */
+function withoutOpaqueFields(operation: MsgpackValue, isCommand: boolean): MsgpackValue {
+  if (!isList(operation)) return operation
+  if (operation[0] === (isCommand ? commandOp.declareIndex : queryOp.index)) return operation.slice(2, 3)
+  return !isCommand && operation[0] === queryOp.indexCheck ? [] : operation
+}
+
 function isList(value: MsgpackValue | undefined): value is readonly MsgpackValue[] {
   return Array.isArray(value)
 }
 
 function isNotableOutcome(outcome: CommandResult | null): boolean {
-  return outcome !== null && outcome.answer !== null && isNotable(outcome.answer)
+  return outcome !== null && outcome.answer !== null && (isNotable(outcome.answer) || isNewIndex(outcome.answer))
+}
+
+/** Only a command that has created an index answers `[id, true]`. Almost all other answers end with another byte. */
+function isNewIndex(answer: Uint8Array): boolean {
+  const fields = answer.at(-1) === 0xc3 ? unlessMalformed(() => unpack(answer)) : null
+  return isList(fields) && fields[1] === true
 }
 
 /** Returns the name of a change as it is written on the command line, such as `user grant-role`. */
@@ -127,6 +144,10 @@ function actionOf({ verb }: AuthChange): string {
 function subjectOf(command: Command | TxnOperation): readonly [action: string, target: string] {
   if (command.op === 'auth') return [actionOf(command.change), 'name' in command.change ? command.change.name : '']
   if (command.op === 'quota') return [command.op, prefixOf(command.prefix)]
+  if (command.op === 'declareIndex')
+    return ['index declare', prefixOf(keyBytes(new IndexRule(command.definition).recordPrefix))]
+  if (command.op === 'dropIndex') return ['index drop', String(command.id)]
+  if (command.op === 'rebuildIndex') return ['index rebuild', String(command.id)]
   if ('key' in command) return [command.op, prefixOf(command.key)]
   if ('from' in command) return [command.op, prefixOf(command.from)]
   if (command.op !== 'txn') return [command.op, '']

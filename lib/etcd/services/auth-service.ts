@@ -114,7 +114,7 @@ function keysOf(key: Uint8Array, rangeEnd: Uint8Array): PermissionKeys {
   return rangeEnd.length === 1 && rangeEnd[0] === 0 ? { from: key } : { from: key, to: rangeEnd }
 }
 
-/** None for the admin permission, which etcd does not have apart from the role `root`. */
+/** None for the permissions `admin` and `index`, which etcd does not have apart from the role `root`. */
 function permissionOf(info: PermissionInfo): Partial<ValueOf<typeof permission>>[] {
   const permType = accessNames.findIndex(name => name.toLowerCase() === info.access)
   if (permType === -1) return []

@@ -69,8 +69,9 @@ export function replyWithError(
 function answerOfError(error: unknown): JsonReply {
   if (!(error instanceof StrettoError))
     return { status: 500, body: { error: 'this node could not answer', fate: 'unknown' } }
-  const { code, fate, message, operationId, retryAfterMs, current } = error
+  const { code, fate, message, reason, operationId, retryAfterMs, current } = error
   const body: Record<string, unknown> = { error: message, code, fate }
+  if (reason !== undefined) body['reason'] = reason
   if (operationId !== undefined) body['operationId'] = operationId
   if (retryAfterMs !== undefined) body['retryAfterMs'] = retryAfterMs
   if (current !== undefined) body['current'] = isEntry(current) ? jsonOfEntry(current) : null
