@@ -1,0 +1,115 @@
+// Indexes beside released clients and nodes, and the way back to the last release without indexes.
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { t } from 'tap'
+import { createCollection } from '../../../lib/collection/collection.ts'
+import { compareSurvivors, recoverCluster } from '../../../lib/offline/recover.ts'
+import { account, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
+import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
+import { runCommand } from '../../helpers/cluster/run-command.ts'
+import { releasedProgram, releaseNamed, releasesWithMilestones, shortName } from './released-program.ts'
+
+const withoutIndexes = releaseNamed('35453a97')
+
+t.test('released clients keep an index right, see no entries, and do not retry a duplicate', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const db = cluster.client()
+  await declareIndex(db, 'a/')
+  for (const release of releasesWithMilestones) {
+    await t.test(shortName(release), async t => {
+      const { connect, op } = await (await releasedProgram(release)).load()
+      const old = connect(cluster.endpoints, { timeout: '30s' })
+      t.teardown(() => old.close())
+      await old.deleteRange({ prefix: '' })
+      const { revision } = await old.put('a/1', account('x'))
+      await old.put('a/2', account('y'), { ttl: '1h' })
+      await old
+        .txn()
+        .then(op.put('a/1', account('y')), op.put('a/2', account('x')))
+        .commit()
+      const refusal = { code: 'BAD_REQUEST', fate: 'not-applied', retryable: false }
+      await t.rejects(old.put('a/3', account('x')), refusal)
+      await t.rejects(
+        old
+          .txn()
+          .then(op.put('a/3', account('x')))
+          .commit(),
+        refusal
+      )
+      t.equal(await old.count({ prefix: '' }), 2)
+      const keys: string[] = []
+      for await (const { key } of old.range({ prefix: '', reverse: true })) keys.push(key)
+      t.same(keys, ['a/2', 'a/1'])
+      for await (const { changes } of old.watch({ prefix: '', fromRevision: revision })) {
+        t.same(
+          changes.map(({ entry }) => entry.key),
+          ['a/1']
+        )
+        break
+      }
+      t.same(await checkedIndexes(db), [{ id: 1, entries: 2, findings: [] }])
+    })
+  }
+  await db.auth.addRole('app')
+  await db.auth.grantPermission('app', 'index', { prefix: 'a/' })
+  const listed = await (await releasedProgram(withoutIndexes)).runHere([
+    'role',
+    'list',
+    '--endpoints',
+    cluster.address('n1')
+  ])
+  t.match(listed, { code: 1, err: /an access that this version does not know/ }, '0.4.0 shows no wrong permission')
+})
+
+t.test('beside a member of 0.4.0, a collection fails without waiting, and other calls go on', async t => {
+  const { launcher } = await releasedProgram(withoutIndexes)
+  const cluster = await RealCluster.startInProcess(t, { size: 2, programs: { n2: [launcher] } })
+  const db = cluster.client()
+  const accounts = createCollection(db, 'a/', 'json', { unique: { email: ['email'] } })
+  for (const [leader, message] of [
+    ['n1', /n2 supports only up to 4/],
+    ['n2', /0\.5\.0/]
+  ] as const) {
+    await db.cluster.transferLeader(leader)
+    // A call that waited would end with TIMED_OUT.
+    const refusal = { code: 'BAD_REQUEST', retryable: false, message }
+    await Promise.all([
+      t.resolves(db.put('before', leader)),
+      t.rejects(accounts.put('1', { email: 'x' }), refusal, `a write while ${leader} leads`),
+      t.rejects(accounts.by.email.get({ email: 'x' }), refusal, `a query while ${leader} leads`),
+      t.resolves(db.get('before')),
+      t.resolves(db.put('after', leader))
+    ])
+  }
+  t.equal(await db.count({ prefix: 'a/' }), 0)
+  await cluster.node('n2').stop()
+  await cluster.start('n2').ready()
+  await accounts.put('1', { email: 'x' })
+  t.match(await accounts.by.email.get({ email: 'x' }), { key: '1' }, 'the same collection works after the upgrade')
+})
+
+t.test('without an index, 0.4.0 serves a cluster that was filled by an import, restored and recovered', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, dataDir] = [cluster.address('n1'), cluster.dataDir('n1')]
+  const [file, restored] = [join(cluster.directory, 'snapshot'), join(cluster.directory, 'restored')]
+  const succeeds = async (args: readonly string[], input = '') =>
+    t.match(await runCommand(args, { input }), { code: 0 })
+  await statusOnce(address, ({ machineVersion }) => machineVersion === 4)
+  await succeeds(['import', '--endpoints', address], '{"key":"k","value":"v"}')
+  await succeeds(['index', 'list', '--endpoints', address])
+  await succeeds(['snapshot', 'save', file, '--endpoints', address])
+  await cluster.node('n1').stop()
+  rmSync(dataDir, { recursive: true })
+  await succeeds(['snapshot', 'restore', file, '--data-dir', restored, '--id', 'n1', '--cluster', `n1=${address}`])
+  await recoverCluster({ comparison: await compareSurvivors([restored]), directory: dataDir, id: 'n1', address })
+  await cluster.start('n1').ready()
+  await cluster.node('n1').stop()
+  await cluster.start('n1', { program: [(await releasedProgram(withoutIndexes)).launcher] }).ready()
+  t.match(await cluster.client().get('k'), { value: 'v' })
+  await succeeds(['role', 'add', 'app', '--endpoints', address])
+  for (const command of ['index list', 'role grant-permission app index a/ --prefix'])
+    t.match(await runCommand([...command.split(' '), '--endpoints', address]), {
+      code: 1,
+      err: /stretto 0.5.0 or later: upgrade all nodes/
+    })
+})
