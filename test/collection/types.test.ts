@@ -7,7 +7,9 @@ import { API, type Diagnostic } from 'typescript/unstable/sync'
 /** Each statement with a part of its error. */
 const mistakes = [
   ["await by.status.count({ where: { status: 'opne' } })", '"opne"'],
-  ["await by.status.count({ where: { status: 'open', id: '1' } })", "type 'never'"],
+  ["await by.status.count({ where: { status: 'open', id: '1' } })", '`where` takes the first fields'],
+  ['await by.status.count({ where: { priority: 1 } })', '`where` takes the first fields'],
+  ["await by.tag.count({ where: { tags: 'a', due: '2030-01-07' } })", 'a value of its type'],
   ["await by.status.count({ where: { status: 'open', owner: 'ada' } })", "'owner' does not exist"],
   ['await by.status.count({ bounds: { priority: { gt: 1 } } })', "'where' is missing"],
   [

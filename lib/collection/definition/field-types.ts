@@ -56,11 +56,9 @@ export type ValueAt<V, Steps> = unknown extends V
   ? PlainValue
   : Steps extends readonly [infer First, ...infer Rest]
     ? ValueAt<Child<V, First>, Rest>
-    : V extends Date
-      ? Date | string
-      : V extends PlainValue
-        ? V
-        : null
+    : V extends PlainValue
+      ? V
+      : null
 
 /** Whether the schema fills in the field, or an object around it. The default of an array says nothing of elements. */
 export type HasDefault<V, In, Steps, IsFilled = false> = Steps extends readonly [infer First, ...infer Rest]

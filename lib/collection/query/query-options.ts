@@ -13,7 +13,7 @@ export interface FieldBounds<Value = NonNullable<PlainValue>> {
   /** Selects this value and those below it. */
   readonly lte?: Value
   /** Selects the strings that begin with this one. */
-  readonly startsWith?: Value & string
+  readonly startsWith?: Value extends string | Date ? string : never
 }
 
 /** Selects records of an index. */
@@ -54,7 +54,12 @@ export const readNames = knownOptions.getMany
 /** The intersection makes the compiler print the properties in its errors, and not the name of this type. */
 type Shown<T> = { [Name in keyof T]: T[Name] } & {}
 type Values<V, Field> = { readonly [Each in Field as NameOf<StepsOf<Each>>]: ValueAt<V, StepsOf<Each>> }
-type Without<Field> = { readonly [Each in Field as NameOf<StepsOf<Each>>]?: never }
+/** The compiler prints this sentence for a field in the wrong place, where `never` would explain nothing. */
+type Without<Field> = {
+  readonly [Each in Field as NameOf<
+    StepsOf<Each>
+  >]?: '`where` takes the first fields, each with a value of its type, and `bounds` the next field'
+}
 type Widened<Value> = Value extends string ? string : Value extends number ? number : NonNullable<Value>
 type BoundsOf<V, Field> = {
   readonly [Name in NameOf<StepsOf<Field>>]?: FieldBounds<Widened<ValueAt<V, StepsOf<Field>>>>

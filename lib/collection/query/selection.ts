@@ -6,7 +6,7 @@ import { keyOfPageCursor } from '../../client/read/page.ts'
 import { boundRelations, type IndexBound, type IndexQuery } from '../../protocol/kv/indexes/query.ts'
 import type { CollectionScope } from '../definition/collection-scope.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'
-import { propertiesOf, toFieldValue } from '../definition/plain-values.ts'
+import { isPlainObject, propertiesOf, toFieldValue } from '../definition/plain-values.ts'
 import type { IndexFilter, ListOptions, PagingOptions, UniqueValues } from './query-options.ts'
 
 /** An index of one collection. */
@@ -55,6 +55,7 @@ export function selectPage(target: QueryTarget, options: IndexFilter & PagingOpt
 export function selectUnique(target: QueryTarget, where: UniqueValues): IndexSelection {
   const { index } = target
   if (!index.isUnique) refuseInput(`\`get\` needs a unique index; use \`page\` for ${describe(index)}`)
+  if (!isPlainObject(where)) refuseInput(`\`get\` takes an object with a value for each field of ${describe(index)}`)
   const selection = selectList(target, { where, limit: 2 })
   if (selection.values.length < index.fields.length || selection.values.includes(null))
     refuseInput(`\`get\` needs a value other than null for each field of ${describe(index)}`)
@@ -69,6 +70,8 @@ function parseWhere(index: ParsedIndex, where: unknown): IndexSelection['values'
   }
   return index.fields.slice(0, given.size).map(({ name }) => {
     if (!given.has(name)) refuseInput(`\`where\` cannot skip the field ${quote(name)} of ${describe(index)}`)
+    if (isPlainObject(given.get(name)))
+      refuseInput(`the value of ${quote(name)} cannot be an object; give a range in \`bounds\``)
     return toFieldValue(given.get(name), `the value of ${quote(name)}`)
   })
 }
@@ -83,7 +86,10 @@ function parseBounds(index: ParsedIndex, position: number, bounds: unknown): Ind
       relation:
         boundRelations.find(relation => relation === given) ??
         refuseInput(`unknown bound ${quote(given)}; valid bounds: ${boundRelations.join(', ')}`),
-      value: toFieldValue(value, `\`${given}\` of ${quote(name)}`)
+      value: toFieldValue(
+        value ?? refuseInput(`\`${given}\` of ${quote(name)} has no value; leave out a bound that does not apply`),
+        `\`${given}\` of ${quote(name)}`
+      )
     }))
   })
 }
