@@ -31,7 +31,7 @@ export class ReceivedChanges {
     }
   }
 
-  /** The keys and values are views into a frame. @internal */
+  /** The keys and values are views into a frame. */
   get undecoded(): readonly WireChange[] {
     return this.#changes
   }
