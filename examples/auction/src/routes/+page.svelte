@@ -5,7 +5,7 @@ import { invalidateAll } from '$app/navigation'
 
 const { data } = $props()
 onMount(() => {
-  const events = new EventSource(`/events?after=${data.revision}`)
+  const events = new EventSource('/events')
   events.addEventListener('message', () => invalidateAll())
   return () => events.close()
 })

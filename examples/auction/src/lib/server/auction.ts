@@ -1,23 +1,18 @@
-// Lots, an index by price, and mails to bidders who are outbid. One transaction changes all three.
+// Lots with an index by price. One transaction stores a bid and the mail to the bidder who is outbid.
 import { error } from '@sveltejs/kit'
-import { tupleKey } from 'stretto'
+import { createCollection } from 'stretto/collection'
 import { createQueue } from 'stretto/queue'
 import { z } from 'zod'
 import { db } from './store'
 
 const Lot = z.object({ title: z.string(), price: z.int().default(0), bidder: z.email().optional() })
-export const lots = db.sub('lots/', Lot)
-const byPrice = db.sub('lots-by-price/', 'utf8')
+export const lots = createCollection(db, 'lots/', Lot, {
+  indexes: { price: [{ field: 'price', descending: true, default: 0 }] }
+})
 export const mails = createQueue(db, 'mail', z.object({ to: z.email(), text: z.string() }))
 
-const indexKey = (price: number, id: string): string => tupleKey({ descending: price }, id)
-
-export function offer(title: string): Promise<void> {
-  const id = crypto.randomUUID()
-  return lots.transact(tx => {
-    tx.put(id, { title })
-    tx.in(byPrice).put(indexKey(0, id), id)
-  })
+export async function offer(title: string): Promise<void> {
+  await lots.put(crypto.randomUUID(), { title })
 }
 
 export function bid(id: string, bidder: string, price: number): Promise<void> {
@@ -25,20 +20,12 @@ export function bid(id: string, bidder: string, price: number): Promise<void> {
     const lot = (await tx.get(id))?.value ?? error(404, 'There is no such lot.')
     if (price <= lot.price) error(409, `Bid more than ${lot.price}.`)
     tx.put(id, { ...lot, price, bidder })
-    tx.in(byPrice).delete(indexKey(lot.price, id))
-    tx.in(byPrice).put(indexKey(price, id), id)
     if (lot.bidder === undefined || lot.bidder === bidder) return
     tx.in(mails).add({ to: lot.bidder, text: `${lot.title} is now at ${price}.` }, { delay: '1s' })
   })
 }
 
 export async function dearest(after: string | null) {
-  const { entries, cursor, revision } = await byPrice.page({ limit: 10, cursor: after })
-  const ids = entries.map(({ value }) => value)
-  const found = await lots.getMany(ids, { atRevision: revision })
-  return {
-    lots: found.map(lot => ({ id: lot!.key, title: lot!.value.title, price: lot!.value.price })),
-    cursor,
-    revision
-  }
+  const { entries, cursor } = await lots.by.price.page({ limit: 10, cursor: after })
+  return { lots: entries.map(({ key, value }) => ({ id: key, title: value.title, price: value.price })), cursor }
 }

@@ -1,14 +1,18 @@
-// Server-sent events: one whenever a lot has changed, on any instance.
+// Server-sent events: one at the start, and one whenever a lot has changed, on any instance.
 import { lots } from '$lib/server/auction'
 import type { RequestHandler } from './$types'
 
-export const GET: RequestHandler = ({ request, url }) => {
-  const after = Number(request.headers.get('last-event-id') ?? url.searchParams.get('after'))
-  const watch = lots.watch({ fromRevision: after + 1, latest: true })
+export const GET: RequestHandler = () => {
+  const watch = lots.watch({ latest: true })
   const events = new ReadableStream({
+    // The page may have missed changes before it connected, or the store may have been restored from a backup.
+    async start(stream) {
+      await watch.ready()
+      stream.enqueue('data: connected\n\n')
+    },
     async pull(stream) {
-      const { done, value } = await watch.next()
-      if (!done) stream.enqueue(`id: ${value.revision}\ndata: changed\n\n`)
+      const { done } = await watch.next()
+      if (!done) stream.enqueue('data: changed\n\n')
     },
     cancel: async () => void (await watch.return?.())
   })
