@@ -3,8 +3,9 @@ import { t } from 'tap'
 import { dailySeeds } from '../helpers/daily.ts'
 import { runPlatform } from '../helpers/sim/platform/platform.ts'
 import { drawCase } from '../helpers/sim/platform/steps.ts'
+import { dueCases } from '../tools/runner/due-cases.ts'
 
-for (const seed of dailySeeds(25)) {
+for (const seed of dueCases(t, 'seeds', dailySeeds(25))) {
   t.test(`npm run deploys -- --seeds 1 --seed ${seed}`, async t => {
     const { violation } = await runPlatform(drawCase(seed, 3))
     t.equal(violation?.message, undefined)

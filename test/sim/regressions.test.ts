@@ -3,10 +3,11 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { formatCase, readCase, runCase } from '../../lib/sim/shrink/case.ts'
+import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('regressions/', import.meta.url))
 
-for (const file of readdirSync(directory).toSorted()) {
+for (const file of dueCases(t, 'schedules', readdirSync(directory).toSorted())) {
   t.test(file, async t => {
     const text = readFileSync(directory + file, 'utf8')
     const kept = readCase(text)

@@ -1,14 +1,18 @@
 // Runs the scenarios of `scenarios/`: in each, a fault occurs at the worst time, and one safety rule prevents a
 // violation.
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { t } from 'tap'
 import { planted } from '../tools/mutants/all.ts'
+import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('scenarios/', import.meta.url))
 const names = readdirSync(directory).map(name => name.slice(0, -'.ts'.length))
+// These simulate minutes of a deploy each.
+const ofPlatform = names.filter(name => readFileSync(`${directory}${name}.ts`, 'utf8').includes('/sim/platform/'))
+const others = names.filter(name => !ofPlatform.includes(name))
 
-for (const name of names) {
+for (const name of [...others, ...dueCases(t, 'scenarios of the platform', ofPlatform)]) {
   t.test(name.replaceAll('-', ' '), async t => {
     // The compiler finds all files that this pattern fits.
     const { scenario } = (await import(`./scenarios/${name}.ts`)) as { scenario: () => void | Promise<void> }

@@ -95,6 +95,7 @@ async function runAll(): Promise<boolean> {
   const program = await bundle(jobs.filter(job => !isCommand(job)))
   // All jobs have the same day, also after midnight.
   Object.assign(process.env, { DAY: String(day), TAP_ONLY: values.only ? '1' : '0' })
+  process.env['TAKES_TURNS'] = values.until === undefined ? '0' : '1'
   const report = new Report(values.times)
   const queue = new JobQueue({ due, spare }, durations, availableParallelism())
   const measured = await runQueue(queue, Number(values.until), () => new JobProcess(program, report))

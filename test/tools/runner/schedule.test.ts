@@ -5,7 +5,7 @@ import { t } from 'tap'
 import { root } from './compile.ts'
 import { type Durations, readDurations, writeDurations } from './durations.ts'
 import { Report } from './report.ts'
-import { JobQueue, partOf, plan, turns } from './schedule.ts'
+import { casesOfDay, JobQueue, partOf, plan, turns } from './schedule.ts'
 import { commands, rotation, testFiles } from './suites.ts'
 
 /** Each job has its seconds, and as many seconds of CPU time unless a second number follows. */
@@ -33,6 +33,12 @@ t.test('each rotating job is due on one day of a round, and the next turn is the
   for (const { due, spare } of plans) t.strictSame([...due, ...spare].toSorted(), rotating.jobs.toSorted())
   t.ok(plans.every(({ due }) => due.includes('ordinary')))
   t.strictSame(plans[0]!.spare.slice(0, 4), turnOf(plans[1]!))
+})
+
+t.test('each case of a file that takes turns is due on one day of a round', async t => {
+  const round = Array.from({ length: turns }, (_, day) => casesOfDay(long, 1_000 + day))
+  t.strictSame(round.flat().toSorted(), long.toSorted())
+  t.ok(round.every(({ length }) => length === 4))
 })
 
 t.test('parts contain each job once, and take about the same time', async t => {

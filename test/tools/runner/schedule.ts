@@ -33,6 +33,11 @@ export function plan({ jobs, rotation, durations, day }: PlanInput): Plan {
   return { due, spare }
 }
 
+/** Returns the cases of a test file that are due on this day. */
+export function casesOfDay<T>(cases: readonly T[], day: number): T[] {
+  return cases.filter((_, at) => at % turns === day % turns)
+}
+
 /** Divides the jobs into `parts` of about the same duration, and returns one of them, counted from 0. */
 export function partOf(jobs: readonly string[], part: number, parts: number, durations: Durations): string[] {
   const all = Array.from({ length: parts }, () => ({ seconds: 0, jobs: new Set<string>() }))

@@ -24,7 +24,6 @@ const dailyCommands = [
   `npm run mutants -- --children 1 ${coreMutants.join(' ')}`,
   'npm run mutants -- --children 1 --part $((DAY % 32 + 1))/32',
   'npm run model -- --seconds 20 --seed $((DAY * 1000))',
-  'node .ci/determinism.mjs',
   'node .ci/package.mjs',
   'npx tap --reporter=terse test/check/test-directories.test.ts'
 ]
@@ -36,6 +35,7 @@ const rotatingCommands = [
   ...'hono nuxt react-router pm2 pnpm package-lint level-from-source'.split(' ').map(name => `node .ci/${name}.mjs`),
   ...['esbuild', 'Rollup', 'webpack'].map(name => `node .ci/bundlers.mjs ${name}`),
   '.ci/debian wine; node .ci/windows.mjs',
+  'node .ci/determinism.mjs',
   'node .ci/package.mjs --git',
   'npm run chaos -- --minutes 1 --seed $DAY'
 ]
@@ -47,7 +47,8 @@ const rotatingFiles = [
   'system/lost-disks system/malformed-traffic system/overload offline/recover offline/repair offline/salvage',
   'system/compat/recipes system/examples/recipes server/conversion-space sim/simulate',
   'bench/bench bench/full-log system/deploy/container system/deploy/dns system/examples/bullmq-faults',
-  'system/package/start-beside-owner system/package/surroundings'
+  'system/package/start-beside-owner system/package/surroundings system/package/process-starts',
+  'sim/far-behind sim/platform sim/schedules sim/scrubbing sim/table-machine system/compat/job-queue'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
 
 export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]
