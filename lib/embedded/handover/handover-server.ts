@@ -190,8 +190,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     server.on('ended', error => this.#end(error))
     server.on('leader', id => {
       if (this.#standsAside) return
-      if (id !== null && !this.#serves) this.#since = this.#parts.env.now()
-      this.#serves ||= id !== null
+      if (id !== null && !this.#serves) {
+        this.#serves = true
+        this.#since = this.#parts.env.now()
+      }
       this.#events.emit('leader', id)
     })
     return node

@@ -131,6 +131,8 @@ export const recipes: readonly Mutant[] = [
     'false'
   ),
   loan('lends-again-without-a-pause', policy, 'const loanPauseMs = 5_000', 'const loanPauseMs = 0'),
+  loan('hides-the-end-of-a-loan', handover, ' && expiry === null', ''),
+  revisions('takes-all-traffic-for-a-smoke-test', handover, 'Math.max(this.#trafficMs', 'Math.min(this.#trafficMs'),
   revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
   revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
   revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),

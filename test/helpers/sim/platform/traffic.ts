@@ -343,6 +343,7 @@ class TrafficRun {
       await fleet.pass(settleMs)
       expect(stream.isReady, 'a stream does not get the backup')
       expect(left.error?.message.includes('backup') === true, 'a stream stays silent after the handover')
+      expect((left.error as StrettoError).fate === 'not-applied', 'the error of a stream has the wrong fate')
       await Promise.all([this.#visit(instance), fleet.pass(waitMsMax)])
       expect(stream.visits === Math.max(...this.counted), 'a stream has missed a visit')
     }
