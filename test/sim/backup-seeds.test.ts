@@ -2,8 +2,9 @@
 import { t } from 'tap'
 import { dailySeeds } from '../helpers/daily.ts'
 import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
+import { dueCases } from '../tools/runner/due-cases.ts'
 
-for (const seed of dailySeeds(20)) {
+for (const seed of dueCases(t, 'seeds', dailySeeds(20))) {
   t.test(`npm run backups -- --seeds 1 --seed ${seed}`, async t => {
     const { history, names } = drawHistory(seed)
     await t.resolves(playEpisodes(history, names), names.join(', '))

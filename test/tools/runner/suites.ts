@@ -48,7 +48,9 @@ const rotatingFiles = [
   'system/compat/recipes system/examples/recipes server/conversion-space sim/simulate',
   'bench/bench bench/full-log system/deploy/container system/deploy/dns system/examples/bullmq-faults',
   'system/package/start-beside-owner system/package/surroundings system/package/process-starts',
-  'sim/far-behind sim/platform sim/schedules sim/scrubbing sim/table-machine system/compat/job-queue'
+  'sim/far-behind sim/platform sim/schedules sim/scrubbing sim/table-machine system/compat/job-queue',
+  'sim/run sim/leader-replacement sim/etcd-callers sim/queue/model sim/overload sim/location-defects queue/isolation',
+  'system/ephemeral-backup system/erase system/snapshots system/restarts system/tls system/package/process-defaults'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
 
 export const commands: readonly string[] = [...dailyCommands, ...rotatingCommands]
