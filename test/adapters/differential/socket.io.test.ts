@@ -14,6 +14,7 @@ import { type Instance, startInstance, untilAcquainted, Visitor } from '../../he
 import { scenarioRuns } from '../../helpers/client/adapter-scenarios.ts'
 import { startClients } from '../../helpers/client/single-node-store.ts'
 import { awaited } from '../../helpers/time/awaited.ts'
+import { withUnreferencedTimers } from '../../helpers/time/unreferenced-timers.ts'
 
 const instanceCount = 3
 const visitorCount = 4
@@ -225,7 +226,8 @@ class Run {
       case 'emitWithAck': {
         // Socket.IO leaves its timer running if `emit` throws.
         if (Object(call.payload).amount === 1n) return null
-        const ask = (argument: object) => select(call.target).timeout(120_000).emitWithAck('question', argument)
+        const ask = (argument: object) =>
+          withUnreferencedTimers(() => select(call.target).timeout(120_000).emitWithAck('question', argument))
         return (send(ask, call.payload) as Promise<unknown[]>).then(answers => answers.toSorted(byText))
       }
       case 'socketsJoin':

@@ -6,6 +6,7 @@ import { t } from 'tap'
 import type { createAdapter } from '../../../lib/adapters/socket.io/socket.io.ts'
 import { beat, Deployment, untilAcquainted } from '../../helpers/adapters/socket-instances.ts'
 import { until } from '../../helpers/time/awaited.ts'
+import { withUnreferencedTimers } from '../../helpers/time/unreferenced-timers.ts'
 
 const release = '43e806feb4ba452910f443fb42ade05e07d03d5d'
 const repository = fileURLToPath(new URL('../../..', import.meta.url))
@@ -52,7 +53,7 @@ t.test('released and current instances exchange every kind of message', async t 
     from.io.socketsJoin('room')
     from.io.to('room').emit('news', { bytes: Buffer.from([1]), when: new Date(0) })
     t.same(await visitor.next('news'), [{ bytes: Buffer.from([1]), when: '1970-01-01T00:00:00.000Z' }])
-    t.same(await from.io.timeout(120_000).emitWithAck('question', 1), [2])
+    t.same(await withUnreferencedTimers(() => from.io.timeout(120_000).emitWithAck('question', 1)), [2])
     t.same(await from.io.serverSideEmitWithAck('question', 1), [3])
     t.same(
       (await from.io.in('room').fetchSockets()).map(({ id }) => id),
