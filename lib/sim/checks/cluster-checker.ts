@@ -167,6 +167,12 @@ export class ClusterChecker {
     if (message.kind === 'vote-reply' && message.granted) this.#elections.vote(record, to, term)
   }
 
+  /** A leader may commit, answer a forwarded write and be killed within one event, so its commit is noted now. */
+  answeredPeer(key: MemberKey): void {
+    const record = this.#byKey.get(key)
+    if (record?.node.node?.raft.status.role === 'leader') this.#checkNode(record)
+  }
+
   /**
    * An entry is on the disks of a majority before its client gets the result, so it survives the loss of any minority.
    */

@@ -46,7 +46,7 @@ export class SimulatedMessages implements NonNullable<MemoryNetwork['observer']>
       // The observer comes first, so that a trace contains the message that violates a rule.
       this.#observer.sent?.(frame.envelope)
       this.#checks.sent(frame.envelope)
-    }
+    } else if (bytes[0] === peerFrame.answer) this.#checks.answeredPeer(node.key)
   }
 
   arrived(_from: string, _to: string, bytes: Uint8Array): void {
