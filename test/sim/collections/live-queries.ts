@@ -17,6 +17,7 @@ interface OpenQuery {
 export class LiveQueries {
   readonly #context: RunContext
   readonly #open = new Set<OpenQuery>()
+  readonly #closing = new AbortController()
   #isStopped = false
 
   constructor(context: RunContext) {
@@ -37,9 +38,13 @@ export class LiveQueries {
     }
   }
 
-  /** The open queries then stay until the end of the run. */
+  /** The open queries then stay until `close`. */
   stop(): void {
     this.#isStopped = true
+  }
+
+  close(): void {
+    this.#closing.abort()
   }
 
   /** Returns the whole key of one record of each result. */
@@ -67,9 +72,11 @@ export class LiveQueries {
     const checker = new CallChecker(context, user)
     const open: OpenQuery = { query, checker, shown: null }
     let revision = checker.firstRevision
+    const { signal } = this.#closing
+    const options = { ...listOptionsOf(query), signal }
     this.#open.add(open)
     try {
-      for await (const result of openRecords(db, query.namespace).by[query.index].live(listOptionsOf(query))) {
+      for await (const result of openRecords(db, query.namespace).by[query.index].live(options)) {
         checker.checkResults([[query, result]], revision, await context.catchUp(caller))
         if (open.shown !== null) context.count('live result changes')
         open.shown = result
@@ -79,6 +86,7 @@ export class LiveQueries {
       }
       throw new Error(`the live query ${JSON.stringify(query)} has ended without an error`)
     } catch (error) {
+      if (error === signal.reason) return
       const result = checker.resultOfError(query, error, Number.POSITIVE_INFINITY)
       checker.checkResults([[query, result]], revision, await context.catchUp(caller))
     } finally {

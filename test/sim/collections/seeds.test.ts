@@ -8,7 +8,7 @@ const scale = Number(process.env['SIM_SCALE'] ?? 1)
 const firstSeed = process.env['SIM_SEED']
 t.setTimeout(600_000 + scale * 120_000)
 
-/** Any two consecutive seeds reach these. */
+/** Any three consecutive seeds reach these. */
 const commonFeatures = [
   'page',
   'page after a cursor',
@@ -44,13 +44,13 @@ const rarerFeatures = [
   'corruption',
   'crash'
 ]
-const fixedSeed = 4
+const fixedSeed = 302
 
 const tally: Tally = new Map()
 const missing = (features: readonly string[]): string[] => features.filter(feature => !tally.get(feature))
 
 t.test('each query of the daily seeds returns what a scan would', async t => {
-  const seeds = dailySeeds(2 * scale).map((seed, at) => (firstSeed === undefined ? seed : Number(firstSeed) + at))
+  const seeds = dailySeeds(3 * scale).map((seed, at) => (firstSeed === undefined ? seed : Number(firstSeed) + at))
   for (const seed of seeds) t.equal((await runCollectionSeed(seed, tally)).violation, null, `SIM_SEED=${seed}`)
   t.same(missing(commonFeatures), [])
 })

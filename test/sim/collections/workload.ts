@@ -164,7 +164,9 @@ class CollectionWorkload implements Workload {
     }
     await context.until(caller, 'the quotas are counted', () => this.#checkQuotas(db))
     await this.#liveQueries.awaitCurrent(caller)
+    this.#liveQueries.close()
     await db.close()
+    await context.until(caller, 'no read waits', () => recovered.every(({ node }) => node?.waitingReads === 0))
     for (const node of recovered)
       await context.until(caller, `${node.id} has checked its indexes`, () => checkReplicaIndexes(context, node))
   }
