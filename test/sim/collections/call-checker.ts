@@ -130,7 +130,7 @@ export class CallChecker {
         return message.includes('cannot be declared') || this.#readPermissions(query.namespace, 0).includes(false)
       case 'BAD_REQUEST':
         // A client repeats this answer for a while, so it may come after the version has risen.
-        return message.includes('needs machine version 5')
+        return message.includes('supports only up to 4')
       case 'CORRUPT':
         return cluster.nodes.some(({ disk }) => disk.hasFailed)
       default:

@@ -151,7 +151,9 @@ class CollectionWorkload implements Workload {
 
   async readFinalState(recovered: readonly SimNode[]): Promise<void> {
     const [context, caller] = [this.#context, this.#inspector]
-    const { store } = context
+    const { store, cluster } = context
+    // A member that stays away holds back the machine version, and live queries wait for that without a limit.
+    if (store.indexes.all.length === 0 && recovered.length < cluster.nodes.length) this.#liveQueries.close()
     await context.until(caller, 'all calls have ended', () => this.#runningLoops === 0)
     await context.until(caller, 'all builds and drops have ended', () => store.indexes.unfinished === undefined)
     const db = context.connect(caller, 'root')
