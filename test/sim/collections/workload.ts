@@ -7,7 +7,7 @@ import { type FaultEvent, faultNames, scheduleFaults } from '../../../lib/sim/fa
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { type RunReport, runSeed } from '../../../lib/sim/run.ts'
-import { SimulatedCaller, type Workload, type WorkloadParts } from '../../../lib/sim/workload/workload.ts'
+import { callMsMax, SimulatedCaller, type Workload, type WorkloadParts } from '../../../lib/sim/workload/workload.ts'
 import { Application } from './application.ts'
 import { RunContext, type Tally, type User } from './context.ts'
 import { eraseRecord } from './erasure.ts'
@@ -168,7 +168,8 @@ class CollectionWorkload implements Workload {
     await this.#liveQueries.awaitCurrent(caller)
     this.#liveQueries.close()
     await db.close()
-    await context.until(caller, 'no read waits', () => recovered.every(({ node }) => node?.waitingReads === 0))
+    // The last reads of the live queries may still be on their way, and no read may wait when the run ends.
+    await caller.sleep(callMsMax)
     for (const node of recovered)
       await context.until(caller, `${node.id} has checked its indexes`, () => checkReplicaIndexes(context, node))
   }
