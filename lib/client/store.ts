@@ -83,6 +83,7 @@ import { runOptimisticTxn, Transaction } from './txn/optimistic-txn.ts'
 import { sendPackedTxn } from './txn/send-txn.ts'
 import { type TransactionAttempt } from './txn/transaction-attempt.ts'
 import { Txn } from './txn/txn.ts'
+import { inBackground, isInBackground } from './watch/background-watch.ts'
 import { LiveMirror, type Mirror } from './watch/mirror.ts'
 import { type Watch, WatchStream } from './watch/watch.ts'
 import { type Change, parseWatchOptions, type WatchOptions } from './watch/watch-options.ts'
@@ -260,7 +261,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
    */
   async mirror(options: Bounds & Pick<WatchOptions, 'signal' | 'undecodable'> = {}): Promise<Mirror<V>> {
     if (typeof options !== 'object') rejectUnknownOptions(options, knownOptions.bounds)
-    const mirror = new LiveMirror<V>(this.watch({ ...options, initial: true }), options.signal)
+    const mirror = new LiveMirror<V>(this.watch(inBackground({ ...options, initial: true })), options.signal)
     await mirror.begin()
     return mirror
   }
@@ -281,7 +282,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
       this.sessionClient.refuseIfClosed()
       const watch = new WatchStream(watches, this.storeNamespace, parseWatchOptions(options, this.storeNamespace))
       watch.start()
-      this.sessionClient.onWatch?.(watch)
+      if (!isInBackground(options)) this.sessionClient.onWatch?.(watch)
       return watch
     } catch (error) {
       const failed = new WatchStream(watches, this.storeNamespace, parseWatchOptions({}, this.storeNamespace))

@@ -42,7 +42,7 @@ async function startInstance(t: Test, directory: string, name: string) {
       return void stream(response).catch((error: StrettoError) => response.end(`${error.code}: ${error.message}`))
     if (url === '/range')
       return void store.db
-        .range()
+        .range({ prefix: 'visits' })
         .toArray()
         .then(({ length }) => response.end(`${length} keys`))
     store.db.increment('visits').then(
@@ -86,8 +86,12 @@ void t.test('after a handover, a stopping worker does not wait for the cluster t
 void t.test('a stream or a range gets the backup, and only the watches of streams end at a handover', async t => {
   const directory = t.testdir({ bucket: {} })
   const old = await startInstance(t, directory, 'old')
-  const mirror = await old.store.db.mirror()
   const left = await fetch(`${old.url}stream`)
+  // These begin their watches beside the request of the stream. The second worker waits for a lock of the first.
+  const mirror = await old.store.db.mirror()
+  const errors: unknown[] = []
+  const work = () => createQueue(old.store.db, 'jobs').work(() => {}, { onError: error => void errors.push(error) })
+  const workers = [work(), work()]
   await old.visit()
   const next = await startInstance(t, directory, 'next')
   const moved = await fetch(`${next.url}stream`)
@@ -95,6 +99,8 @@ void t.test('a stream or a range gets the backup, and only the watches of stream
   await next.visit()
   t.equal(await (await fetch(`${old.url}range`)).text(), '1 keys')
   t.match(await moved.text(), /^2, UNAVAILABLE/)
+  t.notMatch(errors.map(String).join(), 'the watch has ended')
+  await Promise.all(workers.map(worker => worker.stop()))
   await until('the mirror continues', () => mirror.get('visits')?.value === '2')
   await Promise.all([next.stop(), old.stop()])
 })

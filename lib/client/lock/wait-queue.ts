@@ -16,6 +16,7 @@ import type { Entry } from '../results.ts'
 import { cmp } from '../txn/comparisons.ts'
 import { op } from '../txn/operations.ts'
 import type { Txn } from '../txn/txn.ts'
+import { inBackground } from '../watch/background-watch.ts'
 import type { Watch } from '../watch/watch.ts'
 import type { Batch, WatchOptions } from '../watch/watch-options.ts'
 
@@ -188,7 +189,7 @@ export class WaitQueue {
     revision: number,
     signal: AbortSignal
   ) {
-    const watch = this.#store.watch({ ...bounds, fromRevision: revision + 1, filter: ['delete'], signal })
+    const watch = this.#store.watch(inBackground({ ...bounds, fromRevision: revision + 1, filter: ['delete'], signal }))
     for await (const batch of watch) if (hasChanges(batch)) return
   }
 }

@@ -4,7 +4,7 @@
 // health check that makes no call is no visit, and neither is a worker that polls a queue between requests.
 //
 // A watch belongs to a stream if it began during a request that is still open. Only those watches end when the backup
-// has moved away. The others, such as that of a mirror, must continue if it returns.
+// has moved away. The others must continue if it returns. Mirrors, locks and queue workers do not report theirs at all.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Env } from '../../base/env.ts'
 import type { Usage } from './handover-policy.ts'

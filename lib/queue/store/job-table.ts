@@ -25,6 +25,7 @@ import type { Store } from '../../client/store.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import type { TxnAnswer } from '../../client/txn/encode-txn.ts'
 import { op } from '../../client/txn/operations.ts'
+import { inBackground } from '../../client/watch/background-watch.ts'
 import { txnRangesMax } from '../../protocol/kv/commands.ts'
 import { type Wake, Wakes, wakeKeys } from '../format/group-tickets.ts'
 import { completingMove, type KeyWrite, type Move, withWrites, writeOperationsOf } from '../format/job-moves.ts'
@@ -321,14 +322,9 @@ export class JobTable {
     type: 'put' | 'delete',
     signal: AbortSignal
   ): AsyncGenerator<readonly string[], void> {
+    const options = inBackground({ prefix, filter: [type], fromRevision: revision + 1, lost: 'throw', signal })
     try {
-      for await (const { changes } of this.store.watch({
-        prefix,
-        filter: [type],
-        fromRevision: revision + 1,
-        lost: 'throw',
-        signal
-      })) {
+      for await (const { changes } of this.store.watch(options)) {
         yield changes.map(({ entry }) => entry.key)
       }
     } catch (error) {
