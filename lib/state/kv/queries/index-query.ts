@@ -201,8 +201,8 @@ class IndexSearch {
   /** Takes the pending records that precede a position, or all of them. */
   #takePending(position: string | null): void {
     const pending = this.#pending
-    while (pending.length > 0 && (position === null || this.#precedes(pending.at(-1)!.position, position)))
-      this.#take(pending.pop()!)
+    const isDue = (match: Match): boolean => position === null || this.#precedes(match.position, position)
+    while (pending.length > 0 && isDue(pending.at(-1)!)) this.#take(pending.pop()!)
   }
 
   #take({ position, key, pendingValue }: Match): void {

@@ -68,7 +68,7 @@ t.test('it finds every value of a valid object', async t => {
 })
 
 t.test('it accepts a changed text exactly if that is still a valid object', async t => {
-  const inserted = fc.constantFrom('', ...'{}[]",:\\01.-+eEux \n\x1f\x0b\u00a0\ufeff')
+  const inserted = fc.constantFrom('', ...'{}[]",:\\01.-+eEux \n\x1f\x0b\u00a0\ufeff'.split(''))
   const outcomes = new Set<boolean>()
   const agrees = (text: string, at: number, removed: number, insert: string): void => {
     const characters = Array.from(text)

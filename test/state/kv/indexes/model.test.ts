@@ -75,18 +75,18 @@ const key = fc.constantFrom(
   'u/1/0'
 )
 const changes = fc.uniqueArray(fc.tuple(key, fc.option(record)), { selector: ([key]) => key, maxLength: 4 })
+const oftenEmpty = <T>(list: fc.Arbitrary<T[]>): fc.Arbitrary<T[]> => fc.option(list, { freq: 2 }).map(all => all ?? [])
 const query = fc
   .record({
     index: fc.constantFrom(...indexes),
     values: fc.array(value, { maxLength: 1 }),
-    bounds: fc.oneof(
-      fc.constant<never[]>([]),
+    bounds: oftenEmpty(
       fc.array(fc.record({ relation: fc.constantFrom(...boundRelations), value: short }), { maxLength: 2 })
     ),
     limit: fc.nat(3),
     reverse: fc.boolean(),
     back: fc.oneof(fc.constant(0), fc.nat(8)),
-    pending: fc.oneof(fc.constant<never[]>([]), changes)
+    pending: oftenEmpty(changes)
   })
   .filter(
     ({ index: { fields }, values, bounds }) =>
