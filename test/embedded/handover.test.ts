@@ -177,11 +177,10 @@ const unused: InstanceState = {
   since: 0,
   hasListened: true,
   hasLent: false,
-  trafficMs: 0,
   hasBorrowed: false,
   hasHandedOver: false
 }
-const visited = (at: number): InstanceState => ({ ...unused, visitedAt: at, calledAt: at, trafficMs: 60_000 })
+const visited = (at: number): InstanceState => ({ ...unused, visitedAt: at, calledAt: at })
 const starting: InstanceState = { ...unused, calledAt: 1, hasListened: false }
 
 void t.test('an instance asks only for recent calls, and not for background work once it has had visitors', async t => {
@@ -248,7 +247,7 @@ void t.test('an owner keeps the backup from background work, and while it has vi
 })
 
 void t.test(
-  'after a loan, the lender keeps a node for two minutes, and the borrower until it has had the traffic',
+  'after a loan, the lender keeps a node for two minutes, and the borrower until it has had a visitor',
   async t => {
     const lender = { ...visited(1), hasHandedOver: true, hasLent: true }
     t.strictSame([needsNode(lender, 119_999), needsNode(lender, 120_000)], [true, false])
@@ -267,15 +266,6 @@ void t.test('a lender serves for 5 s before the next loan, even if no new visito
     [false, true]
   )
   t.equal(handsOver({ ...lender, hasLent: false }, 'start', 0, 20_000), true)
-})
-
-void t.test('an instance that has had visitors for less than 10 s keeps a node after a handover', async t => {
-  const tested = { ...visited(1), hasHandedOver: true }
-  t.strictSame(
-    [9_999, 10_000].map(trafficMs => needsNode({ ...tested, trafficMs }, 500_000)),
-    [true, false]
-  )
-  t.equal(needsNode({ ...unused, hasHandedOver: true }, 500_000), false, 'a worker without HTTP gets no smoke test')
 })
 
 void t.test('only a borrower that has not begun to listen is told that its loan has ended', async t => {

@@ -39,8 +39,6 @@ export interface InstanceState extends Usage {
   readonly hasHandedOver: boolean
   /** Its last handover was for the start of another instance. */
   readonly hasLent: boolean
-  /** The longest time from the beginning of its service to a visit, as of its last handover. */
-  readonly trafficMs: number
 }
 
 /** How long an instance keeps asking after its last call. This is the timeout of calls that the manual recommends. */
@@ -57,8 +55,6 @@ const loanMsMax = 15_000
  * next. With a longer pause, the first call of a good revision would time out if it follows one that has crashed.
  */
 const loanPauseMs = 5_000
-/** An instance whose visitors have all come within this time has only been tested, and has not had the traffic. */
-const smokeTestMsMax = 10_000
 /** How long after a loan its lender expects that the deploy may still fail, or be cancelled. */
 const deployMsMax = 120_000
 
@@ -78,14 +74,13 @@ export function demandOf(state: InstanceState, now: number): Demand | null {
 
 /**
  * Whether a waiting instance runs a node, which claims the backup as soon as that is free. After a handover it needs a
- * demand for that, or a retired revision would run its old code again. Neither a loan nor a smoke test shows that a
- * revision is retired, so it stays prepared to be the only one, whose jobs and mirrors must not wait for a visitor.
+ * demand for that, or a retired revision would run its old code again. A loan does not show which revision is retired,
+ * so both instances stay prepared to be the only one, whose jobs and mirrors must not wait for a visitor.
  */
 export function needsNode(state: InstanceState, now: number): boolean {
-  const { hasHandedOver, hasLent, hasBorrowed, visitedAt, since, trafficMs } = state
+  const { hasHandedOver, hasLent, hasBorrowed, visitedAt, since } = state
   if (!hasHandedOver || demandOf(state, now) !== null) return true
-  if (hasLent) return now - since < deployMsMax
-  return visitedAt === null ? hasBorrowed : trafficMs < smokeTestMsMax
+  return hasLent ? now - since < deployMsMax : hasBorrowed && visitedAt === null
 }
 
 /** Returns the reason for its calls if a waiting instance has had to return a loan before it listened, or else null. */

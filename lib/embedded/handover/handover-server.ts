@@ -88,7 +88,6 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   #hasBorrowed = false
   /** The last handover was for the start of another instance. */
   #hasLent = false
-  #trafficMs = 0
   /** The last cluster that a node of this instance has entered. */
   #cluster: string | null = null
   #failure: Error | null = null
@@ -215,7 +214,6 @@ export class HandoverServer implements ControlledServer, OwnLinks {
       since: this.#since,
       hasListened: this.#hasListened,
       hasLent: this.#hasLent,
-      trafficMs: this.#trafficMs,
       hasBorrowed: this.#hasBorrowed,
       hasHandedOver: this.#handovers.size > 0
     }
@@ -303,7 +301,6 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     log.info({ event: 'handover' }, 'this instance hands the backup over to one that needs it')
     this.#standsAside = true
     this.#serves = false
-    this.#trafficMs = Math.max(this.#trafficMs, (this.#visits.visitedAt ?? this.#since) - this.#since)
     this.#since = env.now()
     this.#events.emit('leader', null)
     // The stop includes the last upload, which takes long if the bucket is slow.

@@ -123,16 +123,9 @@ export const recipes: readonly Mutant[] = [
   loan('keeps-a-loan-for-its-own-visitors', handover, 'this.#hasBorrowed = true', ''),
   loan('stops-before-a-loan-returns', handover, 'const returnMsMax = 15_000', 'const returnMsMax = 0'),
   quietLoan('lender-ignores-a-cancelled-deploy', policy, 'now - since < deployMsMax', 'false'),
-  quietLoan('returned-loan-retires-the-borrower', policy, '? hasBorrowed :', '? false :'),
-  foundBy('smoke-test-retires-no-instance', 'IL13')(
-    'smoke-test-retires-the-new-instance',
-    policy,
-    'trafficMs < smokeTestMsMax',
-    'false'
-  ),
+  quietLoan('returned-loan-retires-the-borrower', policy, 'hasBorrowed && visitedAt === null', 'false'),
   loan('lends-again-without-a-pause', policy, 'const loanPauseMs = 5_000', 'const loanPauseMs = 0'),
   loan('hides-the-end-of-a-loan', handover, ' && expiry === null', ''),
-  revisions('takes-all-traffic-for-a-smoke-test', handover, 'Math.max(this.#trafficMs', 'Math.min(this.#trafficMs'),
   revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
   revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
   revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),

@@ -26,8 +26,6 @@ export type TrafficSwitch =
   | { readonly kind: 'cold-start'; readonly ms: number }
   /** So many new instances in a row await the store, and are killed before they listen. A good one may follow. */
   | { readonly kind: 'failed-starts'; readonly count: number; readonly isMended?: boolean }
-  /** The new instance gets one visitor, and then the old one does. That one stops, and no further visitor comes. */
-  | { readonly kind: 'quiet-smoke-test' }
   /** The old instance has an open stream, and its last upload takes `ms`. Only scenarios have this step. */
   | { readonly kind: 'slow-handover'; readonly ms: number }
   /** The start of a new instance needs the store for longer than a loan lasts. Only scenarios have this step. */
@@ -67,7 +65,6 @@ export function drawTraffic(random: Random, count: number): Traffic {
       { kind: 'crash', who: random.chance(0.5) ? 'old' : 'new', ms: random.below(30_000) },
       { kind: 'cold-start', ms: random.below(30_000) },
       { kind: 'failed-starts', count: 1 + random.below(3), isMended: random.chance(0.5) },
-      { kind: 'quiet-smoke-test' },
       { kind: 'quiet-loan', survivor: random.chance(0.5) ? 'old' : 'new' },
       { kind: 'streams', readsFirst: random.chance(0.5) }
     ]

@@ -115,8 +115,6 @@ class TrafficRun {
         return this.#failStarts(step, old)
       case 'quiet-loan':
         return this.#lendQuietly(step, old)
-      case 'quiet-smoke-test':
-        return this.#smokeTestQuietly(old)
       case 'slow-handover':
         return this.#handOverSlowly(step, old)
       case 'long-start':
@@ -211,8 +209,6 @@ class TrafficRun {
   }
 
   async #deployTwice({ hasStrayVisitor }: Switch<'three-revisions'>, old: Instance): Promise<Instance> {
-    // Fewer visitors would count as a smoke test, which retires no instance.
-    await this.#send(old, waitMsMax)
     const [second, third] = [await this.#startAndSettle(old), await this.#startAndSettle(old)]
     await this.#send(second, settleMs)
     this.#expectServed(1)
@@ -283,18 +279,6 @@ class TrafficRun {
     this.#expectServed(2, settleMs)
     this.#fleet.vanish(next)
     return old
-  }
-
-  async #smokeTestQuietly(old: Instance): Promise<Instance> {
-    const fleet = this.#fleet
-    const next = await this.#startAndSettle(old)
-    for (const each of [next, old]) await Promise.all([this.#visit(each), fleet.pass(settleMs)])
-    next.hasRestored = false
-    fleet.terminate([old])
-    await fleet.pass(settleMs)
-    expect(next.hasRestored, 'after a smoke test, the only instance leaves its jobs and mirrors waiting for a visitor')
-    this.#expectServed(3)
-    return next
   }
 
   async #handOverSlowly({ ms }: Switch<'slow-handover'>, old: Instance): Promise<Instance> {
