@@ -46,8 +46,18 @@ const read: fc.Arbitrary<RangeOperation> = fc
   .tuple(range, fc.record({ limit: fc.nat(4), reverse: fc.boolean(), keysOnly: fc.boolean(), countOnly: fc.boolean() }))
   .map(([bounds, rest]) => ({ op: 'range', ...bounds, ...rest }))
 
+/** Only a query can produce an observation, so `indexes/model.test.ts` covers that target. */
+const entryTargets = targets.filter(target => target !== 'observation')
+
 const compare: fc.Arbitrary<PackedComparison> = fc
-  .tuple(fc.constantFrom(...targets), fc.constantFrom(...relations), key, fc.option(range), valueArbitrary, revision)
+  .tuple(
+    fc.constantFrom(...entryTargets),
+    fc.constantFrom(...relations),
+    key,
+    fc.option(range),
+    valueArbitrary,
+    revision
+  )
   .map(([target, relation, from, bounds, value, operand]) => ({
     target,
     relation,
