@@ -45,7 +45,7 @@ const free: fc.Arbitrary<Command & TxnOperation> = fc.oneof(
   fc.record({ op: constant('append'), key, value: bytes })
 )
 const numeric = fc.record({
-  target: fc.constantFrom(...targets.filter(each => each !== 'value')),
+  target: fc.constantFrom(...targets.filter(each => each !== 'value' && each !== 'observation')),
   relation: fc.constantFrom(...relations),
   operand: count
 })

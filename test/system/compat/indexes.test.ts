@@ -1,8 +1,11 @@
 // Indexes beside released clients and nodes, and the way back to the last release without indexes.
+
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { t } from 'tap'
 import { createCollection } from '../../../lib/collection/collection.ts'
+import { retryAfterFailureMs } from '../../../lib/collection/definition/declaration.ts'
 import { compareSurvivors, recoverCluster } from '../../../lib/offline/recover.ts'
 import { account, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
 import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
@@ -68,7 +71,7 @@ t.test('beside a member of 0.4.0, a collection fails without waiting, and other 
   const accounts = createCollection(db, 'a/', 'json', { unique: { email: ['email'] } })
   for (const [leader, message] of [
     ['n1', /n2 supports only up to 4/],
-    ['n2', /0\.5\.0/]
+    ['n2', /0\.5\.0.*does not know/]
   ] as const) {
     await db.cluster.transferLeader(leader)
     // A call that waited would end with TIMED_OUT.
@@ -80,6 +83,8 @@ t.test('beside a member of 0.4.0, a collection fails without waiting, and other 
       t.resolves(db.get('before')),
       t.resolves(db.put('after', leader))
     ])
+    // Until then, the client repeats this refusal without asking the cluster.
+    await sleep(2 * retryAfterFailureMs)
   }
   t.equal(await db.count({ prefix: 'a/' }), 0)
   await cluster.node('n2').stop()
