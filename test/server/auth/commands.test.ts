@@ -90,7 +90,7 @@ t.test('wrong arguments end a command with one line that says what to write', as
     [`user add bob --new-password-file ${empty}`, 2, 'the file of --new-password-file is empty: write the password'],
     ["user add '' --no-password", 1, 'invalid name; write 1 to 128 characters'],
     ['user add eve --no-password', 4, "user 'eve' already exists"],
-    ['role grant-permission own all a/', 2, "invalid type 'all': use one of read, write, readwrite, admin"],
+    ['role grant-permission own all a/', 2, "invalid type 'all': use one of read, write, readwrite, index, admin"],
     ['role grant-permission own read', 2, 'the key is missing: add KEY'],
     ['role revoke-permission own a/ --admin', 2, '--admin excludes keys'],
     ['token create', 2, "the argument NAME is missing: write 'stretto token create NAME [USER]'"],
