@@ -1,6 +1,6 @@
 // Prints the result of `stretto undo --writes`, or its preview.
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
-import { keyBytes } from '../../lib/storage/rows/row-format.ts'
+import { keyBytes } from '../../lib/protocol/kv/key-text.ts'
 import type { KeptTransaction } from '../../lib/undo/writes/undo-batch.ts'
 import type { UndoReport } from '../../lib/undo/writes/undo-report.ts'
 import type { UndoWritesResult } from '../../lib/undo/writes/undo-writes.ts'

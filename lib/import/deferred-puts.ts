@@ -1,10 +1,10 @@
 // Holds the puts that an index has refused, because a later write of the same import may free their unique values.
 import { StrettoError } from '../base/errors.ts'
 import type { PutOptions } from '../client/options.ts'
+import { putOfAnySize } from '../client/put-value.ts'
 import type { Store } from '../client/store.ts'
-import { putOfAnySize } from '../etcd/import/put-value.ts'
 import { touchedKeysMax } from '../protocol/kv/commands.ts'
-import { keyText } from '../storage/rows/row-format.ts'
+import { keyText } from '../protocol/kv/key-text.ts'
 import { batchesOf } from './batches.ts'
 import { indexRefusalOf } from './index-refusal.ts'
 import { orderForUniqueIndexes } from './unique-order.ts'

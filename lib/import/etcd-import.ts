@@ -2,11 +2,11 @@
 import { setTimeout as pass } from 'node:timers/promises'
 import { StrettoError } from '../base/errors.ts'
 import { cmp } from '../client/client.ts'
+import { putValue } from '../client/put-value.ts'
 import type { Store } from '../client/store.ts'
 import { op } from '../client/txn/operations.ts'
 import { grpcCode } from '../etcd/errors.ts'
 import { type GrpcClient, GrpcError } from '../etcd/import/grpc-client.ts'
-import { putValue } from '../etcd/import/put-value.ts'
 import { etcdLeaseId, storeLeaseId } from '../etcd/node-view.ts'
 import {
   type Event,

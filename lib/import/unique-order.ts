@@ -5,9 +5,9 @@
 import { StrettoError } from '../base/errors.ts'
 import type { Store } from '../client/store.ts'
 import { listIndexes } from '../collection/admin/index-admin.ts'
+import { keyBytes, keyText } from '../protocol/kv/key-text.ts'
 import { IndexRule } from '../state/kv/indexes/index-rule.ts'
 import { JsonDocument } from '../state/kv/indexes/json-document.ts'
-import { keyBytes, keyText } from '../storage/rows/row-format.ts'
 import { strongComponents } from './strong-components.ts'
 
 export interface PlannedWrite {

@@ -3,6 +3,8 @@
 // The replay must accept and refuse the same writes as the old cluster, so it needs the old indexes. `mendIndexes`
 // therefore derives their lost keys from the records. The entries of lost records remain, and transactions of the log
 // may have counted them. Only after the replay does `rebuildIndexes` replace each index by a new one.
+
+import { keyText } from '../protocol/kv/key-text.ts'
 import { unpack } from '../protocol/msgpack.ts'
 import type { DeclaredIndex } from '../state/kv/indexes/declared-index.ts'
 import {
@@ -19,15 +21,7 @@ import { QuotaTable } from '../state/kv/quotas/quota-table.ts'
 import { readEntryRow, writeEntry } from '../state/kv/table/entry-row.ts'
 import { Version } from '../state/kv/table/version.ts'
 import type { RowBatch } from '../storage/lsm/batch.ts'
-import {
-  entryKey,
-  entryKeyText,
-  indexesKey,
-  keyText,
-  quotasKey,
-  verifyRow,
-  writePacked
-} from '../storage/rows/row-format.ts'
+import { entryKey, entryKeyText, indexesKey, quotasKey, verifyRow, writePacked } from '../storage/rows/row-format.ts'
 import type { RowStore } from '../storage/rows/row-store.ts'
 
 export function loadIndexes(store: RowStore): IndexTable {

@@ -6,12 +6,12 @@ import { clientFrameKind, queryHeaderBytes } from '../protocol/client.ts'
 import type { CommandResult } from '../protocol/command-result.ts'
 import { type AuthChange, isNotable } from '../protocol/kv/auth.ts'
 import { type Command, commandOp, operationOp, type TxnOperation } from '../protocol/kv/commands.ts'
+import { keyBytes } from '../protocol/kv/key-text.ts'
 import { queryOp } from '../protocol/kv/queries.ts'
 import { type MsgpackValue, unpack } from '../protocol/msgpack.ts'
 import { commandOffset, commandsIn } from '../protocol/record.ts'
 import { readCommands } from '../state/kv/commands/command-table.ts'
 import { IndexRule } from '../state/kv/indexes/index-rule.ts'
-import { keyBytes } from '../storage/rows/row-format.ts'
 import { prefixOf } from './key-prefix.ts'
 
 export const describeKvRequest: DescribeRequest = frame => new KvRequestContent(frame)

@@ -3,12 +3,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { t } from 'tap'
 import type { ObservableKeys } from '../../lib/node/server-machine.ts'
+import { keyBytes, keyText } from '../../lib/protocol/kv/key-text.ts'
 import { readScan } from '../../lib/protocol/kv/queries.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
 import { dueTimeOf, rankOf } from '../../lib/queue/format/queue-keys.ts'
 import { QueueCensus } from '../../lib/server/http/queue-census.ts'
 import type { KeyObserver } from '../../lib/state/kv/table/state-table.ts'
-import { keyBytes, keyText } from '../../lib/storage/rows/row-format.ts'
 
 /** Keys in memory, whose scans answer in a later turn. */
 class Keys implements ObservableKeys {

@@ -4,9 +4,9 @@ import { toPromise } from '../../base/process/to-promise.ts'
 import type { Client } from '../../client/client.ts'
 import { etcdLeaseId, type KeyBounds } from '../../etcd/node-view.ts'
 import { type Event, eventType } from '../../etcd/wire/messages.ts'
+import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import type { ChangesPage, KeyChange } from '../../state/kv/history/changes.ts'
 import type { KvMachine } from '../../state/kv/kv-machine.ts'
-import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 
 /**
  * @param db - A client with the permissions of the caller.

@@ -11,6 +11,7 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { toPromise } from '../../base/process/to-promise.ts'
 import type { ObservableKeys } from '../../node/server-machine.ts'
+import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import { packScan } from '../../protocol/kv/queries.ts'
 import { readPageContent } from '../../protocol/kv/read-page.ts'
 import { nodeCaller } from '../../protocol/record.ts'
@@ -18,7 +19,6 @@ import { dueTimeOf, sections, splitQueueKey } from '../../queue/format/queue-key
 import type { QueueStats } from '../../queue/store/job-listing.ts'
 import { QueueTally } from '../../queue/store/queue-tally.ts'
 import type { ScanPage } from '../../state/state-machine.ts'
-import { keyBytes, keyText } from '../../storage/rows/row-format.ts'
 
 /** A queue that has jobs, workers or other keys. */
 export interface QueueSummary extends QueueStats {

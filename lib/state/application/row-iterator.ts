@@ -1,9 +1,10 @@
 // Iterates over a range of rows while the machine may change them.
 import { ownCopy } from '../../base/bytes.ts'
+import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import type { RangeCursor } from '../../storage/lsm/range-cursor.ts'
 import type { EmptyRanges } from '../../storage/rows/empty-ranges.ts'
 import { type CursorRange, type CursorView, MergingCursor, type RowPage } from '../../storage/rows/merging-cursor.ts'
-import { crcBytes, keyBytes, keyText, rowKeyPrefixBytes } from '../../storage/rows/row-format.ts'
+import { crcBytes, rowKeyPrefixBytes } from '../../storage/rows/row-format.ts'
 import type { RowStore } from '../../storage/rows/row-store.ts'
 import type { ChangedRow } from './changed-rows.ts'
 import { StateFault } from './command-execution.ts'

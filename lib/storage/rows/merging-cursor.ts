@@ -1,8 +1,10 @@
 // Iterates over the rows of a range in the order of their keys: those on disk, overlaid with the memtables.
+
+import { keyText } from '../../protocol/kv/key-text.ts'
 import type { RangeCursor } from '../lsm/range-cursor.ts'
 import { type EmptyRange, type EmptyRanges, endOfKeys } from './empty-ranges.ts'
 import { type Keyed, type KeyedMemtable, MemtableKeys, type MemtableRange } from './memtable-keys.ts'
-import { compareEntryKey, entryBounds, entryKey, entryKeyText, keyText } from './row-format.ts'
+import { compareEntryKey, entryBounds, entryKey, entryKeyText } from './row-format.ts'
 import type { RowStore } from './row-store.ts'
 
 /** An empty range is remembered once a reader has spent this many looks on it, and again after each such number. */

@@ -58,6 +58,7 @@
 import { readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../../base/bytes.ts'
 import { crc32 } from '../../base/checksum/crc32.ts'
 import { asStrettoError, StrettoError } from '../../base/errors.ts'
+import { keyText } from '../../protocol/kv/key-text.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
 import type { Index, LogId, Term } from '../../raft/types.ts'
 import { hasCrcWithoutKey } from '../lsm/row.ts'
@@ -133,15 +134,6 @@ export function readStateHeader(row: Uint8Array): StateHeader {
     sidecar: new Uint8Array(content.subarray(headerAt.sidecar)),
     ...(format === applicationFormat && { isApplication: true })
   }
-}
-
-export function keyText(key: Uint8Array): string {
-  const bytes = key instanceof Buffer ? key : Buffer.from(key.buffer, key.byteOffset, key.length)
-  return bytes.toString('latin1')
-}
-
-export function keyBytes(key: string): Buffer {
-  return Buffer.from(key, 'latin1')
 }
 
 export function entryKey(key: string): Buffer {

@@ -5,7 +5,7 @@
 // - An increment is kept while a later put stays, because that put may use its number.
 // - The transaction of an undo is kept while a later undo that has set a counter back stays. Reversing only the first
 //   would bring records back whose ids the counter then issues again.
-import { keyText } from '../../storage/rows/row-format.ts'
+import { keyText } from '../../protocol/kv/key-text.ts'
 import type { KeyTimeline, TimelineWrite } from './key-timeline.ts'
 import type { PastChange, UndoSelection } from './past-transaction.ts'
 

@@ -5,7 +5,7 @@ import { StrettoError } from '../../base/errors.ts'
 import type { Client, Entry } from '../../client/client.ts'
 import { encodeText } from '../../client/encoding.ts'
 import type { Batch, Change } from '../../client/watch/watch-options.ts'
-import { keyText } from '../../storage/rows/row-format.ts'
+import { keyText } from '../../protocol/kv/key-text.ts'
 import type { PastChange, TakeTransaction } from './past-transaction.ts'
 
 /** A step of an index takes a revision without a visible change, which only a report of progress passes. */

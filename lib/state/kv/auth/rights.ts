@@ -1,7 +1,7 @@
 // What a user may do: the union of its roles, as sorted ranges of keys to read and to write.
 
 import { access, type Permission, rootRole } from '../../../protocol/kv/auth.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { KeyRanges, rangeOfKey, type TextRange } from './key-ranges.ts'
 
 export interface Rights {

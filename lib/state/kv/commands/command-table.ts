@@ -31,9 +31,9 @@ import {
 } from '../../../protocol/kv/decode-commands.ts'
 import { malformedError, readList, valueBytesMax } from '../../../protocol/kv/fields.ts'
 import { type IndexCommand, indexVersion } from '../../../protocol/kv/indexes/commands.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { readQuotaCommand } from '../../../protocol/kv/quotas.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
 import { VersionNeeded } from '../../version-needed.ts'
 import {
   accessRefusal,

@@ -11,8 +11,8 @@ import {
   type RebuildIndexCommand,
   stepWorkMax
 } from '../../../protocol/kv/indexes/commands.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
 import { textRangeOfPrefix } from '../auth/key-ranges.ts'
 import { adminRefusal, type GuardedState, indexingRefusal } from '../auth/refusals.ts'
 import type { Rights } from '../auth/rights.ts'

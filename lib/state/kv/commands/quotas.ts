@@ -1,8 +1,8 @@
 // Sets and deletes quotas, and counts the keys that existed before them.
 
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { QuotaCommand } from '../../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { isWithinQuota, type KeyCount, type Quota } from '../quotas/quota-table.ts'
 import type { Version } from '../table/version.ts'
 import { CommandRefused } from './command-refused.ts'

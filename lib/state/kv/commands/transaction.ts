@@ -12,8 +12,8 @@ import type {
   TxnOperation
 } from '../../../protocol/kv/commands.ts'
 import { compareLeaseIds, compareSignedLeaseIds, type LeaseId } from '../../../protocol/kv/fields.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { textRangeOf } from '../auth/rights.ts'
 import { observedKeys, readObservation } from '../indexes/observation.ts'
 import { visitPresent } from '../indexes/visit-present.ts'

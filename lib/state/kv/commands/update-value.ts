@@ -2,7 +2,7 @@
 
 import type { AppendCommand, DeleteRangeCommand, NumberCommand } from '../../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../../protocol/kv/fields.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { unlessDeleted, type Version } from '../table/version.ts'
 import { CommandRefused, formatStoredKey } from './command-refused.ts'
 import type { Staging } from './staging.ts'

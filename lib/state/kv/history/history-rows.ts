@@ -1,13 +1,13 @@
 // Reads history rows: the versions of a key and when they were replaced (layout: `row-format.ts`).
 import { isBytes } from '../../../base/bytes.ts'
 import { StrettoError } from '../../../base/errors.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
 import {
   fieldsPerVersion,
   historyKey,
   historyRange,
   isNumbers,
-  keyText,
   type RowRange,
   verifyRow
 } from '../../../storage/rows/row-format.ts'

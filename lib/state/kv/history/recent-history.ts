@@ -7,6 +7,7 @@ import type { Done, Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { isCommandKind, recordOffset } from '../../../protocol/record.ts'
 import { type Block, endOfBlock, type Index, type LogId, lastIndexOf } from '../../../raft/types.ts'
@@ -14,7 +15,6 @@ import {
   effectsKey,
   fieldsPerVersion,
   flushRowKey,
-  keyText,
   type RowPair,
   readEffects,
   revisionOfHistory,

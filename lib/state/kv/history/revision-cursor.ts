@@ -2,9 +2,10 @@
 // others the version from the memtables or history rows, with its value from the log.
 import type { Done, Env } from '../../../base/env.ts'
 import { inTurns } from '../../../base/in-turns.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import type { CursorRange } from '../../../storage/rows/merging-cursor.ts'
-import { keyText, type RowPair, revisionOfHistory } from '../../../storage/rows/row-format.ts'
+import { type RowPair, revisionOfHistory } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import type { CursorRow, EntryCursor, EntryPage, EntryRows } from '../table/cursor.ts'
 import type { ReadView, StateTable } from '../table/state-table.ts'

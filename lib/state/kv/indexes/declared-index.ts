@@ -4,8 +4,8 @@
 // appended meanwhile. Every write gives its record its entries at once, wherever the build is.
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { IndexState, IndexStatus } from '../../../protocol/kv/indexes/inspection.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { endOfTextPrefix } from '../auth/key-ranges.ts'
 import type { Version } from '../table/version.ts'
 import {

@@ -4,7 +4,7 @@
 // A record and its entries change together, so each part can read the current state, and writes need not stop.
 import { refuseInput } from '../../../base/errors.ts'
 import type { IndexCheckPage, IndexCheckQuery, IndexFinding } from '../../../protocol/kv/indexes/inspection.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { StateTable } from '../table/state-table.ts'
 import { unlessDeleted, type Version } from '../table/version.ts'
 import type { DeclaredIndex } from './declared-index.ts'

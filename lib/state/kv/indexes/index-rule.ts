@@ -10,7 +10,7 @@ import {
   packDefinition,
   readDefinition
 } from '../../../protocol/kv/indexes/definition.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { hiddenHeaderBytes } from './hidden-keys.ts'
 import { absent, type JsonDocument, type JsonScalar } from './json-document.ts'
 import { encodePart, type FieldOrder } from './term.ts'

@@ -8,8 +8,8 @@
 // `index-step.ts` adds the records that are older than an index. docs/internals/indexes.md gives the reasons.
 import { compareBytes } from '../../../base/bytes.ts'
 import type { KeyRange } from '../../../protocol/kv/fields.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import type { Version } from '../table/version.ts'
 import { DeclaredIndex } from './declared-index.ts'
 import { hiddenPrefix } from './hidden-keys.ts'

@@ -3,7 +3,7 @@
 // The old entries of a record follow from its old value, and the new ones from its new value. Only those that differ
 // are written. Nothing here changes the state, because a command whose read fails is executed again.
 import { notUnique } from '../../../protocol/kv/indexes/commands.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { CommandRefused, formatStoredKey } from '../commands/command-refused.ts'
 import type { SizeChange } from '../quotas/overdraft.ts'
 import type { StateTable } from '../table/state-table.ts'

@@ -7,8 +7,8 @@
 // one reaches nothing that its user may not read.
 import { isBytes } from '../../../base/bytes.ts'
 import { malformedError, readList, readNumber } from '../../../protocol/kv/fields.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { pack, unpack } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { endOfTextPrefix, type TextRange } from '../auth/key-ranges.ts'
 import { type BoundedRange, hiddenKind } from './hidden-keys.ts'
 import type { IndexTable } from './index-table.ts'

@@ -2,7 +2,7 @@
 // followed by the key of its record without the namespace.
 import { refuseInput } from '../../../base/errors.ts'
 import type { IndexBound, IndexQuery } from '../../../protocol/kv/indexes/query.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { DeclaredIndex } from './declared-index.ts'
 import { type BoundedRange, boundedRangeOf } from './hidden-keys.ts'
 import { type RuleField, toScalar } from './index-rule.ts'

@@ -1,5 +1,5 @@
 // Reads a short range of the current state within one turn. Unlike the reads of clients, it also sees hidden keys.
-import { keyBytes } from '../../../storage/rows/row-format.ts'
+import { keyBytes } from '../../../protocol/kv/key-text.ts'
 import type { TextRange } from '../auth/key-ranges.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'

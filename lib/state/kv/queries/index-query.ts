@@ -7,9 +7,9 @@ import {
   type IndexAnswer,
   type IndexQuery
 } from '../../../protocol/kv/indexes/query.ts'
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { packEntry } from '../../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import type { DeclaredIndex } from '../indexes/declared-index.ts'
 import { type BoundedRange, boundedRangeOf, hiddenKind } from '../indexes/hidden-keys.ts'
 import { oversizedText } from '../indexes/index-update.ts'

@@ -1,7 +1,7 @@
 // Reads keys and entries as they are at one revision, in turns of a few milliseconds, while writes continue.
 import type { Done } from '../../../base/env.ts'
 import { inTurns, type Pace } from '../../../base/in-turns.ts'
-import { keyBytes } from '../../../storage/rows/row-format.ts'
+import { keyBytes } from '../../../protocol/kv/key-text.ts'
 import { RevisionCursor } from '../history/revision-cursor.ts'
 import type { BoundedRange } from '../indexes/hidden-keys.ts'
 import { RowReader, visitEntries } from '../table/cursor.ts'

@@ -5,6 +5,7 @@
 // exist when the quota is set are counted in steps, in their order: by that command, and by the expiry records that
 // follow it (`commands/quotas.ts`). So all replicas have counted the same keys at the same record.
 
+import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import {
   packQuotaState,
   type QuotaState,
@@ -13,7 +14,6 @@ import {
   readQuotaState
 } from '../../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
-import { keyBytes, keyText } from '../../../storage/rows/row-format.ts'
 import { queueOf } from '../auth/key-ranges.ts'
 import { movesJobs, overdraftLimit, overdraftVersion, type SizeChange } from './overdraft.ts'
 

@@ -2,12 +2,12 @@
 import { readU32, readU64, writeU32, writeU64 } from '../../../base/bytes.ts'
 import { ttlMsMax } from '../../../protocol/kv/commands.ts'
 import { type LeaseId, leaseIdOfBits } from '../../../protocol/kv/fields.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import { unpack } from '../../../protocol/msgpack.ts'
 import {
   corruptRow,
   crcBytes,
   isNumbers,
-  keyText,
   newRowKey,
   type RowRange,
   rowKeyPrefixBytes,

@@ -1,10 +1,10 @@
 // A buffer of the latest revisions, bounded in bytes: watches that lag a little catch up from it without reading the
 // history.
 import { assertionError } from '../../../base/assert.ts'
+import { keyBytes } from '../../../protocol/kv/key-text.ts'
 import type { StoredEntry } from '../../../protocol/kv/queries.ts'
 import { changeKind, costOfChange, packChange } from '../../../protocol/kv/watches.ts'
 import { type MsgpackValue, pack } from '../../../protocol/msgpack.ts'
-import { keyBytes } from '../../../storage/rows/row-format.ts'
 import type { ChangeCause, KeyChange, PreviousEntry, Revision } from '../history/changes.ts'
 
 /** Memory for a change without its key and values, as measured. */

@@ -1,10 +1,10 @@
 // Sends the current entries to a watch, page by page, all from one revision.
 import type { Cancel } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
+import { keyBytes } from '../../../protocol/kv/key-text.ts'
 import { readEntry } from '../../../protocol/kv/queries.ts'
 import { keyAfter } from '../../../protocol/kv/watches.ts'
 import { unpack } from '../../../protocol/msgpack.ts'
-import { keyBytes } from '../../../storage/rows/row-format.ts'
 import type { WatchSink } from '../../watch-feed.ts'
 import { batchBytesMax, type WatchHubView } from './types.ts'
 import type { InitialState, ServedWatch } from './watch.ts'

@@ -1,8 +1,8 @@
 // Decides which keys a watch follows: a range without the keys of indexes, or what a query of an index has observed.
 import { StrettoError } from '../../../base/errors.ts'
+import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { WatchQuery } from '../../../protocol/kv/watches.ts'
 import type { Caller } from '../../../protocol/record.ts'
-import { keyText } from '../../../storage/rows/row-format.ts'
 import type { TextRange } from '../auth/key-ranges.ts'
 import { guardRange, type ReadGuard } from '../auth/read-guard.ts'
 import { textRangeOf } from '../auth/rights.ts'

@@ -1,12 +1,12 @@
-// Writes values of any size that etcd accepts. Values above 1 MiB can be stored only by a transaction.
-import { StrettoError } from '../../base/errors.ts'
-import { cmp } from '../../client/client.ts'
-import type { Key } from '../../client/encoding.ts'
-import type { PutOptions } from '../../client/options.ts'
-import { leaseOf } from '../../client/request-options.ts'
-import type { Store } from '../../client/store.ts'
-import { Op } from '../../client/txn/operations.ts'
-import { putValueBytesMax } from '../store/store-operations.ts'
+// Writes values of any size that a key can have. Values above 1 MiB can be stored only by a transaction.
+import { StrettoError } from '../base/errors.ts'
+import { valueBytesMax } from '../protocol/kv/fields.ts'
+import type { Key } from './encoding.ts'
+import type { PutOptions } from './options.ts'
+import { leaseOf } from './request-options.ts'
+import type { Store } from './store.ts'
+import { cmp } from './txn/comparisons.ts'
+import { Op } from './txn/operations.ts'
 
 /** Creates a put like `op.put`, which refuses values above 1 MiB. */
 export function putOfAnySize(
@@ -31,7 +31,7 @@ export async function putValue(
   value: Uint8Array,
   { ifAbsent = false, lease, ttl }: Pick<PutOptions, 'ifAbsent' | 'lease' | 'ttl'> = {}
 ): Promise<boolean> {
-  if (value.length > putValueBytesMax) {
+  if (value.length > valueBytesMax) {
     const put = putOfAnySize(key, value, { lease, ttl })
     const txn = ifAbsent ? db.txn().if(cmp(key).absent()) : db.txn()
     return (await txn.then(put).commit()).succeeded
