@@ -18,6 +18,7 @@ import { PutBack, type PutBackOutcome } from '../lib/undo/put-back.ts'
 import { type UndoWritesTerms, undoWrites } from '../lib/undo/writes/undo-writes.ts'
 import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './support/backup-key-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
+import { warnOfErasedValues } from './support/erasure-warning.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
 import { readMoment } from './support/moment.ts'
@@ -101,7 +102,8 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
         for await (const { key } of read(range)) keys.add(keyText(key))
         return keys
       })
-    await withEntries(limit, (read, revision) => {
+    await withEntries(limit, async (read, revision) => {
+      if (from !== undefined && !writes) await warnOfErasedValues(db, range, revision)
       const putBack = new PutBack(db, { range, read, revision, deletion, readSurvivors, writes, ttlMs, allJobs })
       return runAndReport(putBack, revision, options)
     })
@@ -148,6 +150,7 @@ async function runUndoWrites(
         exitCode.notFound,
         `no such key was changed after revision ${after} and up to revision ${result.until}`
       )
+    if (options.from !== undefined && isPreview) await warnOfErasedValues(db, range, after)
     printUndo({ ...result, after, isPreview }, outputOf(options))
     if (kept.length > 0 && !isPreview) throw new CommandError(exitCode.failed, keptSummary(result.report))
     if (kept.length > 0) note(keptSummary(result.report))
