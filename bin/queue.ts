@@ -8,7 +8,7 @@ import { reservedPrefix } from '../lib/client/reserved-keys.ts'
 import type { Store } from '../lib/client/store.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { closestName } from '../lib/options/closest-name.ts'
-import { jobKey, resultKey } from '../lib/queue/format/queue-keys.ts'
+import { jobKey, replacementKey, resultKey } from '../lib/queue/format/queue-keys.ts'
 import {
   createQueue,
   type GroupStats,
@@ -172,11 +172,17 @@ async function chosenJobs(jobs: Queue, { group }: QueueOptions): Promise<Jobs> {
   throw new CommandError(exitCode.notFound, `the group '${formatText(group)}' has no jobs: ${hint}`)
 }
 
-/** `remove` gives false for a completed job although it frees its id, which is what the user has asked for. */
+/**
+ * `remove` gives false for a completed job although it frees its id, and for an active job although it deletes its
+ * replacement. Both are what the user has asked for.
+ */
 async function removeJob(jobs: Queue, id: string, keys: Store<Uint8Array>, force: boolean): Promise<boolean> {
-  const [record, result] = await keys.getMany([jobKey(id), resultKey(id)])
+  const [record, result, replacement] = await keys.getMany([jobKey(id), resultKey(id), replacementKey(id)])
   const isCompleted = record ? record.value.length === 0 : result !== null
-  return (await jobs.remove(id, { force })) || isCompleted
+  if ((await jobs.remove(id, { force })) || isCompleted) return true
+  if (replacement)
+    process.stderr.write("only the replacement is removed: 'stretto queue cancel' ends the active job too\n")
+  return Boolean(replacement)
 }
 
 /** @param prepare - Gets the arguments that follow the name of the queue. */
@@ -382,9 +388,10 @@ async function printJobs(jobs: Jobs, states: readonly JobState[], options: Queue
 }
 
 async function* jobRows(jobs: Jobs, states: readonly JobState[]): AsyncGenerator<string[]> {
-  for await (const { id, state, time, failures, error, data } of jobsIn(jobs, states)) {
+  for await (const { id, state, time, failures, error, data, isReplacement } of jobsIn(jobs, states)) {
     const when = new Date(time).toJSON() ?? ''
-    yield [formatText(id), state, when, String(failures), formatText(error ?? ''), formatBytes(data!)]
+    const shownState = isReplacement ? `${state} (replacement)` : state
+    yield [formatText(id), shownState, when, String(failures), formatText(error ?? ''), formatBytes(data!)]
   }
 }
 

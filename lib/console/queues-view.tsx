@@ -161,7 +161,8 @@ function QueueJobs({ session, row, changed }: QueueJobsProps) {
       {list === 'schedules' && <QueueSchedules queue={queue} changes={changes} act={act} />}
       {list === 'jobs' && group !== null && <p class="quiet">{`The ${state} jobs of the group ${group}`}</p>}
       <ul class="changes">
-        {list === 'jobs' && page?.jobs.map(job => <JobItem key={job.id} queue={queue} job={job} act={act} />)}
+        {list === 'jobs' &&
+          page?.jobs.map(job => <JobItem key={`${job.isReplacement} ${job.id}`} queue={queue} job={job} act={act} />)}
       </ul>
       <div class="actions">
         {list === 'jobs' && cursor && <Button text="First page" click={() => show({ state })} />}
@@ -189,7 +190,8 @@ interface JobItemProps {
   readonly act: Act
 }
 
-function JobItem({ queue, job: { id, state, data, failures, error, stack, time, group }, act }: JobItemProps) {
+function JobItem({ queue, job, act }: JobItemProps) {
+  const { id, state, data, failures, error, stack, time, group, isReplacement } = job
   const force = state === 'active'
   const removal = force ? 'Cancel' : 'Delete'
   return (
@@ -199,6 +201,7 @@ function JobItem({ queue, job: { id, state, data, failures, error, stack, time, 
         {state === 'dead' ? 'dead since' : 'due'} {new Date(time).toLocaleString()}
         {failures > 0 && `, after ${countText(failures, 'failed attempt')}`}
         {group !== undefined && `, in the group ${group}`}
+        {isReplacement && ', replaces the job with this id after its attempt'}
       </span>
       {state === 'dead' && <Button text="Retry" click={() => act(() => queue.retry(id))} />}
       {state === 'delayed' && <Button text="Run now" click={() => act(() => queue.runNow(id))} />}

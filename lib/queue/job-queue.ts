@@ -14,19 +14,16 @@ import { op } from '../client/txn/operations.ts'
 import type { TransactionAttempt } from '../client/txn/transaction-attempt.ts'
 import { checkSize } from '../protocol/kv/fields.ts'
 import { ticketKey } from './format/group-tickets.ts'
-import { addingMove, operationsOf } from './format/job-moves.ts'
+import { addingMove, isIdFree, operationsOf } from './format/job-moves.ts'
 import {
   dataBytesMax,
   emptyValue,
-  infoOf,
-  isMalformed,
   type JobCounts,
   type JobInfo,
   type JobRecord,
-  type JobState,
-  recordOf
+  type JobState
 } from './format/job-record.ts'
-import { jobKey, pausedKey, type Stamp } from './format/queue-keys.ts'
+import { pausedKey, type Stamp } from './format/queue-keys.ts'
 import { when } from './format/steps.ts'
 import { QueueGroup } from './queue-group.ts'
 import {
@@ -45,17 +42,17 @@ import {
   type WorkerOptions
 } from './queue-options.ts'
 import { removeJobs, retryDeadJobs } from './store/backlog-changes.ts'
+import { inCallOrder } from './store/call-order.ts'
 import { countGroups, type GroupStats } from './store/group-counts.ts'
 import {
   countJobs,
-  findPosition,
   type JobPage,
   listJobs,
   listSchedules,
   oldestWaitingMs,
   type QueueStats,
-  readPauseState,
-  stateAt
+  readJob,
+  readPauseState
 } from './store/job-listing.ts'
 import { awaitResult, type JobEnd } from './store/job-result.ts'
 import { JobTable } from './store/job-table.ts'
@@ -97,7 +94,7 @@ export const createQueue: CreateQueue = <V, In>(db: QueueHome, name: string, des
 export interface QueueTransaction<In> {
   /**
    * Adds a job when the transaction commits, and returns its id. If the id is taken, the transaction commits without
-   * the job. Throws a StrettoError BAD_REQUEST or TOO_LARGE for invalid data.
+   * the job, unless `replace` is set. Throws a StrettoError BAD_REQUEST or TOO_LARGE for invalid data.
    *
    * @example
    * tx.in(mails).add(mail, { delay: '10m' })
@@ -111,8 +108,15 @@ export interface QueueTransaction<In> {
    */
   schedule(id: string, data: In, options: JobScheduleOptions): void
   /**
-   * Removes a job when the transaction commits, as `queue.remove` does. A later `add` may use its id. It does not see
-   * the jobs that this transaction adds.
+   * Removes a schedule when the transaction commits, as `queue.unschedule` does.
+   *
+   * @example
+   * await tx.in(mails).unschedule('digest/42')
+   */
+  unschedule(id: string): Promise<boolean>
+  /**
+   * Removes a job when the transaction commits, as `queue.remove` does. If the result is true, a later `add` may use
+   * its id. It does not see a job that this transaction adds without `replace`.
    *
    * @example
    * await tx.in(mails).remove('reminder/42')
@@ -157,7 +161,7 @@ export class JobQueue<V = unknown, In = V> {
   }
 
   /**
-   * Adds a job. In the result, `added` is false if the `id` is taken.
+   * Adds a job. In the result, `added` is false if the `id` is taken, unless `replace` is set.
    *
    * @param data - What the handler receives as `job.data`.
    * @example
@@ -165,6 +169,9 @@ export class JobQueue<V = unknown, In = V> {
    * @example
    * // The id makes the call idempotent.
    * await mails.add(mail, { id: 'reminder/42', at: new Date('2030-01-01T08:00Z') })
+   * @example
+   * // Moves the reminder.
+   * await mails.add(mail, { id: 'reminder/42', delay: '1d', replace: true })
    */
   async add(
     data: In,
@@ -174,6 +181,7 @@ export class JobQueue<V = unknown, In = V> {
     const jobs = this.#jobs
     // Invalid options are refused at once, even if no node answers.
     const addition = this.#addition(data, options)
+    if (options.replace === true) return await this.#replace(addition, { ...options })
     const mustWait = jobs.session.unsentCalls !== undefined || (dependsOnClock(options) && !jobs.clock.isKnown)
     if (!mustWait) return await this.#send(addition, options)
     const { data: encoded } = addition.job
@@ -192,7 +200,7 @@ export class JobQueue<V = unknown, In = V> {
     rejectUnknownOptions(options ?? {}, [...scheduleOptionNames, ...knownOptions.call])
     const { timeout, signal, ...timing } = options ?? {}
     const declare = (staged: StagedJobs): Promise<ScheduleOutcome> => this.#declaration(staged, id, data, timing)()
-    return await StagedJobs.transact(this.#jobs, declare, { timeout, signal })
+    return await this.#change(id, declare, { timeout, signal })
   }
 
   /**
@@ -204,7 +212,7 @@ export class JobQueue<V = unknown, In = V> {
   async unschedule(id: string, options: CallOptions = {}): Promise<boolean> {
     checkJobId(id)
     rejectUnknownOptions(options, knownOptions.call)
-    return await StagedJobs.transact(this.#jobs, staged => staged.unschedule(id), options)
+    return await this.#change(id, staged => staged.unschedule(id), options)
   }
 
   /**
@@ -245,18 +253,25 @@ export class JobQueue<V = unknown, In = V> {
   /** Called by `tx.in`. */
   joinTransaction(attempt: TransactionAttempt): QueueTransaction<In> {
     const staged = new StagedJobs(this.#jobs, attempt)
+    const { changes } = staged
     return {
       add: (data, options = {}) => {
         rejectUnknownOptions(options, addOptionNames)
         const { id, job, time, stamp } = this.#addition(data, options)
-        staged.requireClock()
-        if (job.everyMs) staged.later(() => staged.declare(id, job, time, stamp))
-        else staged.add(id, addingMove(id, job, stamp, time, options.id === undefined))
+        changes.requireClock()
+        const isNewId = options.id === undefined
+        if (job.everyMs) changes.defer(id, () => staged.declare(id, job, time, stamp))
+        else if (options.replace === true) changes.defer(id, () => staged.replace(id, job, time, stamp))
+        else changes.add(id, addingMove(id, job, stamp, time, isNewId), isNewId)
         return id
       },
       schedule: (id, data, options) => {
         rejectUnknownOptions(options ?? {}, scheduleOptionNames)
-        staged.later(this.#declaration(staged, id, data, options ?? {}))
+        changes.defer(id, this.#declaration(staged, id, data, options ?? {}))
+      },
+      unschedule: async id => {
+        checkJobId(id)
+        return await attempt.calls.track(staged.unschedule(id), true)
       },
       remove: async (id, options = {}) => {
         checkJobId(id)
@@ -289,12 +304,7 @@ export class JobQueue<V = unknown, In = V> {
   async get(id: string, options: CallOptions = {}): Promise<JobInfo<V> | null> {
     checkJobId(id)
     rejectUnknownOptions(options, knownOptions.call)
-    return await this.#jobs.store.transact(async tx => {
-      const record = recordOf(await tx.get(jobKey(id)))
-      if (record === null) return null
-      const position = await (isMalformed(record) ? findPosition(this.#jobs, id, true) : tx.get(record.position))
-      return infoOf(id, record, position === null ? 'active' : stateAt(position.key, this.#jobs.now()), this.#decode)
-    }, options)
+    return await readJob(this.#jobs, id, options, this.#decode)
   }
 
   /**
@@ -365,7 +375,7 @@ export class JobQueue<V = unknown, In = V> {
   async retry(id: string, options: CallOptions = {}): Promise<boolean> {
     checkJobId(id)
     rejectUnknownOptions(options, knownOptions.call)
-    return await StagedJobs.transact(this.#jobs, staged => staged.retry(id), options)
+    return await this.#change(id, staged => staged.retry(id), options)
   }
 
   /**
@@ -388,12 +398,12 @@ export class JobQueue<V = unknown, In = V> {
   async runNow(id: string, options: CallOptions = {}): Promise<boolean> {
     checkJobId(id)
     rejectUnknownOptions(options, knownOptions.call)
-    return await StagedJobs.transact(this.#jobs, staged => staged.runNow(id), options)
+    return await this.#change(id, staged => staged.runNow(id), options)
   }
 
   /**
    * Deletes a job and frees its id. False if the job is unknown, active without `force`, or completed. The remembered
-   * id of a completed job is freed all the same, and its result is deleted.
+   * id of a completed job is freed all the same, and its result is deleted. So is the replacement of an active job.
    *
    * @example
    * await mails.remove(jobId)
@@ -402,7 +412,7 @@ export class JobQueue<V = unknown, In = V> {
     checkJobId(id)
     rejectUnknownOptions(options, [...knownOptions.call, 'force'])
     const { force, ...terms } = options
-    return await StagedJobs.transact(this.#jobs, staged => staged.remove(id, force === true), terms)
+    return await this.#change(id, staged => staged.remove(id, force === true), terms)
   }
 
   /**
@@ -443,6 +453,20 @@ export class JobQueue<V = unknown, In = V> {
     await this.#jobs.commit([when([cmp(pausedKey).exists()], writes)], options)
   }
 
+  #change<T>(id: string, body: (staged: StagedJobs) => Promise<T>, options: CallOptions): Promise<T> {
+    return inCallOrder(this.#jobs, id, options, remaining => StagedJobs.transact(this.#jobs, body, remaining))
+  }
+
+  async #replace({ id, job: { data } }: Addition, options: AddOptions & CallOptions) {
+    const replace = (staged: StagedJobs): Promise<void> => {
+      staged.changes.requireClock()
+      const { job, time, stamp } = this.#placed(data, options)
+      return staged.replace(id, job, time, stamp)
+    }
+    await this.#change(id, replace, options)
+    return { id, added: true }
+  }
+
   async #send({ id, job, time, stamp }: Addition, options: AddOptions & WriteOptions) {
     const { timeout, signal, notAfter } = options
     const jobs = this.#jobs
@@ -453,7 +477,7 @@ export class JobQueue<V = unknown, In = V> {
     }
     const assumedOrigin = jobs.clock.isKnown ? null : jobs.clockOrigin
     const operations = operationsOf(addingMove(id, job, stamp, time, options.id === undefined), stamp)
-    const step = when([cmp(jobKey(id)).absent()], operations)
+    const step = when(isIdFree(id, options.id === undefined), operations)
     const { responses } = await jobs.store.txn().then(step).commit({ timeout, signal, notAfter })
     const added = responses[0]!.succeeded
     const shiftMs = added && assumedOrigin !== null ? jobs.shiftSince(assumedOrigin) : 0
@@ -470,7 +494,8 @@ export class JobQueue<V = unknown, In = V> {
   #placed(data: Uint8Array, options: AddOptions): Addition {
     const stamp = this.#jobs.stamp()
     const { id = this.#jobs.newId(), time, header } = parseAddOptions(options, stamp.time)
-    return { id, time, stamp, job: { ...header, data } }
+    const nonce = options.replace === true ? this.#jobs.newId() : undefined
+    return { id, time, stamp, job: { ...header, nonce, data } }
   }
 
   /** Checks a schedule, and returns the function that declares it. */
@@ -478,7 +503,7 @@ export class JobQueue<V = unknown, In = V> {
     const stamp = this.#jobs.stamp()
     const { time, header } = parseScheduleOptions(id, options, stamp.time)
     const job = { ...header, data: this.#encode(data) }
-    staged.requireClock()
+    staged.changes.requireClock()
     return async () => {
       const outcome = await staged.declare(id, job, time, stamp)
       if (outcome !== 'taken') return outcome

@@ -9,13 +9,14 @@ import {
   type Duration,
   parseCount,
   parseMs,
-  rejectUnknownOptions
+  rejectUnknownOptions,
+  type WriteOptions
 } from '../client/options.ts'
 import { ttlOf } from '../client/request-options.ts'
 import type { Transaction } from '../client/txn/optimistic-txn.ts'
 import { ttlMsMin } from '../protocol/kv/commands.ts'
 import { type GroupLimits, idLengthMax, type JobHeader, type JobInfo } from './format/job-record.ts'
-import { schedulesGroup, timeMax } from './format/queue-keys.ts'
+import { reservedIdPrefix, schedulesGroup, timeMax } from './format/queue-keys.ts'
 import { nextCronTime } from './format/schedule-times.ts'
 
 /** The transaction in which a job is completed or dies. `tx.in` gives it a namespace or a queue. */
@@ -46,6 +47,11 @@ export interface JobGroupLimits {
 export interface AddOptions {
   /** Makes adding idempotent: while a job with this id exists or is remembered, `add` changes nothing. */
   readonly id?: string | undefined
+  /**
+   * The job takes the place of the one that has its `id`, so the last `add` wins. If that job is active, this one waits
+   * for the end of the attempt. The id of a schedule is refused.
+   */
+  readonly replace?: boolean | undefined
   /** The job is due after this time. It cannot be combined with `at`. */
   readonly delay?: Duration | undefined
   /** The job is due at this time: a date, or Unix milliseconds. */
@@ -200,7 +206,7 @@ export interface WorkerSettings {
   readonly report: NonNullable<WorkerOptions['onError']>
 }
 
-export const addOptionNames = ['id', 'delay', 'at', 'remember', 'priority', 'group', 'keepResult', 'every']
+export const addOptionNames = ['id', 'replace', 'delay', 'at', 'remember', 'priority', 'group', 'keepResult', 'every']
 export const scheduleOptionNames = ['every', 'cron', 'timeZone', 'delay', 'at', 'priority', 'group']
 export const concurrencyMax = 1000
 const priorityMax = 100
@@ -217,8 +223,9 @@ const backoffMsMax = 3_600_000
 
 /** @throws StrettoError BAD_REQUEST */
 export function checkJobId(id: string): void {
-  if (typeof id === 'string' && id !== '' && id.length <= idLengthMax) return
-  refuseInput(`the id of a job must be a string of 1 to ${idLengthMax} characters`)
+  if (typeof id !== 'string' || id === '' || id.length > idLengthMax)
+    refuseInput(`the id of a job must be a string of 1 to ${idLengthMax} characters`)
+  if (id.startsWith(reservedIdPrefix)) refuseInput(`the id of a job must not begin with ${quote(reservedIdPrefix)}`)
 }
 
 /**
@@ -240,6 +247,7 @@ export function parseAddOptions(options: AddOptions, now: number): AddSettings {
   const { id, delay, at, remember, priority = 0, group, keepResult, every } = options
   if (id !== undefined) checkJobId(id)
   else if (remember !== undefined) refuseInput('`remember` requires `id`')
+  checkReplace(options)
   if (delay !== undefined && at !== undefined) refuseInput('`delay` and `at` cannot be combined')
   if (parseCount(priority, 'priority', 0) > priorityMax) refuseInput(`priority must be at most ${priorityMax}`)
   const time = Math.ceil(at === undefined ? now + parseDelay(delay ?? 0, 'delay') : parseTime(at, now))
@@ -295,6 +303,15 @@ function parseTimeZone(timeZone: string): string {
     if (typeof timeZone === 'string' && new Intl.DateTimeFormat('en', { timeZone }).format(0) !== '') return timeZone
   } catch {}
   refuseInput("`timeZone` must be the name of a time zone, such as 'Europe/Berlin'")
+}
+
+function checkReplace({ replace = false, id, every, notAfter }: AddOptions & WriteOptions): void {
+  if (typeof replace !== 'boolean') refuseInput('`replace` must be true or false')
+  if (!replace) return
+  if (id === undefined) refuseInput('`replace` requires `id`')
+  if (every !== undefined) refuseInput('`replace` and `every` cannot be combined; `schedule` updates a schedule')
+  // The call is a transaction with reads, which cannot have `notAfter`.
+  if (notAfter !== undefined) refuseInput('`replace` and `notAfter` cannot be combined')
 }
 
 function parseTime(at: NonNullable<AddOptions['at']>, now: number): number {

@@ -120,4 +120,17 @@ await t.test('schedules are listed and removed, and a remembered id is freed', a
   t.match(await upkeep.add(2, { id: 'once' }), { added: true })
 })
 
+await t.test('the replacement of an active job is counted, listed and removed', async t => {
+  const syncs = createQueue(db, 'sync')
+  await syncs.add('old', { id: 'x' })
+  const worker = syncs.work(() => new Promise(() => {}))
+  await until('an active job', async () => (await syncs.counts()).active === 1)
+  await syncs.add('new', { id: 'x', replace: true })
+  t.match((await run()).out, /"queue":"sync","waiting":0,"delayed":1,"active":1/)
+  t.match((await run('jobs', 'sync', '-o', 'table')).out, /delayed \(replacement\).*new/)
+  t.match(await run('remove', 'sync', 'x'), { code: 0, err: /only the replacement is removed/ })
+  t.match(linesOf(await run('jobs', 'sync')), [{ state: 'active' }])
+  await worker.stop({ timeout: 0 })
+})
+
 await store.stop()

@@ -145,6 +145,26 @@ await t.test('a job that has lost only its position or only its record is made w
 
 const file = join(directory, 'export.jsonl')
 
+await t.test('undo and import bring back a replacement once, and only for the job that it follows', async t => {
+  const queueIn = (prefix: string) => createQueue<string>(db.namespace(prefix), 'q')
+  const queue = queueIn('moved/')
+  const options = { id: 'x', replace: true, remember: 0 }
+  await queue.add('old', { ...options, group: 'g' })
+  const finish = await hold(queue)
+  await queue.add('new', options)
+  const { out } = await run('export', 'moved/')
+  const { revision } = await db.deleteRange({ prefix: 'moved/' })
+  await finish()
+  const importInto = (prefix: string) => (writeFileSync(file, out.replaceAll('moved/', prefix)), run('import', file))
+  t.match(await undo('moved/', '--revision', revision), { restored: 2 })
+  t.match(await importInto('copied/'), { code: 0, out: /"imported":2,/ })
+  for (const each of [queue, queueIn('copied/')]) t.equal((await drain(each)).at(-1), 'new')
+  t.match(await undo('moved/', '--revision', revision), { restored: 0, superseded: 2 })
+  t.match(await importInto('copied/'), { code: 0, out: /"imported":0,/ })
+  await queueIn('newer/').add('newest', options)
+  t.match(await importInto('newer/'), { code: 0, out: /"imported":0,"kept":2/ })
+})
+
 await t.test('an import adds whole jobs, but not those that the cluster has completed', async t => {
   const queue = createQueue<string>(db.namespace('source/'), 'q')
   await queue.add('active')

@@ -248,6 +248,18 @@ export class TransactionAttempt {
     checkTxnSize((this.#bytes += leastBytesOf(packed)))
   }
 
+  /** Takes back what `include` has added for a key. @internal */
+  exclude(namespace: Namespace, key: Key): void {
+    const name = toBinaryString(namespace.toStoredKey(key))
+    this.#bytes -= leastBytesOf(this.#included.get(name)!)
+    this.#included.delete(name)
+  }
+
+  /** Saves the read of a key that seldom exists. If it does exist, the function runs again. @internal */
+  assumeAbsent(namespace: Namespace, key: Key): void {
+    this.#noteRead(toBinaryString(namespace.toStoredKey(key)), null)
+  }
+
   /** False if the function must run again. The transaction has then waited behind conflicting ones. */
   async commit(fencing: FencingRef | undefined): Promise<boolean> {
     await this.#settleCalls()

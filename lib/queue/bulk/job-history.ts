@@ -6,9 +6,11 @@ import type { ReplayedChange } from '../../client/watch/key-changes.ts'
 import {
   idOfPosition,
   isClaimKey,
+  isReplacementKey,
   isTicketSection,
   jobKey,
   parseClaimKey,
+  replacementKey,
   sectionOf,
   splitQueueKey
 } from '../format/queue-keys.ts'
@@ -63,6 +65,14 @@ export class JobHistory {
         if (value === null) ended.push([trace, prefix])
         else if (value.length === 0) trace.isCompleted = true
         else trace.record = value
+        // A replacement that has taken over lives on as the record, and must not return beside it.
+        const replacement = this.#jobs.get(prefix + replacementKey(rest.slice(jobKey('').length)))
+        if (value !== null && replacement?.recordDeletedAt === revision) replacement.isCompleted = true
+      } else if (isReplacementKey(rest)) {
+        const trace = this.#trace(key)
+        if (isCreated) Object.assign(trace, { isAdded: true, isCompleted: false })
+        trace.recordDeletedAt = value === null ? revision : undefined
+        trace.record = value ?? trace.record
       } else if (isPositionKey(rest)) {
         const trace = this.#trace(prefix + jobKey(idOfPosition(rest)))
         // A worker can claim a job whose record was already deleted. It runs nothing then, so the claim is ignored.

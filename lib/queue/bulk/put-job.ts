@@ -3,12 +3,15 @@
 // The other keys of a queue are derived from its records or belong to its workers. Tools never copy them.
 import type { Client } from '../../client/client.ts'
 import { decodeText, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
+import type { Store } from '../../client/store.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { type Move, operationsOf, waitingMove, withWrites } from '../format/job-moves.ts'
-import { decodeJob, emptyValue, isMalformed, type JobRecord } from '../format/job-record.ts'
+import { decodeJob, emptyValue, isMalformed, type JobRecord, recordOf } from '../format/job-record.ts'
 import {
   deadKey,
   frontPriority,
+  idOfPosition,
+  isReplacementKey,
   type JobQueueKey,
   jobKey,
   limitsKey,
@@ -16,9 +19,11 @@ import {
   parseWaiting,
   pausedKey,
   rankOf,
+  replacementKey,
   resultKey,
   splitQueueKey
 } from '../format/queue-keys.ts'
+import { decodeReplacement } from '../format/replacements.ts'
 import { when } from '../format/steps.ts'
 import { isRecordKey } from './job-history.ts'
 
@@ -28,13 +33,14 @@ interface StoredEntry {
 }
 
 /**
- * Says how a tool must write a key back. A `job` is a record, which `putJob` writes. A `plain` key is copied as it is,
- * such as an application's key, a result or the settings of a group. The other keys of a queue are `derived`.
+ * Says how a tool must write a key back. A `job` is a record or a replacement, which `putJob` writes. A `plain` key is
+ * copied as it is, such as an application's key, a result or the settings of a group. The other keys of a queue are
+ * `derived`.
  */
 export function roleOf({ key, value }: StoredEntry): 'job' | 'plain' | 'derived' {
   const rest = splitQueueKey(toBinaryString(key))?.rest
   if (rest === undefined) return 'plain'
-  if (isRecordKey(rest)) return value.length === 0 ? 'plain' : 'job'
+  if (isRecordKey(rest) || isReplacementKey(rest)) return value.length === 0 ? 'plain' : 'job'
   return rest === pausedKey || rest.startsWith(resultKey('')) || rest.startsWith(limitsKey('')) ? 'plain' : 'derived'
 }
 
@@ -48,27 +54,39 @@ export async function putJob(
   record: Uint8Array,
   ifRevision = 0
 ): Promise<boolean> {
-  const id = decodeText(fromBinaryString(key.rest.slice(jobKey('').length)))
+  const queue = db.namespace(fromBinaryString(key.prefix))
+  const rest = decodeText(fromBinaryString(key.rest))
+  if (isReplacementKey(rest)) return await putReplacement(queue, idOfPosition(rest), record)
+  const id = rest.slice(jobKey('').length)
   const operations = operationsOf(moveOf(id, record), { time: Date.now(), order: 0 })
   const step = when([cmp(jobKey(id)).modRevision.eq(ifRevision)], operations)
-  const { responses } = await db.namespace(fromBinaryString(key.prefix)).txn().then(step).commit()
+  const { responses } = await queue.txn().then(step).commit()
   return responses[0]!.succeeded
+}
+
+/** A worker lets the replacement take over. False if its id has a replacement, or another job than it was meant for. */
+function putReplacement(queue: Store<Uint8Array>, id: string, replacement: Uint8Array): Promise<boolean> {
+  return queue.transact(async tx => {
+    const [entry = null, present = null] = await tx.getMany([jobKey(id), replacementKey(id)])
+    const job = recordOf(entry)
+    if (present !== null || (job !== null && job.nonce !== decodeReplacement(replacement).follows)) return false
+    tx.put(replacementKey(id), replacement)
+    return true
+  })
 }
 
 /**
  * The jobs of groups, which are held back until all other keys are written. Records come in the order of their ids, but
  * a worker may start a job as soon as it is written. So the pause and the limits of its group must be there before it,
- * and so must the jobs that precede it.
+ * and so must the jobs that precede it. Replacements come last, so that no job can run after its replacement.
  */
 export class GroupedJobs<Entry extends StoredEntry> {
   readonly #held: { readonly rank: string; readonly entry: Entry }[] = []
 
-  /** Keeps the entry and returns true if it is the record of a job of a group that is not dead. */
+  /** Keeps the entry and returns true if it is a replacement, or the record of a job of a group that is not dead. */
   holds(entry: Entry): boolean {
-    const job = roleOf(entry) === 'job' ? decodeJob(entry.value)! : null
-    if (job?.group === undefined || job.position.startsWith(deadKey(''))) return false
-    const priority = holdsGroup(job) ? frontPriority : (job.priority ?? 0)
-    const rank = rankOf(priority, { time: job.time, order: 0 }) + job.position
+    const rank = roleOf(entry) === 'job' ? heldRankOf(entry) : null
+    if (rank === null) return false
     // The bytes are copied, because a view would keep the whole page of results in memory.
     this.#held.push({
       rank,
@@ -80,6 +98,16 @@ export class GroupedJobs<Entry extends StoredEntry> {
   inOrder(): Entry[] {
     return this.#held.toSorted((a, b) => (a.rank < b.rank ? -1 : 1)).map(({ entry }) => entry)
   }
+}
+
+/** Null for a job that need not be held back. */
+function heldRankOf({ key, value }: StoredEntry): string | null {
+  // A tilde sorts behind all ranks.
+  if (isReplacementKey(splitQueueKey(toBinaryString(key))!.rest)) return '~'
+  const job = decodeJob(value)!
+  if (job.group === undefined || job.position.startsWith(deadKey(''))) return null
+  const priority = holdsGroup(job) ? frontPriority : (job.priority ?? 0)
+  return rankOf(priority, { time: job.time, order: 0 }) + job.position
 }
 
 /** Whether the job has begun, so that its ordered group runs no other one first. Version 0.3.0 writes no `isHolder`. */

@@ -1,5 +1,6 @@
 // Computes the writes that move a job to its next state. `job-table.ts` and `staged-jobs.ts` commit them.
 import { encodeText } from '../../client/encoding.ts'
+import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
 import { type Wake, wakeStep } from './group-tickets.ts'
 import { emptyValue, encodeJob, encodeTerms, type JobHeader, type JobRecord, type Terms } from './job-record.ts'
@@ -13,6 +14,7 @@ import {
   linePrefix,
   parseWaiting,
   rankOf,
+  replacementKey,
   resultKey,
   type Stamp,
   schedulesGroup,
@@ -66,6 +68,11 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   const writes = writesOf(id, record, { ...termsOf(job), holds, group, priority })
   if (holds !== undefined) writes.push({ key: heldKey(holds), value: encodeText(position) })
   return { writes }
+}
+
+/** The condition for adding a job. A stranded replacement may be all that is left of an id that the caller has chosen. */
+export function isIdFree(id: string, isNewId: boolean): Comparison<Uint8Array>[] {
+  return (isNewId ? [jobKey(id)] : [jobKey(id), replacementKey(id)]).map(key => cmp(key).absent())
 }
 
 /** Adds a job whose id is free. An id that the caller has chosen may still have the result of an earlier job. */

@@ -42,6 +42,10 @@ export interface JobInfo<V> {
   readonly cron?: string
   /** The time zone of `cron`. */
   readonly timeZone?: string
+  /** The job was added with `replace`, and stays `delayed` until the attempt at the job with the same id has ended. */
+  readonly isReplacement?: true
+  /** In the result of `get`: the job that takes the place of this one when its attempt ends. */
+  readonly replacement?: JobInfo<V>
 }
 
 /** When a job of a group may start. */
@@ -73,6 +77,10 @@ export interface JobHeader extends GroupLimits {
   readonly isHolder?: true | undefined
   /** How long the result is kept. */
   readonly resultMs?: number | undefined
+  /** Tells a job that was added with `replace` from the other jobs that have had its id. */
+  readonly nonce?: string | undefined
+  /** The `nonce` of the active job for which a replacement was stored. `undo` and `import` let it replace no other. */
+  readonly follows?: string | undefined
   /** Makes the job a schedule. `schedule-times.ts` explains this field and the following ones. */
   readonly everyMs?: number | undefined
   readonly cron?: string | undefined
@@ -126,7 +134,7 @@ export const errorLengthMax = 1000
 export const dataBytesMax = valueBytesMax - 8192
 export const emptyValue = new Uint8Array(0)
 const lineFeed = 0x0a
-const textFields = new Set(['position', 'error', 'stack', 'lostBy', 'refusedBy', 'group', 'holds', 'cron', 'timeZone'])
+const textFields = new Set('position error stack lostBy refusedBy group holds nonce follows cron timeZone'.split(' '))
 const numberFields = new Set(
   'time failures rememberMs losses priority resultMs everyMs plannedAt regularAt concurrency rateMax ratePerMs'.split(
     ' '
@@ -157,6 +165,11 @@ export function decodeJob(bytes: Uint8Array): JobRecord | null {
   const data = bytes.subarray(end + 1)
   const isWhole = [header.time, header.failures, header.error, header.rememberMs].every(field => field !== undefined)
   if (isWhole && header.position && data.length <= dataBytesMax) return { ...(header as JobHeader), data }
+  return malformedJob(bytes)
+}
+
+/** @internal */
+export function malformedJob(bytes: Uint8Array): JobRecord {
   const error = 'the record of the job is malformed: something other than a queue has written it'
   return { position: '', time: 0, failures: 0, error, rememberMs: 0, data: bytes.subarray(0, dataBytesMax) }
 }

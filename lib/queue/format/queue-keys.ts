@@ -26,6 +26,7 @@
 //   due!paused                       no worker may claim a job
 //   limits/<group>                   the pause of a group, and limits that replace those of its jobs
 //   result/<id>                      what the handler has returned, with a ttl
+//   result/\0replacement/<id>        the record of the job that follows the active one (`replacements.ts`)
 //   cancel/<worker>/<token>/<id>     tells a worker that one of its claims is gone, with a ttl
 //   reserve/<number>, rest/<group>   only 0.3.0 writes these, to keep room within a quota. Later releases delete them
 //
@@ -58,6 +59,13 @@ export type QueueSection = keyof typeof sections
 export const lines = { from: 'line/', to: 'line0' }
 export const ticketPrefix = 'due.'
 export const reservePrefix = 'reserve/'
+/** No id may begin with it, because the result of that job would have the key of a replacement. */
+export const reservedIdPrefix = '\0replacement/'
+/**
+ * Nodes let all keys of a queue overdraw a quota, except those below `job/` and `result/`, and only a new machine
+ * version could change that. A replacement is new data, which must not use up the room that workers need.
+ */
+export const replacementPrefix = `result/${reservedIdPrefix}`
 export const duePrefix = 'due'
 export const pausedKey = 'due!paused'
 export const claimPrefixes = ['active/', 'running/']
@@ -98,6 +106,7 @@ export interface Waiting {
 export const jobKey = (id: string): string => `job/${id}`
 export const deadKey = (id: string): string => `dead/${id}`
 export const resultKey = (id: string): string => `result/${id}`
+export const replacementKey = (id: string): string => replacementPrefix + id
 /** The status of a group names its valid ticket, or marks the group as resting. */
 export const statusKey = (group: string): string => `turn/${group}`
 export const restKey = (group: string): string => `rest/${group}`
@@ -188,10 +197,15 @@ export function orderOf(key: string): number {
   return Number.parseInt(key.slice(at + 14, at + 17), 16) || 0
 }
 
-/** The id of the job that has this position. */
+/** The id of the job that has this position. The key of a replacement serves as both its position and its record. */
 export function idOfPosition(key: string): string {
   if (key.startsWith('dead/')) return key.slice('dead/'.length)
+  if (isReplacementKey(key)) return key.slice(replacementPrefix.length)
   return isClaimKey(key) ? parseClaimKey(key).id : parseWaiting(key).id
+}
+
+export function isReplacementKey(key: string): boolean {
+  return key.startsWith(replacementPrefix)
 }
 
 export function isClaimKey(key: string): boolean {

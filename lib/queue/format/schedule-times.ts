@@ -65,7 +65,8 @@ export function scheduleOfDeadRun(id: string): string {
 }
 
 /** Stays the same in all attempts of a run, also when it is retried as a dead job. */
-export function runIdOf(id: string, { everyMs, plannedAt }: JobHeader): string {
+export function runIdOf(id: string, { everyMs, plannedAt, nonce }: JobHeader): string {
+  if (nonce !== undefined) return `${id}@${nonce}`
   return plannedAt === undefined ? id : `${everyMs ? id : scheduleOfDeadRun(id)}@${plannedAt}`
 }
 

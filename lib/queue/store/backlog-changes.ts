@@ -4,7 +4,7 @@ import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
 import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
-import { idOfPosition, jobKey, parseWaiting } from '../format/queue-keys.ts'
+import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/queue-keys.ts'
 import { when } from '../format/steps.ts'
 import { checkJobState, type JobScope, mayBeSchedule, positionsOf, readPauseState } from './job-listing.ts'
 import { StagedJobs } from './staged-jobs.ts'
@@ -41,7 +41,9 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
     const { key, value, modRevision } = position
     const record = jobKey(idOfPosition(key))
     if (mayBeSchedule(position) && recordOf(await jobs.store.get(record, options))?.everyMs) return false
-    const move = withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
+    const move = isReplacementKey(key)
+      ? { writes: [{ key, value: null }] }
+      : withWrites(leaving(key, decodeTerms(value)), [{ key: record, value: null }])
     // Each job gets its own transaction, because one transaction may delete only a few large records. That costs
     // little, since the transactions of one tick share a log entry.
     const step = when([cmp(key).modRevision.eq(modRevision)], operationsOf(move, jobs.stamp()))

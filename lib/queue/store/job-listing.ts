@@ -4,7 +4,15 @@ import { shownKey } from '../../client/encoding.ts'
 import { type CallOptions, knownOptions, parseCount, rejectUnknownOptions } from '../../client/options.ts'
 import { keyOfPageCursor } from '../../client/read/page.ts'
 import type { Entry } from '../../client/results.ts'
-import { decodeTerms, infoOf, type JobCounts, type JobInfo, type JobState, recordOf } from '../format/job-record.ts'
+import {
+  decodeTerms,
+  infoOf,
+  isMalformed,
+  type JobCounts,
+  type JobInfo,
+  type JobState,
+  recordOf
+} from '../format/job-record.ts'
 import {
   deadKey,
   dueTimeOf,
@@ -12,6 +20,7 @@ import {
   idOfPosition,
   isClaimKey,
   isDue,
+  isReplacementKey,
   jobKey,
   linePrefix,
   lines,
@@ -19,11 +28,14 @@ import {
   parseWaiting,
   pausedKey,
   rankPrefix,
+  replacementKey,
+  replacementPrefix,
   runningPrefix,
   sectionOf,
   sections,
   sortOffsetOf
 } from '../format/queue-keys.ts'
+import { decodeReplacement } from '../format/replacements.ts'
 import type { JobPageOptions } from '../queue-options.ts'
 import type { JobTable } from './job-table.ts'
 
@@ -82,13 +94,17 @@ function rangesOf(state: JobState, now: number, group?: string, isGrouped = fals
   if (state === 'active')
     return [...ungrouped(below('active/')), below(group === undefined ? 'running/' : runningPrefix(group))]
   if (state === 'delayed')
-    return [{ ...sections.scheduled, from: scheduled }, ...ungrouped({ ...sections.timed, from: timed })]
+    return [
+      { ...sections.scheduled, from: scheduled },
+      ...ungrouped({ ...sections.timed, from: timed }),
+      below(replacementPrefix)
+    ]
   const line = group === undefined ? lines : below(linePrefix(group))
   return [{ ...sections.scheduled, to: scheduled }, ...ungrouped({ ...sections.ready, to: timed }), line]
 }
 
 /** @param now - Unix milliseconds. */
-export function stateAt(position: string, now: number): JobState {
+function stateAt(position: string, now: number): JobState {
   if (position.startsWith('dead/')) return 'dead'
   if (isClaimKey(position)) return 'active'
   return isDue(parseWaiting(position), now) ? 'waiting' : 'delayed'
@@ -136,6 +152,7 @@ export async function groupOf(
   options: Snapshot
 ): Promise<string | undefined> {
   if (isClaimKey(key)) return parseClaimKey(key).group
+  if (isReplacementKey(key)) return decodeReplacement(value).group
   if (key.startsWith(lines.from) || key.startsWith(sections.ready.from)) return groupOfLine(key)
   const { group, priority } = decodeTerms(value)
   if (group !== undefined || priority !== undefined) return group
@@ -145,6 +162,28 @@ export async function groupOf(
 /** @throws StrettoError BAD_REQUEST */
 export function checkJobState(state: JobState, allowed: readonly JobState[]): void {
   if (!allowed.includes(state)) refuseInput(`the state must be one of ${allowed.join(', ')}`)
+}
+
+/** @internal */
+export function readJob<V>(
+  jobs: JobTable,
+  id: string,
+  options: CallOptions,
+  decode: (data: Uint8Array) => V
+): Promise<JobInfo<V> | null> {
+  return jobs.store.transact(async tx => {
+    const [entry = null, next = null] = await tx.getMany([jobKey(id), replacementKey(id)])
+    const record = recordOf(entry)
+    const replacement = next && infoOfReplacement(id, next.value, decode)
+    if (record === null) return replacement
+    const position = await (isMalformed(record) ? findPosition(jobs, id, true) : tx.get(record.position))
+    const job = infoOf(id, record, position === null ? 'active' : stateAt(position.key, jobs.now()), decode)
+    return replacement === null ? job : { ...job, replacement }
+  }, options)
+}
+
+function infoOfReplacement<V>(id: string, value: Uint8Array, decode: (data: Uint8Array) => V): JobInfo<V> {
+  return { ...infoOf(id, decodeReplacement(value), 'delayed', decode), isReplacement: true }
 }
 
 /** @internal */
@@ -168,8 +207,9 @@ export async function listJobs<V>(
     if (positions.length > limit) break
   }
   const hasMore = positions.splice(limit).length > 0
-  const jobs = positions.map(async ({ key }) => {
+  const jobs = positions.map(async ({ key, value }) => {
     const id = idOfPosition(key)
+    if (isReplacementKey(key)) return infoOfReplacement(id, value, decode)
     const record = recordOf(await scope.jobs.store.get(jobKey(id), snapshot))
     return record === null ? [] : infoOf(id, record, state, decode)
   })
@@ -221,7 +261,7 @@ export async function findPosition(jobs: JobTable, id: string, everywhere: boole
   const now = jobs.now()
   for (const range of (everywhere ? jobStates : (['active'] as const)).flatMap(state => rangesOf(state, now))) {
     for await (const entry of jobs.store.range({ ...range, ...snapshot }))
-      if (idOfPosition(entry.key) === id) return entry
+      if (idOfPosition(entry.key) === id && !isReplacementKey(entry.key)) return entry
   }
   return null
 }
@@ -263,7 +303,7 @@ export async function oldestWaitingMs(jobs: JobTable, snapshot: Snapshot): Promi
 function keyOfCursor(cursor: string, state: JobState): string {
   try {
     const key = decodeURIComponent(cursor)
-    if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key)) return key
+    if (/^(?:$|due[+/]|(?:line|active|running|dead)\/)/.test(key) || isReplacementKey(key)) return key
   } catch {}
   const bytes = state === 'dead' ? keyOfPageCursor(cursor) : null
   const id = bytes === null ? null : shownKey(bytes)

@@ -8,7 +8,7 @@ import { checkSize, valueBytesMax } from '../../protocol/kv/fields.ts'
 import { describeFailure } from '../format/error-text.ts'
 import type { KeyWrite } from '../format/job-moves.ts'
 import { emptyValue, recordOf } from '../format/job-record.ts'
-import { deadKey, jobKey, resultKey } from '../format/queue-keys.ts'
+import { deadKey, jobKey, replacementKey, resultKey } from '../format/queue-keys.ts'
 import type { JobClaim, JobTable } from './job-table.ts'
 
 /**
@@ -82,16 +82,22 @@ export async function awaitResult(
 
 async function follow({ store }: JobTable, id: string, signal: AbortSignal): Promise<JobEnd | null> {
   for (;;) {
-    const keys = [jobKey(id), resultKey(id)]
-    const [job = null, result = null] = await withRetries(timeout => store.getMany(keys, { timeout, signal }), signal)
-    const record = recordOf(job)
-    if (record === null) return result && endOf(result.value)
-    if (record.position === deadKey(id)) return { state: 'dead', error: record.error ?? '' }
-    // The record may be older than the history, so the watch begins at a revision that is read now.
-    const { entry, revision } = await withRetries(timeout => store.read(jobKey(id), { timeout, signal }), signal)
-    if (entry?.modRevision !== job!.modRevision) continue
+    const keys = [jobKey(id), resultKey(id), replacementKey(id)]
+    const [job = null, result = null, replacement = null] = await withRetries(
+      timeout => store.getMany(keys, { timeout, signal }),
+      signal
+    )
+    if (replacement === null) {
+      const record = recordOf(job)
+      if (record === null) return result && endOf(result.value)
+      if (record.position === deadKey(id)) return { state: 'dead', error: record.error ?? '' }
+    }
+    const { key, modRevision } = replacement ?? job!
+    // The entry may be older than the history, so the watch begins at a revision that is read now.
+    const { entry, revision } = await withRetries(timeout => store.read(key, { timeout, signal }), signal)
+    if (entry?.modRevision !== modRevision) continue
     try {
-      for await (const _ of store.watch({ key: jobKey(id), fromRevision: revision + 1, lost: 'throw', signal })) break
+      for await (const _ of store.watch({ key, fromRevision: revision + 1, lost: 'throw', signal })) break
     } catch (error) {
       if (!hasCode(error, 'COMPACTED')) throw error
     }

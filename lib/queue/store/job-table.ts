@@ -37,6 +37,7 @@ import {
   parseClaimKey,
   parseWaiting,
   pausedKey,
+  replacementKey,
   reservePrefix,
   type Stamp,
   sections,
@@ -257,7 +258,7 @@ export class JobTable {
     return active === null ? null : claimOf(key, active.createRevision, job)
   }
 
-  /** False if the claim has ended before. Completions of one tick of the event loop share a transaction. */
+  /** Ends a claim as `endClaim` does. Completions of one tick of the event loop share a transaction. */
   complete(claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
     const move = withWrites(completingMove(claim.id, claim.record, this.stamp()), result)
     // A completion that stores a value is sent alone, because a quota that refused it would refuse the whole batch.
@@ -266,7 +267,7 @@ export class JobTable {
     return new Promise(settle => this.#completions.push({ claim, move, settle }))
   }
 
-  /** False if the claim has ended before. */
+  /** False if the claim has ended before, or if its job has a replacement, which `move` must not pass over. */
   async endClaim(claim: Claim, move: Move): Promise<boolean> {
     return (await this.#endClaims([{ claim, move }]))[0]!.succeeded
   }
@@ -276,13 +277,13 @@ export class JobTable {
    * needless wake is harmless: it only makes a worker read the group.
    */
   commitMoves(
-    moves: readonly { readonly condition: Comparison<Uint8Array>; readonly move: Move }[],
+    moves: readonly { readonly condition: Comparison<Uint8Array> | Comparison<Uint8Array>[]; readonly move: Move }[],
     options: CallOptions = {},
     wakes = new Wakes()
   ): Promise<readonly TxnAnswer[]> {
     const steps = moves.map(({ condition, move }) => {
       if (move.wake !== undefined) wakes.add(move.wake)
-      return when([condition], writeOperationsOf(move.writes))
+      return when(Array.isArray(condition) ? condition : [condition], writeOperationsOf(move.writes))
     })
     return this.commit([...steps, ...wakes.steps(() => this.stamp()).values()], options)
   }
@@ -333,7 +334,7 @@ export class JobTable {
   }
 
   #sendCompletions(): void {
-    const sizeOf = ({ claim }: Completion): StepSize => ({ keys: 3 + wakeKeys, bytes: claim.record.data.length })
+    const sizeOf = ({ claim }: Completion): StepSize => ({ keys: 4 + wakeKeys, bytes: claim.record.data.length })
     for (const batch of this.inTransactions(this.#completions.splice(0), sizeOf)) {
       const committed = this.#endClaims(batch)
       for (const [at, { settle }] of batch.entries()) settle(committed.then(answers => answers[at]!.succeeded))
@@ -345,7 +346,8 @@ export class JobTable {
     const moves = ends.map(({ claim, move }) => {
       const wake = wakeAfter(claim)
       if (wake !== undefined) wakes.add(wake)
-      const condition = cmp(claim.key).createRevision.eq(claim.token)
+      const condition = [cmp(claim.key).createRevision.eq(claim.token)]
+      if (hasJob(claim)) condition.push(cmp(replacementKey(claim.id)).absent())
       return { condition, move: withWrites(move, [{ key: claim.key, value: null }]) }
     })
     return await this.commitMoves(moves, {}, wakes)

@@ -1,5 +1,5 @@
 // Counts the jobs of one queue from the keys that are created and deleted. Nodes use it for their metrics.
-import { isClaimKey, isDue, parseWaiting, pausedKey, sectionOf } from '../format/queue-keys.ts'
+import { isClaimKey, isDue, isReplacementKey, parseWaiting, pausedKey, sectionOf } from '../format/queue-keys.ts'
 import type { QueueStats } from './job-listing.ts'
 
 /** The counts of one queue. Its methods take keys without the prefix of the queue. */
@@ -9,6 +9,7 @@ export class QueueTally {
   horizon: number
   #active = 0
   #dead = 0
+  #replacements = 0
   #paused = 0
   readonly #waiting = new TimeHistogram()
   readonly #delayed = new TimeHistogram()
@@ -31,6 +32,7 @@ export class QueueTally {
       else this.#delayed.add(job.time, change)
     } else if (isClaimKey(key)) this.#active += change
     else if (key.startsWith('dead/')) this.#dead += change
+    else if (isReplacementKey(key)) this.#replacements += change
     else if (key === pausedKey) this.#paused += change
   }
 
@@ -46,7 +48,7 @@ export class QueueTally {
     const oldestWaitingMs = Math.max(0, now - earliest)
     return {
       waiting,
-      delayed: this.#delayed.total,
+      delayed: this.#delayed.total + this.#replacements,
       active: this.#active,
       dead: this.#dead,
       oldestWaitingMs,

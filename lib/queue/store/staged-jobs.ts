@@ -2,23 +2,22 @@
 import { compareBytes } from '../../base/bytes.ts'
 import { hasCode, refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
-import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
-import { cmp } from '../../client/txn/comparisons.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
-import { reviewStep, Wakes } from '../format/group-tickets.ts'
+import { reviewStep } from '../format/group-tickets.ts'
 import {
   addingMove,
+  completingMove,
+  type KeyWrite,
   leaving,
   type Move,
   nextRunMove,
   promotingMove,
   waitingMove,
   withoutFailures,
-  withWrites,
-  writeOperationsOf
+  withWrites
 } from '../format/job-moves.ts'
 import {
   decodeTerms,
@@ -40,10 +39,12 @@ import {
   limitsKey,
   parseClaimKey,
   parseWaiting,
+  replacementKey,
   resultKey,
   type Stamp,
   statusKey
 } from '../format/queue-keys.ts'
+import { decodeReplacement, replacementWrite, takeoverMove } from '../format/replacements.ts'
 import {
   hasSameDefinition,
   hasSameTiming,
@@ -52,33 +53,20 @@ import {
   withDefinition,
   withExtraRun
 } from '../format/schedule-times.ts'
-import { when } from '../format/steps.ts'
 import type { JobTransaction } from '../queue-options.ts'
 import { findPosition } from './job-listing.ts'
 import { type JobClaim, type JobTable, wakeAfter } from './job-table.ts'
+import { StagedChanges } from './staged-changes.ts'
 
 /** What `declare` has done. The id is `taken` if it belongs to a job that is no schedule. */
 export type Declaration = 'added' | 'updated' | 'unchanged' | 'taken'
 
-/** What one attempt of a transaction has staged for one queue. */
-interface Staged {
-  /** For each job that this attempt has changed, whether its id is now free for a later `add`. */
-  readonly freedIds: Map<string, boolean>
-  readonly wakes: Wakes
-  /**
-   * Declaring a schedule needs a read, but `schedule` in a transaction is synchronous. So the declarations are
-   * collected here, and run before the commit at the latest.
-   */
-  readonly declarations: (() => Promise<unknown>)[]
-  /**
-   * The `JobTable.clockOrigin` with which the transaction has computed times, if the nodes had not reported their time
-   * yet. If it turns out to be wrong, the transaction runs again.
-   */
-  assumedOrigin?: number
+/** The options of `endClaim`. */
+interface EndOptions extends CallOptions {
+  /** Saves a round trip unless the job has a replacement. If it has one, `body` first runs as if it had none. */
+  readonly isOptimistic?: boolean
 }
 
-/** The staged changes by attempt and queue prefix. Each `tx.in` returns a new object, and all must share them. */
-const stagedByAttempt = new WeakMap<TransactionAttempt, Map<string, Staged>>()
 /** The lifetime of the key that notifies a worker of the removal of its job. A live worker sees it much sooner. */
 const noticeTtlMs = 10_000
 
@@ -86,25 +74,17 @@ const noticeTtlMs = 10_000
 export class StagedJobs {
   /** For the functions of the application, which must not reach the keys of the queue. */
   readonly forHandler: JobTransaction = { in: participant => this.#tx.in(participant) }
+  readonly changes: StagedChanges
   readonly #tx: Transaction<Uint8Array>
   readonly #jobs: JobTable
   readonly #attempt: TransactionAttempt
-  readonly #staged: Staged
 
   /** @throws StrettoError BAD_REQUEST if the transaction belongs to another client */
   constructor(jobs: JobTable, attempt: TransactionAttempt) {
-    this.#tx = jobs.store.joinTransaction(attempt)
+    this.changes = StagedChanges.of(jobs, attempt)
+    this.#tx = this.changes.tx
     this.#jobs = jobs
     this.#attempt = attempt
-    const queues = stagedByAttempt.get(attempt) ?? new Map<string, Staged>()
-    stagedByAttempt.set(attempt, queues)
-    const prefix = toBinaryString(jobs.namespace.prefix)
-    // The transaction may change other queues too.
-    const { finish } = attempt
-    if (!queues.has(prefix))
-      attempt.finish = async options => (await finish?.(options)) !== false && (await this.#finish(options))
-    this.#staged = queues.get(prefix) ?? { freedIds: new Map(), wakes: new Wakes(), declarations: [] }
-    queues.set(prefix, this.#staged)
   }
 
   static transact<T>(
@@ -118,64 +98,47 @@ export class StagedJobs {
     )
   }
 
-  /** Ends a claim together with the writes of `body`. Rejects with FENCED if the claim has ended before. */
+  /**
+   * Ends a claim together with the writes of `body`. If the job has a replacement, that takes over, and `moveOf` is not
+   * called. Rejects with FENCED if the claim has ended before.
+   */
   static endClaim<T>(
     jobs: JobTable,
     claim: JobClaim,
     moveOf: (job: JobRecord) => Move,
-    body: (staged: StagedJobs) => Promise<T>,
-    options: CallOptions
+    body: (staged: StagedJobs, isReplaced: boolean) => Promise<T>,
+    { isOptimistic = false, ...options }: EndOptions
   ): Promise<T> {
-    const { id, key, token, record } = claim
-    const run = async (staged: StagedJobs): Promise<T> => {
-      // A schedule may have been declared again during its run.
-      const declared = record.everyMs ? recordOf(await staged.#tx.get(jobKey(id))) : null
-      staged.apply(moveOf(declared?.everyMs ? withDefinition(record, declared) : record))
-      staged.apply({ writes: [{ key, value: null }], wake: wakeAfter(claim) })
-      return await body(staged)
-    }
-    const fencing = { key: jobs.namespace.toStoredKey(key), fencingToken: token }
+    let runs = 0
+    const run = async (staged: StagedJobs): Promise<T> =>
+      await body(staged, await staged.#endClaim(claim, moveOf, isOptimistic && runs++ === 0))
+    const fencing = { key: jobs.namespace.toStoredKey(claim.key), fencingToken: claim.token }
     return StagedJobs.transact(jobs, run, { ...options, fencing })
   }
 
-  apply({ writes, wake }: Move): void {
-    for (const { key, value, ttl } of writes) {
-      if (value === null) this.#tx.delete(key)
-      else this.#tx.put(key, value, { ttl })
-      if (key.startsWith(jobKey(''))) this.#staged.freedIds.set(key, value === null)
-    }
-    if (wake !== undefined) this.#staged.wakes.add(wake)
+  apply(move: Move): void {
+    this.changes.apply(move)
   }
 
-  /** Runs the transaction again if the nodes report another time than the one that it has computed with. */
-  requireClock(): void {
-    if (!this.#jobs.clock.isKnown) this.#staged.assumedOrigin ??= this.#jobs.clockOrigin
+  /**
+   * Adds a job in place of whatever has its id, except a schedule. It waits for the end of an active attempt.
+   * @param time - When the job is due; null for immediately.
+   */
+  async replace(id: string, job: JobRecord, time: number | null, stamp: Stamp): Promise<void> {
+    const { record, replacement } = await this.#read(id)
+    if (record?.everyMs && record.isLast !== true)
+      refuseInput(`the id ${quote(id)} belongs to a schedule; change it with \`schedule\`, or \`unschedule\` it first`)
+    if (record !== null && !(await this.#vacate(id, record, false)))
+      return this.apply({ writes: [replacementWrite(id, { ...job, follows: record.nonce }, stamp, time)] })
+    this.#delete(replacement)
+    this.apply(addingMove(id, job, stamp, time, false))
   }
 
-  /** Runs a declaration before the next removal, or when the function of the transaction has returned. */
-  later(step: () => Promise<unknown>): void {
-    this.#attempt.beginWrite()
-    this.#staged.declarations.push(step)
-  }
-
-  /** Adds a job unless its id is taken at the commit. It reads nothing, so it causes no conflict. */
-  add(id: string, move: Move): void {
-    const { freedIds } = this.#staged
-    const isFreed = freedIds.get(jobKey(id))
-    if (isFreed === true) {
-      this.apply(move)
-      // A second addition of this id is ignored, as it is outside of a transaction.
-      return void freedIds.delete(jobKey(id))
-    }
-    if (isFreed === false) {
-      refuseInput(
-        `the job ${quote(id)} cannot add its own id, which stays taken while it is remembered, repeats or is dead; ` +
-          'remove it first, or use `job.postpone`, `remember: 0` or another id'
-      )
-    }
-    const addition = when([cmp(jobKey(id)).absent()], writeOperationsOf(move.writes))
-    this.#attempt.include(this.#jobs.namespace, jobKey(id), addition)
-    this.apply({ writes: [], wake: move.wake })
+  /** Lets the replacement with this id take over, unless the earlier job is active. */
+  async adoptReplacement(id: string): Promise<void> {
+    const { record, replacement } = await this.#read(id)
+    if (replacement !== null && (record === null || (await this.#vacate(id, record, true))))
+      this.apply(takeoverMove(id, replacement.value, this.#jobs.stamp()))
   }
 
   /**
@@ -186,24 +149,25 @@ export class StagedJobs {
    * transaction.
    */
   async declare(id: string, declared: JobRecord, time: number | null, stamp: Stamp): Promise<Declaration> {
-    const entry = await this.#tx.get(jobKey(id))
+    const { entry, record: stored, replacement } = await this.#read(id)
+    if (replacement !== null) return 'taken'
     if (entry === null) {
       this.apply(addingMove(id, declared, stamp, time, false))
       return 'added'
     }
-    const stored = recordOf(entry)
     if (!stored?.everyMs) return 'taken'
     if (hasSameDefinition(stored, declared)) return 'unchanged'
     const job = withDefinition(stored, declared)
     const position = await this.#tx.get(stored.position)
     // The worker of an active schedule reads the record again when the run ends.
     if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
-    else this.#replace(id, position, stored, job, time)
+    else this.#reschedule(id, position, stored, job, time)
     return 'updated'
   }
 
   /** Removes a schedule, and lets a run that is active finish. False if no schedule has this id. */
   async unschedule(id: string): Promise<boolean> {
+    await this.changes.settle(id)
     const record = recordOf(await this.#tx.get(jobKey(id)))
     if (!record?.everyMs || record.isLast === true) return false
     if (!(await this.remove(id, false)))
@@ -219,34 +183,25 @@ export class StagedJobs {
     this.apply(nextRunMove(id, record, this.#jobs.stamp()))
   }
 
-  /** False if the job is unknown, active without `force`, or completed. A completed job gives up its id and result. */
+  /**
+   * False if the job is unknown, active without `force`, or completed. An active job loses its replacement all the
+   * same, and a completed one gives up its id and result.
+   */
   async remove(id: string, force: boolean): Promise<boolean> {
-    await this.#declareAll()
-    const entry = await this.#tx.get(jobKey(id))
-    const record = recordOf(entry)
-    const deletion = [{ key: jobKey(id), value: null }]
+    await this.changes.settle(id)
+    const { entry, record, replacement } = await this.#read(id)
+    this.#delete(replacement)
+    const deletion = { key: jobKey(id), value: null }
     if (record === null) {
-      if (entry !== null || (await this.#tx.get(resultKey(id))) !== null)
-        this.apply({ writes: [...deletion, { key: resultKey(id), value: null }] })
-      return false
+      if ((entry ?? replacement ?? (await this.#tx.get(resultKey(id)))) !== null)
+        this.apply({ writes: [deletion, { key: resultKey(id), value: null }] })
+      return replacement !== null
     }
-    const known = isMalformed(record) ? null : await this.#tx.get(record.position)
-    if (known === null && !isMalformed(record) && !force) return false
-    // The search reads outside the transaction. That is safe: if the job moves afterwards, its record or its position
-    // changes, and the transaction runs again.
-    const position = known ?? (await findPosition(this.#jobs, id, isMalformed(record)))
-    if (position === null) this.apply({ writes: deletion })
-    else if (!isClaimKey(position.key)) {
-      if (known === null) await this.#tx.get(position.key)
-      this.apply(withWrites(leaving(position.key, decodeTerms(position.value)), deletion))
-    } else if (force) {
-      const { worker, group } = parseClaimKey(position.key)
-      const notice = { key: cancelKey(worker, id, position.createRevision), value: emptyValue, ttl: noticeTtlMs }
-      this.apply({
-        writes: [...deletion, { key: position.key, value: null }, notice],
-        wake: wakeAfter({ group, record })
-      })
-    } else return false
+    if (!(await this.#vacate(id, record, false))) {
+      if (!force) return false
+      await this.#cancel(id, record)
+    }
+    this.apply({ writes: [deletion] })
     return true
   }
 
@@ -262,9 +217,14 @@ export class StagedJobs {
 
   /** Makes a delayed job due. False if no delayed job has this id. */
   async runNow(id: string): Promise<boolean> {
-    const record = recordOf(await this.#tx.get(jobKey(id)))
-    this.requireClock()
+    const { record, replacement } = await this.#read(id)
+    this.changes.requireClock()
     const stamp = this.#jobs.stamp()
+    if (replacement !== null) {
+      const job = decodeReplacement(replacement.value)
+      if (job.time > stamp.time) this.apply({ writes: [replacementWrite(id, job, stamp, null)] })
+      return true
+    }
     if (record?.position.startsWith('due') !== true || isDue(parseWaiting(record.position), stamp.time)) return false
     const position = await this.#tx.get(record.position)
     if (position === null) return false
@@ -292,7 +252,7 @@ export class StagedJobs {
   }
 
   /** Moves a schedule that is not active to the position for its new definition, `job`. */
-  #replace(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, begin: number | null): void {
+  #reschedule(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, begin: number | null): void {
     const stamp = this.#jobs.stamp()
     const terms = decodeTerms(position.value)
     const waiting = parseWaiting(position.key)
@@ -308,26 +268,73 @@ export class StagedJobs {
     this.apply(waitingMove(id, { ...job, plannedAt }, stamp, plannedAt))
   }
 
-  async #declareAll(): Promise<void> {
-    for (const declare of this.#staged.declarations.splice(0)) await declare()
+  /** `entry` has the record, which is null if the id is only remembered. */
+  async #read(id: string) {
+    const [entry = null, replacement = null] = await this.#tx.getMany([jobKey(id), replacementKey(id)])
+    return { entry, record: recordOf(entry), replacement }
   }
 
-  async #finish(options: CallOptions): Promise<boolean> {
-    const { assumedOrigin, wakes } = this.#staged
-    if (assumedOrigin !== undefined) {
-      await this.#jobs.awaitClock(options)
-      if (this.#jobs.shiftSince(assumedOrigin) !== 0) return false
-    }
-    await this.#declareAll()
-    for (const [group, step] of wakes.steps(() => this.#jobs.stamp()))
-      this.#attempt.include(this.#jobs.namespace, statusKey(group), step)
+  #delete(entry: Entry<Uint8Array> | null): void {
+    if (entry !== null) this.#tx.delete(entry.key)
+  }
+
+  /**
+   * Deletes the position of a job. False if the job is active.
+   * @param verifiesClaim - Otherwise a job that has left its position counts as active, which saves the search.
+   */
+  async #vacate(id: string, record: JobRecord, verifiesClaim: boolean): Promise<boolean> {
+    const known = isMalformed(record) ? null : await this.#tx.get(record.position)
+    if (known === null && !isMalformed(record) && !verifiesClaim) return false
+    // The search reads outside the transaction. That is safe: if the job moves afterwards, its record or its position
+    // changes, and the transaction runs again.
+    const position = known ?? (await findPosition(this.#jobs, id, isMalformed(record)))
+    if (position === null) return true
+    if (isClaimKey(position.key)) return false
+    if (known === null) await this.#tx.get(position.key)
+    this.apply(leaving(position.key, decodeTerms(position.value)))
     return true
+  }
+
+  /** Deletes the claim of an active job, and notifies its worker. */
+  async #cancel(id: string, record: JobRecord): Promise<void> {
+    const claim = await findPosition(this.#jobs, id, false)
+    if (claim === null) return
+    const { worker, group } = parseClaimKey(claim.key)
+    const notice = { key: cancelKey(worker, id, claim.createRevision), value: emptyValue, ttl: noticeTtlMs }
+    this.apply({ writes: [{ key: claim.key, value: null }, notice], wake: wakeAfter({ group, record }) })
+  }
+
+  /** Returns whether a replacement takes over. */
+  async #endClaim(claim: JobClaim, moveOf: (job: JobRecord) => Move, assumesNoReplacement: boolean): Promise<boolean> {
+    const { id, key, record } = claim
+    let [job, replacement]: [JobRecord, Entry<Uint8Array> | null] = [record, null]
+    if (record.everyMs) {
+      // A schedule may have been declared again during its run.
+      const stored = await this.#read(id)
+      if (stored.record?.everyMs) job = withDefinition(record, stored.record)
+      replacement = stored.replacement
+    } else if (assumesNoReplacement) this.#attempt.assumeAbsent(this.#jobs.namespace, replacementKey(id))
+    else replacement = await this.#tx.get(replacementKey(id))
+    if (replacement === null) this.changes.apply(moveOf(job), 'retained')
+    else this.apply(takeoverMove(id, replacement.value, this.#jobs.stamp()))
+    this.apply({ writes: [{ key, value: null }], wake: wakeAfter(claim) })
+    return replacement !== null
   }
 }
 
-/** Ends a claim with the move of its job. False if the claim has ended before. */
+/** Ends a claim with the move of its job, or lets its replacement take over. False if the claim has ended before. */
 export async function endClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
-  if (!claim.record.everyMs) return await jobs.endClaim(claim, moveOf(claim.record))
+  if (!claim.record.everyMs && (await jobs.endClaim(claim, moveOf(claim.record)))) return true
+  return await readAndEndClaim(jobs, claim, moveOf)
+}
+
+/** Completes a job as `endClaim` would, but usually in one transaction with other jobs. */
+export async function completeClaim(jobs: JobTable, claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
+  if (!claim.record.everyMs && (await jobs.complete(claim, result))) return true
+  return await readAndEndClaim(jobs, claim, job => withWrites(completingMove(claim.id, job, jobs.stamp()), result))
+}
+
+async function readAndEndClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
   try {
     return await StagedJobs.endClaim(jobs, claim, moveOf, () => Promise.resolve(true), {})
   } catch (error) {

@@ -18,7 +18,7 @@ import { runIdOf } from '../format/schedule-times.ts'
 import { type JobTransaction, parseDelay } from '../queue-options.ts'
 import { resultWrites } from '../store/job-result.ts'
 import type { JobClaim, Registration } from '../store/job-table.ts'
-import { endClaim, StagedJobs } from '../store/staged-jobs.ts'
+import { completeClaim, StagedJobs } from '../store/staged-jobs.ts'
 import { type AttemptOutcome, decideRelease, type Release, storeRelease } from './release.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
@@ -29,9 +29,15 @@ export interface ActiveJob<V> {
   readonly id: string
   /**
    * Pass it to other systems as an idempotency key. It is the same in all attempts, and differs between the runs of a
-   * schedule: it is then `id`, an `@`, and the planned time of the run in Unix milliseconds. Otherwise it equals `id`.
+   * schedule: it is then `id`, an `@`, and the planned time of the run in Unix milliseconds. Each job that was added
+   * with `replace` has a suffix of its own too. Otherwise it equals `id`.
    */
   readonly runId: string
+  /**
+   * The time for which this run of a schedule was planned, in Unix milliseconds. It is the same in all attempts, however
+   * late they start. Undefined for other jobs.
+   */
+  readonly plannedAt: number | undefined
   /** What was passed to `add`, after the schema of the queue. */
   readonly data: V
   /** 1 for the first attempt. */
@@ -179,6 +185,7 @@ export class JobRun {
     const result = await handler({
       id,
       runId: runIdOf(id, record),
+      plannedAt: record.plannedAt,
       data,
       attempt: record.failures + 1,
       get signal() {
@@ -212,11 +219,11 @@ export class JobRun {
     const deadline = options.timeout === undefined ? Infinity : jobs.env.now() + parseMs(options.timeout, 'timeout')
     /** What `body` has returned in this commit, and in the last one that may have been applied. */
     let [returned, uncertain]: ({ readonly result: T } | null)[] = [null, null]
-    const run = async (staged: StagedJobs): Promise<T> => {
+    const run = async (staged: StagedJobs, isReplaced: boolean): Promise<T> => {
       returned = null
       const result = await body(staged.forHandler)
       returned = { result }
-      staged.apply({ writes: resultWrites(claim, result, this.#report) })
+      if (!isReplaced) staged.apply({ writes: resultWrites(claim, result, this.#report) })
       return result
     }
     for (;;) {
@@ -224,7 +231,9 @@ export class JobRun {
         returned = null
         const moveOf = (job: JobRecord): Move => completingMove(claim.id, job, jobs.stamp())
         const isApplied = uncertain !== null && (await this.#hasEndedClaim())
-        const result = isApplied ? uncertain!.result : await StagedJobs.endClaim(jobs, claim, moveOf, run, options)
+        const result = isApplied
+          ? uncertain!.result
+          : await StagedJobs.endClaim(jobs, claim, moveOf, run, { ...options, isOptimistic: true })
         this.#isSettled = true
         this.#waitsForCluster = false
         return result
@@ -269,7 +278,7 @@ export class JobRun {
       if (outcome.kind !== 'completed') {
         release ??= await decideRelease(context, claim, outcome, registration.name)
         await storeRelease(context, claim, release)
-      } else if (!(await this.#storeCompletion(outcome.result)) && !isRetry) {
+      } else if (!(await completeClaim(context.jobs, claim, outcome.result)) && !isRetry) {
         context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
       }
     }
@@ -278,13 +287,5 @@ export class JobRun {
       throw error
     }
     await context.persist(isRetry => store(isRetry).catch(noteRefusal), registration.signal)
-  }
-
-  /** False if the claim has ended before. */
-  #storeCompletion(result: readonly KeyWrite[]): Promise<boolean> {
-    const { jobs } = this.#context
-    const { claim } = this
-    if (!claim.record.everyMs) return jobs.complete(claim, result)
-    return endClaim(jobs, claim, job => completingMove(claim.id, job, jobs.stamp()))
   }
 }

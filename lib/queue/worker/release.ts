@@ -139,8 +139,9 @@ async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord):
   if (onDead === undefined) return await endClaim(jobs, { ...claim, record }, moveOf)
   const job = infoOf(deadIdOf(claim.id, record, claim.token), { ...record, time: jobs.now() }, 'dead', context.decode)
   // A function that hangs must not keep the job active forever.
-  const run = ({ forHandler }: StagedJobs): Promise<unknown> =>
+  const run = ({ forHandler }: StagedJobs, isReplaced: boolean): Promise<unknown> =>
     new Promise((resolve, reject) => {
+      if (isReplaced) return resolve(undefined)
       const cancel = jobs.env.after(ttlMs, () => reject(new Error(`it took longer than ${ttlMs} ms`)))
       void (async () => await onDead(forHandler, job))().then(resolve, reject).finally(cancel)
     })

@@ -12,6 +12,7 @@ import { mayBeSchedule } from '../store/job-listing.ts'
 import type { JobClaim } from '../store/job-table.ts'
 import { type Claim, hasJob, type Registration } from '../store/job-table.ts'
 import { StagedJobs } from '../store/staged-jobs.ts'
+import { adoptStrandedReplacements } from '../store/stranded-replacements.ts'
 import { Dispatcher, type Slots } from './dispatcher.ts'
 import { type JobHandler, JobRun } from './job-run.ts'
 import { claimKeys, findAbandoned, newWorkerStem, register, registrationsPrefix } from './registration.ts'
@@ -208,7 +209,8 @@ export class RunningWorker implements QueueWorker, Slots {
     await Promise.all([
       this.#dispatcher.run(registration, signal),
       this.#recover(registration, signal),
-      this.#unpark(signal)
+      this.#unpark(signal),
+      this.#adoptReplacements(signal)
     ])
     for (const cause of causes) cause.removeEventListener('abort', end)
   }
@@ -251,6 +253,12 @@ export class RunningWorker implements QueueWorker, Slots {
       }
     }
     while (!signal.aborted) await this.#context.persist(follow, signal)
+  }
+
+  async #adoptReplacements(signal: AbortSignal): Promise<void> {
+    const { jobs } = this.#context
+    while (!signal.aborted && !jobs.session.isClosing)
+      await this.#context.persist(() => adoptStrandedReplacements(jobs, signal), signal)
   }
 
   /** Ends the runs whose jobs are removed with `force`, until the registration ends. */
