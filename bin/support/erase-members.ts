@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText } from '../../lib/base/usage-error.ts'
 import type { MemberStatus } from '../../lib/protocol/admin.ts'
-import type { ErasureReport } from '../../lib/server/maintenance/erasure-jobs.ts'
+import type { ErasureReport, ErasureTarget } from '../../lib/server/maintenance/erasure-jobs.ts'
 import type { NodeHttp } from './node-http.ts'
 import { gatherReports } from './node-reports.ts'
 import { createProgress } from './progress.ts'
@@ -20,12 +20,14 @@ export interface MemberErasure {
   readonly state: ErasureReport['state'] | 'unreachable' | 'too-old'
   readonly percent: number
   readonly detail: string
+  readonly backup?: ErasureReport['backup']
 }
 
-interface ErasureTerms {
+export interface ErasureTerms {
   readonly http: NodeHttp
   readonly members: () => Promise<readonly MemberStatus[]>
   readonly revision: number
+  readonly target: ErasureTarget
   /** How long a member may be unreachable, for example because it restarts. */
   readonly timeoutMs: number
   /** The time limit of the whole erasure. */
@@ -91,16 +93,22 @@ async function* poll(
 }
 
 async function ask(
-  { http, revision, timeoutMs }: ErasureTerms,
+  { http, revision, target, timeoutMs }: ErasureTerms,
   member: Member,
   address: string
 ): Promise<MemberErasure> {
   const unreachable = { id: member.id, address, state: 'unreachable', percent: 0 } as const
   try {
-    const answer = await http.getJson(address, `/erase?revision=${revision}`, timeoutMs, 'POST')
-    const { id, incarnation, state, percent, detail, error } = answer as ErasureReport & { readonly error?: string }
-    if (unknownPathErrors.has(error)) return { ...unreachable, state: 'too-old', detail: 'upgrade it' }
-    if (id === member.id && incarnation === member.incarnation) return { id, address, state, percent, detail }
+    const answer = await http.getJson(address, `/erase?revision=${revision}&target=${target}`, timeoutMs, 'POST')
+    const { id, incarnation, state, percent, detail, backup, error } = answer as ErasureReport & {
+      readonly error?: string
+    }
+    // Release 0.4.0 ignores the target, and erases its files again.
+    const hasIgnoredTarget = target === 'backup' && state === 'erased' && backup === undefined
+    if (unknownPathErrors.has(error) || hasIgnoredTarget)
+      return { ...unreachable, state: 'too-old', detail: 'upgrade it' }
+    if (id === member.id && incarnation === member.incarnation)
+      return { id, address, state, percent, detail, ...(backup && { backup }) }
     return { ...unreachable, detail: error ?? 'another node answers at this address' }
   } catch (error) {
     return { ...unreachable, detail: errorText(error) }

@@ -6,8 +6,13 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
+import { RateLimitStore } from '../../lib/adapters/express-rate-limit/express-rate-limit.ts'
+import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
+import { strettoDriver } from '../../lib/adapters/unstorage/unstorage.ts'
+import { LockStore } from '../../lib/adapters/verrou.ts'
 import { toPromise } from '../../lib/base/process/to-promise.ts'
 import type { Client } from '../../lib/client/client.ts'
+import { createCollection } from '../../lib/collection/collection.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { withLogDatabase } from '../../lib/storage/leveldb/create-database.ts'
 import { blockBound } from '../../lib/storage/log/block-index.ts'
@@ -159,6 +164,61 @@ t.test('the log stays until the backup has it, and a backup at a new location ha
   t.same(filesWith(cluster.directory, secret), [])
 })
 
+/** Passes the secret to everything that derives keys from it, and removes it as an application would. */
+async function useAndRemoveSecret(db: Client): Promise<void> {
+  await (await db.lock(secret)).release()
+  await (await db.semaphore(secret, 2).acquire()).release()
+  await (await db.election(secret).campaign(secret)).release()
+  const indexes = { indexes: { tag: ['tags[]'] }, unique: { name: ['name'] } } as const
+  const people = createCollection(db, `${secret}/people/`, 'json', { pattern: '*/people/', ...indexes })
+  await people.put(secret, { name: secret, tags: [secret] })
+  await people.delete(secret)
+  const cache = Object.assign(new KeyvStore(db), { namespace: 'cache' })
+  await cache.set(secret, JSON.stringify({ value: secret }))
+  await cache.delete(secret)
+  const storage = strettoDriver({ db })
+  await storage.setItemRaw(secret, Buffer.from(secret))
+  await storage.removeItem(secret)
+  const limits = new RateLimitStore(db)
+  limits.init({ windowMs: 3_600_000 })
+  await limits.increment(secret)
+  await limits.resetKey(secret)
+  const locks = new LockStore(db)
+  await locks.save(secret, secret, null)
+  await locks.delete(secret, secret)
+}
+
+t.test('locks, indexes and adapters leave no name in the files or in a pruned backup', async t => {
+  const cluster = await RealCluster.startInProcess(t, { size: 1 })
+  const [address, db, bucket] = [cluster.address('n1'), cluster.client(), join(cluster.directory, 'bucket')]
+  const url = pathToFileURL(bucket).href
+  const run = (...args: string[]) => runCommand([...args, '--endpoints', address, ...patient])
+  await cluster.node('n1').stop()
+  mkdirSync(bucket)
+  await cluster.start('n1', { args: ['--backup-to', url] }).ready()
+  await statusOnce(address, ({ backup }) => backup!.restorableIndex > 0)
+  await useAndRemoveSecret(db)
+  await db.put('key', secret)
+  const { revision } = await db.delete('key')
+  await db.put('kept', 'value')
+  const preview = (...more: string[]) => run('undo', 'key', '--revision', String(revision), '--from', url, ...more)
+  const warning = /'compact --physical' has erased since would return/
+  await until('the backup to have the deletion', async () => (await preview()).code === 0)
+  t.notMatch((await preview()).err, warning)
+
+  t.match(await run('compact', '--physical'), { code: 0, out: `"compactedRevision":${revision + 1},` })
+  t.same(filesWith(cluster.dataDir('n1'), secret), [])
+  t.not(filesWith(bucket, secret).length, 0)
+  for (const more of [[], ['--writes']]) t.match(await preview(...more), { code: 0, err: warning })
+
+  const { code, out, err } = await run('compact', '--physical', '--prune-backup', '-o', 'table')
+  t.equal(code, 0, err)
+  t.match(out, new RegExp(`can no longer restore any moment before \\S+ \\(revision ${revision + 1}\\)`))
+  t.same(filesWith(cluster.directory, secret), [])
+  t.match(await preview(), { code: 2, err: `the nearest revision is ${revision + 1}` })
+  t.match(await runCommand(['snapshot', 'verify', url]), { code: 0, out: '"keys":1,' })
+})
+
 t.test('the history of later flushes stays readable, and invalid requests change nothing', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, db] = [cluster.address('n1'), cluster.client()]
@@ -168,11 +228,13 @@ t.test('the history of later flushes stays readable, and invalid requests change
   await db.put('other', 'current')
   await flush(address)
   const post = (query: string) => ask(address, `/erase${query}`, { method: 'POST' })
-  for (const query of ['', '?revision=0', '?revision=1e3']) t.equal((await post(query)).status, 400, query)
+  for (const query of ['', '?revision=0', '?revision=1e3', '?revision=1&target=all'])
+    t.equal((await post(query)).status, 400, query)
   t.equal((await ask(address, '/erase?revision=1')).status, 405)
   await until('the refusal of history that is not compacted', async () => (await post('?revision=2')).status === 409)
   t.match(await erase(address, revision + 100, ...patient), { code: 1, err: /revision/ })
-  t.match(await runCommand(['compact', '1', '--max-wait', '1s', '--endpoints', address]), { code: 2 })
+  for (const args of [[], ['1', '--max-wait', '1s'], ['1', '--prune-backup']])
+    t.match(await runCommand(['compact', ...args, '--endpoints', address]), { code: 2 })
   t.equal((await db.get('key', { atRevision: revision - 1 }))?.value, secret)
 
   const plain = await runCommand(['compact', String(revision), '-o', 'table', '--endpoints', address, ...patient])
@@ -180,6 +242,8 @@ t.test('the history of later flushes stays readable, and invalid requests change
   t.match(await erase(address, revision, ...patient), { code: 0 })
   t.same(filesWith(cluster.directory, secret), [])
   t.equal((await db.get('other', { atRevision: later.revision }))?.value, 'earlier')
+  const withoutBackup = { code: 1, out: /"erased":false/, err: /has no continuous backup/ }
+  t.match(await erase(address, revision, ...patient, '--prune-backup'), withoutBackup)
 })
 
 t.test('a state in the format of an older release goes too', async t => {
@@ -199,14 +263,16 @@ t.test('a state in the format of an older release goes too', async t => {
 t.test('rows and blocks that no background compaction would reach are erased', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, db] = [cluster.address('n1'), cluster.client()]
-  const revision = await replaceSecret(db)
-  await db.put('other', 'value')
+  await replaceSecret(db)
+  const { revision } = await db.put('other', 'value')
   t.match(await erase(address, revision, ...patient), { code: 0 })
   await cluster.node('n1').stop()
   // A node does not search a history of more than 1 MiB when it starts, and the base of the log will not move again.
   const rows = new RowBatch()
   const values = [Buffer.from(secret.repeat(200_000))]
-  for (const key of [historyKey('a', 2), historyKey('b', 2), effectsKey(2)]) rows.put(key, writePacked(key, values))
+  // The second row is that of a value which the last erased revision has replaced.
+  for (const key of [historyKey('a', 2), historyKey('b', revision), effectsKey(2)])
+    rows.put(key, writePacked(key, values))
   const store = createStateFiles(join(cluster.dataDir('n1'), 'state-1'))
   await toPromise(done => store.open(done))
   await toPromise(done => store.write(rows, true, done))
@@ -227,8 +293,8 @@ t.test('only an administrator may erase, which includes the results of other use
   const node = await NodeWithUsers.start(t)
   const eve = node.client({ user: 'eve', password: 'pass:word' })
   await eve.put('a/key', secret)
-  const { revision } = await eve.delete('a/key', { previous: true })
-  const command = ['compact', String(revision), '--physical', '--endpoints', node.address, ...patient]
+  await eve.delete('a/key', { previous: true })
+  const command = ['compact', '--physical', '--endpoints', node.address, ...patient]
   const as = (user: string, password: string) =>
     runCommand([...command, '--user', user], { env: { STRETTO_PASSWORD: password } })
   t.match(await as('eve', 'pass:word'), { code: 7 })

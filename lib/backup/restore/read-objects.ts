@@ -125,6 +125,15 @@ export async function* blocksOfGeneration(
   }
 }
 
+/**
+ * Reads every object of the plan, and checks it.
+ * @throws StrettoError CORRUPT
+ */
+export async function readBack(store: ObjectStore, plan: RestorePlan): Promise<void> {
+  for await (const _ of (await openStateObject(store, plan)).snapshot);
+  for await (const _ of uploadedBlocks(store, plan));
+}
+
 /** Yields the items with their content in order, while the next ones are being read. */
 export async function* readAhead<Item, Content>(
   items: readonly Item[],

@@ -109,6 +109,7 @@ export class GenerationWriter {
   #sent: ObjectPosition | null = null
   #promised: Index = 0
   #state: Survey['state'] = null
+  #leastStateIndex: Index = 0
   #logBytes = 0
   #logObjects = 0
   #isSendingState = false
@@ -156,10 +157,16 @@ export class GenerationWriter {
     return this.#sent === null || this.#sent.index < this.#log.base
   }
 
+  /** Makes a full backup due until the generation has one that includes the record `index`. */
+  requestState(index: Index): void {
+    this.#leastStateIndex = index
+  }
+
   get isStateDue(): boolean {
     const { pace, options, wallTime } = this.#parts
     if (this.runtime.node.applied < firstCompleteIndex(this.runtime)) return false
     if (this.needsState || this.#state === null) return true
+    if ((this.restorable?.stateIndex ?? 0) < this.#leastStateIndex) return true
     const { time, bytes } = this.#state
     // Only a full backup with the names of an earlier release has no size. It is replaced, so that surveys no longer
     // have to list those names, which is slow.

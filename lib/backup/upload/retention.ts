@@ -62,7 +62,7 @@ export async function removeOldObjects(
       ({ isComplete, time, index }) => isComplete && time <= now - keepMs && index <= indexMax
     )
     if (anchor === undefined) continue
-    await removeBefore(store, generation, states, anchor)
+    await removeBefore(store, generation, states.slice(0, states.indexOf(anchor)), anchor)
     return removeGenerationsBefore(store, lineage, generation)
   }
 }
@@ -87,7 +87,8 @@ async function oldestStates(store: ObjectStore, generation: Generation, time: nu
   return states.toSorted(byPosition)
 }
 
-async function removeBefore(
+/** Removes the earlier full backups `states`, and the log objects that end at or before the anchor. */
+export async function removeBefore(
   store: ObjectStore,
   generation: Generation,
   states: readonly StateObject[],
@@ -97,7 +98,7 @@ async function removeBefore(
   // `snapshot list` would show it as a separate range.
   await removeAll(
     store,
-    states.slice(0, states.indexOf(anchor)).flatMap(({ parts }) => parts)
+    states.flatMap(({ parts }) => parts)
   )
   for (const layout of layoutsOf(generation)) {
     for await (const page of listPages(store, layout, layout.logPrefix)) {
@@ -114,21 +115,26 @@ async function removeBefore(
 /** Removes the record of each generation last, so that the next run finds what an interrupted one has left. */
 async function removeGenerationsBefore(store: ObjectStore, lineage: Lineage, kept: Generation): Promise<void> {
   for (const generation of lineage.slice(0, lineage.indexOf(kept))) {
-    for (const layout of layoutsOf(generation)) {
-      for await (const page of listPages(store, layout, layout.logPrefix))
-        await removeAll(
-          store,
-          readLogNames(page).map(({ name }) => name)
-        )
-      await removeAll(
-        store,
-        readStateNames(await store.list(layout.statePrefix)).flatMap(({ parts }) => parts)
-      )
-    }
+    await removeDataOf(store, generation)
     if (generation.hasFirstLayout) await store.remove(firstLayoutOf(generation.cluster).originName)
     await store.remove(lastHeadName(generation))
     await store.remove(headName(generation))
     if (generation.record !== 'missing') await store.remove(ownerName(generation.number))
+  }
+}
+
+/** Removes the log and the full backups of a generation. */
+export async function removeDataOf(store: ObjectStore, generation: Generation): Promise<void> {
+  for (const layout of layoutsOf(generation)) {
+    for await (const page of listPages(store, layout, layout.logPrefix))
+      await removeAll(
+        store,
+        readLogNames(page).map(({ name }) => name)
+      )
+    await removeAll(
+      store,
+      readStateNames(await store.list(layout.statePrefix)).flatMap(({ parts }) => parts)
+    )
   }
 }
 

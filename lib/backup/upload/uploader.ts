@@ -20,10 +20,11 @@ import { backupLeaseReason, commitLimit, servingObstacle, type Tenure, writeRefu
 import { OwnerWatch } from '../lease/owner-watch.ts'
 import type { Generation } from '../objects/lineage.ts'
 import { finalUploadMs, shortWaits } from '../pace.ts'
-import type { GenerationWriterParts } from './generation-writer.ts'
+import type { GenerationWriter, GenerationWriterParts } from './generation-writer.ts'
 import { HeadKeeper, type HeadKeeperParts } from './head-keeper.ts'
 import { isSoleVoter, LastUpload, type LastUploadParts } from './last-upload.ts'
 import { type Activity, LeaderUploads } from './leader-uploads.ts'
+import { type PrunedBackup, pruneBackup } from './prune.ts'
 import { RecordTimes } from './record-times.ts'
 
 export interface BackupUploaderParts extends GenerationWriterParts, Pick<HeadKeeperParts, 'runtime'> {
@@ -188,6 +189,21 @@ export class BackupUploader implements BackupGate {
   /** Uploads the applied records that are not in the backup yet, while the node keeps running. */
   async save(runtime: NodeRuntime): Promise<void> {
     await new LastUpload(this.#shared, runtime).send()
+  }
+
+  /**
+   * See `prune.ts`. It does not wait for a failing store to recover, because the removal could then happen long after
+   * the operator has given up.
+   */
+  prune(): Promise<PrunedBackup> {
+    const leadership = this.#leadership
+    const writer = (): GenerationWriter | null => {
+      if (leadership?.isCurrent !== true || this.#isStopping) throw new Error('this node is not the leader')
+      const problem = this.#problems.get('log') ?? this.#problems.get('full backup') ?? this.#problems.get('head')
+      if (problem !== undefined) throw new Error(problem)
+      return leadership.writer
+    }
+    return pruneBackup({ ...this.#parts, writer }, leadership?.runtime.node.applied ?? 0)
   }
 
   /** See `LastUpload.sendRest`. */

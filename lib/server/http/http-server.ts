@@ -12,7 +12,7 @@ import { keyBytesMax } from '../../protocol/kv/fields.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { HotKeys } from '../clients/hot-keys.ts'
 import type { TrafficHistory } from '../clients/traffic-history.ts'
-import type { ErasureReport } from '../maintenance/erasure-jobs.ts'
+import type { ErasureReport, ErasureTarget } from '../maintenance/erasure-jobs.ts'
 import { type BackupOpener, createBackupHttp } from './backup-http.ts'
 import { createEtcdApi, type EtcdSource, needOfEtcdPath, serveHttp2, serveWebSockets } from './etcd-port.ts'
 import type { HttpAccess, HttpPath } from './http-access.ts'
@@ -41,7 +41,7 @@ export interface HttpBackend {
   /** Begins a backup; null while the node is still starting. */
   readonly backup: BackupOpener
   /** Begins the erasure of what was replaced up to a revision, or reports its progress; null while the node starts. */
-  erase(revision: number): ErasureReport | null
+  erase(revision: number, target: ErasureTarget): ErasureReport | null
   /** Large requests wait for it. */
   readonly memory: RequestMemory
   readonly callers: CallerRules
@@ -162,7 +162,10 @@ function createHttpHandler(
           status: 400,
           body: { error: 'invalid revision: use a whole number of 1 or more' }
         })
-      const body = serving(view.erase(revision))
+      const target = queryOf(request).get('target') ?? 'files'
+      if (target !== 'files' && target !== 'backup')
+        return reply(request, response, { status: 400, body: { error: 'invalid target: use files or backup' } })
+      const body = serving(view.erase(revision, target))
       reply(request, response, { status: statusOfErasure[body.state], body })
     },
     '/hot': (_, response) => sendJson(response, 200, hotKeys.report()),

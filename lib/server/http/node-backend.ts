@@ -3,6 +3,7 @@
 import { type OpenBackup, openBackup } from '../../backup/full/create-backup.ts'
 import type { LastBackup } from '../../backup/full/last-backup.ts'
 import { OpenBackups } from '../../backup/full/open-backups.ts'
+import type { BackupUploader } from '../../backup/upload/uploader.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { RequestMemory } from '../../base/request-memory.ts'
@@ -16,7 +17,7 @@ import { ClientProofs } from '../auth/client-proofs.ts'
 import type { ClientService } from '../clients/client-service.ts'
 import { clientPartsOf, linksInMemory, type OwnNode } from '../clients/own-node-net.ts'
 import type { RequestObservers } from '../clients/request-observers.ts'
-import { ErasureJobs, type ErasureReport } from '../maintenance/erasure-jobs.ts'
+import { ErasureJobs, type ErasureReport, type ErasureTarget } from '../maintenance/erasure-jobs.ts'
 import type { EtcdSource } from './etcd-port.ts'
 import { HttpAccess } from './http-access.ts'
 import { HttpClient, HttpClients } from './http-clients.ts'
@@ -37,6 +38,8 @@ interface NodeBackendParts {
   readonly observers: RequestObservers
   readonly clientService: Pick<ClientService, 'logins'>
   readonly lastBackup: Pick<LastBackup, 'completed'>
+  /** Null without a continuous backup. */
+  readonly uploader: Pick<BackupUploader, 'prune'> | null
   readonly init: () => void
   readonly isLive: () => boolean
   readonly warn: (line: string) => void
@@ -56,7 +59,10 @@ export class NodeBackend implements HttpBackend {
   readonly etcd?: EtcdSource
   readonly #parts: NodeBackendParts
   readonly #openBackups: OpenBackups
-  readonly #erasureJobs = new ErasureJobs()
+  readonly #erasureJobs = {
+    files: new ErasureJobs(erasure => erasure.run().then(() => ({}))),
+    backup: new ErasureJobs(async erasure => ({ backup: await erasure.pruneBackup(this.#parts.uploader) }))
+  }
   /** Behind /v1/kv/. */
   readonly #httpClients: HttpClients
   readonly #etcdClients: HttpClients
@@ -107,10 +113,10 @@ export class NodeBackend implements HttpBackend {
     return this.#openBackups.open(() => openBackup(env, runtime, machine, () => lastBackup.completed()))
   }
 
-  erase(revision: number): ErasureReport | null {
+  erase(revision: number, target: ErasureTarget): ErasureReport | null {
     const [runtime, machine] = [this.#parts.runtime(), this.#parts.machine()]
     if (runtime === null || machine === null || runtime.node.run.hasEnded) return null
-    return this.#erasureJobs.request({ env: this.#parts.env, runtime, machine, revision })
+    return this.#erasureJobs[target].request({ env: this.#parts.env, runtime, machine, revision })
   }
 
   /** Closes the clients. */

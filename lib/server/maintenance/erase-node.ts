@@ -10,6 +10,8 @@
 // An erasure stores nothing about itself. Each step can be repeated, so it simply begins again after a restart. It
 // never takes the log away from a member or a continuous backup that needs it, but waits and says so.
 import { awaitReadIndex } from '../../backup/full/create-backup.ts'
+import type { PrunedBackup } from '../../backup/upload/prune.ts'
+import type { BackupUploader } from '../../backup/upload/uploader.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
@@ -61,13 +63,8 @@ export class NodeErasure {
   }
 
   async run(): Promise<void> {
-    const { runtime, machine, revision } = this.parts
-    const state = machine.erasure
-    if (state === undefined) throw new Error('this node runs a state machine without history')
-    this.#begin(0, 'catching up with the leader')
-    await this.#catchUp()
-    if (machine.compactedRevision() < revision)
-      throw new Error(`the history before revision ${revision} is not compacted: use 'stretto compact --physical'`)
+    const { runtime } = this.parts
+    const state = await this.#requireCompacted()
     this.#begin(5, 'compacting the log')
     const base = await this.#compactLog(state)
     this.#begin(15, 'rewriting the files of the log')
@@ -81,6 +78,26 @@ export class NodeErasure {
     })
     this.#begin(95, 'waiting until other copies of the state are removed')
     await this.#refuseOtherCopies()
+  }
+
+  /** Erases the same data from the continuous backup, instead of the data directory. */
+  async pruneBackup(uploader: Pick<BackupUploader, 'prune'> | null): Promise<PrunedBackup> {
+    if (uploader === null) throw new Error('this node has no continuous backup')
+    await this.#requireCompacted()
+    // A full backup has no history, but it has these results.
+    await this.#dropStoredResults()
+    this.#begin(50, 'making and checking a full backup, and then removing the earlier objects')
+    return uploader.prune()
+  }
+
+  async #requireCompacted(): Promise<StateErasure> {
+    const { machine, revision } = this.parts
+    if (machine.erasure === undefined) throw new Error('this node runs a state machine without history')
+    this.#begin(0, 'catching up with the leader')
+    await this.#catchUp()
+    if (machine.compactedRevision() < revision)
+      throw new Error(`the history before revision ${revision} is not compacted: use 'stretto compact --physical'`)
+    return machine.erasure
   }
 
   #begin(percent: number, activity: string): void {

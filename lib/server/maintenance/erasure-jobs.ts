@@ -2,6 +2,7 @@
 //
 // The same request begins the work and asks for its progress. A caller therefore needs no special case for a node that
 // has restarted, and no connection has to stay open for a long time.
+import type { PrunedBackup } from '../../backup/upload/prune.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { NodeId } from '../../raft/types.ts'
 import { NodeErasure, type NodeErasureParts } from './erase-node.ts'
@@ -9,11 +10,15 @@ import { NodeErasure, type NodeErasureParts } from './erase-node.ts'
 /** An outcome that nobody has fetched within this time belongs to a caller that has left. */
 const outcomeKeptMs = 30_000
 
+export type ErasureTarget = 'files' | 'backup'
+
 interface ErasureProgress {
   readonly state: 'running' | 'erased' | 'failed'
   readonly percent: number
   /** What the node does or waits for, or why it has failed. It is empty after a success. */
   readonly detail: string
+  /** What is left of the continuous backup, after it has been pruned. */
+  readonly backup?: PrunedBackup
 }
 
 /** The answer of `/erase`. It names the node, because an address may lead to another one than the caller expects. */
@@ -29,13 +34,20 @@ interface ErasureJob {
   expiresAt: number
 }
 
-/** The erasures of one server process. */
+type ErasureWork = (erasure: NodeErasure) => Promise<Pick<ErasureProgress, 'backup'>>
+
+/** The erasures of one kind in a server process: those of its files, or those of its backup. */
 export class ErasureJobs {
+  readonly #work: ErasureWork
   #job: ErasureJob | null = null
+
+  constructor(work: ErasureWork) {
+    this.#work = work
+  }
 
   /** An outcome is reported only once, so that a later request examines the files again. */
   request(parts: NodeErasureParts): ErasureReport {
-    const job = this.#job !== null && isRelevant(this.#job, parts) ? this.#job : begin(parts)
+    const job = this.#job !== null && isRelevant(this.#job, parts) ? this.#job : begin(parts, this.#work)
     const { erasure, outcome } = job
     const { id, incarnation } = parts.runtime.metadataStore.metadata
     this.#job = outcome === null ? job : null
@@ -53,15 +65,15 @@ function isRelevant(
   return outcome.state === 'erased' && erasure.parts.revision > revision
 }
 
-function begin(parts: NodeErasureParts): ErasureJob {
+function begin(parts: NodeErasureParts, work: ErasureWork): ErasureJob {
   const erasure = new NodeErasure(parts)
   const job: ErasureJob = { erasure, outcome: null, expiresAt: Number.POSITIVE_INFINITY }
   const end = (outcome: ErasureProgress): void => {
     job.outcome = outcome
     job.expiresAt = parts.env.now() + outcomeKeptMs
   }
-  erasure.run().then(
-    () => end({ state: 'erased', percent: 100, detail: '' }),
+  work(erasure).then(
+    result => end({ state: 'erased', percent: 100, detail: '', ...result }),
     (error: unknown) => end({ state: 'failed', percent: erasure.percent, detail: errorText(error) })
   )
   return job

@@ -1,0 +1,98 @@
+// Gives up the earlier restore points of a continuous backup, for `stretto compact --physical --prune-backup`.
+//
+// The rule: when pruning succeeds, the store lists no log object with a record that the leader had applied when it
+// began, no full backup from before that moment, and no data of an earlier generation. Nothing is removed until every
+// object that restores the newest state has been read back and checked, and none of those objects is removed. So a
+// failure at any point leaves the newest state restorable, and a second attempt completes the work.
+//
+// The records of lineage and the heads stay until `--keep` removes them. They hold no data of the application, and a
+// suspended former owner needs them to learn that it has been replaced.
+import { sleep } from '../../base/process/sleep.ts'
+import type { Index } from '../../raft/types.ts'
+import { layoutsOf, listLogs } from '../objects/catalog.ts'
+import { type Generation, type Lineage, type Restorable, readLineage } from '../objects/lineage.ts'
+import { readStateNames, type StateObject } from '../objects/object-names.ts'
+import { shortWaits } from '../pace.ts'
+import { readBack } from '../restore/read-objects.ts'
+import { planNewest } from '../restore/restore-plan.ts'
+import type { ObjectStore } from '../stores/object-store.ts'
+import type { GenerationWriter, GenerationWriterParts } from './generation-writer.ts'
+import { removeBefore, removeDataOf } from './retention.ts'
+
+/** The oldest moment that is left. Field names are a contract: `/erase` and `stretto compact -o json`. */
+export interface PrunedBackup {
+  readonly url: string
+  /** Milliseconds since 1970. */
+  readonly oldestTime: number
+  readonly oldestRevision: number
+}
+
+interface PruneParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace'> {
+  /** Returns the writer of the leader, or null until it has one. Throws if the uploads have ended or are failing. */
+  readonly writer: () => GenerationWriter | null
+}
+
+/** Has the leader make a full backup after the record `applied`, and then removes everything earlier. */
+export async function pruneBackup(parts: PruneParts, applied: Index): Promise<PrunedBackup> {
+  // The log object with that record may go on beyond it, and can only be removed if the full backup includes all of it.
+  const { index } = await awaitUploads(parts, 0, end => end.index >= applied)
+  const { generation } = await awaitUploads(parts, index, end => end.stateIndex >= index)
+  return removeRestorePoints(parts.store, generation, applied)
+}
+
+async function awaitUploads(
+  { env, pace, writer: currentWriter }: PruneParts,
+  leastStateIndex: Index,
+  isReached: (end: Restorable) => boolean
+): Promise<{ readonly generation: Generation; readonly index: Index }> {
+  for (;;) {
+    const writer = currentWriter()
+    if (writer?.restorable != null && isReached(writer.restorable))
+      return { generation: writer.generation, index: writer.restorable.index }
+    writer?.requestState(leastStateIndex)
+    await sleep(env, shortWaits(pace).rolePollMs)
+  }
+}
+
+/** Removes all data before the newest full backup of `owner`, which must include the record `applied`. */
+export async function removeRestorePoints(
+  store: ObjectStore,
+  owner: Generation,
+  applied: Index
+): Promise<PrunedBackup> {
+  const plan = await planNewest(store, [owner], owner)
+  const { state } = plan
+  if (plan.generation !== owner || plan.earlier !== undefined || state.index < applied)
+    throw new Error(`the new full backup is missing in ${store.url}`)
+  await readBack(store, plan)
+  // The reading may have taken long, so the owner is checked after it.
+  const earlier = await readEarlierGenerations(store, owner)
+  const states = (await listAllStates(store, owner)).filter(({ index }) => index < state.index)
+  await removeBefore(store, owner, states, state)
+  for (const generation of earlier) await removeDataOf(store, generation)
+  // A former leader may have uploaded an object late, or one that overlaps with the full backup.
+  await requireNothingUpTo(store, owner, applied)
+  for (const generation of earlier) await requireNothingUpTo(store, generation, Number.POSITIVE_INFINITY)
+  return { url: store.url, oldestTime: state.time, oldestRevision: state.revision }
+}
+
+async function readEarlierGenerations(store: ObjectStore, owner: Generation): Promise<Lineage> {
+  const lineage = await readLineage(store)
+  const newest = lineage.at(-1)
+  if (newest?.cluster !== owner.cluster || newest.number !== owner.number)
+    throw new Error(`this cluster no longer owns the backup in ${store.url}`)
+  return lineage.slice(0, -1)
+}
+
+/** Includes the incomplete full backups, whose parts hold data too. */
+async function listAllStates(store: ObjectStore, generation: Generation): Promise<StateObject[]> {
+  const names = await Promise.all(layoutsOf(generation).map(({ statePrefix }) => store.list(statePrefix)))
+  return readStateNames(names.flat())
+}
+
+async function requireNothingUpTo(store: ObjectStore, generation: Generation, applied: Index): Promise<void> {
+  const state = (await listAllStates(store, generation)).find(({ index }) => index < applied)
+  const log = (await listLogs(store, generation, 0)).find(({ first }) => first <= applied)
+  const name = state?.parts[0] ?? log?.name
+  if (name !== undefined) throw new Error(`${name} in ${store.url} still has earlier data`)
+}
