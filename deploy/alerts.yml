@@ -8,14 +8,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} cannot be scraped'
-          runbook: docs/guides/troubleshooting.md#strettonodedown
+          runbook: docs/runbook/node-down.md#strettonodedown
       - alert: StrettoNotReady
         expr: stretto_ready == 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} is not serving requests'
-          runbook: docs/guides/troubleshooting.md#strettonotready
+          runbook: docs/runbook/not-ready.md#strettonotready
       - alert: StrettoVoterMissing
         # The remaining voters report this, because the scrape target of the missing one may be gone too.
         expr: stretto_voters > 2 and stretto_voters_alive - floor(stretto_voters / 2) <= 1
@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The cluster cannot survive another failure, according to {{ $labels.instance }}'
-          runbook: docs/guides/troubleshooting.md#strettovotermissing
+          runbook: docs/runbook/voter-missing.md#strettovotermissing
       - alert: StrettoTooFewVoters
         # Silence it for a cluster that an autoscaler is meant to shrink.
         expr: stretto_voters < stretto_voters_wanted
@@ -31,20 +31,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The cluster has fewer voters than wanted, as {{ $labels.instance }} sees it'
-          runbook: docs/guides/troubleshooting.md#strettotoofewvoters
+          runbook: docs/runbook/voter-missing.md#strettotoofewvoters
       - alert: StrettoCriticalZone
         expr: stretto_critical_zones > 0
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: 'The cluster would not survive the loss of a zone, which the status of {{ $labels.instance }} names'
-          runbook: docs/guides/troubleshooting.md#strettocriticalzone
+          runbook: docs/runbook/voter-missing.md#strettocriticalzone
       - alert: StrettoLogDamaged
         expr: stretto_trusted == 0
         labels: { severity: critical }
         annotations:
           summary: 'The log of {{ $labels.instance }} is missing acknowledged entries'
-          runbook: docs/guides/troubleshooting.md#strettologdamaged
+          runbook: docs/runbook/damage.md#strettologdamaged
       - alert: StrettoDamageFound
         # Corruption found at startup is counted before the first scrape, so the counter starts above 0 without increasing.
         expr: >-
@@ -53,68 +53,68 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has found corrupt data on its disk'
-          runbook: docs/guides/troubleshooting.md#strettodamagefound
+          runbook: docs/runbook/damage.md#strettodamagefound
       - alert: StrettoStalls
         expr: increase(stretto_stalls_total[5m]) > 30
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: 'The event loop of {{ $labels.instance }} keeps stalling'
-          runbook: docs/guides/troubleshooting.md#strettostalls
+          runbook: docs/runbook/stalls.md#strettostalls
       - alert: StrettoLeaderChanges
         expr: increase(stretto_leader_changes_total[15m]) > 3
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: 'The leader keeps changing, according to {{ $labels.instance }}'
-          runbook: docs/guides/troubleshooting.md#strettoleaderchanges
+          runbook: docs/runbook/leader-changes.md#strettoleaderchanges
       - alert: StrettoApplyLag
         expr: stretto_commit_index - stretto_applied_index > 10000
         for: 2m
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has {{ $value }} committed entries left to apply'
-          runbook: docs/guides/troubleshooting.md#strettoapplylag
+          runbook: docs/runbook/lag.md#strettoapplylag
       - alert: StrettoRepeatedSnapshots
         expr: increase(stretto_snapshots_installed_total[1h]) > 2
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} keeps falling so far behind that it needs snapshots'
-          runbook: docs/guides/troubleshooting.md#strettorepeatedsnapshots
+          runbook: docs/runbook/lag.md#strettorepeatedsnapshots
       - alert: StrettoDiskSpace
         expr: stretto_space_level > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'The disk of {{ $labels.instance }} is nearly full: writes are refused, or will be soon'
-          runbook: docs/guides/troubleshooting.md#strettodiskspace
+          runbook: docs/runbook/disk-space.md#strettodiskspace
       - alert: StrettoTwoClusters
         expr: stretto_other_clusters > 0
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has found another cluster under the same name'
-          runbook: docs/guides/troubleshooting.md#strettotwoclusters
+          runbook: docs/runbook/two-clusters.md#strettotwoclusters
       - alert: StrettoStatesDiffer
         # The gauge clears within seconds once a state is replaced, so the counter keeps the alert firing.
         expr: stretto_diverged > 0 or increase(stretto_divergences_total[1h]) > 0
         labels: { severity: critical }
         annotations:
           summary: 'The states of members differ, or did within the last hour, according to {{ $labels.instance }}'
-          runbook: docs/guides/troubleshooting.md#strettostatesdiffer
+          runbook: docs/runbook/states-differ.md#strettostatesdiffer
       - alert: StrettoCertificateExpires
         expr: stretto_certificate_expiry_timestamp_seconds > 0 and stretto_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: 'The certificate of {{ $labels.instance }} expires within two weeks'
-          runbook: docs/guides/troubleshooting.md#strettocertificateexpires
+          runbook: docs/runbook/certificate.md#strettocertificateexpires
       - alert: StrettoTokenExpires
         expr: stretto_token_expiry_timestamp_seconds > 0 and stretto_token_expiry_timestamp_seconds - time() < 7 * 86400
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: 'A token that clients use at {{ $labels.instance }} expires within a week'
-          runbook: docs/guides/troubleshooting.md#strettotokenexpires
+          runbook: docs/runbook/certificate.md#strettotokenexpires
       - alert: StrettoNoBackup
         # The node that served the last backup may be down by now. A new cluster has two days for its first backup.
         expr: >-
@@ -124,7 +124,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'No node of {{ $labels.job }} has served a complete backup for two days'
-          runbook: docs/guides/troubleshooting.md#strettonobackup
+          runbook: docs/runbook/no-backup.md#strettonobackup
       - alert: StrettoCopyLate
         # All nodes report the second figure, so it also covers a cluster whose leader keeps changing.
         expr: >-
@@ -134,14 +134,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The continuous backup is missing the writes of the last {{ $value | humanizeDuration }}'
-          runbook: docs/guides/troubleshooting.md#strettocopylate
+          runbook: docs/runbook/no-backup.md#strettocopylate
       - alert: StrettoCopyRefused
         expr: max by (job) (stretto_copy_refused) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: 'The continuous backup of {{ $labels.job }} belongs to another cluster'
-          runbook: docs/guides/troubleshooting.md#strettocopyrefused
+          runbook: docs/runbook/no-backup.md#strettocopyrefused
       - alert: StrettoMetricsRestricted
         # Alerts on quotas and queues cannot fire for those that Prometheus may not see.
         expr: max by (job) (stretto_metrics_restricted) == 1
@@ -149,7 +149,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'Prometheus may not see all queues and quotas of {{ $labels.job }}'
-          runbook: docs/guides/troubleshooting.md#strettometricsrestricted
+          runbook: docs/runbook/metrics.md#strettometricsrestricted
       - alert: StrettoQuotaNearlyUsed
         expr: >-
           max by (job, prefix) (stretto_quota_used_bytes / stretto_quota_limit_bytes) > 0.9
@@ -158,4 +158,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The keys below '{{ $labels.prefix }}' use {{ $value | humanizePercentage }} of their quota"
-          runbook: docs/guides/troubleshooting.md#strettoquotanearlyused
+          runbook: docs/runbook/quota.md#strettoquotanearlyused

@@ -320,7 +320,7 @@ t.test('pages for users link only to files that the package contains', async t =
 t.test('the addresses in the alerts of earlier releases still lead to their pages', async t => {
   const names =
     'certificate damage disk-space lag leader-changes no-backup node-down not-ready quota stalls states-differ voter-missing'
-  for (const name of names.split(' ')) t.match(textOf(`docs/runbook/${name}.md`), /^Moved to \[.+\]\(.+\)\.\n$/)
+  for (const name of names.split(' ')) t.match(textOf(`docs/runbook/${name}.md`), /^## Stretto\w+\n\n\w/m)
 })
 
 /** The names by which headings of a document are linked to. */
