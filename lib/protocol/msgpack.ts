@@ -3,7 +3,7 @@
 import { Packr, RESERVE_START_SPACE } from 'msgpackr'
 import { copyPooled } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
-import { unpack as unpackWithoutPackage } from './msgpack-browser.ts'
+import { unpack as unpackWithoutPackage } from './msgpack-portable.ts'
 import { type MsgpackValue, msgpackDepthMax } from './msgpack-value.ts'
 
 export { type MsgpackValue, msgpackDepthMax } from './msgpack-value.ts'

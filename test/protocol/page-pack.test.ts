@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { isNativeAccelerationEnabled } from 'msgpackr'
 import t from 'tap'
 import { type MsgpackValue, msgpackDepthMax, pack, unpack } from '../../lib/protocol/msgpack.ts'
-import * as page from '../../lib/protocol/msgpack-browser.ts'
+import * as page from '../../lib/protocol/msgpack-portable.ts'
 import { compileProgram } from '../tools/runner/compile.ts'
 
 type Codec = Pick<typeof page, 'pack' | 'unpack'>
