@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { writeBundledPackages } from './bundled-packages.mjs'
 import { pruneDeclarations, writeBrowserDeclarations } from './declarations.mjs'
+import { writeFormerPaths } from './former-paths.mjs'
 import { buildLibrary } from './library.mjs'
 import { withSingleLineLiterals } from './single-line-literals.mjs'
 
@@ -105,6 +106,7 @@ const inserted = {
 }
 
 const library = await buildLibrary([inserted, crc32Addon("installedAddon('@node-rs/crc32')?.crc32")])
+writeFormerPaths()
 writeBundledPackages([page.metafile, library], 'dist/BUNDLED.md')
 
 // Only the queue has code of another package, croner, which the library has too.

@@ -19,10 +19,10 @@ const threadEntry = { in: 'lib/embedded/thread/node-worker.ts', out: 'lib/server
 /** @param inserted plugins with files of the build; returns what was bundled */
 export async function buildLibrary(inserted) {
   const { exports, peerDependencies } = JSON.parse(readFileSync('package.json', 'utf8'))
-  // The declarations of an export lie where its source does. Its code keeps the path under which it was released.
-  const entries = Object.values(exports).flatMap(({ types, default: file }) =>
-    types === undefined ? [] : { in: types.replace(/^\.\/dist\/(.*)\.d\.ts$/, '$1.ts'), out: file.slice(7, -3) }
-  )
+  // The code of an export lies in dist/ where its source lies in the repository.
+  const entries = Object.values(exports)
+    .flatMap(({ default: file }) => file?.replace(/^\.\/dist\/(.*)\.js$/, '$1') ?? [])
+    .map(out => ({ in: `${out}.ts`, out }))
   const { outputFiles, metafile } = await build({
     entryPoints: [...entries, threadEntry, ...programEntries.map(name => ({ in: `${name}.ts`, out: name }))],
     outbase: '.',
@@ -70,7 +70,7 @@ export async function buildLibrary(inserted) {
   const entryFiles = [...entries, threadEntry].map(({ out }) => `dist/${out}.js`)
   for (const [name, code] of packChunks(files, metafile.outputs, entryFiles)) write(name, code)
   for (const entry of entries.filter(({ out }) => metafile.outputs[`dist/${out}.js`].exports.includes('default')))
-    writeDefault(`dist/${entry.out}`, `dist/${entry.in.slice(0, -3)}`)
+    writeDefault(`dist/${entry.out}`)
   return metafile
 }
 
@@ -140,7 +140,7 @@ function withDirectExports(text) {
  * An ES module that imports the default export of a CommonJS module gets all of its exports, so it needs
  * a module of its own.
  */
-function writeDefault(path, typesPath) {
+function writeDefault(path) {
   const exports = createRequire(import.meta.url)(join(process.cwd(), `${path}.js`))
   const names = Object.keys(exports).filter(name => name !== 'default')
   const same = names.find(name => exports[name] === exports.default)
@@ -148,7 +148,7 @@ function writeDefault(path, typesPath) {
   // esbuild names the exports in dead code for tools that only read the file, but omits the default.
   appendFileSync(`${path}.js`, `0 && (module.exports.default = module.exports.${same});\n`)
   write(`${path}.mjs`, `export { ${[...names, asDefault].join(', ')} } from ${file}\n`)
-  write(`${typesPath}.d.mts`, `export * from ${file}\nexport { ${asDefault} } from ${file}\n`)
+  write(`${path}.d.mts`, `export * from ${file}\nexport { ${asDefault} } from ${file}\n`)
 }
 
 function write(path, text) {

@@ -305,7 +305,7 @@ t.test('every link has a target', async t => {
   t.ok(links > 20)
 })
 
-t.test('pages for users link only to files that the package contains', async t => {
+t.test('pages for users link only to files that the package contains, and to the internals', async t => {
   const { files } = JSON.parse(textOf('package.json')) as { readonly files: readonly string[] }
   const packed = [...files, 'README.md', 'LICENSE', 'package.json']
   const outside = documents

@@ -87,7 +87,7 @@ t.test('after a restart, the wait names the voters that are missing', async t =>
 
 /** Runs a program that has `startStore` and `options`. */
 function runProgram(t: Test, options: object, code: string, variables = {}) {
-  const library = new URL('../../dist/lib/server/embed.js', import.meta.url)
+  const library = new URL('../../dist/lib/embedded/embed.js', import.meta.url)
   const all = { listen: '127.0.0.1:0', dataDir: t.testdir({}), ballast: '0', ...options }
   const program = `import { startStore } from '${library.href}'; const options = ${JSON.stringify(all)}; ${code}`
   const child = spawn(process.execPath, ['--input-type=module', '-e', program], {

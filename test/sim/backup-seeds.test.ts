@@ -5,7 +5,7 @@ import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
 import { dueCases } from '../tools/runner/due-cases.ts'
 
 for (const seed of dueCases(t, 'seeds', dailySeeds(20))) {
-  t.test(`npm run backups -- --seeds 1 --seed ${seed}`, async t => {
+  t.test(`npm run restores -- --seeds 1 --seed ${seed}`, async t => {
     const { history, names } = drawHistory(seed)
     await t.resolves(playEpisodes(history, names), names.join(', '))
   })

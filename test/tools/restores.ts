@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util'
 import { Violation } from '../../lib/sim/oracle/violation.ts'
 import { drawHistory, playEpisodes } from '../helpers/sim/backups/episodes.ts'
 
-const usage = `npm run backups -- [options]
+const usage = `npm run restores -- [options]
   --seeds N   how many (100)
   --seed N    the first one (1)
   --keys      two of the three episodes concern encryption

@@ -141,7 +141,7 @@ t.test('a start fails with the same errors as in the main thread, and leaves no 
 })
 
 t.test('an exit without stop halts the thread first, and keeps its exit code', async t => {
-  const library = new URL('../../../dist/lib/server/embed.js', import.meta.url)
+  const library = new URL('../../../dist/lib/embedded/embed.js', import.meta.url)
   const application = `
     import { startStore } from '${library.href}'
     const store = await startStore(${JSON.stringify(singleNode(t))})

@@ -1,4 +1,4 @@
-// Clusters are lost, restored and recovered on an unreliable bucket. `npm run backups` plays the
+// Clusters are lost, restored and recovered on an unreliable bucket. `npm run restores` plays the
 // same episodes at random.
 import { check } from '../../../lib/sim/oracle/violation.ts'
 import { BackupHistory, type HistoryOptions, invariant } from '../../helpers/sim/backups/backup-history.ts'

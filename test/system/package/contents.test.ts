@@ -5,7 +5,8 @@ import { t } from 'tap'
 import { FreshProject } from '../../helpers/package/fresh-project.ts'
 
 t.test('the packed package', async t => {
-  const installed = join((await FreshProject.create(t)).directory, 'node_modules/stretto')
+  const project = await FreshProject.create(t, ['express-session', 'socket.io-adapter'])
+  const installed = join(project.directory, 'node_modules/stretto')
   const files = readdirSync(installed, { recursive: true, encoding: 'utf8' })
     .map(name => join(installed, name))
     .filter(file => statSync(file).isFile())
@@ -15,6 +16,22 @@ t.test('the packed package', async t => {
   await t.test('is smaller than 6.5 MB', async t => {
     const bytes = files.reduce((sum, file) => sum + statSync(file).size, 0)
     t.ok(bytes < 6_500_000, `${bytes} bytes`)
+  })
+
+  await t.test('has the entries of 0.4.0 at their former paths too', async t => {
+    const adapters = 'express-rate-limit express-session keyv next node-cron socket.io unstorage verrou'.split(' ')
+    const paths = [
+      ['node', 'server/embed.js'],
+      ['queue', 'client/queue.js'],
+      ['unstorage', 'integrations/unstorage.mjs'],
+      ...adapters.map(name => [name, `integrations/${name}.js`])
+    ]
+    const program = `for (const [name, path] of ${JSON.stringify(paths)}) {
+      const [entry, former] = [await import('stretto/' + name), await import('./node_modules/stretto/dist/lib/' + path)]
+      const names = Object.keys(entry).filter(key => key !== 'default' || path.endsWith('.mjs'))
+      if (names.length > 0 && names.every(key => former[key] === entry[key])) console.log(path)
+    }`
+    t.equal(await project.run(project.write('former.mjs', program)), paths.map(([, path]) => `${path}\n`).join(''))
   })
 
   await t.test('contains the server once', async t => {

@@ -16,6 +16,7 @@ for (const [command, isBuilt, builds] of [
     async t => {
       const cwd = t.testdir({
         'package.json': JSON.stringify({ scripts: { build: 'touch built' } }),
+        bin: { build: { 'prepare.mjs': readFileSync(new URL('../../../bin/build/prepare.mjs', import.meta.url)) } },
         node_modules: { esbuild: {} },
         ...(isBuilt && { dist: { bin: { 'stretto.js': '' } } })
       })

@@ -20,7 +20,7 @@ const files = directory.write('n1', n1)
 const foreign = await theirs.node('n1')
 const otherName = await ours.node('n1', { hosts: ['elsewhere.test'] })
 const library = `const { connect } = require(${JSON.stringify(join(dirname(builtProgram), '../dist/lib/index.js'))})
-  const { startStore } = require(${JSON.stringify(join(dirname(builtProgram), '../dist/lib/server/embed.js'))})`
+  const { startStore } = require(${JSON.stringify(join(dirname(builtProgram), '../dist/lib/embedded/embed.js'))})`
 
 const weakened = directory.file('weakened.cjs')
 writeFileSync(
