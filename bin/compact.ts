@@ -37,7 +37,10 @@ export function compact(command: Command): void {
   command
     .argument('[revision]', 'the oldest revision to keep readable (default with --physical: the current one)')
     .option('--physical', 'also erase replaced and deleted data from the files of all members, and wait for that')
-    .option('--prune-backup', 'with --physical: make a full backup, and remove all earlier ones and their log for good')
+    .option(
+      '--prune-backup',
+      'with --physical: make a full backup, and remove all earlier ones and their log permanently'
+    )
     .option('--max-wait <duration>', `with --physical: how long to wait for the members (default: ${maxWaitDefault})`)
     .addHelpText('after', help)
   addClientOptions(command)

@@ -51,6 +51,8 @@ t.test('a leader prunes under load and with a faulty bucket, and the backup cont
   for (const seed of [1, 2, 3, 4]) {
     const { cluster, bucket, store, db, prune, end } = await withSecret(seed > 2 ? 3 : 1, seed % 2 === 0, seed)
     t.match(objectsWithSecret(bucket).join(), '/state/')
+    // These records are not uploaded yet when the pruning begins.
+    await end(Promise.all([db.put(secret, ''), db.delete(secret)]).then(() => db.put('other', '')))
     const moments: MemoryBucket[] = []
     bucket.onRequest = ({ method }) => {
       if (method === 'DELETE') moments.push(bucket.frozen())
@@ -59,15 +61,16 @@ t.test('a leader prunes under load and with a faulty bucket, and the backup cont
     bucket.faultChance = 0.1
     bucket.slowMs = 500
     const load = { isOver: false }
-    const writing = (async () => {
-      while (!load.isOver) await db.put('other', 'value')
-    })()
+    const write = (): void => {
+      if (!load.isOver) void db.put('other', 'value').then(() => cluster.world.after(100, null, write))
+    }
+    write()
     const pruned = await prune()
     load.isOver = true
     t.same(objectsWithSecret(bucket), [])
     const ranges = await listRestorableRanges(store, await readLineage(store))
     t.match(pruned, { oldestTime: ranges[0]!.from })
-    await end(writing)
+    await end(db.put('last', 'value'))
     const { applied } = cluster.leader!.node!
     await cluster.runAsync(10_000)
     t.ok((await restorableIndex(store)) >= applied)
