@@ -2,10 +2,12 @@
 import { closeSync, existsSync, fdatasyncSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { systemErrorCode } from '../lib/base/usage-error.ts'
 import type { Machine } from './report.ts'
 
 const syncsCount = 50
 const clockTicksPerSecond = 100
+const wakeUpsPattern = /^voluntary_ctxt_switches:\s+(\d+)/m
 
 export function describeMachine(directory: string): Machine {
   return {
@@ -85,11 +87,53 @@ export function activityOf(pids: readonly number[]): ProcessActivity | null {
     const threads = pids.flatMap(pid => readdirSync(`/proc/${pid}/task`).map(id => `/proc/${pid}/task/${id}`))
     const files = (name: string): string[] => threads.map(thread => `${thread}/${name}`)
     return {
-      wakeUps: sum(files('status'), /^voluntary_ctxt_switches:\s+(\d+)/m),
+      wakeUps: sum(files('status'), wakeUpsPattern),
       cpuUs: sum(files('schedstat'), /^(\d+)/) / 1_000,
       writtenBytes: sum(files('io'), /^write_bytes: (\d+)/m)
     }
   } catch {
     return null
   }
+}
+
+type ThreadActivity = Omit<ProcessActivity, 'writtenBytes'>
+
+/** By the id of the thread. The main thread has the id of its process. */
+type ThreadActivities = ReadonlyMap<number, ThreadActivity>
+
+/** Whether this system has the files that `threadActivitiesOf` reads. */
+export function reportsThreads(): boolean {
+  return threadActivitiesOf([process.pid]).has(process.pid)
+}
+
+/** What each living thread of these processes and of their descendants has done since its start. */
+export function threadActivitiesOf(pids: readonly number[]): ThreadActivities {
+  const threads = new Map<number, ThreadActivity>()
+  const addThread = (pid: number, id: number): void => {
+    const read = (name: string): string => readFileSync(`/proc/${pid}/task/${id}/${name}`, 'latin1')
+    for (const child of read('children').match(/\d+/g) ?? []) addProcess(Number(child))
+    const wakeUps = Number(wakeUpsPattern.exec(read('status'))![1])
+    threads.set(id, { wakeUps, cpuUs: Number.parseInt(read('schedstat'), 10) / 1_000 })
+  }
+  const addProcess = (pid: number): void =>
+    unlessEnded(() => {
+      for (const id of readdirSync(`/proc/${pid}/task`)) unlessEnded(() => addThread(pid, Number(id)))
+    })
+  for (const pid of pids) addProcess(pid)
+  return threads
+}
+
+function unlessEnded(readThreads: () => void): void {
+  try {
+    readThreads()
+  } catch (error) {
+    if (!['ENOENT', 'ESRCH'].includes(systemErrorCode(error) ?? '')) throw error
+  }
+}
+
+/** Subtracts thread by thread, because a sum would fall by the whole past of a thread that has ended in between. */
+export function activityBetween(before: ThreadActivities, after: ThreadActivities): ThreadActivity {
+  const growthOf = (name: keyof ThreadActivity): number =>
+    [...after].reduce((sum, [id, thread]) => sum + thread[name] - (before.get(id)?.[name] ?? 0), 0)
+  return { wakeUps: growthOf('wakeUps'), cpuUs: growthOf('cpuUs') }
 }

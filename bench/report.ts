@@ -230,3 +230,7 @@ export function loadText(runs: readonly BenchRun[]): string {
 function isPeer(system: BenchRun['system']): boolean {
   return system !== 'stretto' && system !== 'ceiling'
 }
+
+export function machineText({ cpus, node, platform, fsyncMs }: Machine): string {
+  return `${cpus} CPUs, Node ${node}, ${platform}, a durable write of 4 KiB takes ${fsyncMs} ms.`
+}

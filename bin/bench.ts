@@ -12,6 +12,7 @@ import {
   figureColumns,
   floorText,
   loadText,
+  machineText,
   noConsensusText,
   ratioColumns,
   rowOfRatio,
@@ -28,6 +29,15 @@ import { parseDuration } from '../lib/base/duration-text.ts'
 import { parseSize } from '../lib/base/size-text.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import { refuseErrors, runGrowth } from './bench-growth.ts'
+import { readName, readNumber } from './bench-option-values.ts'
+import {
+  addQuietOptions,
+  type QuietOptions,
+  quietDefaults,
+  quietPeerNames,
+  runQuiet,
+  selectsQuiet
+} from './bench-quiet.ts'
 import { readEndpoints } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { addLoginOptions, type LoginOptions, passLogin, readLogin } from './support/login-options.ts'
@@ -36,24 +46,18 @@ import { stopOnSignal } from './support/process-end.ts'
 import { createProgress } from './support/progress.ts'
 import { addTlsOptions, type TlsOptions, tlsEnvironment } from './support/tls-options.ts'
 
-interface BenchOptions extends TlsOptions, LoginOptions {
+interface BenchOptions extends TlsOptions, LoginOptions, QuietOptions {
   readonly endpoints?: string
-  readonly duration?: string
-  readonly workloads?: string
   readonly inFlight?: string
   readonly connections?: string
-  readonly rate?: string
   readonly watchers: string
   readonly latest?: boolean
   readonly kills?: string
-  readonly thread: boolean
   readonly keys: string
   readonly valueSize: string
   readonly fullLog?: boolean
   readonly quick?: boolean
-  readonly json?: boolean
   readonly html?: string
-  readonly peer?: string
   readonly grow?: string
   readonly fillMax: string
 }
@@ -80,10 +84,14 @@ export function bench(command: Command): void {
       '--endpoints <list>',
       'measure this running cluster: host:port,...; writes keys under bench/ (default: start a new one of three nodes)'
     )
-    .option('--duration <duration>', 'measured time of each run (default: 10s)')
+    .option(
+      '--duration <duration>',
+      `measured time of each run (default: 10s, in the workload quiet ${quietDefaults.duration})`
+    )
     .option(
       '--workloads <list>',
-      `workloads: ${workloadNames.join(', ')} (default: all except million, idle, pages and busy)`
+      `workloads: ${workloadNames.join(', ')} (default: all except million, idle, pages and busy); ` +
+        `or quiet alone, an application with ${quietDefaults.rate} calls a second`
     )
     .option('--in-flight <list>', 'numbers of concurrent operations (default: 1,16,64,256,1000)')
     .option('--connections <list>', 'numbers of connections (default: 1,16)')
@@ -97,19 +105,21 @@ export function bench(command: Command): void {
       '--kills <number>',
       `number of kills in the workloads gap and restart (default: ${killsUsual}, with --quick 1)`
     )
-    .option('--no-thread', 'in the workloads pages and busy, run each node in the thread of its application')
+    .option('--no-thread', 'in the workloads pages, busy and quiet, run each node in the thread of its application')
     .option('--keys <number>', 'number of keys', '10000')
     .option('--value-size <size>', 'size of each value', '256B')
     .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
     .option(
       '--peer <list>',
-      `also measure these stores, alternating run by run: ${peerNames.join(', ')} (see bench/peers/README.md)`
+      `also measure these stores, alternating run by run: ${peerNames.join(', ')} (see bench/peers/README.md); ` +
+        `in the workload quiet: ${quietPeerNames.join(', ')}`
     )
     .option('--grow <list>', `instead, measure how cost scales with: ${growthNames.join(', ')}; each run takes 2s`)
     .option('--fill-max <duration>', 'with --grow: skip data sets that would take longer to fill', '5m')
     .option('--quick', 'a selection of runs in less than 45 s')
     .option('--json', 'print one JSON object instead of a table')
     .option('--html <file>', 'also write an HTML report with plots to this file')
+  addQuietOptions(command)
   addTlsOptions(command)
   addLoginOptions(command)
   command.action(runBench)
@@ -123,7 +133,8 @@ function secureEndpoints(endpoints: readonly string[], options: BenchOptions): r
   return endpoints.map(endpoint => (isSecure && !endpoint.includes('://') ? `wss://${endpoint}` : endpoint))
 }
 
-async function runBench(options: BenchOptions): Promise<void> {
+async function runBench(options: BenchOptions, command: Command): Promise<void> {
+  if (selectsQuiet(command)) return await runQuiet(options)
   const { endpoints, json = false, html } = options
   // A cluster that the benchmark starts itself has no users.
   passLogin(endpoints === undefined ? {} : await readLogin(options))
@@ -249,24 +260,10 @@ function checkScenarios(names: readonly WorkloadName[], { rate, endpoints }: Ben
     )
 }
 
-function readName<Name extends string>(option: string, text: string, names: readonly Name[]): Name {
-  const found = names.find(name => name === text.trim())
-  if (found === undefined) throw new UsageError(`invalid --${option} '${text}': use ${names.join(', ')}`)
-  return found
-}
-
-/** Also in forms such as 1e6. @throws UsageError */
-function readNumber(option: string, text: string, least: number): number {
-  const number = Number(text)
-  if (Number.isSafeInteger(number) && number >= least) return number
-  throw new UsageError(`--${option} '${text}' is not a whole number of ${least} or more`)
-}
-
 async function print(report: BenchReport, remarks: readonly string[], json: boolean): Promise<void> {
-  const { cpus, node, platform, fsyncMs } = report.machine
   const { keys, valueBytes } = report.store
   process.stderr.write(
-    `${cpus} CPUs, Node ${node}, ${platform}, a durable write of 4 KiB takes ${fsyncMs} ms. ` +
+    `${machineText(report.machine)} ` +
       `Values of ${valueBytes} bytes, ${keys.toLocaleString('en')} keys, linearizable reads.\n`
   )
   if (import.meta.url.endsWith('.ts')) {

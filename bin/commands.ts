@@ -219,6 +219,12 @@ export const commands: readonly CommandEntry[] = [
     load: async () => (await import('./bench-ceiling.ts')).benchNoConsensus
   },
   {
+    name: 'bench-quiet-process',
+    summary: 'process of the workload quiet of bench',
+    hidden: true,
+    load: async () => (await import('./bench-quiet-process.ts')).benchQuietProcess
+  },
+  {
     name: 'check-history',
     summary: 'check whether a recorded history is linearizable',
     load: async () => (await import('./check-history.ts')).checkHistory

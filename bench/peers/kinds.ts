@@ -50,22 +50,10 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
   etcd: {
     remark:
       'etcd: every write is on the disk of a majority, reads are linearizable. Load by its Go client, one per connection',
-    version: () => ({ file: installed('etcd'), args: ['--version'] }),
+    version: () => ({ file: findProgram('etcd'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ofApplications,
-    node: (index, ports, directory) => {
-      const own = ports[index]!
-      const members = ports.map(({ peer }, at) => `n${at}=http://127.0.0.1:${peer}`).join(',')
-      // biome-ignore format: an option and its value on one line
-      const args = [
-        '--name', `n${index}`, '--data-dir', directory,
-        '--listen-client-urls', `http://127.0.0.1:${own.client}`, '--advertise-client-urls', `http://127.0.0.1:${own.client}`,
-        '--listen-peer-urls', `http://127.0.0.1:${own.peer}`, '--initial-advertise-peer-urls', `http://127.0.0.1:${own.peer}`,
-        '--initial-cluster', members, '--initial-cluster-state', 'new',
-        '--quota-backend-bytes', '8589934592', '--log-level', 'error', '--logger', 'zap'
-      ]
-      return { file: installed('etcd'), args }
-    },
+    node: etcdCommand,
     load: () => ({ file: built('load-etcd'), args: [] })
   },
   'etcd-api': {
@@ -83,7 +71,7 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     remark:
       'NATS KV, file storage: a write is not synced when it is acknowledged; reads are those of the leader of ' +
       'the stream, without a quorum; a watcher may miss what was overwritten. Load by its Go client',
-    version: () => ({ file: installed('nats-server'), args: ['--version'] }),
+    version: () => ({ file: findProgram('nats-server'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ofApplications,
     node: (index, ports, directory) => {
@@ -96,7 +84,7 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
           `jetstream { store_dir: "${directory}", max_mem: 512MB, max_file: 20GB }\n` +
           `cluster { name: peers, listen: 127.0.0.1:${own.peer}, routes: [ ${routes} ] }\n`
       )
-      return { file: installed('nats-server'), args: ['-c', file] }
+      return { file: findProgram('nats-server'), args: ['-c', file] }
     },
     load: () => ({ file: built('load-nats'), args: [] })
   },
@@ -117,12 +105,12 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
           servers.join('')
       )
       const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain'
-      return { file: installed('java'), args: ['-Xmx1000m', '-cp', archive(), main, file] }
+      return { file: findProgram('java'), args: ['-Xmx1000m', '-cp', archive(), main, file] }
     },
     load: () => {
       // biome-ignore format: an option and its value on one line
       const args = ['-Xmx1000m', '-XX:+UseSerialGC', '-cp', `${built('java')}:${archive()}`, 'Load']
-      return { file: installed('java'), args }
+      return { file: findProgram('java'), args }
     }
   },
   hashicorp: {
@@ -143,7 +131,7 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
     nodesCount: 1,
     remark:
       'Redis: one server without a replica, every write synced (appendfsync always). Load by ioredis in a process of Node, as ours',
-    version: () => ({ file: installed('redis-server'), args: ['--version'] }),
+    version: () => ({ file: findProgram('redis-server'), args: ['--version'] }),
     warmUpMsMin: 0,
     lacks: ['watch', 'lock', 'gap', 'range100', 'range1000'],
     node: (_index, [own], directory) => {
@@ -152,7 +140,7 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
         '--port', String(own!.client), '--bind', '127.0.0.1', '--dir', directory,
         '--appendonly', 'yes', '--appendfsync', 'always', '--save', ''
       ]
-      return { file: installed('redis-server'), args }
+      return { file: findProgram('redis-server'), args }
     },
     load: () => {
       const [file, loader] = ['bench/peers/redis-load.ts', 'node_modules/tsx/dist/loader.mjs'].map(
@@ -164,16 +152,41 @@ export const peerKinds: Readonly<Record<PeerName, PeerKind>> = {
   }
 }
 
-/** @throws UsageError */
-function installed(program: string): string {
+interface EtcdPorts extends Omit<Ports, 'election'> {
+  /** The port of a proxy through which the other members reach `peer`. */
+  readonly advertisedPeer?: number
+}
+
+export function etcdCommand(index: number, ports: readonly EtcdPorts[], directory: string): PeerCommand {
+  const own = ports[index]!
+  const peerUrls = ports.map(({ peer, advertisedPeer = peer }) => `http://127.0.0.1:${advertisedPeer}`)
+  const members = peerUrls.map((url, at) => `n${at}=${url}`).join(',')
+  // biome-ignore format: an option and its value on one line
+  const args = [
+    '--name', `n${index}`, '--data-dir', directory,
+    '--listen-client-urls', `http://127.0.0.1:${own.client}`, '--advertise-client-urls', `http://127.0.0.1:${own.client}`,
+    '--listen-peer-urls', `http://127.0.0.1:${own.peer}`, '--initial-advertise-peer-urls', peerUrls[index]!,
+    '--initial-cluster', members, '--initial-cluster-state', 'new',
+    '--quota-backend-bytes', '8589934592', '--log-level', 'error', '--logger', 'zap'
+  ]
+  return { file: findProgram('etcd'), args }
+}
+
+/** @throws UsageError with the advice */
+export function findProgram(
+  program: string,
+  advice = 'see bench/peers/README.md',
+  otherDirectories: readonly string[] = []
+): string {
   const directories = [
     join(peersDirectory(), 'bin'),
     ...(process.env['PATH'] ?? '').split(delimiter),
     '/usr/sbin',
-    '/usr/local/bin'
+    '/usr/local/bin',
+    ...otherDirectories
   ]
   const found = directories.map(directory => join(directory, program)).find(file => existsSync(file))
-  if (found === undefined) throw new UsageError(`${program} is not installed; see bench/peers/README.md`)
+  if (found === undefined) throw new UsageError(`${program} is not installed; ${advice}`)
   return found
 }
 

@@ -1,0 +1,117 @@
+// Starts PostgreSQL for the workload `quiet`: a primary in the first zone, and a synchronous standby in each other one.
+import { randomUUID } from 'node:crypto'
+import { chownSync, existsSync, readdirSync, realpathSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { findProgram } from '../../peers/kinds.ts'
+import { findClient } from '../applications/packages.ts'
+import { postgresSchema, postgresUser } from '../applications/postgres.ts'
+import type { ProgramOptions, Testbed } from '../testbed.ts'
+import { zoneCount } from '../zones.ts'
+import type { StoreStarter } from './store.ts'
+
+/** PostgreSQL refuses to run as root, so root runs it as `nobody`. */
+const nobody = { uid: 65_534, gid: 65_534 }
+
+/** @throws UsageError if PostgreSQL or its client is not installed */
+export function postgresStarter({ prepares }: { readonly prepares: boolean }): StoreStarter {
+  const server = findProgram('postgres', 'install PostgreSQL, and add its programs to PATH', debianDirectories())
+  findClient('pg')
+  return async (testbed, zones) => {
+    const cluster = new PostgresCluster(testbed, dirname(realpathSync(server)))
+    await cluster.initialize()
+    const primary = (await zones.newPorts(1))[0]!
+    const serverPids = [await cluster.startPrimary(primary.local)]
+    for (let zone = 1; zone < zoneCount; zone++) {
+      const { local } = (await zones.newPorts(1))[0]!
+      serverPids.push(await cluster.startStandby(zone, local, primary.remote))
+    }
+    await cluster.query(primary.local, postgresSchema)
+    return {
+      description: `${await cluster.version()}, with two standbys, through pg ${prepares ? 'with' : 'without'} prepared statements`,
+      serverPids,
+      instances: Array.from({ length: zoneCount }, (_, zone) => ({
+        kind: 'postgres',
+        port: zone === 0 ? primary.local : primary.remote,
+        password: cluster.password,
+        isBesidePrimary: zone === 0,
+        prepares
+      }))
+    }
+  }
+}
+
+/** Debian keeps the servers out of PATH, in a directory for each version. The newest comes first. */
+function debianDirectories(): string[] {
+  const root = '/usr/lib/postgresql'
+  const versions = existsSync(root) ? readdirSync(root) : []
+  return versions.toSorted((a, b) => Number(b) - Number(a)).map(version => join(root, version, 'bin'))
+}
+
+class PostgresCluster {
+  /** Without a password, any user of this machine could run programs through the server. */
+  readonly password = randomUUID()
+  readonly #testbed: Testbed
+  readonly #programs: string
+  readonly #options: ProgramOptions
+
+  constructor(testbed: Testbed, programs: string) {
+    this.#testbed = testbed
+    this.#programs = programs
+    const cwd = testbed.newDirectory()
+    const passwordFile = join(cwd, 'password')
+    writeFileSync(passwordFile, this.password)
+    const isRoot = process.getuid?.() === 0
+    if (isRoot) for (const path of [passwordFile, cwd]) chownSync(path, nobody.uid, nobody.gid)
+    // At SIGQUIT, a server ends its own children and frees its shared memory.
+    this.#options = { cwd, stopSignal: 'SIGQUIT', ...(isRoot && nobody) }
+  }
+
+  version(): Promise<string> {
+    return this.#run('postgres', ['--version'])
+  }
+
+  async initialize(): Promise<void> {
+    const login = [`--username=${postgresUser}`, '--auth=scram-sha-256', '--pwfile=password']
+    await this.#run('initdb', ['--pgdata=primary', '--locale=C', '--encoding=UTF8', ...login])
+  }
+
+  /** A commit waits for either standby, so it is on two of three disks, as with Raft. */
+  startPrimary(port: number): Promise<number> {
+    const isReady = async () => (await this.query(port, 'select 1')) === '1'
+    return this.#serve('primary', port, ['--synchronous_standby_names=ANY 1 (*)'], isReady)
+  }
+
+  /** Waits until the primary counts `number` standbys towards its quorum. */
+  async startStandby(number: number, port: number, primaryPort: number): Promise<number> {
+    const data = `standby-${number}`
+    await this.#run('pg_basebackup', [
+      `--pgdata=${data}`,
+      `--port=${primaryPort}`,
+      '--write-recovery-conf',
+      '--checkpoint=fast'
+    ])
+    const count = `select count(*) from pg_stat_replication where sync_state = 'quorum' and state = 'streaming'`
+    return await this.#serve(data, port, [], async () => Number(await this.query(primaryPort, count)) === number)
+  }
+
+  query(port: number, sql: string): Promise<string> {
+    return this.#run('psql', [`--port=${port}`, '--no-psqlrc', '--tuples-only', `--command=${sql}`])
+  }
+
+  #serve(data: string, port: number, settings: readonly string[], isReady: () => Promise<boolean>): Promise<number> {
+    const args = [
+      '-D',
+      data,
+      '--listen_addresses=127.0.0.1',
+      `--port=${port}`,
+      '--unix_socket_directories=',
+      ...settings
+    ]
+    return this.#testbed.startServer({ file: join(this.#programs, 'postgres'), args }, isReady, this.#options)
+  }
+
+  #run(program: string, args: readonly string[]): Promise<string> {
+    const env = { PGHOST: '127.0.0.1', PGUSER: postgresUser, PGPASSWORD: this.password }
+    return this.#testbed.run({ file: join(this.#programs, program), args, env }, this.#options)
+  }
+}

@@ -1,0 +1,49 @@
+// The workload `quiet` of the benchmark runs to its end with real processes, beside the peers that are installed.
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { t } from 'tap'
+import { reportsThreads } from '../../bench/host.ts'
+import type { QuietReport } from '../../bench/quiet/run.ts'
+import { etcdStarter } from '../../bench/quiet/stores/etcd.ts'
+import { postgresStarter } from '../../bench/quiet/stores/postgres.ts'
+import { UsageError } from '../../lib/base/usage-error.ts'
+import { runCli } from '../helpers/cluster/run-cli.ts'
+
+const starters = { postgres: () => postgresStarter({ prepares: false }), etcd: etcdStarter }
+const peers = Object.entries(starters).flatMap(([name, find]) => {
+  try {
+    find()
+    return [name]
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error
+    t.pass(`the run includes ${name}`, { skip: error.message })
+    return []
+  }
+})
+
+t.test('each system makes all calls and passes the final check', { skip: !reportsThreads() }, async t => {
+  const directory = mkdtempSync(join(tmpdir(), 'stretto-test-'))
+  t.teardown(() => rmSync(directory, { recursive: true }))
+  // PostgreSQL may run as another user.
+  chmodSync(directory, 0o755)
+  const args = 'bench --workloads quiet --rounds 2 --duration 100ms --warm-up 1 --delay 1ms --json'.split(' ')
+  if (peers.length > 0) args.push('--peer', peers.join())
+  const { code, out, err } = await runCli(args, { env: { TMPDIR: directory } })
+  t.equal(code, 0, err)
+  const { systems, calls } = JSON.parse(out) as QuietReport
+  const names = ['stretto', ...peers]
+  t.same(
+    systems.map(({ name, transactions }) => [name, transactions]),
+    names.map(name => [name, 9])
+  )
+  t.same(
+    calls.map(({ call, system, count }) => [call, system, count]),
+    ['get', 'put', 'transact', 'page'].flatMap(call => names.map(name => [call, name, 6]))
+  )
+  t.same(
+    readdirSync(directory).filter(name => name.startsWith('stretto-quiet-')),
+    [],
+    'the data is removed'
+  )
+})
