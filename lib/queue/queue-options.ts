@@ -15,6 +15,7 @@ import {
 import { ttlOf } from '../client/request-options.ts'
 import type { Transaction } from '../client/txn/optimistic-txn.ts'
 import { ttlMsMin } from '../protocol/kv/commands.ts'
+import { checkTimeZone, dialectAdviceFor } from './cron-checks.ts'
 import { type GroupLimits, idLengthMax, type JobHeader, type JobInfo } from './format/job-record.ts'
 import { reservedIdPrefix, schedulesGroup, timeMax } from './format/queue-keys.ts'
 import { nextCronTime } from './format/schedule-times.ts'
@@ -81,7 +82,7 @@ export interface JobScheduleOptions extends Pick<AddOptions, 'priority' | 'group
   /** A cron expression such as `0 8 * * MON-FRI`: minute, hour, day, month and weekday. Seconds may come first. */
   readonly cron?: string | undefined
   /**
-   * The time zone of `cron`, such as `Europe/Berlin`.
+   * The time zone of `cron`, such as `Europe/Berlin`. An ambiguous abbreviation such as `BST` is refused.
    * @defaultValue UTC
    */
   readonly timeZone?: string | undefined
@@ -287,22 +288,17 @@ export function parseScheduleOptions(id: string, options: JobScheduleOptions, no
   if (cron === undefined && timeZone !== undefined) refuseInput('`timeZone` requires `cron`')
   const settings = parseAddOptions({ ...others, id, every: others.every ?? timeMax }, now)
   if (cron === undefined) return settings
-  const zone = parseTimeZone(timeZone ?? 'UTC')
+  const zone = timeZone ?? 'UTC'
+  checkTimeZone(zone)
   if (typeof cron !== 'string' || cron.length > cronLengthMax)
     refuseInput(`\`cron\` must be a string such as '0 8 * * *', of at most ${cronLengthMax} characters`)
   try {
     const time = nextCronTime(cron, zone, settings.time === null ? now : settings.time - 1)
     return { id, time, header: { ...settings.header, cron, timeZone: zone, time, plannedAt: time } }
   } catch (error) {
-    refuseInput(`the cron expression ${quote(cron)} is invalid: ${textOfThrown(error).replace(/^.*Cron\w*: /, '')}`)
+    const reason = dialectAdviceFor(cron) ?? textOfThrown(error).replace(/^.*Cron\w*: /, '')
+    refuseInput(`the cron expression ${quote(cron)} is invalid: ${reason}`)
   }
-}
-
-function parseTimeZone(timeZone: string): string {
-  try {
-    if (typeof timeZone === 'string' && new Intl.DateTimeFormat('en', { timeZone }).format(0) !== '') return timeZone
-  } catch {}
-  refuseInput("`timeZone` must be the name of a time zone, such as 'Europe/Berlin'")
 }
 
 function checkReplace({ replace = false, id, every, notAfter }: AddOptions & WriteOptions): void {

@@ -33,6 +33,10 @@ void t.test('each run has an id of its own, which its attempts share, also as a 
   await q.untilStarted(6)
   const ids = q.runs.map(({ job }) => job.runId)
   t.same(ids.toSpliced(4, 1), ['s@10000', 's@10000', 's@20000', 's@10000', 's@30000'])
+  t.same(
+    q.runs.map(({ job }) => `s@${job.plannedAt}`),
+    ids
+  )
   t.equal(new Set(ids).size, 4, 'the extra run has another id')
 })
 
@@ -203,4 +207,54 @@ void t.test('in a transaction, the later one of a declaration and a removal coun
     await sim.end(change)
     t.equal((await sim.end(queue.schedules())).length, isRemovalLast ? 0 : 1)
   }
+})
+
+void t.test('an extra run keeps the start of a schedule, even if the timing changes meanwhile', async t => {
+  const at = 30 * 86_400_000
+  for (const [first, second] of [
+    [{ cron: '0 0 * * *' }, { cron: '0 * * * *' }],
+    [{ every: '1d' }, { every: '1h' }]
+  ] as const) {
+    for (const changesWhile of ['never', 'waiting', 'active']) {
+      const q = await SimQueue.start(t)
+      const declare = (timing: object) => q.sim.end(q.queue.schedule('s', 0, { ...timing, at }))
+      await declare(first)
+      await q.sim.end(q.queue.runNow('s'))
+      if (changesWhile === 'waiting') await declare(second)
+      q.work((_, { sleep }) => sleep(1_000))
+      await q.untilStarted(1)
+      if (changesWhile === 'active') await declare(second)
+      await q.sim.rest(1_500)
+      t.match(await q.sim.end(q.queue.get('s')), { state: 'delayed', time: at }, changesWhile)
+    }
+  }
+})
+
+void t.test('a timing that means something else in another scheduler or country is refused', async t => {
+  const { sim, queue } = await SimQueue.start(t)
+  const declare = (cron: string, timeZone = 'UTC') => queue.schedule('s', 0, { cron, timeZone })
+  const refused = [
+    [/remove the last field/, '0 12 * * ? *', '0 12 ? * 2 *', '0 9 ? * MON-FRI *', '0 9 1 * ? 2030'],
+    [/as names/, '0 0 12 ? * 2', '0 12 ? * 2-6', '0 0 12 ? * 6#3'],
+    [/time of the start/, '? * * * *', '0 0 * ? *'],
+    [/both the day and the weekday/, '0 0 */2 * MON', '0 0 1-7 * */7'],
+    [/option `timeZone`/, 'CRON_TZ=Asia/Tokyo 0 8 * * *', 'TZ=UTC @daily']
+  ] as const
+  for (const [message, ...crons] of refused)
+    for (const cron of crons) t.match(await sim.rejection(declare(cron)), { code: 'BAD_REQUEST', message }, cron)
+  for (const zone of ['BST', 'ist', 'EST'])
+    t.match(await sim.rejection(declare('@daily', zone)), { code: 'BAD_REQUEST', message: /name of a place/ })
+  t.equal(await sim.end(declare('@daily')), 'added')
+  const clear = ['0 12 * * ?', '0 0 12 ? * FRI#3', '0 12 * * 1-5', '0 0 */2 * *', '0 0 */2 * +MON', '0 0 1-31/2 * MON']
+  for (const cron of clear) t.equal(await sim.end(declare(cron)), 'updated', cron)
+  for (const zone of ['utc', 'CET', 'Japan', 'Asia/Kolkata']) t.equal(await sim.end(declare('@daily', zone)), 'updated')
+})
+
+void t.test('further schedules in a time zone create no further formatter, which would take much memory', async t => {
+  const { sim, queue } = await SimQueue.start(t)
+  const declare = (id: string) => sim.end(queue.schedule(id, 0, { cron: '0 8 * * *', timeZone: 'Asia/Seoul' }))
+  await declare('first')
+  const formatters = t.capture(Intl, 'DateTimeFormat', Intl.DateTimeFormat)
+  await declare('second')
+  t.equal(formatters().length, 0)
 })

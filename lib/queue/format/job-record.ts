@@ -87,7 +87,7 @@ export interface JobHeader extends GroupLimits {
   readonly timeZone?: string | undefined
   /** The time for which the current run was planned. A dead run keeps it. */
   readonly plannedAt?: number | undefined
-  /** The time of the next regular run, if `runNow` has inserted an extra run before it. */
+  /** The time of the next regular run, if the current one is from `runNow` or from before a change of the timing. */
   readonly regularAt?: number | undefined
   /** The schedule was removed during this run, and ends with it. */
   readonly isLast?: boolean | undefined

@@ -40,9 +40,12 @@ export function nextCronTime(cron: string, timeZone: string, after: number): num
 
 /** When the run after the current one is due. The runs that were due up to `now` are skipped. */
 export function nextRunTime(schedule: JobHeader, now: number): number {
-  const { everyMs = 1, cron, timeZone = 'UTC', plannedAt = now, regularAt = plannedAt + everyMs } = schedule
-  if (cron !== undefined) return nextCronTime(cron, timeZone, Math.max(now, plannedAt % timeMax))
-  return regularAt + everyMs * Math.max(0, Math.floor((Math.max(now, plannedAt) - regularAt) / everyMs) + 1)
+  const { everyMs = 1, cron, timeZone = 'UTC', plannedAt = now, regularAt } = schedule
+  // The remainders turn the time of a parked schedule into one in the past.
+  if (cron !== undefined)
+    return nextCronTime(cron, timeZone, Math.max(now, plannedAt % timeMax, ((regularAt ?? 0) % timeMax) - 1))
+  const next = regularAt ?? plannedAt + everyMs
+  return next + everyMs * Math.max(0, Math.floor((Math.max(now, plannedAt) - next) / everyMs) + 1)
 }
 
 /** Inserts an extra run of a schedule, as `runNow` does. The next regular run keeps its time. */
@@ -85,6 +88,6 @@ export function withDefinition(job: JobRecord, declared: JobRecord): JobRecord {
     ...job,
     ...definition,
     data: declared.data,
-    regularAt: hasSameTiming(job, declared) ? job.regularAt : undefined
+    regularAt: hasSameTiming(job, declared) ? job.regularAt : declared.regularAt
   }
 }

@@ -6,6 +6,7 @@ import type { CallOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
 import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import { ambiguityOf, warnOfAmbiguity } from '../cron-checks.ts'
 import { reviewStep } from '../format/group-tickets.ts'
 import {
   addingMove,
@@ -151,13 +152,19 @@ export class StagedJobs {
   async declare(id: string, declared: JobRecord, time: number | null, stamp: Stamp): Promise<Declaration> {
     const { entry, record: stored, replacement } = await this.#read(id)
     if (replacement !== null) return 'taken'
+    const ambiguity = ambiguityOf(declared)
+    if (ambiguity !== null) {
+      // Programs declare their schedules at each start, which must not fail for one that an earlier release has stored.
+      if (stored === null || !hasSameTiming(stored, declared)) refuseInput(ambiguity)
+      warnOfAmbiguity(id, ambiguity)
+    }
     if (entry === null) {
       this.apply(addingMove(id, declared, stamp, time, false))
       return 'added'
     }
     if (!stored?.everyMs) return 'taken'
     if (hasSameDefinition(stored, declared)) return 'unchanged'
-    const job = withDefinition(stored, declared)
+    const job = withDefinition(stored, { ...declared, regularAt: time ?? undefined })
     const position = await this.#tx.get(stored.position)
     // The worker of an active schedule reads the record again when the run ends.
     if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
@@ -263,9 +270,10 @@ export class StagedJobs {
     // A run that has begun keeps the time of its retry.
     if (hasSameTiming(stored, job) || (stored.plannedAt !== stored.time && !isParked(stored)))
       return this.apply(waitingMove(id, job, stamp, stored.time, holdsGroup))
-    const next = Math.max(begin ?? 0, nextRunTime({ ...job, plannedAt: stamp.time }, stamp.time))
+    const regular = { ...job, regularAt: undefined }
+    const next = Math.max(begin ?? 0, nextRunTime({ ...regular, plannedAt: stamp.time }, stamp.time))
     const plannedAt = job.cron === undefined ? Math.min(next, stored.time) : next
-    this.apply(waitingMove(id, { ...job, plannedAt }, stamp, plannedAt))
+    this.apply(waitingMove(id, { ...regular, plannedAt }, stamp, plannedAt))
   }
 
   /** `entry` has the record, which is null if the id is only remembered. */

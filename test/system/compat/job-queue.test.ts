@@ -1,4 +1,4 @@
-// Producers and workers of 0.2.1 and 0.3.0 share a queue with current ones, in virtual time.
+// Producers and workers of 0.2.1, 0.3.0 and 0.4.0 share a queue with current ones, in virtual time.
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { posix } from 'node:path'
@@ -17,9 +17,9 @@ t.setTimeout(600_000 + scale * 120_000)
 const directory = t.testdir()
 
 /** The released queue alone, on the current client, which the simulator can run. */
-async function releasedQueue(release: string): Promise<CreateQueue> {
+async function releasedQueue(release: string, entry = './lib/client/queue.ts'): Promise<CreateQueue> {
   const { outputFiles } = await build({
-    entryPoints: ['./lib/client/queue.ts'],
+    entryPoints: [entry],
     bundle: true,
     write: false,
     format: 'esm',
@@ -48,6 +48,7 @@ async function releasedQueue(release: string): Promise<CreateQueue> {
 
 const createReleased = await releasedQueue('0e02a7e0')
 const createWithGroups = await releasedQueue('094ded6b')
+const createWithCron = await releasedQueue('35453a97', './lib/queue/queue.ts')
 
 t.test('a worker of either release takes over from one of the other', async t => {
   for (const [createDying, createLiving] of [
@@ -130,4 +131,74 @@ t.test('a schedule of 0.3.0 is listed, and one with a cron expression survives a
   queue.work(note)
   await sim.rest(20_000)
   t.same(starts, [10, 30, 40])
+})
+
+t.test('a replacement outlasts any end of an attempt in a worker of 0.4.0, and a current worker runs it', async t => {
+  for (const isRolledBack of [true, false]) {
+    const sim = await new SimClients(7, 1).awaitBootstrap()
+    const { db } = sim.client()
+    const queue = createQueue<string>(db, 'mail')
+    const ids = ['dies', 'fails', 'forgotten', 'remembered', 'removed']
+    for (const id of ids) {
+      const group = { name: id, concurrency: 1 }
+      await sim.end(queue.add('old', { id, group, keepResult: '1h', remember: id === 'remembered' ? '1h' : 0 }))
+    }
+    let finish = (): void => {}
+    const finished = new Promise<void>(resolve => (finish = resolve))
+    const old = createWithCron(sim.client().db, 'mail').work(
+      ({ id }) => finished.then(() => (id === 'dies' || id === 'fails' ? Promise.reject(new Error(id)) : 'old')),
+      { concurrency: 5, backoff: (_, error) => ((error as Error).message === 'dies' ? null : '1h'), onError() {} }
+    )
+    await sim.rest(500)
+    const done: string[] = []
+    const work = () => queue.work(({ id, data }) => done.push(`${id} ${data}`) && data)
+    if (!isRolledBack) work()
+    await sim.rest(500)
+    for (const id of ids) await sim.end(queue.add('new', { id, replace: true, keepResult: '1h' }))
+    await sim.rest(3_000)
+    t.same(done, [], 'no replacement runs beside its job')
+    const result = queue.result('remembered')
+    finish()
+    await sim.end(old.stop())
+    if (isRolledBack) {
+      t.match(await sim.end(queue.get('forgotten')), { data: 'new', state: 'delayed', isReplacement: true })
+      t.match(await sim.end(queue.add('other', { id: 'forgotten' })), { added: false })
+      await sim.end(queue.add('newer', { id: 'fails', replace: true }))
+      t.equal(await sim.end(queue.remove('removed')), true)
+      await sim.end(queue.add('new', { id: 'removed' }))
+      work()
+    }
+    await sim.rest(3_000)
+    t.same(
+      done.toSorted(),
+      ids.map(id => `${id} ${isRolledBack && id === 'fails' ? 'newer' : 'new'}`)
+    )
+    t.same(await sim.end(result), { state: 'completed', value: 'new' })
+    const entries = await sim.end(db.namespace('\0jobqueue\0').range().toArray())
+    t.same(
+      entries.filter(({ leaseId }) => leaseId === 0),
+      []
+    )
+  }
+})
+
+t.test('an ambiguous schedule of 0.4.0 keeps its times with a warning, until its timing changes', async t => {
+  const sim = await new SimClients(8, 1).awaitBootstrap()
+  const { db } = sim.client()
+  const queue = createQueue(db, 'mail')
+  const warnings = t.capture(process, 'emitWarning')
+  for (const timing of [{ cron: '0 8 * * *', timeZone: 'BST' }, { cron: '0 12 * * ? *' }]) {
+    await sim.end(createWithCron(db, 'mail').schedule('s', 0, timing))
+    const { time } = (await sim.end(queue.get('s')))!
+    t.equal(await sim.end(queue.schedule('s', 0, timing)), 'unchanged')
+    t.equal(await sim.end(queue.schedule('s', 1, timing)), 'updated')
+    t.match(await sim.rejection(queue.schedule('s', 2, { ...timing, cron: `3${timing.cron}` })), {
+      message: /ambiguous/
+    })
+    t.match(await sim.end(queue.get('s')), { data: 1, time })
+    t.same(
+      warnings().map(({ args }) => /keeps its times, but .* is ambiguous/.test(String(args[0]))),
+      [true]
+    )
+  }
 })
