@@ -49,6 +49,8 @@ export class QueueModel {
   revision = 0
   isPaused = false
   readonly jobs = new Map<string, ModelJob>()
+  /** The serial of the job that follows the one with this id. */
+  readonly replacements = new Map<string, number>()
   /** The registered workers, each with the revision of its registration. */
   readonly workers = new Map<string, number>()
   /** Replaced with each change, so that the history can keep it. */
@@ -190,6 +192,15 @@ export class QueueModel {
     this.#move(id, ['active'], job.repeats && deadId !== undefined ? { ...untried, state } : { ...failure, state })
     if (deadId !== undefined)
       this.jobs.set(deadId, { ...job, ...failure, repeats: false, hasStarted: false, state: 'dead' })
+  }
+
+  /** The job with this id, if there is one, gives way to another. */
+  replace(id: string, spec: JobSpec, state: ModelJob['state']): void {
+    this.require(this.jobs.get(id)?.repeats !== true, id, 'is replaced although it is a schedule')
+    this.require(state === 'waiting' || state === 'scheduled', id, `is replaced by a job that is ${state}`)
+    this.jobs.delete(id)
+    this.replacements.delete(id)
+    this.add(id, spec, state)
   }
 
   retry(id: string): void {

@@ -2,7 +2,13 @@
 import { decodeText } from '../../../lib/client/encoding.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import { decodeJob, decodeTerms, type JobRecord } from '../../../lib/queue/format/job-record.ts'
-import { idOfPosition, isClaimKey, parseClaimKey, pausedKey } from '../../../lib/queue/format/queue-keys.ts'
+import {
+  idOfPosition,
+  isClaimKey,
+  isReplacementKey,
+  parseClaimKey,
+  pausedKey
+} from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
 import { clockSpreadMs, type JobSpec, type ModelJob, QueueModel } from './model.ts'
 import { type ClaimSpan, type ClockSample, judgeStart, longestSpanMs, type QueueState, rate } from './start-rule.ts'
@@ -33,6 +39,8 @@ export interface Testimony {
   readonly returned: ReadonlySet<number>
   /** The calls of `empty`. */
   readonly emptied: readonly Span[]
+  /** The serials of the jobs that were passed to `add` with `replace`. */
+  readonly replacing: ReadonlySet<number>
   readonly samples: readonly ClockSample[]
   /** Every worker has one slot. Otherwise a claim that fails leaves its slot free, which the history does not show. */
   readonly hasSingleSlots: boolean
@@ -41,16 +49,25 @@ export interface Testimony {
 const isPosition = (key: string): boolean => /^(?:due[+/]|(?:line|active|running|dead)\/)/.test(key)
 const workOf = ({ data }: JobRecord): Work => JSON.parse(decodeText(data)) as Work
 
+/** The state of the model after a revision. */
+export interface ReplayedState extends QueueState {
+  readonly replacements: ReadonlyMap<string, number>
+}
+
 export class Replay {
   readonly model: QueueModel
   /** The jobs of the model after each revision. */
-  readonly history: QueueState[] = [{ revision: 0, jobs: new Map(), groups: new Map() }]
+  readonly history: ReplayedState[] = [{ revision: 0, replacements: new Map(), jobs: new Map(), groups: new Map() }]
+  /** The revision at which each `add` with `replace` has taken effect, by the serial of its job. */
+  readonly replacedAt = new Map<number, number>()
   /** The data with which each job has started. */
   readonly #started = new Map<string, Work>()
   /** The revision of the last start of each worker. */
   readonly #lastStarts = new Map<string, number>()
   readonly #slowClaims: ClaimSpan[] = []
   readonly #records = new Map<string, JobRecord>()
+  /** The stored replacements, as the serials of their jobs. */
+  readonly #replacements = new Map<string, number>()
   readonly #positions = new Map<string, Set<string>>()
   readonly #isMixed: boolean
   readonly #testimony: Testimony
@@ -68,6 +85,7 @@ export class Replay {
     const { model } = this
     model.revision = revision
     const before = new Map<string, JobRecord | undefined>()
+    const followed: string[] = []
     /** The keys of the application that the same transaction has written. */
     const notes = new Set(changes.map(({ entry }) => entry.key))
     for (const { type, entry } of changes.filter(change => change.entry.key.startsWith(queuePrefix))) {
@@ -82,6 +100,11 @@ export class Replay {
         const worker = key.slice(registrationsPrefix.length).split('\0')[0]!
         if (type === 'put') model.workers.set(worker, revision)
         else if (model.workers.delete(worker)) model.unregistered.set(worker, revision)
+      } else if (isReplacementKey(key)) {
+        const id = idOfPosition(key)
+        followed.push(id)
+        if (entry.value === null) this.#replacements.delete(id)
+        else this.#replacements.set(id, workOf(decodeJob(entry.value)!).serial)
       } else if (isPosition(key) || key.startsWith('job/')) {
         const id = isPosition(key) ? idOfPosition(key) : key.slice('job/'.length)
         if (!before.has(id)) before.set(id, this.#records.get(id))
@@ -91,10 +114,18 @@ export class Replay {
     // The dead run of a repeating job is part of the step of that job.
     const deadRun = [...before].find(([id, record]) => id.includes('@') && record === undefined)?.[0]
     const ids = [...before.keys()].filter(id => id !== deadRun)
-    for (const id of ids) this.#count(this.#step(id, before.get(id), notes, deadRun))
+    for (const id of ids)
+      this.#count(this.#replacingStep(id, before.get(id), notes) ?? this.#step(id, before.get(id), notes, deadRun))
+    for (const id of followed) this.#changeReplacement(id, notes)
+    this.#checkReplacements(notes)
     for (const id of before.keys()) this.#compare(id)
-    if (before.size > 0 || model.groups !== this.history.at(-1)!.groups)
-      this.history.push({ revision, jobs: new Map(model.jobs), groups: model.groups })
+    if (before.size + followed.length > 0 || model.groups !== this.history.at(-1)!.groups)
+      this.history.push({
+        revision,
+        jobs: new Map(model.jobs),
+        groups: model.groups,
+        replacements: new Map(model.replacements)
+      })
   }
 
   #store(id: string, key: string, value: Uint8Array | null): void {
@@ -108,6 +139,58 @@ export class Replay {
     const record = value === null ? null : decodeJob(value)
     if (record === null) this.#records.delete(id)
     else this.#records.set(id, record)
+  }
+
+  get #isEmptying(): boolean {
+    const { revision } = this.model
+    return this.#testimony.emptied.some(({ from, to }) => from < revision && revision <= to)
+  }
+
+  /** Takes the step in which a job from `add` with `replace` gets its id. Null for any other change. */
+  #replacingStep(id: string, before: JobRecord | undefined, notes: ReadonlySet<string>): string | null {
+    const { model } = this
+    const after = this.#records.get(id)
+    const work = after && workOf(after)
+    if (!work || !this.#testimony.replacing.has(work.serial) || (before && workOf(before).serial === work.serial))
+      return null
+    const earlier = model.jobs.get(id)
+    const isTakeover = model.replacements.get(id) === work.serial
+    if (!isTakeover) this.#noteReplacing(id, work.serial)
+    model.require(isTakeover || earlier?.state !== 'active', id, 'is replaced while it is active')
+    model.require(!notes.has(`died/${id}`), id, 'dies although it is replaced')
+    model.replace(id, work, this.#stateOf(id)!)
+    return `${isTakeover ? 'take over from' : 'replace'} ${earlier?.state ?? 'nothing'}`
+  }
+
+  /** Takes a change of the stored replacement that the step of its job does not explain. */
+  #changeReplacement(id: string, notes: ReadonlySet<string>): void {
+    const { model } = this
+    const serial = this.#replacements.get(id)
+    if (serial === model.replacements.get(id)) return
+    if (serial === undefined) {
+      model.require(notes.has(`unwanted/${id}`) || this.#isEmptying, id, 'loses its replacement')
+      model.replacements.delete(id)
+    } else {
+      model.require(model.jobs.get(id)?.state === 'active', id, 'gets a replacement although it is not active')
+      this.#noteReplacing(id, serial)
+      model.replacements.set(id, serial)
+    }
+    this.#count(serial === undefined ? 'remove a replacement' : 'replace active')
+  }
+
+  #noteReplacing(id: string, serial: number): void {
+    this.model.require(!this.replacedAt.has(serial), id, `is replaced twice by the job ${serial}`)
+    this.replacedAt.set(serial, this.model.revision)
+  }
+
+  /** Only a worker of an earlier release may leave a replacement behind, and no `remove` may. */
+  #checkReplacements(notes: ReadonlySet<string>): void {
+    const { model } = this
+    for (const [id, serial] of this.#replacements) {
+      const isWanted = model.replacements.get(id) === serial && !notes.has(`unwanted/${id}`)
+      model.require(isWanted, id, 'keeps an obsolete replacement')
+      model.require(this.#isMixed || model.jobs.get(id)?.state === 'active', id, 'leaves its replacement behind')
+    }
   }
 
   /** Names the step that the change of a job amounts to, and takes it in the model. */
@@ -142,8 +225,7 @@ export class Replay {
       return isOld ? 'old start' : 'start'
     }
     if (was !== 'active' && after === undefined) {
-      const isEmptied = this.#testimony.emptied.some(({ from, to }) => from < model.revision && model.revision <= to)
-      model.require(isEmptied && !model.jobs.get(id)!.repeats, id, 'is lost')
+      model.require(this.#isEmptying && !model.jobs.get(id)!.repeats, id, 'is lost')
       model.remove(id, false)
       return 'empty'
     }

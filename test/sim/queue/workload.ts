@@ -27,7 +27,7 @@ import {
 } from '../../../lib/sim/workload/workload.ts'
 import { attemptsMax, type ModelJob } from './model.ts'
 import type { Testimony } from './replay.ts'
-import { queuePrefix, Replay, type Span, type Work } from './replay.ts'
+import { queuePrefix, Replay, type ReplayedState, type Span, type Work } from './replay.ts'
 import { type ClockSample, rate } from './start-rule.ts'
 
 const ttlMs = 1_500
@@ -54,20 +54,26 @@ interface Process {
   readonly close: () => Promise<void>
 }
 
+/** The queue of an earlier release. */
+export interface EarlierRelease {
+  readonly createQueue: CreateQueue
+  readonly hasOnDead: boolean
+}
+
 /** An answer, which must fit the model at one of the revisions during its call. */
 interface Answer extends Span {
   readonly text: string
-  readonly fits: (jobs: ReadonlyMap<string, ModelJob>) => boolean
+  readonly fits: (state: ReplayedState, replay: Replay) => boolean
 }
 
 /**
  * Runs one seed, and returns what it has violated, if anything.
  *
  * @param steps - Counts the kinds of steps, so that a test can see what its seeds have covered.
- * @param createOld - The queue of an earlier release, which half of the processes then use.
+ * @param earlier - The queue of an earlier release, which half of the processes then use.
  */
-export async function runQueueSeed(seed: number, steps: Map<string, number>, createOld?: CreateQueue) {
-  const workload = (parts: WorkloadParts): Workload => new ModelWorkload(parts, seed, steps, createOld)
+export async function runQueueSeed(seed: number, steps: Map<string, number>, earlier?: EarlierRelease) {
+  const workload = (parts: WorkloadParts): Workload => new ModelWorkload(parts, seed, steps, earlier)
   const faults = seed % 3 === 2 ? [] : faultNames
   const { violation } = await runSeed({ seed, nodes: 3, clients: 2, faults, durationMs: 15_000, workload })
   return violation === null ? null : `seed ${seed}: ${violation.invariant}: ${violation.message}`
@@ -78,28 +84,41 @@ class ModelWorkload implements Workload {
   readonly mayRest = true
   readonly #cluster: SimCluster
   readonly #steps: Map<string, number>
-  readonly #createOld: CreateQueue | undefined
+  readonly #earlier: EarlierRelease | undefined
   readonly #calls: CallTracker
   readonly #producers: CallerGroup<Process>
-  readonly #testimony: Testimony & { returned: Set<number>; emptied: Span[]; samples: ClockSample[] }
+  readonly #testimony: Testimony & {
+    returned: Set<number>
+    replacing: Set<number>
+    emptied: Span[]
+    samples: ClockSample[]
+  }
   readonly #quota: (typeof quotas)[number]
   readonly #answers: Answer[] = []
   readonly #batches: Batch<Uint8Array>[] = []
   #isRecording = true
   #serial = 0
+  /** The job whose handler was called last, and which is therefore likely to be active. */
+  #lastStarted = '0'
   /** The ids for which `runNow` was called. */
   readonly #hurried = new Set<string>()
   #finalReads = 0
 
-  constructor(parts: WorkloadParts, seed: number, steps: Map<string, number>, createOld: CreateQueue | undefined) {
+  constructor(parts: WorkloadParts, seed: number, steps: Map<string, number>, earlier: EarlierRelease | undefined) {
     this.#cluster = parts.cluster
     this.#steps = steps
-    this.#testimony = { returned: new Set(), emptied: [], samples: [], hasSingleSlots: seed % 2 === 0 }
-    this.#quota = createOld === undefined ? quotas[seed % quotas.length]! : null
+    this.#testimony = {
+      returned: new Set(),
+      replacing: new Set(),
+      emptied: [],
+      samples: [],
+      hasSingleSlots: seed % 2 === 0
+    }
+    this.#quota = earlier === undefined ? quotas[seed % quotas.length]! : null
     // One node has a wrong clock.
     for (const [at, node] of parts.cluster.nodes.entries())
       node.setWallClock(() => this.#trueTime + (at === 0 ? hourMs : 0))
-    this.#createOld = createOld
+    this.#earlier = earlier
     this.#calls = new CallTracker(parts)
     this.#producers = new CallerGroup(parts, this.#calls, {
       first: 0,
@@ -191,7 +210,7 @@ class ModelWorkload implements Workload {
 
   async #compareWithModel({ db, caller }: Process): Promise<void> {
     const count = (step: string): unknown => this.#steps.set(step, (this.#steps.get(step) ?? 0) + 1)
-    const replay = new Replay(this.#createOld !== undefined, this.#testimony, count)
+    const replay = new Replay(this.#earlier !== undefined, this.#testimony, count)
     const { revision } = await db.put('end', '', { timeout: 10_000 })
     while (this.#isRecording && (this.#batches.at(-1)?.revision ?? 0) < revision) await caller.sleep(100)
     for (const batch of this.#batches) replay.apply(batch)
@@ -202,7 +221,7 @@ class ModelWorkload implements Workload {
         (state, at) => state.revision <= to && (history[at + 1]?.revision ?? Infinity) > from
       )
       check(
-        during.some(({ jobs }) => fits(jobs)),
+        during.some(state => fits(state, replay)),
         'IF3',
         () => `${text} fits no revision from ${from} to ${to}`
       )
@@ -211,13 +230,13 @@ class ModelWorkload implements Workload {
 
   /** @param version - The highest version of the data that its schema accepts. */
   #connect(caller: SimulatedCaller, wantsOld: boolean, version: number): Process {
-    const isOld = wantsOld && this.#createOld !== undefined
+    const isOld = wantsOld && this.#earlier !== undefined
     // Only the current release follows the clock of the nodes.
     const skew = isOld ? caller.random.below(skewMsMax) : caller.random.below(2 * hourMs) - hourMs
     const wallClock = (): number => this.#trueTime + skew
     const parts = { ...caller.parts, env: { ...caller.env, wallClock } }
     const db = new Client<string>(parts, caller.endpoints, { timeout: callMsMax })
-    const create = (wantsOld ? this.#createOld : undefined) ?? createQueue
+    const create = (wantsOld ? this.#earlier?.createQueue : undefined) ?? createQueue
     const queue = create(
       db,
       'work',
@@ -228,6 +247,7 @@ class ModelWorkload implements Workload {
 
   /** One of a few recent ids, so that calls meet each other. */
   #someId({ caller: { random } }: Process): string {
+    if (random.below(4) === 0 && !this.#lastStarted.includes('@')) return this.#lastStarted
     return random.below(12) === 0 ? 'tick' : String(Math.max(0, this.#serial - random.below(12)))
   }
 
@@ -255,6 +275,7 @@ class ModelWorkload implements Workload {
 
   async #add(process: Process): Promise<void> {
     const { caller, db, queue, isOld } = process
+    if (!isOld && caller.random.below(3) === 0) return await this.#replace(process)
     const id = !isOld && caller.random.below(4) === 0 ? this.#someId(process) : String(this.#serial + 1)
     if (caller.random.below(2) === 0) {
       const job = this.#newJob(process, id)
@@ -262,12 +283,28 @@ class ModelWorkload implements Workload {
         process,
         `add ${id}`,
         () => queue.add(...job),
-        ({ added }, jobs) => added !== jobs.has(id)
+        ({ added }, jobs, { replacements }) => added !== (jobs.has(id) || (!isOld && replacements.has(id)))
       )
     }
     const both = [this.#newJob(process, id), this.#newJob(process, String(this.#serial + 1))]
     const add = () => db.transact(tx => both.map(job => tx.in(queue).add(...job)))
-    await this.#ask(process, `add ${id} and another`, add, (ids, jobs) => ids.every(each => jobs.has(each)))
+    await this.#ask(process, `add ${id} and another`, add, (ids, jobs, { replacements }) =>
+      ids.every(each => jobs.has(each) || replacements.has(each))
+    )
+  }
+
+  async #replace(process: Process): Promise<void> {
+    const { caller, db, queue } = process
+    const id = caller.random.below(2) === 0 ? this.#lastStarted : this.#someId(process)
+    if (id.startsWith('tick')) return
+    const [work, options] = this.#newJob(process, id)
+    const job = [work, { ...options, replace: true }] as const
+    this.#testimony.replacing.add(work.serial)
+    const { revision: from } = await db.read('-')
+    await (caller.random.below(2) === 0 ? queue.add(...job) : db.transact(tx => tx.in(queue).add(...job)))
+    const { revision: to } = await db.read('-')
+    const fits: Answer['fits'] = ({ revision }, { replacedAt }) => replacedAt.get(work.serial) === revision
+    this.#answers.push({ from, to, text: `replace ${id}`, fits })
   }
 
   async #operate(process: Process): Promise<void> {
@@ -284,24 +321,35 @@ class ModelWorkload implements Workload {
         process,
         `remove ${id}`,
         remove,
-        (removed, jobs) => removed === (jobs.has(id) && (force || stateIn(jobs) !== 'active'))
+        (removed, jobs, { replacements }) =>
+          removed === (jobs.has(id) ? force || stateIn(jobs) !== 'active' : replacements.has(id))
       )
     } else if (choice < 16) {
       await this.#ask(
         process,
         `get ${id}`,
         () => queue.get(id),
-        (job, jobs) =>
-          job?.state.replace('delayed', 'waiting') === stateIn(jobs) && job?.failures === jobs.get(id)?.failures
+        (info, jobs, { replacements }) => {
+          const [job, replacement] = info?.isReplacement ? [null, info] : [info, info?.replacement]
+          return (
+            job?.state.replace('delayed', 'waiting') === stateIn(jobs) &&
+            job?.failures === jobs.get(id)?.failures &&
+            replacement?.data?.serial === replacements.get(id)
+          )
+        }
       )
     } else if (choice < 22) {
       await this.#ask(
         process,
         'stats',
         () => queue.stats(),
-        ({ waiting, delayed, active, dead }, jobs) => {
+        ({ waiting, delayed, active, dead }, jobs, { replacements }) => {
           const count = (state: string): number => [...jobs.values()].filter(job => job.state === state).length
-          return waiting + delayed + active + dead === jobs.size && active === count('active') && dead === count('dead')
+          return (
+            waiting + delayed + active + dead === jobs.size + replacements.size &&
+            active === count('active') &&
+            dead === count('dead')
+          )
         }
       )
     } else if (choice < 26)
@@ -318,7 +366,7 @@ class ModelWorkload implements Workload {
         process,
         `run ${id} now`,
         () => queue.runNow(id),
-        (moved, jobs) => !moved || stateIn(jobs) === 'waiting'
+        (moved, jobs, { replacements }) => !moved || replacements.has(id) || stateIn(jobs) === 'waiting'
       )
     } else if (choice < 33) {
       const span = { from: (await db.read('-')).revision, to: Infinity }
@@ -339,6 +387,7 @@ class ModelWorkload implements Workload {
     const { db, queue } = process
     const job = this.#newJob(process, id)
     return db.transact(async tx => {
+      tx.put(`unwanted/${id}`, '')
       if (!(await tx.in(queue).remove(id, { force }))) return false
       tx.put(`${force ? 'forced' : 'removed'}/${id}`, '')
       if (addsAgain) tx.in(queue).add(...job)
@@ -350,12 +399,17 @@ class ModelWorkload implements Workload {
     { db }: Process,
     text: string,
     call: () => Promise<T>,
-    fits: (answer: T, jobs: ReadonlyMap<string, ModelJob>) => boolean
+    fits: (answer: T, jobs: ReadonlyMap<string, ModelJob>, state: ReplayedState) => boolean
   ): Promise<void> {
     const { revision: from } = await db.read('-')
     const answer = await call()
     const { revision: to } = await db.read('-')
-    this.#answers.push({ from, to, text: `${text}: ${JSON.stringify(answer)}`, fits: jobs => fits(answer, jobs) })
+    this.#answers.push({
+      from,
+      to,
+      text: `${text}: ${JSON.stringify(answer)}`,
+      fits: state => fits(answer, state.jobs, state)
+    })
   }
 
   /** Runs one worker process after the other. Its timers belong to a process that never fails. */
@@ -386,11 +440,14 @@ class ModelWorkload implements Workload {
   #workerOptions({ db, isOld }: Process, slots: number, ttl: number): WorkerOptions<Work> {
     const concurrency = this.#testimony.hasSingleSlots ? 1 : slots
     const options = { concurrency, ttl, attempts: attemptsMax, backoff: 50, onError: this.#onError }
-    return isOld ? options : { ...options, onDead: (tx, { id }) => tx.in(db).put(`died/${id}`, '') }
+    return isOld && !this.#earlier!.hasOnDead
+      ? options
+      : { ...options, onDead: (tx, { id }) => tx.in(db).put(`died/${id}`, '') }
   }
 
   async #handle({ caller, db, isOld }: Process, job: ActiveJob<Work>): Promise<void> {
     const { random } = caller
+    this.#lastStarted = job.id
     const early = (job.data.repeats ? Number(job.runId.split('@')[1]) : job.data.notBefore) - this.#trueTime
     // A job that has returned to the queue is due immediately, also for a worker whose clock is behind.
     check(early <= skewMsMax || this.#hurried.has(job.id), 'IF3', () => `job ${job.id} runs ${early} ms early`)

@@ -83,9 +83,14 @@ t.test('an old worker runs urgent jobs first, and leaves groups and repeating jo
   t.same(done, ['old urgent', 'old plain', 'new grouped', 'new repeating'])
 })
 
-t.test('with faults, both releases together follow the model of the queue', async t => {
+t.test('with faults, 0.2.1 or 0.4.0 and the current release together follow the model of the queue', async t => {
   const steps = new Map<string, number>()
-  for (const seed of dailySeeds(scale)) t.equal(await runQueueSeed(seed, steps, createReleased), null)
+  const releases = [
+    { createQueue: createReleased, hasOnDead: false },
+    { createQueue: createWithCron, hasOnDead: true }
+  ]
+  // The lowest bit of a seed already chooses the number of slots.
+  for (const seed of dailySeeds(scale)) t.equal(await runQueueSeed(seed, steps, releases[(seed >> 1) & 1]), null)
   t.comment(JSON.stringify(Object.fromEntries(steps)))
 })
 
