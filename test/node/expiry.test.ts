@@ -156,7 +156,9 @@ t.test('while a lease is about to end, cluster time is logged once a second', as
 
 t.test('steps of background work follow each other at once, and keep their distance beside other records', async t => {
   const harness = new Harness()
-  Object.assign(harness.inner, { dueAt: Number.POSITIVE_INFINITY, backgroundWork: 'grows' })
+  harness.inner.dueAt = Number.POSITIVE_INFINITY
+  t.notOk(harness.polled(4_999))
+  Object.assign(harness.inner, { backgroundWork: 'grows' })
   const step = (time: number, otherRecords = 0): boolean => {
     if (!harness.polled(time)) return false
     harness.expiry.proposed((harness.machine.applied.index += 1 + otherRecords))
@@ -164,6 +166,7 @@ t.test('steps of background work follow each other at once, and keep their dista
   }
   t.same([step(5_000), step(5_010), step(5_011)], [true, false, true])
   t.same([step(6_000), step(6_000), step(6_000, 1), step(6_010)], [true, true, true, false])
+  t.same([step(7_999, 1), step(8_044), step(8_045)], [true, false, true], 'long work slows down')
   harness.isDiskNearlyFull = true
   t.notOk(step(9_000), 'a build waits for space')
   Object.assign(harness.inner, { backgroundWork: 'shrinks' })

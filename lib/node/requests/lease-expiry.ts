@@ -38,9 +38,15 @@ const renewalGapMs = 12_000
 const renewedLeftMsMin = 30_000 - renewalGapMs
 /** The first intervals of a term grow by this factor, so that a cluster which keeps crashing still counts its time. */
 const intervalGrowth = 4
-/** While other records have been written within `busyMs`, the steps of background work are this far apart. */
-const busyStepIntervalMs = 10
+/**
+ * While other records have been written within `busyMs`, the steps of background work are this far apart. A step is
+ * short, but the garbage collection of its entries delays other writes in proportion to their rate.
+ */
+const busyStepIntervalMs = 45
 const busyMs = 1_000
+/** Work begins at a higher rate, so that a small index is ready before the queries that wait for it time out. */
+const earlyStepIntervalMs = 10
+const earlyMs = 3_000
 
 /** Decides when a leader proposes an expiry record. */
 export class LeaseExpiry {
@@ -52,6 +58,8 @@ export class LeaseExpiry {
   /** The cluster times of the last expiry record, and of the last one that followed a record of another kind. */
   #expiredAt = 0
   #busyAt = 0
+  /** The last cluster time at which the machine had no background work. */
+  #worklessAt = 0
   /** Whether all input has been read that had arrived when a lease was first found due. */
   #polled: 'no' | 'asked' | 'yes' = 'no'
 
@@ -66,6 +74,7 @@ export class LeaseExpiry {
 
   /** The record that the leader must propose now; null for none. `time`: cluster time of this turn. */
   recordToPropose(time: number): Uint8Array | null {
+    if (!this.#parts.machine.inner.backgroundWork) this.#worklessAt = time
     if (this.#polled === 'no' && this.#dueAt === Number.POSITIVE_INFINITY) return null
     if (!this.#mayPropose || this.#dueAt >= time) {
       if (this.#polled === 'yes') this.#polled = 'no'
@@ -96,7 +105,9 @@ export class LeaseExpiry {
   get #dueAt(): number {
     const { dueAt = Number.POSITIVE_INFINITY, backgroundWork = null } = this.#parts.machine.inner
     if (backgroundWork === null || (backgroundWork === 'grows' && this.#parts.isDiskNearlyFull())) return dueAt
-    return this.#expiredAt - this.#busyAt < busyMs ? Math.min(dueAt, this.#expiredAt + busyStepIntervalMs) : 0
+    if (this.#expiredAt - this.#busyAt >= busyMs) return 0
+    const intervalMs = this.#expiredAt - this.#worklessAt < earlyMs ? earlyStepIntervalMs : busyStepIntervalMs
+    return Math.min(dueAt, this.#expiredAt + intervalMs)
   }
 
   get #mayPropose(): boolean {
