@@ -79,27 +79,19 @@ export class HttpClients {
   readonly #clients = new Map<string, UserClient>()
   /** The last one of them. */
   #latest: UserClient | null = null
-  readonly #timer: NodeJS.Timeout
+  readonly #leaderlessMs: () => number
+  /** The last contact with a leader. A node that has just started may have had none: the time counts from its start. */
+  #ledAt = performance.now()
+  #isLeaderLost = false
+  /** It begins with the first client, so that it does not wake a node whose API nobody uses. */
+  #timer: NodeJS.Timeout | undefined
   #isClosed = false
 
   /** `connect` creates a client of this node. `leaderlessMs`: how long the node has had no contact with a leader. */
   constructor(logins: Logins, connect: Connect, leaderlessMs: () => number = () => 0) {
     this.#logins = logins
     this.#connect = connect
-    let ledAt = performance.now()
-    let isLost = false
-    this.#timer = setInterval(() => {
-      const [now, sinceContact] = [performance.now(), leaderlessMs()]
-      // A node that has just started may have had no contact at all: the time counts from its start.
-      if (sinceContact < lostMs) ledAt = now - sinceContact
-      const wasLost = isLost
-      isLost = now - ledAt >= lostMs
-      if (!isLost) return
-      for (const { client } of this.#clients.values()) {
-        if (!wasLost) client.leaveLeader()
-        if (now - ledAt >= leaderlessMsMax) client.expireReads()
-      }
-    }, checkMs).unref()
+    this.#leaderlessMs = leaderlessMs
   }
 
   /**
@@ -109,6 +101,10 @@ export class HttpClients {
    */
   of(caller: Caller | null, login: ClusterLogin | null = null): Client<Uint8Array> {
     if (this.#isClosed) throw new StrettoError('STOPPED', 'the node has been stopped', { fate: 'not-applied' })
+    if (this.#timer === undefined) {
+      this.#checkLeader()
+      this.#timer = setInterval(() => this.#checkLeader(), checkMs).unref()
+    }
     const user = caller === null ? '' : `${caller.user} ${caller.credential} ${login === null ? 'here' : 'everywhere'}`
     let key = user
     for (let at = 1; at < clientsPerUserMax && this.#hasManyWatches(key); at++) key = `${user} ${at}`
@@ -122,6 +118,18 @@ export class HttpClients {
     this.#clients.set(key, used)
     if (known === undefined) this.#closeIdle(used)
     return used.client
+  }
+
+  #checkLeader(): void {
+    const now = performance.now()
+    this.#ledAt = Math.max(this.#ledAt, now - this.#leaderlessMs())
+    const wasLost = this.#isLeaderLost
+    this.#isLeaderLost = now - this.#ledAt >= lostMs
+    if (!this.#isLeaderLost) return
+    for (const { client } of this.#clients.values()) {
+      if (!wasLost) client.leaveLeader()
+      if (now - this.#ledAt >= leaderlessMsMax) client.expireReads()
+    }
   }
 
   #hasManyWatches(key: string): boolean {
