@@ -67,17 +67,18 @@ export function leaseIdOf(lease: LeaseRef): LeaseId {
 }
 
 /** Parses the options of a read. `deadline` is in milliseconds of the Env's clock. @throws StrettoError BAD_REQUEST */
-export function requirementsOf(options: ReadOptions, deadline: number): ReadRequirements {
+export function requirementsOf(options: GetOptions, deadline: number, locallyReadRevision = 0): ReadRequirements {
   return {
-    consistency: consistencyOf(options),
+    consistency: consistencyOf(options, locallyReadRevision),
     minRevision: minRevisionOf(options),
     maxAgeMs: maxStalenessOf(options),
     deadline
   }
 }
 
-/** @throws StrettoError BAD_REQUEST */
-function consistencyOf({ consistency = 'linearizable' }: ReadOptions): Consistency {
+/** The state at a revision never changes, so no leader has to confirm one that the client has seen. */
+function consistencyOf({ consistency, atRevision = Infinity }: GetOptions, locallyReadRevision: number): Consistency {
+  if (consistency === undefined) return atRevision <= locallyReadRevision ? 'session' : 'linearizable'
   checkChoice(consistency, 'consistency', consistencies)
   return consistency
 }
@@ -104,7 +105,11 @@ export const emptyRangeSettings: RangeSettings = {
 }
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
-export function parseRangeOptions(options: RangeOptions, namespace: Namespace, timeoutMs: number): RangeSettings {
+export function parseRangeOptions(
+  options: RangeOptions,
+  namespace: Namespace,
+  { timeoutMs, locallyReadRevision }: { readonly timeoutMs: number; readonly locallyReadRevision: number }
+): RangeSettings {
   rejectUnknownOptions(options, knownOptions.range)
   const { limit, timeout, signal = null, reverse = false, keysOnly = false, explain = false } = options
   const range = namespace.range(options)
@@ -116,7 +121,7 @@ export function parseRangeOptions(options: RangeOptions, namespace: Namespace, t
     reverse,
     keysOnly,
     atRevision: atRevisionOf(options),
-    consistency: consistencyOf(options),
+    consistency: consistencyOf(options, locallyReadRevision),
     minRevision: minRevisionOf(options),
     maxAgeMs: maxStalenessOf(options),
     timeoutMs: timeout === undefined ? timeoutMs : parseMs(timeout, 'timeout'),

@@ -20,7 +20,7 @@ import { Cluster, ClusterRequest, type SendClusterRequest } from './cluster/clus
 import { Connections } from './connection/connections.ts'
 import { Endpoints } from './connection/endpoints.ts'
 import { CallRequest, type ClientContext, Requests } from './connection/requests.ts'
-import { closedError } from './connection/retry-policy.ts'
+import { closedError, ReadRoute } from './connection/retry-policy.ts'
 import { PendingCall } from './core/call.ts'
 import { TimerWheel, wheelTickMs } from './core/timer-wheel.ts'
 import type { Namespace } from './encoding.ts'
@@ -65,6 +65,8 @@ export interface ClientParts {
   readonly isShared?: boolean
   /** Where the client runs, as shown to those who wait for one of its locks. */
   readonly origin?: ClientPlace
+  /** Makes the client read the replica in its own process. @internal */
+  readonly createOwnRoutes?: (context: ClientContext) => ClientContext['routeOf']
 }
 
 export interface SessionOptions {
@@ -107,6 +109,7 @@ export class SessionClient implements AsyncDisposable {
   readonly #urgent: WriteQueue
   #declarations: WriteQueue | undefined
   readonly #reads: ReadQueue
+  readonly #ownRoutes: ClientContext['routeOf'] | undefined
   #isTurnScheduled = false
   /** The active connection may have changed since the last turn. */
   #hasNews = false
@@ -120,7 +123,7 @@ export class SessionClient implements AsyncDisposable {
    * @throws StrettoError BAD_REQUEST
    */
   constructor(
-    { env, net, learnsMembers, isShared = false, origin }: ClientParts,
+    { env, net, learnsMembers, isShared = false, origin, createOwnRoutes }: ClientParts,
     endpoints: readonly string[],
     options: SessionOptions,
     flags = 0
@@ -153,10 +156,12 @@ export class SessionClient implements AsyncDisposable {
       requests,
       connections: this.#connections,
       isShared,
+      routeOf: consistency => this.#ownRoutes?.(consistency) ?? new ReadRoute(this.#connections, consistency),
       scheduleTurn: () => this.#scheduleTurn(),
       seenIndex: 0,
       seenRevision: 0
     }
+    this.#ownRoutes = createOwnRoutes?.(this.context)
     this.outcomeResolver = new OutcomeResolver(this.context)
     this.contention = new Contention(this.context)
     this.#writes = new WriteQueue(this.context, this.outcomeResolver)
@@ -181,6 +186,15 @@ export class SessionClient implements AsyncDisposable {
    */
   get clusterId(): string | null {
     return this.#connections.clusterId
+  }
+
+  /**
+   * The highest revision at which this client reads without the leader, unless the caller names a consistency. It is 0
+   * without an own replica, because the leader is then no farther away than other nodes.
+   * @internal
+   */
+  get locallyReadRevision(): number {
+    return this.#ownRoutes ? this.context.seenRevision : 0
   }
 
   /** The current cluster time in milliseconds, estimated from the connected node; 0 without a connection. */
@@ -284,22 +298,10 @@ export class SessionClient implements AsyncDisposable {
   sendRead(read: PendingRead, terms: ReadRequirements, signal?: AbortSignal): Promise<never> {
     const refusal = this.#reads.refusal(terms, this.#tickNow)
     if (refusal !== null) return refusal
-    const promise = this.observeRead(read)
+    const promise = this.#observe?.(read, this.#tickNow) ?? read.promise
     this.#reads.add(read, terms)
     if (signal !== undefined) read.abortOn(signal)
     return promise
-  }
-
-  /** Returns the promise that the caller gets. Call it once for each read, whichever way that takes. */
-  protected observeRead(read: PendingRead): Promise<never> {
-    return this.#observe?.(read, this.#tickNow) ?? read.promise
-  }
-
-  /** Sends a read to the cluster that has been observed already, and has got no answer in another way. */
-  protected resendRead(read: PendingRead, terms: ReadRequirements): void {
-    const refusal = this.#reads.refusal(terms, this.#tickNow)
-    if (refusal === null) this.#reads.add(read, terms)
-    else refusal.catch((error: unknown) => read.fail(error))
   }
 
   /** Opens a range for a call with the name `command`, which reads it to its end in `consume`. */

@@ -210,7 +210,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
         context,
         ranges,
         this.storeNamespace,
-        parseRangeOptions(options, this.storeNamespace, this.sessionClient.timeoutMs)
+        parseRangeOptions(options, this.storeNamespace, this.sessionClient)
       )
     } catch (error) {
       const failed = new RangeStream(context, ranges, this.storeNamespace, emptyRangeSettings)
@@ -235,7 +235,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
       const { cursor = null, ...others } = options
       const limit = parseCount(options.limit, 'limit', 1)
       // One more entry shows whether another page follows.
-      const settings = { ...parseRangeOptions(others, storeNamespace, sessionClient.timeoutMs), limit: limit + 1 }
+      const settings = { ...parseRangeOptions(others, storeNamespace, sessionClient), limit: limit + 1 }
       const rest =
         cursor === null || cursor === '' ? {} : rangeAfterCursor(settings, cursor, settings.reverse, storeNamespace)
       // Values are decoded afterwards, so that the cursor follows skipped entries, and the extra one cannot fail.
@@ -294,7 +294,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
   /** A node cannot tell reserved keys from others, so the client counts. */
   #countKeys(options: CountOptions): Promise<number> {
     const { sessionClient, storeNamespace } = this
-    const settings = parseRangeOptions({ ...options, keysOnly: true }, storeNamespace, sessionClient.timeoutMs)
+    const settings = parseRangeOptions({ ...options, keysOnly: true }, storeNamespace, sessionClient)
     return sessionClient.readRange('count', storeNamespace, settings, async keys => {
       let count = 0
       while ((await keys.next()).done !== true) count++
@@ -325,7 +325,9 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
     bytes: number,
     options: GetOptions
   ): Promise<never> {
-    const terms = requirementsOf(options, this.sessionClient.deadline(options))
+    // A reading also reports the current revision, which only the leader can confirm.
+    const locallyReadRevision = kind === 'reading' ? 0 : this.sessionClient.locallyReadRevision
+    const terms = requirementsOf(options, this.sessionClient.deadline(options), locallyReadRevision)
     const read = new PendingRead(kind, this.storeNamespace, requests, texts, bytes)
     if (options.explain === true) read.calledAt = this.sessionClient.context.env.now()
     return this.sessionClient.sendRead(read, terms, options.signal)

@@ -1,19 +1,21 @@
 // `startStore`: a node of a key-value cluster in the process of an application, with a client of the cluster.
+
 import { refuseInput } from '../base/errors.ts'
 import { type Codec, isCodec } from '../client/encoding.ts'
 import { Client } from '../client/kv-client.ts'
 import { readLoginFiles } from '../client/node-login.ts'
 import type { ClientOptions } from '../client/options.ts'
-import { clientPartsOf, type OwnClientParts, otherEndpoints } from '../server/clients/own-node-net.ts'
+import type { ClientParts } from '../client/session-client.ts'
+import { clientPartsOf, otherEndpoints } from '../server/clients/own-node-net.ts'
 import type { ControlledServer } from './controlled-server.ts'
 import { logOrDefault } from './default-log.ts'
 import { EmbeddedServer, type StopOptions, startEmbedded } from './embedded-server.ts'
 import type { HandoverServer } from './handover/handover-server.ts'
 import type { EmbeddedOptions } from './options.ts'
-import { OwnNodeSession } from './own-node-session.ts'
 import { readEmbeddedOptions } from './read-options.ts'
 import { startOnce } from './start-once.ts'
 import { createStoreServer } from './store-server.ts'
+import { StoreSession } from './store-session.ts'
 import { reportOnStderr, type WaitReport } from './wait-report.ts'
 
 /** The options that are passed on to `store.db`, including its login for a cluster with users. */
@@ -132,12 +134,12 @@ async function openStore<V>(options: StoreOptions<V>, wait: WaitReport): Promise
 
 /** @internal */
 export class StoreClient<V> extends Client<V> {
-  constructor(parts: OwnClientParts, endpoints: readonly string[], options: ClientOptions<V>) {
-    super(parts, endpoints, options, new OwnNodeSession(parts, endpoints, options))
+  constructor(parts: ClientParts, endpoints: readonly string[], options: ClientOptions<V>) {
+    super(parts, endpoints, options, new StoreSession(parts, endpoints, options))
   }
 
-  get session(): OwnNodeSession {
-    return this.sessionClient as OwnNodeSession
+  get session(): StoreSession {
+    return this.sessionClient as StoreSession
   }
 }
 
@@ -148,7 +150,7 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
    * one restarts or ends.
    */
   readonly db: Client<V>
-  readonly #session: OwnNodeSession
+  readonly #session: StoreSession
   readonly #codec: LatestCodec<V> | null
   readonly #handover: HandoverServer | undefined
 

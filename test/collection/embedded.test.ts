@@ -7,7 +7,7 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import type { CallTrace } from '../../lib/client/call-tracing.ts'
 import * as library from '../../lib/collection/collection.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
-import type { OwnNodeSession } from '../../lib/embedded/own-node-session.ts'
+import type { StoreSession } from '../../lib/embedded/store-session.ts'
 import { bundle } from '../helpers/client/bundle.ts'
 
 void t.test('collections work in an embedded store', async t => {
@@ -26,7 +26,7 @@ void t.test('collections work in an embedded store', async t => {
     unsubscribe('tracing:stretto:command:start', note)
     t.strictSame(traces, ['declareIndex r/', 'put r/a', 'index r/'])
     await items.put(Uint8Array.of(0xfe), { code: 2 })
-    const session = store.db.internals.session as OwnNodeSession
+    const session = store.db.internals.session as StoreSession
     let calls = 0
     session.onCall = () => calls++
     session.onWatch = watch => watch.fail(new Error('moved away'))

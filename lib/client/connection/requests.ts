@@ -13,7 +13,7 @@
 import { readU32 } from '../../base/bytes.ts'
 import type { Env } from '../../base/env.ts'
 import { type Fate, refuseInput, StrettoError } from '../../base/errors.ts'
-import { clientFrameKind, type ErrorReply, readErrorReply } from '../../protocol/client.ts'
+import { type Consistency, clientFrameKind, type ErrorReply, readErrorReply } from '../../protocol/client.ts'
 import { readStageTimings, type StageTimings } from '../../protocol/timings.ts'
 import { type Abandoned, type CallOwner, PendingCall } from '../core/call.ts'
 import type { FlowControl, SentCalls } from '../core/flow-control.ts'
@@ -31,6 +31,8 @@ export interface ClientContext extends SeenState {
   readonly requests: Requests
   readonly connections: Connections
   readonly isShared: boolean
+  /** Returns the route for a new read. */
+  routeOf(consistency: Consistency): ReadRoute
   /** Schedules a turn, which sends the queued requests. */
   scheduleTurn(): void
 }
@@ -188,7 +190,7 @@ export abstract class Request extends WheelTimer implements SentCalls, CallOwner
   readonly backoff: RetryBackoff
   protected readonly context: ClientContext
   /** Null: only the active connection is used. */
-  protected readonly route: ReadRoute | null
+  readonly route: ReadRoute | null
   protected readonly lane: Lane
   /** Where flow control currently counts its cost. */
   #load: 'queued' | 'sent' | 'none' = 'queued'
@@ -257,7 +259,7 @@ export abstract class Request extends WheelTimer implements SentCalls, CallOwner
   }
 
   send(path: Connection, now: number): void {
-    const connection = this.route?.choose(path, now) ?? path
+    const connection = this.route?.choose(path, now, this.deadline) ?? path
     this.connection = connection
     this.sentAt = now
     this.stageTimings = null

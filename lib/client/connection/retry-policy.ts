@@ -8,7 +8,7 @@ import type { Connection } from './connection.ts'
 import type { Connections } from './connections.ts'
 
 /** How long a read may wait at a node that lags behind the requested state before it is sent to another one. */
-const retryElsewhereAfterMs = 200
+export const retryElsewhereAfterMs = 200
 /** A stale read from a node that has known no leader for this time is retried at another node. */
 const outOfTouchMs = 2000
 
@@ -19,7 +19,7 @@ export function mayRetry({ code }: ErrorReply): boolean {
 
 /** Chooses the connection for each attempt of one read. */
 export class ReadRoute {
-  readonly #connections: Connections
+  protected readonly connections: Connections
   /** Any node can answer from its own state, without contacting the leader. */
   readonly #ofAnyNode: boolean
   #skippedConnection: Connection | null = null
@@ -27,7 +27,7 @@ export class ReadRoute {
   #hasReturnedToFirst = false
 
   constructor(connections: Connections, consistency: Consistency) {
-    this.#connections = connections
+    this.connections = connections
     this.#ofAnyNode = consistency === 'session' || consistency === 'stale'
   }
 
@@ -36,10 +36,15 @@ export class ReadRoute {
     return !this.#ofAnyNode
   }
 
+  /** The node of the current attempt may be behind, so that another one would answer sooner. */
+  get mayLag(): boolean {
+    return this.#ofAnyNode
+  }
+
   /** @param path - The connection for requests that need the leader. */
-  choose(path: Connection, now: number): Connection {
-    const next = this.#ofAnyNode ? (this.#connections.nextForRead(now) ?? path) : path
-    return next === this.#skippedConnection ? (this.#connections.alternativeTo(next, now) ?? next) : next
+  choose(path: Connection, now: number, _deadline: number): Connection {
+    const next = this.#ofAnyNode ? (this.connections.nextForRead(now) ?? path) : path
+    return next === this.#skippedConnection ? (this.connections.alternativeTo(next, now) ?? next) : next
   }
 
   /**
@@ -48,7 +53,7 @@ export class ReadRoute {
    */
   timeoutMs(deadline: number, path: Connection, now: number): number {
     const left = remainingMs(deadline, now)
-    return this.#ofAnyNode && this.hasAlternative(path, now) ? Math.min(left, retryElsewhereAfterMs) : left
+    return this.mayLag && this.hasAlternative(path, now) ? Math.min(left, retryElsewhereAfterMs) : left
   }
 
   /** Whether another node has not been tried yet. */
@@ -56,7 +61,7 @@ export class ReadRoute {
     return (
       this.#skippedConnection === null &&
       !this.#hasReturnedToFirst &&
-      this.#connections.alternativeTo(from, now) !== null
+      this.connections.alternativeTo(from, now) !== null
     )
   }
 
@@ -81,19 +86,19 @@ export class ReadRoute {
     const { code } = refused
     const others = this.#ofAnyNode && (code === 'FUTURE_REVISION' || mayRetry(refused))
     // A node with corrupt data can still answer other reads.
-    if (code === 'CORRUPT') return this.#retryElsewhere(from, now, false)
-    return (code === 'COMPACTED' || others) && this.#retryElsewhere(from, now)
+    if (code === 'CORRUPT') return this.retryElsewhere(from, now, false)
+    return (code === 'COMPACTED' || others) && this.retryElsewhere(from, now)
   }
 
   /** Whether to discard the response of a node without contact to a leader for `ageMs`, and to try another node. */
   retriesElsewhereIfStale(ageMs: number, from: Connection, now: number): boolean {
-    return ageMs > outOfTouchMs && this.#retryElsewhere(from, now)
+    return ageMs > outOfTouchMs && this.retryElsewhere(from, now)
   }
 
-  #retryElsewhere(from: Connection, now: number, avoids = this.#ofAnyNode): boolean {
+  protected retryElsewhere(from: Connection, now: number, avoids = this.#ofAnyNode): boolean {
     if (!this.hasAlternative(from, now)) return false
     this.#skippedConnection = from
-    if (avoids) this.#connections.avoidFor(from, now)
+    if (avoids) this.connections.avoidFor(from, now)
     return true
   }
 }

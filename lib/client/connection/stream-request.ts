@@ -6,7 +6,7 @@ import type { ReadRoute } from './retry-policy.ts'
 /** The base of scans and watches, whose responses are paced by credit. */
 export abstract class StreamRequest extends Request {
   override readonly endsOnClose = true
-  declare protected readonly route: ReadRoute
+  declare readonly route: ReadRoute
   /** Bytes that the node may send ahead of the consumer. It is granted more after each quarter that is consumed. */
   readonly #aheadBytesMax: number
   /** Bytes that have arrived and that the consumer has not taken yet. */

@@ -16,7 +16,6 @@ import type { EntryWithKey } from '../../protocol/kv/read-page.ts'
 import { requestTimings } from '../../protocol/timings.ts'
 import type { Connection } from '../connection/connection.ts'
 import { type ClientContext, unexpectedReply } from '../connection/requests.ts'
-import { ReadRoute } from '../connection/retry-policy.ts'
 import { leastStateOf, recordSeenRevision } from '../connection/seen-state.ts'
 import { StreamRequest } from '../connection/stream-request.ts'
 import { type AsyncItems, PagedIterator } from '../core/queued-iterator.ts'
@@ -145,7 +144,7 @@ class RangeRequest extends StreamRequest {
   #rest: KeyRange | null = null
 
   constructor(context: ClientContext, slots: RangeSlots, settings: RangeSettings, consumer: RangeStream) {
-    super(context, new ReadRoute(context.connections, settings.consistency), aheadBytesMax)
+    super(context, context.routeOf(settings.consistency), aheadBytesMax)
     this.#slots = slots
     this.#settings = settings
     this.#consumer = consumer

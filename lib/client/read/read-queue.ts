@@ -15,7 +15,7 @@ import { requestTimings } from '../../protocol/timings.ts'
 import { BatchedCall, CallBatch } from '../connection/call-batch.ts'
 import type { Connection } from '../connection/connection.ts'
 import { type ClientContext, Lane, unexpectedReply } from '../connection/requests.ts'
-import { ReadRoute, RetryBackoff } from '../connection/retry-policy.ts'
+import { type ReadRoute, RetryBackoff } from '../connection/retry-policy.ts'
 import { leastStateOf, recordSeenIndex, recordSeenRevision } from '../connection/seen-state.ts'
 import { FlowControl } from '../core/flow-control.ts'
 import { tickOf } from '../core/timer-wheel.ts'
@@ -139,12 +139,12 @@ function readingOf(
 /** The reads of one frame. */
 class ReadBatch extends CallBatch<PendingRead> {
   readonly requirements: ReadRequirements
-  declare protected readonly route: ReadRoute
+  declare readonly route: ReadRoute
   readonly #queue: ReadQueue
   #requestCount = 0
 
   constructor(queue: ReadQueue, context: ClientContext, lane: Lane<FlowControl>, requirements: ReadRequirements) {
-    super(context, new ReadRoute(context.connections, requirements.consistency), lane, requirements.deadline)
+    super(context, context.routeOf(requirements.consistency), lane, requirements.deadline)
     this.#queue = queue
     this.requirements = requirements
   }

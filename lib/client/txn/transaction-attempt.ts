@@ -111,7 +111,8 @@ export class TransactionAttempt {
     })
     // A read returns the writes before its call, not those that follow while it waits.
     const own = names.map(name => this.#written.get(name))
-    const missing = [...new Set(names.filter((_, at) => own[at]?.value === undefined))]
+    // All reads have one revision, so a key that has been read cannot have another value.
+    const missing = [...new Set(names.filter((name, at) => own[at]?.value === undefined && !this.#read.has(name)))]
     if (missing.length > 0) {
       const { entries } = await this.#reading(missing, at =>
         readSnapshot(this.#client, missing, at, this.#attempts.options)

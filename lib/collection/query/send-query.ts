@@ -30,7 +30,7 @@ export interface QueryResult extends Omit<Answer, 'observation'> {
 
 /** @throws StrettoError BAD_REQUEST */
 export function termsOf({ scope }: QueryTarget, options: IndexReadOptions): QueryTerms {
-  const requirements = requirementsOf(options, scope.session.deadline(options))
+  const requirements = requirementsOf(options, scope.session.deadline(options), scope.session.locallyReadRevision)
   return { atRevision: atRevisionOf(options), signal: options.signal, ...requirements }
 }
 
@@ -64,11 +64,12 @@ export async function readAnswer(
 ): Promise<Answer> {
   if (previous === undefined) return await askUntilReady(target, selection, terms)
   const { cursor, revision } = previous
+  const isLocal = terms.consistency === 'linearizable' && revision <= target.scope.session.locallyReadRevision
   try {
     return await askUntilReady(
       target,
       { ...selection, cursor },
-      { ...terms, atRevision: revision, minRevision: revision }
+      { ...terms, ...(isLocal && { consistency: 'session' }), atRevision: revision, minRevision: revision }
     )
   } catch (cause) {
     if (terms.atRevision !== 0 || !hasCode(cause, 'COMPACTED')) throw cause

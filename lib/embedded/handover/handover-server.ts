@@ -22,7 +22,7 @@ import { sleep } from '../../base/process/sleep.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
-import { failedLink, type OwnLinks, type OwnReads } from '../../server/clients/own-node-net.ts'
+import { failedLink, type OwnLinks } from '../../server/clients/own-node-net.ts'
 import type { ServerEvents } from '../../server/server-events.ts'
 import { type ControlledServer, type LinkedServer, readinessOf } from '../controlled-server.ts'
 import { demandOf, expiredLoanReason, handsOver, type InstanceState, needsNode } from './handover-policy.ts'
@@ -170,10 +170,6 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     const expiry = this.#serves ? null : expiredLoanReason(this.#readState())
     if (!this.#standsAside && expiry === null) return this.#node.links.dialOwn(handler)
     return failedLink(this.#parts.env, handler, { by: 'them', reason: expiry ?? standAsideReason })
-  }
-
-  ownConnection(): OwnReads | null {
-    return this.#standsAside ? null : this.#node.links.ownConnection()
   }
 
   dialNet(): ClientNet {

@@ -12,7 +12,6 @@ import { packageVersion } from '../../node/package-version.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
 import type { ServerOptions } from '../../options/options.ts'
-import type { OwnReads } from '../../server/clients/own-node-net.ts'
 import { haltAtExit } from './halt.ts'
 import {
   createSharedCounter,
@@ -48,7 +47,7 @@ function heapLimits(): ResourceLimits {
 }
 
 /** The application's end of a link to the node. */
-export type ThreadLink = ClientLink & OwnReads & Pick<PortClientLink, 'isClosed' | 'end'>
+export type ThreadLink = ClientLink & Pick<PortClientLink, 'isClosed' | 'end'>
 
 export interface NodeThreadParts {
   /** The script that the thread runs, from `nodeWorkerCode`. */

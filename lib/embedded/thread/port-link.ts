@@ -3,49 +3,30 @@
 // A message port has no backpressure. So both ends count in shared memory how many bytes the application has not
 // received yet. The node sees that number as `buffered`, as it does for a socket, and stops sending to an application
 // that is blocked. In the other direction, the client's flow control limits the requests in progress.
-//
-// Besides the client protocol, the link carries direct queries (`answerOwn`), a shortcut for reads from this node.
 import type { MessagePort } from 'node:worker_threads'
 import { isBytes } from '../../base/bytes.ts'
-import { type Cancel, type Done, type Env, failCallback } from '../../base/env.ts'
-import { StrettoError } from '../../base/errors.ts'
+import type { Env } from '../../base/env.ts'
 import { freeBytes } from '../../base/process/free-bytes.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { Queue } from '../../base/queue.ts'
 import type { ClientLink, ClientLinkHandler, Closed, Link } from '../../network/net.ts'
-import type { OwnReply } from '../../server/clients/client-reads.ts'
-import { clientServiceLimits } from '../../server/clients/client-service-parts.ts'
-import type { OwnNode, OwnReads } from '../../server/clients/own-node-net.ts'
+import type { OwnNode } from '../../server/clients/own-node-net.ts'
 import type { SharedCounter } from './messages.ts'
 
-/** Bytes are a message of the client protocol. An array is a query for `answerOwn`, with a number for its answer. */
-type ToNodeEnd = Uint8Array | 'close' | readonly [number: number, frame: Uint8Array]
-/**
- * The result of a direct query. It is `declined` if the shortcut is not available now, and `failed` if the read has
- * failed or timed out. In both cases the client sends the query again in the usual way.
- */
-type OwnAnswer = OwnReply | 'declined' | 'failed'
-type ToClientEnd = Uint8Array | 'open' | 'close' | readonly [number: number, answer: OwnAnswer]
+/** Bytes are a message of the client protocol. */
+type ToNodeEnd = Uint8Array | 'close'
+type ToClientEnd = ToNodeEnd | 'open'
 
-/**
- * A query without an answer fails after one or two of these intervals, and the client sends it to any node. The node
- * has a timeout of its own, so this matters only while its thread hangs.
- */
-const sweepMs = 250
 const closedByUs: Closed = { by: 'us', reason: 'closed by this side' }
 const closedByThem: Closed = { by: 'them', reason: 'closed by the other side' }
 
 /** The end of the link in the thread of the application. */
-export class PortClientLink implements ClientLink, OwnReads {
+export class PortClientLink implements ClientLink {
   readonly #env: Env
   readonly #port: MessagePort
   readonly #unreadBytes: SharedCounter
   readonly #handler: ClientLinkHandler
   #state: 'dialling' | 'open' | 'closed' = 'dialling'
-  /** The pending queries by number, in ascending order. */
-  readonly #queries = new Map<number, Done<OwnReply | null>>()
-  #lastNumber = 0
-  #cancelSweep: Cancel | null = null
 
   constructor(env: Env, guard: Guard, port: MessagePort, unreadBytes: SharedCounter, handler: ClientLinkHandler) {
     this.#env = env
@@ -68,29 +49,17 @@ export class PortClientLink implements ClientLink, OwnReads {
     freeBytes(bytes)
   }
 
-  answerOwn(frame: Uint8Array, done: Done<OwnReply | null>): boolean {
-    if (this.#state !== 'open') return false
-    this.#queries.set(++this.#lastNumber, done)
-    this.#post([this.#lastNumber, withoutSurroundings(frame)])
-    if (this.#cancelSweep === null) this.#sweepLater()
-    return true
-  }
-
   close(): void {
     this.end(closedByUs)
   }
 
-  /** Closes the link for this reason. The client sends its open queries again. */
+  /** Closes the link for this reason. */
   end(closed: Closed): void {
     if (this.isClosed) return
     this.#state = 'closed'
-    this.#cancelSweep?.()
     this.#post('close')
     this.#port.close()
-    this.#env.defer(() => {
-      this.#handler.closed(closed)
-      for (const number of this.#queries.keys()) this.#settle(number, 'declined')
-    })
+    this.#env.defer(() => this.#handler.closed(closed))
   }
 
   #post(message: ToNodeEnd): void {
@@ -105,33 +74,7 @@ export class PortClientLink implements ClientLink, OwnReads {
     } else if (message === 'open') {
       this.#state = 'open'
       this.#handler.open(this)
-    } else if (message === 'close') this.end(closedByThem)
-    else {
-      const [number, answer] = message
-      if (typeof answer === 'object') Atomics.sub(this.#unreadBytes, 0, answer.body.length)
-      this.#settle(number, answer)
-    }
-  }
-
-  #settle(number: number, answer: OwnAnswer): void {
-    const done = this.#queries.get(number)
-    if (done === undefined) return
-    this.#queries.delete(number)
-    if (answer === 'failed') failCallback(done, notAnsweredError())
-    else done(null, answer === 'declined' ? null : answer)
-  }
-
-  #sweepLater(): void {
-    const lastNumber = this.#lastNumber
-    const sweep = (): void => {
-      if (this.isClosed) return
-      for (const number of this.#queries.keys()) if (number <= lastNumber) this.#settle(number, 'failed')
-      if (this.#queries.size > 0) this.#sweepLater()
-      else this.#cancelSweep = null
-    }
-    // The sweep is deferred so that waiting answers are received first. After the application has blocked its event
-    // loop, timers fire before messages are delivered.
-    this.#cancelSweep = this.#env.after(sweepMs, () => this.#env.defer(sweep))
+    } else this.end(closedByThem)
   }
 }
 
@@ -193,27 +136,11 @@ export class PortNodeLink implements Link {
     if (isBytes(message)) {
       this.#held.push(message)
       this.#deliverHeld()
-    } else if (message === 'close') this.#end(closedByThem)
-    else this.#answer(...message)
+    } else this.#end(closedByThem)
   }
 
   #deliverHeld(): void {
     while (this.#pauses === 0 && this.#held.length > 0) this.#connection.message(this.#held.shift()!)
-  }
-
-  /**
-   * Answers a direct query. Such answers bypass the connection's outbox, which provides the backpressure. So the query
-   * is declined while the application has too many unread bytes.
-   */
-  #answer(number: number, frame: Uint8Array): void {
-    const isAsked = this.#connection.answerOwn(frame, (error, reply) => {
-      if (this.#isClosed) return
-      if (error !== null) return this.#post([number, 'failed'])
-      if (this.buffered > clientServiceLimits.pauseBytes) return this.#post([number, 'declined'])
-      Atomics.add(this.#unreadBytes, 0, reply.body.length)
-      this.#post([number, { ...reply, body: withoutSurroundings(reply.body) }])
-    })
-    if (!isAsked) this.#post([number, 'declined'])
   }
 
   #end(closed: Closed): void {
@@ -224,10 +151,6 @@ export class PortNodeLink implements Link {
     this.#port.close()
     this.#env.defer(() => this.#connection.closed(closed))
   }
-}
-
-function notAnsweredError(): StrettoError {
-  return new StrettoError('UNAVAILABLE', 'the own node has not answered', { fate: 'not-applied' })
 }
 
 /** Gives a view a buffer of its own. A port would otherwise copy the whole underlying buffer, often a large pool. */

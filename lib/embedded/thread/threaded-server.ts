@@ -18,7 +18,7 @@ import type { NodeStatus, Readiness } from '../../node/status.ts'
 import { parseAddress } from '../../options/address.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import type { NodeId } from '../../raft/types.ts'
-import { createDialNet, failedLink, type OwnLinks, type OwnReads } from '../../server/clients/own-node-net.ts'
+import { createDialNet, failedLink, type OwnLinks } from '../../server/clients/own-node-net.ts'
 import { createFaultLog } from '../../server/http/reply.ts'
 import { tlsDialling } from '../../server/node-tls.ts'
 import type { ServerEvents } from '../../server/server-events.ts'
@@ -134,10 +134,6 @@ export class ThreadedServer implements OwnLinks {
     const link = this.#thread.dial(this.#env, this.#guard, handler)
     this.#links = [...this.#links.filter(({ isClosed }) => !isClosed), link]
     return link
-  }
-
-  ownConnection(): OwnReads | null {
-    return this.#links.at(-1) ?? null
   }
 
   dialNet(): ClientNet {

@@ -2,7 +2,7 @@
 
 import { concatBytes, readU32, readU64 } from '../../base/bytes.ts'
 import { isDataLoss } from '../../base/data-loss.ts'
-import type { Cancel, Done } from '../../base/env.ts'
+import type { Cancel } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { unguarded } from '../../base/process/guard.ts'
 import { unknownTime } from '../../base/remote-clock.ts'
@@ -30,7 +30,7 @@ import { proposalOffset, recordOffset, withCaller } from '../../protocol/record.
 import { readWatchFrame } from '../../protocol/watch.ts'
 import { ConnectionLogin } from '../auth/connection-login.ts'
 import { Logins } from '../auth/logins.ts'
-import { ClientReads, type OwnReply } from './client-reads.ts'
+import { ClientReads } from './client-reads.ts'
 import type { ClientServiceLimits, ClientServiceParts } from './client-service-parts.ts'
 import { ConnectionLoad, NodeLoad, writeCostOf } from './load.ts'
 import { Outbox } from './outbox.ts'
@@ -350,16 +350,6 @@ export class ClientConnection implements LinkHandler {
     const denied = this.#requestRefusal()
     if (denied !== null) return this.#refuse(query.number, denied)
     this.#reads.read(query, frame, runtime, now)
-  }
-
-  /**
-   * Answers a query of the in-process client from the local state. Returns false if the client has to send it instead:
-   * this node refuses it, may have lost its leader, or is behind what a `session` read requires.
-   */
-  answerOwn(frame: Uint8Array, done: Done<OwnReply>): boolean {
-    const runtime = this.#parts.runtime()
-    if (this.#closed || this.#held !== null || runtime === null || this.#requestRefusal() !== null) return false
-    return this.#reads.answerOwn(readQueryFrame(frame), frame, runtime, done)
   }
 
   #watch(frame: Uint8Array): void {

@@ -1,32 +1,21 @@
 // Answers the reads of one client connection from the state of this node, once the read is as recent as it has to be.
-import type { Done, Env } from '../../base/env.ts'
+import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { timeoutWithin } from '../../node/limits.ts'
 import type { Node } from '../../node/node.ts'
 import type { ReadConditions } from '../../node/node-parts.ts'
 import type { ReadTimeline } from '../../node/requests/reads.ts'
-import { type QueryFrame, type QueryReply, writeQueryReply, writeWindowHint } from '../../protocol/client.ts'
+import { type QueryFrame, writeQueryReply, writeWindowHint } from '../../protocol/client.ts'
 import type { Caller } from '../../protocol/record.ts'
-import type { StageTimings } from '../../protocol/timings.ts'
-import { nodeIdOf } from '../../raft/types.ts'
 import type { ServedRuntime } from './client-service-parts.ts'
 import type { ConnectionLoad } from './load.ts'
 import type { Outbox } from './outbox.ts'
-import { type ConnectionObserver, stagesOfRead } from './request-observers.ts'
+import type { ConnectionObserver } from './request-observers.ts'
 import type { Scans } from './scans.ts'
 import type { WatchConnection } from './watches.ts'
 
 /** A smaller answer is sent even if the outbox is full: to run its query again could cost more than its memory. */
 const smallAnswerBytesMax = 16_384
-
-/** A follower without a message from its leader for two heartbeats may have lost it. */
-const leaderContactMsMax = 250
-
-/** The answer to a query of the client in the process of the node. */
-export interface OwnReply extends QueryReply {
-  /** Present if the query has asked for timings. */
-  readonly explained?: StageTimings & { readonly nodeId: string }
-}
 
 /** The connection whose reads these are. */
 interface ReadConnection extends WatchConnection {
@@ -94,40 +83,6 @@ export class ClientReads {
       outbox.queries.run(deadline, ran => this.#connection.guard(() => run(ran)))
     }
     node.read(conditions, (...outcome) => this.#connection.guard(() => granted(...outcome)))
-  }
-
-  /**
-   * Answers a query of the client in this process. False if its client has to send it: see
-   * `ClientConnection.answerOwn`.
-   */
-  answerOwn(
-    { number, consistency, timeoutMs, leastIndex, leastRevision, body }: QueryFrame,
-    frame: Uint8Array,
-    { node, machine }: ServedRuntime,
-    done: Done<OwnReply>
-  ): boolean {
-    const { env, revision, observer, login } = this.#connection
-    const asksLeader = consistency === 'linearizable'
-    const lacksState = node.applied < leastIndex || revision() < leastRevision
-    if (asksLeader ? node.sinceLeaderContactMs > leaderContactMsMax : lacksState) return false
-    const conditions = { consistency: asksLeader ? consistency : 'local', leastIndex, timeoutMs, until: null } as const
-    const request = observer.begin(frame, number, env.now())
-    node.read(conditions, (refusal, stamps) => {
-      const servedAt = env.now()
-      const answered = (error: Error | null, answer: Uint8Array): void => {
-        // The timings are part of this answer, so the observer must not send them over the connection.
-        observer.readEnded(request.explain ? { ...request, explain: false } : request, stamps, servedAt, error)
-        const { term, self } = node.raft.status
-        const reply = { number, consistency, term, index: node.applied, ageMs: 0, body: answer }
-        if (!request.explain) return done(error, reply)
-        const stagesMs = stagesOfRead(stamps, request.arrivedAt, servedAt, env.now())
-        // The last stage is the wait in the outbox, which this answer bypasses.
-        done(error, { ...reply, explained: { number, of: 'read', stagesMs: [...stagesMs, 0], nodeId: nodeIdOf(self) } })
-      }
-      if (refusal !== null) answered(refusal, body)
-      else machine.query(body, answered, node.clusterTime, login.caller)
-    })
-    return true
   }
 
   /** @param ran - Called with false if the answer was dropped, because the client has not received earlier ones. */

@@ -1,7 +1,7 @@
 // The clients in the process of a node: their network, without a socket to that node and with WebSockets to all
 // others, and their end.
 
-import type { Done, Env } from '../../base/env.ts'
+import type { Env } from '../../base/env.ts'
 import type { Guard } from '../../base/process/guard.ts'
 import { realEnv } from '../../base/process/real-env.ts'
 import { createClientNet, thisProcess } from '../../client/node-net.ts'
@@ -13,7 +13,6 @@ import type { DnsCluster } from '../../options/dns-cluster.ts'
 import type { ServerOptions } from '../../options/options.ts'
 import { acceptedSecrets } from '../../options/peer-secret.ts'
 import type { ClientConnection } from './client-connection.ts'
-import type { OwnReply } from './client-reads.ts'
 
 const memoryAddress = 'own:1'
 
@@ -29,26 +28,10 @@ export interface OwnNode {
   dialNet(): ClientNet
 }
 
-/** Answers reads from the state of the own node. */
-export interface OwnReads {
-  /**
-   * See `ClientConnection.answerOwn`. A node in another thread cannot return false: it calls `done` with null instead.
-   */
-  answerOwn(frame: Uint8Array, done: Done<OwnReply | null>): boolean
-}
-
 /** How a client reaches the node in its process, and the other nodes. */
 export interface OwnLinks extends Pick<OwnNode, 'endReason' | 'otherAddresses'> {
   dialOwn(handler: ClientLinkHandler): ClientLink
-  /** The connection of the last link to this process's node; null before there is one. */
-  ownConnection(): OwnReads | null
   dialNet(): ClientNet
-}
-
-export interface OwnClientParts extends ClientParts {
-  /** `host:port` of the node in this process. */
-  readonly ownAddress: string
-  readonly ownConnection: () => OwnReads | null
 }
 
 /** The links of a client in the thread of the node. `seenAs`: the address of the client as the node sees it. */
@@ -56,10 +39,9 @@ export function linksInMemory(node: OwnNode, seenAs = 'own', env = realEnv()): O
   const network = new MemoryNetwork()
   network.guard = node.guard
   const net = new MemoryNet(network, env, seenAs)
-  let connection: ClientConnection | null = null
   net.listen(
     memoryAddress,
-    link => (connection = node.accept(link)),
+    link => node.accept(link),
     () => {}
   )
   return {
@@ -70,7 +52,6 @@ export function linksInMemory(node: OwnNode, seenAs = 'own', env = realEnv()): O
       return node.otherAddresses
     },
     dialOwn: handler => net.dial(memoryAddress, handler),
-    ownConnection: () => connection,
     dialNet: () => node.dialNet()
   }
 }
@@ -80,7 +61,7 @@ export function clientPartsOf(
   links: OwnLinks,
   { advertise, dnsCluster }: Pick<ServerOptions, 'advertise' | 'dnsCluster'>,
   env = realEnv()
-): [OwnClientParts, readonly string[]] {
+): [ClientParts, readonly string[]] {
   // An endpoint has a port, also where the operating system is yet to choose that of the node.
   const ownAddress = advertise.replace(/:0$/, ':1')
   const others = links.dialNet()
@@ -100,10 +81,7 @@ export function clientPartsOf(
     isLocal,
     dial: (address, handler) => (isLocal(address) ? dialOwn(handler) : others.dial(addressOf(address), handler))
   }
-  return [
-    { env, net, origin: thisProcess(), ownAddress, ownConnection: () => links.ownConnection() },
-    [`ws://${ownAddress}`]
-  ]
+  return [{ env, net, origin: thisProcess() }, [`ws://${ownAddress}`]]
 }
 
 /** A link that never opens. */

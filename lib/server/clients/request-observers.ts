@@ -226,7 +226,7 @@ export class ConnectionObserver {
 }
 
 /** Milliseconds in the order of `readStages`, up to the query. */
-export function stagesOfRead(stamps: ReadTimeline | null, arrivedAt: number, servedAt: number, now: number): number[] {
+function stagesOfRead(stamps: ReadTimeline | null, arrivedAt: number, servedAt: number, now: number): number[] {
   if (stamps === null) return [0, 0, servedAt - arrivedAt, now - servedAt]
   const { askedAt, grantedAt } = stamps
   return [askedAt - arrivedAt, grantedAt - askedAt, servedAt - grantedAt, now - servedAt]

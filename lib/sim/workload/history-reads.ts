@@ -78,7 +78,8 @@ export class HistoryReaders {
     const query: HistoryQuery = linearizable
       ? { revision, known, compactedRevision: ordered, name }
       : { revision, known: seen, compactedRevision: 0, name: `${name} in its session` }
-    const options = { atRevision: revision, consistency } as const
+    // Without a consistency, a client with an own replica reads a revision that it has seen as in its session.
+    const options = { atRevision: revision, ...((linearizable || revision % 2 === 0) && ({ consistency } as const)) }
     const call = <T>(text: string, ask: () => Promise<T>): Promise<T> =>
       this.#calls.make(process, `${text} at ${revision}`, ask)
     try {

@@ -1,8 +1,10 @@
 // The interface of a workload: the clients of a run, and the checks of their results.
+
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { Random } from '../../base/random.ts'
 import type { ClientParts } from '../../client/session-client.ts'
+import { withOwnReplica } from '../../embedded/own-replica.ts'
 import { MemoryNet } from '../../network/memory-net.ts'
 import type { SimCluster } from '../cluster.ts'
 import type { SimNode } from '../node/sim-node.ts'
@@ -61,8 +63,17 @@ export class SimulatedCaller {
     this.#cluster = cluster
   }
 
+  /**
+   * Every second caller reads the replica of one node, as an instance of an application does. The faults make that node
+   * lag, hang or lose its peers.
+   */
   get parts(): ClientParts {
-    return { env: this.env, net: new MemoryNet(this.#cluster.memoryNetwork, this.env, this.host) }
+    const { endpoints, memoryNetwork } = this.#cluster
+    const net = new MemoryNet(memoryNetwork, this.env, this.host)
+    if (this.process % 2 === 0) return { env: this.env, net }
+    const own = endpoints[Math.floor(this.process / 2) % endpoints.length]
+    const isLocal = (address: string): boolean => address.split('/')[0] === own
+    return withOwnReplica({ env: this.env, net: Object.assign(net, { isLocal }) })
   }
 
   get endpoints(): string[] {

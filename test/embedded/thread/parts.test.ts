@@ -29,11 +29,9 @@ async function openLink(t: Test) {
   const unreadBytes = createSharedCounter()
   const atClient: unknown[] = []
   const atNode: unknown[] = []
-  const queries: Done<QueryReply>[] = []
   const connection = {
     message: (bytes: Uint8Array) => atNode.push(bytes[0]),
-    closed: ({ by }: { readonly by: string }) => atNode.push(by),
-    answerOwn: (_: Uint8Array, done: Done<QueryReply>) => queries.push(done) > 0
+    closed: ({ by }: { readonly by: string }) => atNode.push(by)
   }
   const node = new PortNodeLink(realEnv, { guard: unguarded, accept: () => connection as never }, port2, unreadBytes)
   const client = new PortClientLink(realEnv, unguarded, port1, unreadBytes, {
@@ -43,9 +41,10 @@ async function openLink(t: Test) {
   })
   t.teardown(() => client.close())
   await until('the open link', () => atClient.shift() === 'open')
-  const ask = (): Promise<unknown> =>
-    new Promise(resolve => client.answerOwn(new Uint8Array(1), (error, reply) => resolve(error?.message ?? reply)))
-  return { client, node, atClient, atNode, queries, ask }
+  let arrivals = 0
+  port2.on('message', () => arrivals++)
+  const arrived = (count: number) => until('the messages at the port', () => arrivals === count)
+  return { client, node, atClient, atNode, arrived }
 }
 
 function loadServer(options: ServerOptions, log: NodeLog): Promise<ThreadedServer> {
@@ -64,12 +63,11 @@ t.test('the node sees what the application has not received, and its close comes
 })
 
 t.test('a paused link keeps the messages of the client in their order', async t => {
-  const { client, node, atNode, queries, ask } = await openLink(t)
+  const { client, node, atNode, arrived } = await openLink(t)
   node.pause()
   node.pause()
   for (const byte of [1, 2, 3]) client.send(Uint8Array.of(byte))
-  void ask()
-  await until('the query behind the messages', () => queries.length === 1)
+  await arrived(3)
   node.resume()
   t.same(atNode, [])
   node.resume()
@@ -79,40 +77,13 @@ t.test('a paused link keeps the messages of the client in their order', async t 
 })
 
 t.test('a link that is resumed delivers what it has kept, although nothing more arrives', async t => {
-  const { client, node, atNode, queries, ask } = await openLink(t)
+  const { client, node, atNode, arrived } = await openLink(t)
   node.pause()
   client.send(Uint8Array.of(1))
-  void ask()
-  await until('the query behind the message', () => queries.length === 1)
+  await arrived(1)
   node.resume()
   await turn()
   t.same(atNode, [1])
-})
-
-t.test('the bytes of an answer count only until the application has received it', async t => {
-  const { node, atClient, queries, ask } = await openLink(t)
-  void ask()
-  await until('the query', () => queries.length === 1)
-  queries[0]!(null, { number: 0, consistency: 'session', term: 1, index: 1, ageMs: 0, body: new Uint8Array(100) })
-  node.send(new Uint8Array(20))
-  t.equal(node.buffered, 120)
-  await until('the message behind the answer', () => atClient.length === 1)
-  t.equal(node.buffered, 0)
-})
-
-t.test('a query returns to the client if the port is full, the node hangs, or the link closes', async t => {
-  const { client, node, queries, ask } = await openLink(t)
-  const body = new Uint8Array(clientServiceLimits.pauseBytes + 1)
-  const reply = { number: 0, consistency: 'session', term: 1, index: 1, ageMs: 0, body } as const
-  void ask()
-  void ask()
-  await until('the queries', () => queries.length === 2)
-  for (const done of queries) done(null, reply)
-  t.equal(node.buffered, body.length, 'the second answer is not sent')
-  t.equal(await awaited('the timeout', ask()), 'the own node has not answered')
-  const open = ask()
-  client.close()
-  t.equal(await open, null)
 })
 
 t.test('lines for a blocked application are limited, and the loss is logged', async t => {

@@ -45,6 +45,20 @@ export const clients: readonly Mutant[] = [
     by: { faults: ['delay', 'partition'] }
   },
   {
+    name: 'reads-the-own-replica-without-a-read-index',
+    invariant: 'IK1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/client/read/read-queue.ts',
+        find: '      number: this.number,\n      consistency,',
+        replace:
+          "      number: this.number,\n      consistency: connection.isLocal && this.route.mayLag ? 'session' : consistency,"
+      }
+    ],
+    by: { faults: ['delay', 'partition'] }
+  },
+  {
     name: 'confirms-a-read-index-without-a-quorum',
     invariant: 'IK1',
     also: [],

@@ -151,8 +151,6 @@ export class SimThread implements ControlledThread {
 
   dial(_env: Env, _guard: unknown, handler: ClientLinkHandler): ThreadLink {
     const { links } = this.#server
-    /** A thread that dies answers none of these, so the client asks another node. */
-    const queries = new Set<Done<QueryReply | null>>()
     const own: { -readonly [Name in keyof ThreadLink]: ThreadLink[Name] } = {
       isClosed: false,
       send: bytes => link.send(bytes),
@@ -161,16 +159,7 @@ export class SimThread implements ControlledThread {
         if (own.isClosed) return
         own.isClosed = true
         link.close()
-        for (const done of queries) done(null, null)
         handler.closed(closed)
-      },
-      answerOwn: (frame, done) => {
-        queries.add(done)
-        const answered: typeof done = (error, reply) =>
-          void (queries.delete(done) && !own.isClosed && done(error, reply))
-        const isAsked = !own.isClosed && links.ownConnection()?.answerOwn(frame, answered) === true
-        if (!isAsked) queries.delete(done)
-        return isAsked
       }
     }
     const link = links.dialOwn({
