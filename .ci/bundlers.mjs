@@ -79,12 +79,12 @@ for (const settings of [{ format: 'esm' }, { format: 'cjs', minify: true }, { fo
 }
 
 // The same calls go through the files for web pages, over a WebSocket with the interface of a browser.
-const page = user.write('page.mjs', `import { connect } from 'stretto'; import { createQueue } from 'stretto/queue'; globalThis.page = { connect, createQueue }`)
+const page = user.write('page.mjs', `import { connect } from 'stretto'; import { createCollection } from 'stretto/collection'; import { createQueue } from 'stretto/queue'; globalThis.page = { connect, createCollection, createQueue }`)
 const remote = `import { startStore as start } from 'stretto/node'
   import { WebSocket } from 'ws'
   globalThis.WebSocket ??= WebSocket
   await import(${JSON.stringify(await bundle(page, { format: 'esm', minify: true, browser: true }))})
-  const { connect, createQueue } = globalThis.page
+  const { connect, createCollection, createQueue } = globalThis.page
   async function startStore(options) {
     const store = await start(options)
     const db = connect([store.address])
@@ -92,4 +92,4 @@ const remote = `import { startStore as start } from 'stretto/node'
     return { db, stop: () => db.close().then(() => store.stop()) }
   }`
 expectOrder(user.write('remote.mjs', remote + orderProgram().replaceAll(/^import .*/gm, '')))
-console.log(`${name} bundles the client and the queue for a web page`)
+console.log(`${name} bundles the client, collections and the queue for a web page`)

@@ -263,15 +263,14 @@ t.test('a state in the format of an older release goes too', async t => {
 t.test('rows and blocks that no background compaction would reach are erased', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, db] = [cluster.address('n1'), cluster.client()]
-  await replaceSecret(db)
-  const { revision } = await db.put('other', 'value')
+  const revision = await replaceSecret(db)
+  await db.put('other', 'value')
   t.match(await erase(address, revision, ...patient), { code: 0 })
   await cluster.node('n1').stop()
   // A node does not search a history of more than 1 MiB when it starts, and the base of the log will not move again.
   const rows = new RowBatch()
   const values = [Buffer.from(secret.repeat(200_000))]
-  // The second row is that of a value which the last erased revision has replaced.
-  for (const key of [historyKey('a', 2), historyKey('b', revision), effectsKey(2)])
+  for (const key of [historyKey('a', 2), historyKey('b', 2), effectsKey(2)])
     rows.put(key, writePacked(key, values))
   const store = createStateFiles(join(cluster.dataDir('n1'), 'state-1'))
   await toPromise(done => store.open(done))

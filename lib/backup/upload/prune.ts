@@ -10,7 +10,7 @@
 import { sleep } from '../../base/process/sleep.ts'
 import type { Index } from '../../raft/types.ts'
 import { layoutsOf, listLogs } from '../objects/catalog.ts'
-import { type Generation, type Lineage, type Restorable, readLineage } from '../objects/lineage.ts'
+import { type Generation, type Lineage, readLineage } from '../objects/lineage.ts'
 import { readStateNames, type StateObject } from '../objects/object-names.ts'
 import { shortWaits } from '../pace.ts'
 import { readBack } from '../restore/read-objects.ts'
@@ -34,22 +34,12 @@ interface PruneParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace
 
 /** Has the leader make a full backup after the record `applied`, and then removes everything earlier. */
 export async function pruneBackup(parts: PruneParts, applied: Index): Promise<PrunedBackup> {
-  // The log object with that record may go on beyond it, and can only be removed if the full backup includes all of it.
-  const { index } = await awaitUploads(parts, 0, end => end.index >= applied)
-  const { generation } = await awaitUploads(parts, index, end => end.stateIndex >= index)
-  return removeRestorePoints(parts.store, generation, applied)
-}
-
-async function awaitUploads(
-  { env, pace, writer: currentWriter }: PruneParts,
-  leastStateIndex: Index,
-  isReached: (end: Restorable) => boolean
-): Promise<{ readonly generation: Generation; readonly index: Index }> {
+  const { env, store, pace } = parts
   for (;;) {
-    const writer = currentWriter()
-    if (writer?.restorable != null && isReached(writer.restorable))
-      return { generation: writer.generation, index: writer.restorable.index }
-    writer?.requestState(leastStateIndex)
+    const writer = parts.writer()
+    if (writer?.restorable != null && writer.restorable.stateIndex >= applied)
+      return removeRestorePoints(store, writer.generation, applied)
+    writer?.requestState(applied)
     await sleep(env, shortWaits(pace).rolePollMs)
   }
 }
@@ -70,7 +60,7 @@ export async function removeRestorePoints(
   const states = (await listAllStates(store, owner)).filter(({ index }) => index < state.index)
   await removeBefore(store, owner, states, state)
   for (const generation of earlier) await removeDataOf(store, generation)
-  // A former leader may have uploaded an object late, or one that overlaps with the full backup.
+  // An object may have arrived late, or hold records from both sides of the full backup. The next attempt removes it.
   await requireNothingUpTo(store, owner, applied)
   for (const generation of earlier) await requireNothingUpTo(store, generation, Number.POSITIVE_INFINITY)
   return { url: store.url, oldestTime: state.time, oldestRevision: state.revision }
