@@ -65,7 +65,7 @@ export interface ClientParts {
   readonly isShared?: boolean
   /** Where the client runs, as shown to those who wait for one of its locks. */
   readonly origin?: ClientPlace
-  /** Makes the client read the replica in its own process. @internal */
+  /** Makes the client read the replica in its own process. */
   readonly createOwnRoutes?: (context: ClientContext) => ClientContext['routeOf']
 }
 
