@@ -49,7 +49,7 @@ export interface AddOptions {
   /** Makes adding idempotent: while a job with this id exists or is remembered, `add` changes nothing. */
   readonly id?: string | undefined
   /**
-   * The job takes the place of the one that has its `id`, so the last `add` wins. If that job is active, this one waits
+   * The job replaces the one that has its `id`, so the last `add` wins. If that job is active, this one waits
    * for the end of the attempt. The id of a schedule is refused.
    */
   readonly replace?: boolean | undefined

@@ -76,10 +76,8 @@ void t.test('however an attempt ends, the last replacement takes over in the sam
     await sim.rest(2_500)
     t.same([q.started, q.runs[0]!.job.signal.aborted], [['old'], false])
     await sim.end(queue.pause())
-    const ending = db.internals.raw
-      .watch({ prefix: `${prefix}running/` })
-      [Symbol.asyncIterator]()
-      .next()
+    const claims = db.internals.raw.watch({ prefix: `${prefix}running/` })
+    const ending = claims[Symbol.asyncIterator]().next()
     if (name === 'is stopped') await sim.end(worker.stop({ timeout: 100 }))
     await sim.end(ending)
     t.match(await sim.end(queue.get(id)), { data: 'last', state: 'waiting', failures: 0, replacement: undefined }, name)

@@ -70,7 +70,7 @@ export function waitingMove(id: string, job: JobRecord, stamp: Stamp, time: numb
   return { writes }
 }
 
-/** The condition for adding a job. A stranded replacement may be all that is left of an id that the caller has chosen. */
+/** The condition for adding a job. A stranded replacement may be the only key that holds a chosen id. */
 export function isIdFree(id: string, isNewId: boolean): Comparison<Uint8Array>[] {
   return (isNewId ? [jobKey(id)] : [jobKey(id), replacementKey(id)]).map(key => cmp(key).absent())
 }

@@ -44,7 +44,7 @@ export interface JobInfo<V> {
   readonly timeZone?: string
   /** The job was added with `replace`, and stays `delayed` until the attempt at the job with the same id has ended. */
   readonly isReplacement?: true
-  /** In the result of `get`: the job that takes the place of this one when its attempt ends. */
+  /** In the result of `get`: the job that replaces this one when its attempt ends. */
   readonly replacement?: JobInfo<V>
 }
 

@@ -34,8 +34,8 @@ export interface ActiveJob<V> {
    */
   readonly runId: string
   /**
-   * The time for which this run of a schedule was planned, in Unix milliseconds. It is the same in all attempts, however
-   * late they start. Undefined for other jobs.
+   * The time for which this run of a schedule was planned, in Unix milliseconds. It is the same in all attempts,
+   * however late they start. Undefined for other jobs.
    */
   readonly plannedAt: number | undefined
   /** What was passed to `add`, after the schema of the queue. */
