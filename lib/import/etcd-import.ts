@@ -16,6 +16,7 @@ import {
   nothing,
   rangeRequest,
   rangeResponse,
+  statusResponse,
   timeToLiveRequest,
   timeToLiveResponse,
   watchRequest,
@@ -39,6 +40,8 @@ const secondMs = 1_000
 const storeRetryMs = 500
 /** In seconds. etcd reports only whole seconds, which is too coarse to see the renewal of a shorter lease. */
 const shortTtl = 5
+/** The answer to a progress request has this id. */
+const progressWatchId = -1
 
 interface CopiedLease {
   readonly ttl: number
@@ -122,11 +125,13 @@ export class EtcdImporter {
   async follow(stop: AbortSignal): Promise<void> {
     const watch = this.etcd.stream('Watch/Watch', [watchRequest, watchResponse])
     watch.send({ create: { key: firstKey, rangeEnd: noEnd, startRevision: this.revision + 1 } })
-    /** Each revision has a change, so the watch reports the last one, too. */
     let last = Number.POSITIVE_INFINITY
     const finish = async (): Promise<void> => {
       last = await this.#lastRevision()
-      if (this.revision >= last) watch.cancel()
+      if (this.revision >= last) return watch.cancel()
+      // In etcd, each revision has an event. If the source is stretto, a step of an index has none.
+      const status = await this.etcd.call('Maintenance/Status', [nothing, statusResponse], {}).catch(() => null)
+      if (this.revision < last && hasOrderedProgress(status?.version ?? '')) watch.send({ progress: {} })
     }
     const onStop = (): void => void finish().catch(() => watch.cancel())
     const renewing = setInterval(() => void this.#renewLeases(), checkMs.min)
@@ -134,14 +139,15 @@ export class EtcdImporter {
     if (stop.aborted) onStop()
     try {
       while (this.revision < last) {
-        const { events, canceled, cancelReason } = await watch.next()
+        const { header, watchId, events, canceled, cancelReason } = await watch.next()
         if (canceled) {
           const text = `etcd has ended the watch: ${cancelReason || 'compacted'}`
           throw new StrettoError('UNAVAILABLE', text, { fate: 'not-applied' })
         }
         await this.#alone(async () => {
           await this.#apply(events, stop)
-          this.revision = events.at(-1)?.kv!.modRevision ?? this.revision
+          this.revision =
+            events.at(-1)?.kv!.modRevision ?? (watchId === progressWatchId ? header!.revision! : this.revision)
           await this.#completeLeases(stop)
         })
       }
@@ -371,6 +377,11 @@ export class EtcdImporter {
       for (const kv of kvs) await this.#put(kv)
     }
   }
+}
+
+/** Some older releases of etcd answer a progress request before they have sent the events that it covers. */
+export function hasOrderedProgress(version: string): boolean {
+  return version.localeCompare('3.5.30', 'en', { numeric: true }) >= 0
 }
 
 /** Also waits for the others if one fails: a write that ends later could replace a newer value. */

@@ -1,10 +1,12 @@
 // What clients of etcd's API and of HTTP notice of indexes.
+
 import { t } from 'tap'
 import { op } from '../../lib/client/client.ts'
 import { grpcCode } from '../../lib/etcd/errors.ts'
+import { etcdVersion } from '../../lib/etcd/node-view.ts'
 import { roleRequest, roleResponse, roleRevokeRequest } from '../../lib/etcd/wire/admin-messages.ts'
 import * as messages from '../../lib/etcd/wire/messages.ts'
-import { EtcdImporter } from '../../lib/import/etcd-import.ts'
+import { EtcdImporter, hasOrderedProgress } from '../../lib/import/etcd-import.ts'
 import {
   account,
   binaryOf,
@@ -81,4 +83,19 @@ t.test('an import from etcd exchanges unique values, and ends at a duplicate', a
   t.match(await emailsIn(db, 'a/'), { a: '1', b: '2' })
   await putAccounts(source.store.db, 'a/', { twin: '1' })
   await t.rejects(importer.follow(AbortSignal.abort()), { message: /^the copy is incomplete: 'a\/twin' would have/ })
+})
+
+t.test('an import ends although the last revisions of its source are steps of a build', async t => {
+  const source = await startEtcdNode(t)
+  const importer = new EtcdImporter(source.client, binaryOf(db))
+  await importer.copy(new AbortController().signal)
+  const last = await putAccounts(source.store.db, 'built/', { a: '1' })
+  await declareIndex(source.store.db, 'built/')
+  await importer.follow(AbortSignal.abort())
+  t.same([await emailsIn(db, 'built/'), importer.revision], [{ a: '1' }, last + 1])
+})
+
+t.test('an import asks for no progress where the answer can overtake events', async t => {
+  const versions = ['', '3.4.20', '3.5.7', etcdVersion, '3.10.0']
+  t.same(versions.filter(hasOrderedProgress), [etcdVersion, '3.10.0'])
 })
