@@ -4,7 +4,8 @@ export {
   type Collection,
   type CollectionMembers,
   type CreateCollection,
-  createCollection
+  createCollection,
+  type JsonOf
 } from './create-collection.ts'
 export type { PlainValue } from './definition/field-types.ts'
 export type { CollectionOptions, FieldOptions, IndexOptions } from './definition/index-options.ts'

@@ -38,6 +38,9 @@ type IndexesByName<V, Indexes, Unique> = {
     : CollectionIndex<V, FilterOf<V, FieldsOf<Indexes[Name & keyof Indexes]>>>
 }
 
+/** Write `'json' as JsonOf<Ticket>` in place of a schema to type records and queries without validating them. */
+export type JsonOf<V> = 'json' & { readonly '~record'?: V }
+
 /** A client, or a namespace of one, with any encoding of values. */
 type CollectionHome = Pick<Store<unknown>, 'sub'>
 
@@ -53,7 +56,7 @@ export type CreateCollection = <
 >(
   db: CollectionHome,
   prefix: Key,
-  described: StandardSchema<In, V> | 'json',
+  described: StandardSchema<In, V> | JsonOf<V>,
   options?: CollectionOptions<Indexes, Unique> & CheckedIndexes<V, In, Inferred<Indexes> & Inferred<Unique>>
 ) => Collection<
   V,

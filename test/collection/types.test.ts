@@ -45,6 +45,8 @@ const mistakes = [
     "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { id: '1', stauts: ['open'] } } } })",
     'no plain value at stauts'
   ],
+  ['await plain.by.id.get({ id: 1 })', "'number' is not assignable"],
+  ["await plain.put('a', 1)", "'number' is not assignable"],
   ["await untyped.by.x.count({ where: { 'a.b': { gt: '' } } })", "'gt' does not exist"]
 ] as const
 
