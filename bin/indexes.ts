@@ -51,7 +51,7 @@ const actions: Actions<IndexOptions> = {
         const indexes = await readIndexes(db, id)
         await checkIndexes(
           db,
-          id === undefined ? indexes.filter(({ state }) => state !== 'dropping') : indexes,
+          id === undefined ? indexes.filter(({ state, hasFigures }) => hasFigures && state !== 'dropping') : indexes,
           options
         )
       }

@@ -4,7 +4,7 @@ import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import type { IndexFinding } from '../../lib/protocol/kv/indexes/inspection.ts'
 import type { ClientOptions } from './client-options.ts'
 import { CommandError, exitCode } from './exit-code.ts'
-import { noIndexText, refuseUnlessReady } from './index-list.ts'
+import { refuseUnlessReady } from './index-list.ts'
 import { formatKey, outputDrained, outputOf, printJson, printLine, printValue } from './print.ts'
 
 const explanations: Readonly<Record<IndexFinding['kind'], string>> = {
@@ -20,7 +20,8 @@ export async function checkIndexes(
   indexes: readonly ListedIndex[],
   options: ClientOptions
 ): Promise<void> {
-  if (indexes.length === 0) throw new CommandError(exitCode.notFound, `nothing was checked, because ${noIndexText}`)
+  if (indexes.length === 0)
+    throw new CommandError(exitCode.notFound, 'nothing was checked, because there is no index that you may check')
   const advice = new Set<string>()
   let total = 0
   for (const { id } of indexes.filter(({ state }) => state === 'ready')) {

@@ -28,7 +28,7 @@ const pollMs = 200
 const progressLinesMax = 20
 
 /** A node leaves out the indexes that the user may not see, so an empty list does not prove that there is none. */
-export const noIndexText = 'there is no index that you may see'
+const noIndexText = 'there is no index that you may see'
 
 export async function findIndex(db: AdminStore, id: number): Promise<ListedIndex> {
   const found = (await listIndexes(db)).find(index => index.id === id)
@@ -39,13 +39,16 @@ export async function findIndex(db: AdminStore, id: number): Promise<ListedIndex
 /** @throws CommandError */
 export function refuseUnlessReady({ id, state }: ListedIndex): void {
   if (state === 'dropping') throw new CommandError(exitCode.notFound, `index ${id} has been dropped`)
-  if (state === 'invalid')
-    throw new CommandError(exitCode.failed, `index ${id} is invalid: run 'stretto index rebuild ${id}'`)
+  if (state === 'invalid') throw new CommandError(exitCode.failed, invalidText(id))
   if (state === 'building')
     throw new CommandError(
       exitCode.unavailable,
       `index ${id} is being built: 'stretto index list ${id} --wait' waits for it`
     )
+}
+
+function invalidText(id: number): string {
+  return `index ${id} is invalid: run 'stretto index rebuild ${id}'`
 }
 
 /** Shows one progress bar after another, and returns the first list without a build. */
@@ -96,18 +99,20 @@ export async function printIndexes(
   }
   for (const index of indexes) {
     const problems = problemTexts(index).join(' and ')
-    if (problems !== '') printLine(`index ${index.id} has ${problems}: run 'stretto index check ${index.id}'`)
+    if (index.state === 'invalid') printLine(invalidText(index.id))
+    else if (problems !== '') printLine(`index ${index.id} has ${problems}: run 'stretto index check ${index.id}'`)
   }
 }
 
 function rowOf(index: ListedIndex, totalKeys: number | null): (string | number)[] {
   const { id, entries, bytes } = index
-  return [id, definitionText(index), stateText(index, totalKeys), entries, formatSize(bytes), lastUseText(index)]
+  const figures = index.hasFigures ? [entries, formatSize(bytes), lastUseText(index)] : ['-', '-', '-']
+  return [id, definitionText(index), stateText(index, totalKeys), ...figures]
 }
 
 function jsonOfIndex(index: ListedIndex, totalKeys: number | null): object {
   const { id, state, visitedKeys, entries, bytes, duplicates, oversized, declaredRevision, unusedMs } = index
-  return {
+  const described = {
     id,
     namespace: patternText(index.namespacePattern),
     keys: patternText(index.keyPattern),
@@ -115,12 +120,16 @@ function jsonOfIndex(index: ListedIndex, totalKeys: number | null): object {
     unique: index.isUnique,
     only: index.conditions.map(({ field, values }) => ({ ...jsonOfField(field), values: values.map(plainValue) })),
     state,
+    declaredRevision
+  }
+  if (!index.hasFigures) return described
+  return {
+    ...described,
     ...(state === 'building' && { visitedKeys, totalKeys }),
     entries,
     bytes,
     duplicates,
     oversized,
-    declaredRevision,
     unusedMs,
     inUse: isIndexInUse(index)
   }

@@ -1,8 +1,12 @@
 // `stretto index`, the permission `index` and the metrics of indexes, with a running node.
 
+import { mock } from 'node:test'
 import { t } from 'tap'
+import { listIndexes } from '../../lib/collection/admin/index-admin.ts'
 import { recordTable } from '../../lib/collection/admin/record-table.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
+import { DeclaredIndex } from '../../lib/state/kv/indexes/declared-index.ts'
+import { IndexRule, noEntries } from '../../lib/state/kv/indexes/index-rule.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'
 import { NodeWithUsers } from '../helpers/cluster/node-with-users.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
@@ -163,6 +167,61 @@ void t.test('an index of a collection across all customers is told apart, and ne
   const { id } = (await objects('index')).at(-1) as { readonly id: number }
   t.match((await run(`index list ${id} -o table`)).out, 't/*/u/ across t/\n')
   t.same(await keys(`${id} email=ada`), ['t/acme/u/1'])
+})
+
+void t.test('a customer queries its own namespace of a shared index, and learns nothing about the others', async t => {
+  for (const [access, prefix, isListed] of [
+    ['read', 't/acme/', true],
+    ['read', 't/acme/u/', true],
+    ['read', 't/ac', true],
+    ['read', 't/acme/u/0', false],
+    ['read', 't/acme/v/', false],
+    ['write', 't/acme/', false]
+  ] as const) {
+    await db.auth.grantPermission('own', access, { prefix })
+    t.equal((await run('index list 3', eveToken)).code, isListed ? 0 : 3, `${access} ${prefix}`)
+    await db.auth.revokePermission('own', { prefix })
+  }
+  await db.auth.grantPermission('own', 'read', { prefix: 't/acme/' })
+  const listed = await listIndexes(node.client({ token: eveToken }).sub('', 'bytes'))
+  const zeros = { unusedMs: 0, visitedKeys: 0, entries: 0, bytes: 0, duplicates: 0 }
+  t.match(listed, { length: 2, 0: { id: 3, hasFigures: false, ...zeros } })
+  t.notMatch((await run('index list 3', eveToken)).out, /entries|inUse/)
+  t.match((await run('index list 3 -o table', eveToken)).out, /ready │ - +│ - +│ - /)
+  t.match(await objects('index query 3 --namespace t/acme/u/ --count', eveToken), [{ count: 2 }])
+  t.match(await run('index check', eveToken), { code: 0, err: /^index 6: no problems.*\n$/ })
+  for (const line of ['query 3 --namespace t/other/u/', 'check 3', 'drop 3 --force'])
+    t.match(await run(`index ${line}`, eveToken), { code: 7, out: /^$/ }, line)
+})
+
+void t.test('missing and stale entries and an invalid index are named, and a rebuild mends them', async t => {
+  await putAll('lost/', [{ n: 0 }])
+  const id = await declareIndex(db, 'lost/', ['n'], { unique: true })
+  // The node runs in this process, and leaves the index as it is during these writes.
+  const entriesOf = mock.method(IndexRule.prototype, 'entriesOf', () => noEntries)
+  await Promise.all([db.delete('lost/0'), db.put('lost/1', '{"n":1}')])
+  entriesOf.mock.restore()
+  const advice = `run 'stretto index rebuild ${id}'`
+  const checked = await run(`index check ${id} -o table`)
+  t.match(checked, { code: 1, err: `2 problems found: ${advice}\n` })
+  t.same(checked.out.trim().split('\n'), [
+    `index ${id}: an entry of this record is missing: lost/1`,
+    `index ${id}: an entry does not match its record: lost/0`
+  ])
+  t.match(await objects(`index check ${id}`), [{ kind: 'missing' }, { kind: 'stale' }])
+  t.equal((await run(`index check ${id} -o value`)).out, 'lost/1\nlost/0\n')
+
+  const status = mock.method(DeclaredIndex.prototype, 'status')
+  await run('index')
+  status.mock.calls.map(call => call.this as DeclaredIndex).find(index => index.id === id)!.isInvalid = true
+  status.mock.restore()
+  t.match((await run(`index list ${id} -o table`)).out, `index ${id} is invalid: ${advice}`)
+  for (const line of [`query ${id}`, `check ${id}`, `list ${id} --wait`])
+    t.match(await run(`index ${line}`), { code: 1, err: `index ${id} is invalid: ${advice}` }, line)
+  t.match((await run('index check')).err, `index ${id}: not checked, because it is invalid`)
+  await run(`index rebuild ${id} --wait`)
+  t.match(await run(`index check ${id + 1}`), { code: 0, err: 'no problems' })
+  t.same(await keys(`${id + 1}`), ['lost/1'])
 })
 
 void t.test('a table shows each value as it is stored', async t => {

@@ -1,6 +1,7 @@
 // The console in a real browser: all views, while the leader fails and users are enabled.
 
 import { t } from 'tap'
+import { connect } from '../../lib/client/client.ts'
 import { tupleKey } from '../../lib/client/tuple-key.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { chromiumFile, OpenedPage } from '../helpers/client/chromium.ts'
@@ -189,4 +190,23 @@ t.test('the console warns of an open node, and asks for a login at a closed one'
     document.querySelector('form').requestSubmit()`)
   await page.shows('survives no failure')
   t.notMatch(await page.evaluate('document.body.innerText'), /Open to any/)
+
+  const db = connect([address], { user: 'ada', password: 'a long password', timeout: '30s' })
+  t.teardown(() => db.close())
+  await db.put('t/acme/1', '{"title":"own ticket"}')
+  await declareIndex(db, 't/*/', ['title'])
+  await db.auth.addRole('acme')
+  await db.auth.grantPermission('acme', 'read', { prefix: 't/acme/' })
+  await db.auth.grantRole('ada', 'acme')
+  await db.auth.addUser('root', 'a long password')
+  await db.auth.grantRole('root', 'root')
+  await db.auth.enable()
+  await page.click('Collections')
+  await page.click('title')
+  await page.shows('Choose a namespace')
+  await page.evaluate(`
+    document.querySelector('[name=namespace]').value = 't/acme/'
+    document.querySelector('[name=namespace]').form.requestSubmit()`)
+  await page.shows('own ticket')
+  t.notMatch(await page.evaluate('document.body.innerText'), /Drop|may not/, 'a customer uses a shared index')
 })

@@ -46,8 +46,8 @@ function fieldText(field: IndexField): string {
 }
 
 /** `totalKeys` is the result of `countBuildKeys`. Keys come and go during a build, so it is only an estimate. */
-export function stateText({ state, visitedKeys }: IndexStatus, totalKeys: number | null): string {
-  if (state !== 'building') return state
+export function stateText({ state, visitedKeys, hasFigures }: IndexStatus, totalKeys: number | null): string {
+  if (state !== 'building' || !hasFigures) return state
   if (totalKeys === null) return `building, ${visitedKeys} keys done`
   return `building, ${Math.min(99, Math.floor((100 * visitedKeys) / Math.max(1, totalKeys)))}%`
 }

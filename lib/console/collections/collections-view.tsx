@@ -35,7 +35,7 @@ export function CollectionsView({ session: { db }, path }: ViewProps) {
           </p>
           <p class="quiet">
             A collection appears when an application first uses <code>createCollection</code> with an index. With users,
-            you need the permission <code>read</code> or <code>index</code> for all its keys.
+            you need the permission <code>read</code> for one of its namespaces, or <code>index</code> for all its keys.
           </p>
         </section>
       )}

@@ -57,11 +57,11 @@ export function IndexTable({ db, indexes, namespace, changed }: IndexTableProps)
               </td>
               <td>{index.id}</td>
               <StateCell index={index} totalKeys={data ?? null} />
-              <td>{formatNumber(index.entries)}</td>
-              <td>{formatSize(index.bytes)}</td>
-              <td>{lastUseText(index)}</td>
+              <td>{index.hasFigures && formatNumber(index.entries)}</td>
+              <td>{index.hasFigures && formatSize(index.bytes)}</td>
+              <td>{index.hasFigures && lastUseText(index)}</td>
               <td>
-                {index.state !== 'dropping' && (
+                {index.hasFigures && index.state !== 'dropping' && (
                   <>
                     <Button
                       text="Rebuild"

@@ -1,6 +1,6 @@
 // Lets the operator choose one of the namespaces that share the indexes of a pattern.
 import { listFolder } from '../../client/read/key-tree.ts'
-import type { AdminStore } from '../../collection/admin/index-admin.ts'
+import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { patternText } from '../../collection/admin/patterns.ts'
 import { Fault } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
@@ -10,13 +10,18 @@ const suggestionsMax = 30
 
 interface NamespaceChoiceProps {
   readonly db: AdminStore
-  readonly pattern: readonly Uint8Array[]
+  readonly index: ListedIndex
   readonly selection: TableSelection
 }
 
-export function NamespaceChoice({ db, pattern, selection }: NamespaceChoiceProps) {
-  const parts = pattern.map(part => patternText([part]))
-  const { data, error } = usePolling(() => suggest(db, parts[0]!, parts.slice(1)), 60_000, [db])
+export function NamespaceChoice({ db, index, selection }: NamespaceChoiceProps) {
+  const parts = index.namespacePattern.map(part => patternText([part]))
+  // A single customer may not list the namespaces.
+  const { data, error } = usePolling(
+    async () => (index.hasFigures ? suggest(db, parts[0]!, parts.slice(1)) : []),
+    60_000,
+    [db]
+  )
   const open = (event: SubmitEvent): void => {
     event.preventDefault()
     const namespace = new FormData(event.currentTarget as HTMLFormElement).get('namespace') as string

@@ -27,7 +27,7 @@ export function RecordsCard({ db, indexes, selection }: RecordsCardProps) {
   const index = chosen ?? indexes[0]!
   const pattern = index.namespacePattern
   const namespace = pattern.length === 1 ? pattern[0]! : encodeText(selection.namespace)
-  if (!matchesExactly(pattern, namespace)) return <NamespaceChoice db={db} pattern={pattern} selection={selection} />
+  if (!matchesExactly(pattern, namespace)) return <NamespaceChoice db={db} index={index} selection={selection} />
   const obstacle = indexId === 0 ? null : obstacleOf(chosen, selection)
   const queryAddress = addressOf({ ...selection, reverse: false, cursor: null })
   return (

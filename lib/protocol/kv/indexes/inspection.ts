@@ -1,6 +1,6 @@
 // The requests with which operators list and check indexes, as elements of a query (`../queries.ts`).
 //
-//   list    [11] -> [[definition, state, the numbers of `IndexStatus` in the order of `statusNumbers`], ...]
+//   list    [11] -> [[definition, state, has figures, the numbers in the order of `statusNumbers`], ...]
 //   check   [12, id, position | null] -> [next position | null, keys checked, [[kind, key, ...], ...]]
 import { isBytes } from '../../../base/bytes.ts'
 import type { MsgpackValue } from '../../msgpack.ts'
@@ -20,6 +20,8 @@ export interface IndexStatus {
   readonly definition: Uint8Array
   readonly state: IndexState
   readonly declaredRevision: number
+  /** False if the user may read only some namespaces. The numbers below describe all of them, and are then 0. */
+  readonly hasFigures: boolean
   /** The cluster time since a program has last declared the index, in milliseconds. */
   readonly unusedMs: number
   /** A build visits all keys that begin like the pattern, up to its first star. A drop visits the keys of the index. */
@@ -82,19 +84,42 @@ export function readIndexInspection([op, id, position]: readonly MsgpackValue[])
   return { op: 'indexCheck', id: readNumber(id, 'an id', 1), position: readBytesOrNull(position) }
 }
 
+export function withoutFigures(status: IndexStatus): IndexStatus {
+  return {
+    ...status,
+    hasFigures: false,
+    unusedMs: 0,
+    visitedKeys: 0,
+    entries: 0,
+    bytes: 0,
+    duplicates: 0,
+    oversized: 0
+  }
+}
+
 export function packIndexStatus(status: IndexStatus): MsgpackValue {
-  return [status.definition, indexStates.indexOf(status.state), ...statusNumbers.map(name => status[name])]
+  return [
+    status.definition,
+    indexStates.indexOf(status.state),
+    status.hasFigures,
+    ...statusNumbers.map(name => status[name])
+  ]
 }
 
 const malformedText = 'the answer about an index is malformed'
 
 /** @throws StrettoError BAD_REQUEST */
 export function readIndexStatus(value: MsgpackValue): IndexStatus {
-  const [definition, packedState, ...rest] = readList(value, malformedText)
+  const [definition, packedState, hasFigures, ...rest] = readList(value, malformedText)
   const state = indexStates[readNumber(packedState, 'a state', 0)]
   if (!isBytes(definition) || state === undefined) throw malformedError(malformedText)
   const numbers = Object.fromEntries(statusNumbers.map((name, at) => [name, readNumber(rest[at], 'a number', 0)]))
-  return { definition, state, ...(numbers as Record<(typeof statusNumbers)[number], number>) }
+  return {
+    definition,
+    state,
+    hasFigures: hasFigures === true,
+    ...(numbers as Record<(typeof statusNumbers)[number], number>)
+  }
 }
 
 export function packIndexCheckPage({ position, checkedKeys, findings }: IndexCheckPage): MsgpackValue {

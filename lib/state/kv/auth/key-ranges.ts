@@ -31,6 +31,11 @@ export class KeyRanges {
     return this.#from.length
   }
 
+  /** The first key of each range. */
+  get starts(): readonly string[] {
+    return this.#from
+  }
+
   coversKey(key: string): boolean {
     return this.endAfter(key) !== undefined
   }

@@ -98,7 +98,7 @@ export class DeclaredIndex {
 
   status(time: number): IndexStatus {
     const { id, state, declaredRevision, visitedKeys, entries, bytes, duplicates, oversized } = this
-    const sizes = { visitedKeys, entries, bytes, duplicates, oversized }
+    const sizes = { hasFigures: true, visitedKeys, entries, bytes, duplicates, oversized }
     const unusedMs = Math.max(0, Math.round(time - this.usedAt))
     return { id, definition: keyBytes(this.rule.identity), state, declaredRevision, unusedMs, ...sizes }
   }

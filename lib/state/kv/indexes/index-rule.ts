@@ -86,6 +86,14 @@ export class IndexRule {
     return end === null ? null : text.slice(0, end)
   }
 
+  /** Returns a namespace whose stars are filled from a prefix, as far as that reaches; null if they do not fit. */
+  namespaceNear(prefix: string): string | null {
+    if (!prefix.startsWith(this.namespacePrefix)) return null
+    const given = prefix.split('/')
+    const segments = this.#namespacePattern.join('').split('/')
+    return this.leadingNamespace(segments.map((own, at) => (given[at]?.startsWith(own) ? given[at] : own)).join('/'))
+  }
+
   /** Returns the namespace in which the key is a record, or null if it is not a record of this index. */
   namespaceOf(key: string): string | null {
     const namespace = this.leadingNamespace(key)

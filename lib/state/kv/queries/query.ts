@@ -6,7 +6,7 @@ import { asStrettoError, StrettoError } from '../../../base/errors.ts'
 import { inTurns, type Pace } from '../../../base/in-turns.ts'
 import { queryHeaderBytes } from '../../../protocol/client.ts'
 import { type AuthQuery, packPermission } from '../../../protocol/kv/auth.ts'
-import { packIndexCheckPage, packIndexStatus } from '../../../protocol/kv/indexes/inspection.ts'
+import { packIndexCheckPage, packIndexStatus, withoutFigures } from '../../../protocol/kv/indexes/inspection.ts'
 import { packIndexAnswer } from '../../../protocol/kv/indexes/query.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { LeaseQuery } from '../../../protocol/kv/lease-queries.ts'
@@ -268,12 +268,17 @@ function answerAtOnce(
   }
 }
 
-/** A user sees the indexes that it may drop, and those of which it may read all records. */
+/** A user sees the indexes that it may drop, and those of which it may read all records or a namespace. */
 function listIndexes({ auth, indexes }: StateTable, { caller, time }: Asker): MsgpackValue {
   const rights = auth.rightsOf(caller, time)
   const maySee = (prefix: string): boolean =>
     !auth.enabled || maySeeUsage(rights, prefix) || indexingRefusal(rights, prefix) === null
-  return indexes.all.filter(({ rule }) => maySee(rule.recordPrefix)).map(index => packIndexStatus(index.status(time)))
+  const mayQuery = (namespace: string | null): boolean => namespace !== null && maySeeUsage(rights, namespace)
+  return indexes.all.flatMap(index => {
+    if (maySee(index.rule.recordPrefix)) return [packIndexStatus(index.status(time))]
+    const isShared = rights.read.starts.some(start => mayQuery(index.rule.namespaceNear(start)))
+    return isShared ? [packIndexStatus(withoutFigures(index.status(time)))] : []
+  })
 }
 
 /** `time`: cluster time in milliseconds, as known to this node. */
