@@ -85,10 +85,24 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ])
 
 /**
- * `no-leader`: the node that was asked knows no leader. `not-unique`: two records have, or would have, the same values
- * in a unique index.
+ * The cause of an error, where its code has several.
+ *
+ * - `no-leader`: the node that was asked knows no leader.
+ * - `bad-cursor`: the cursor of a page is malformed, or belongs to another index.
+ * - `bad-value`: a value or a bound in the query of an index is invalid.
+ * - `not-unique`: two records have, or would have, the same values in a unique index.
+ * - `oversized-record`: the index entries of a written record would exceed their limits.
+ * - `too-many-entries`: a write would change too many index entries.
+ * - `machine-version`: the cluster cannot yet raise its machine version for the first index.
  */
-export type ErrorReason = 'no-leader' | 'not-unique'
+export type ErrorReason =
+  | 'no-leader'
+  | 'bad-cursor'
+  | 'bad-value'
+  | 'not-unique'
+  | 'oversized-record'
+  | 'too-many-entries'
+  | 'machine-version'
 
 export interface ErrorDetails {
   /** The fate of the operation. It defaults to `unknown` for codes that can end a request at any stage. */
@@ -175,4 +189,13 @@ export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean
 /** @throws StrettoError BAD_REQUEST */
 export function refuseInput(text: string, details?: ErrorDetails): never {
   throw new StrettoError('BAD_REQUEST', text, details)
+}
+
+/** Runs a check of input, and gives its refusals a reason. */
+export function withReason<T>(reason: ErrorReason, check: () => T): T {
+  try {
+    return check()
+  } catch (error) {
+    throw Object.assign(asStrettoError(error), { reason })
+  }
 }

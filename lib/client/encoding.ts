@@ -265,10 +265,7 @@ export interface NamespaceHook {
   /** Called whenever a call names a key or a range. */
   noteUse(): void
   /** Returns what the write has to wait for, or null. If that rejects, the write fails without having been sent. */
-  beforeWrite(
-    write: { readonly command: MsgpackValue; readonly settled: boolean },
-    deadline: number
-  ): Promise<unknown> | null
+  beforeWrite(write: { readonly command: MsgpackValue; readonly settled: boolean }): Promise<unknown> | null
 }
 
 /** A key prefix and a codec, which translate between what callers see and what is stored. */

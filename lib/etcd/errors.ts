@@ -70,7 +70,7 @@ export function toEtcdError(error: unknown): EtcdError {
   // The text says what to do, such as where a change of members is refused.
   if (error.code === 'CONDITION_FAILED') return knownError('failedPrecondition', error.message)
   // A small request can exceed the limits of an index, so etcd's words would mislead.
-  if (error.code === 'TOO_LARGE' && / for index | index entries/.test(error.message))
+  if (error.reason === 'oversized-record' || error.reason === 'too-many-entries')
     return new EtcdError('invalidArgument', error.message)
   return ofCode[error.code] ?? new EtcdError('invalidArgument', error.message)
 }

@@ -8,12 +8,11 @@ export interface IndexRefusal {
   readonly text: string
 }
 
-/** Returns null for any other error. Only their texts distinguish the limits of indexes from other limits. */
+/** Returns null for any other error. */
 export function indexRefusalOf(error: unknown): IndexRefusal | null {
   if (!(error instanceof StrettoError)) return null
   const text = error.message.replace(/^not applied: /, '')
   if (error.reason === 'not-unique') return { kind: 'notUnique', text }
-  if (error.code !== 'TOO_LARGE') return null
-  if (text.includes(' is too large for index ')) return { kind: 'oversized', text }
-  return text.includes(' index entries, or ') ? { kind: 'tooManyEntries', text } : null
+  if (error.reason === 'oversized-record') return { kind: 'oversized', text }
+  return error.reason === 'too-many-entries' ? { kind: 'tooManyEntries', text } : null
 }

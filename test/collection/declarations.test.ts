@@ -202,28 +202,26 @@ void t.test('while a member is too old, a call fails at once, and the other writ
   t.ok(sim.now - begunAt < 100, `${sim.now - begunAt} ms of virtual time`)
 })
 
-collectionTest(
-  t,
-  'while a member is unreachable, queries wait until their timeout, and writes for 10 s',
-  async (t, world) => {
-    const { db, sim } = world
-    const text = 'the call needs machine version 5, but n3 is unreachable, and may run an older release'
-    const seen = interceptDeclarations(db, () => Promise.reject(new StrettoError('BAD_REQUEST', text)))
-    const accounts = accountsOf(db)
-    const begunAt = sim.now
-    const failsAt = async (seconds: number, call: Promise<unknown>): Promise<void> => {
-      t.match(await errorOf(call), { code: 'UNAVAILABLE', fate: 'not-applied', message: /n3 is.*start that member/ })
-      t.equal(Math.ceil((sim.now - begunAt) / 1_000), seconds)
-    }
-    const live = accounts.by.plan.live().next()
-    await Promise.all([
-      failsAt(2, accounts.put('a', ada, { timeout: '2s' })),
-      failsAt(10, accounts.put('a', ada, { timeout: '1m' })),
-      failsAt(20, accounts.by.plan.count({ timeout: '20s' }))
-    ])
-    await failsAt(20, accounts.put('a', ada))
-    t.ok(seen.count <= (2 * 20_000) / retryAfterFailureMs, `${seen.count} declarations`)
-    seen.restore()
-    t.same((await live).value?.entries, [])
+void t.test('while a member is unreachable, each call fails at once and names it, until it is back', async t => {
+  const sim = await new SimClients(1).awaitBootstrap()
+  const { db } = sim.client()
+  const sleep = (ms: number) => sim.end(new Promise<void>(resolve => sim.cluster.world.after(ms, null, resolve)))
+  await sim.end(db.cluster.transferLeader('n1'))
+  sim.cluster.nodes[2]!.crash('killed')
+  await sleep(5_000)
+  await sim.end(db.put('a', ''))
+  const accounts = accountsOf(db)
+  const begunAt = sim.now
+  const calls = [accounts.put('a', ada), db.put('b', ''), accounts.by.plan.count(), accounts.by.plan.live().next()]
+  const refusal = {
+    code: 'UNAVAILABLE',
+    reason: 'machine-version',
+    fate: 'not-applied',
+    message: /n3 is.*start that member/
   }
-)
+  t.match(await sim.end(Promise.all(calls.map(errorOf))), [refusal, null, refusal, refusal])
+  t.ok(sim.now - begunAt < 100, `${sim.now - begunAt} ms of virtual time`)
+  sim.cluster.nodes[2]!.start()
+  await sleep(5_000)
+  await t.resolves(sim.end(accounts.put('a', ada)))
+})

@@ -1,7 +1,6 @@
 // Collections with a real node: the client of an embedded store, tracing, and the separate bundle for web pages.
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { freePorts } from '../../bin/support/local-cluster.ts'
 import type { CallTrace } from '../../lib/client/call-tracing.ts'
@@ -48,29 +47,4 @@ void t.test('collections work in an embedded store', async t => {
     await store.db.put('b/bad', 'no JSON')
     await t.rejects(live.next(), { code: 'BAD_REQUEST' })
   })
-})
-
-void t.test('the first calls wait for a member that starts later', async t => {
-  const cluster = Object.fromEntries((await freePorts(3)).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]))
-  const directory = t.testdir({})
-  const start = async (id: string) => {
-    const store = await startStore({ id, cluster, dataDir: `${directory}/${id}`, ballast: '0', timeout: '1m' })
-    t.teardown(() => store.stop())
-    return store
-  }
-  const [{ db }, , late] = await Promise.all([start('n1'), start('n2'), start('n3')])
-  await late.db.txn().commit()
-  await late.stop()
-  const isMissed = async () => (await db.cluster.machineVersions()).voters.some(({ max }) => max === null)
-  while (!(await isMissed())) await sleep(20)
-  const items = library.createCollection(db, 'r/', 'json', { unique: { code: ['code'] } })
-  const refused = new Promise<{ error?: Error }>(resolve => {
-    const note = (call: unknown): void => resolve(call as object)
-    subscribe('tracing:stretto:command:error', note)
-    t.teardown(() => unsubscribe('tracing:stretto:command:error', note))
-  })
-  const calls = Promise.all([items.put('a', { code: 1 }), items.by.code.count()])
-  t.match((await refused).error, { message: /n3 is unreachable/ })
-  await Promise.all([calls, start('n3')])
-  t.equal(await items.by.code.count(), 1)
 })

@@ -22,7 +22,8 @@ collectionTest(t, 'no value from a request body widens a query', async (t, world
     { where: { state: 1, n: 1 }, bounds: { n: { gt: 1 } } },
     { where: { state: 1, n: 1, other: 1 } },
     { state: 'a' },
-    { limit: 0 }
+    { limit: 0 },
+    { signal: 'a' }
   ] as never[]
   for (const query of queries) {
     const page = Object.assign({ limit: 1 }, query)
@@ -41,15 +42,50 @@ collectionTest(t, 'no value from a request body widens a query', async (t, world
     )
   }
   await t.rejects(by.state.count({ where: { n: 1 } } as never), /cannot skip/)
-  await t.rejects(by.state.count({ where: { state: { gt: 1 } } } as never), /give a range in `bounds`/)
-  await t.rejects(by.state.count({ bounds: { state: { gt: undefined } } } as never), /leave out a bound/)
+  await t.rejects(by.state.count({ where: { state: { gt: 1 } } } as never), /ranges belong in `bounds`/)
+  await t.rejects(by.state.count({ bounds: { state: { gt: undefined } } } as never), /is undefined; leave out a bound/)
+  const unawaited = Promise.resolve({ where: { state: 'a' } }) as never
+  await t.rejects(by.state.count(unawaited), /must be a plain object/)
   await t.rejects(by.state.page({} as never), /limit must be/)
   await t.rejects(by.state.page({ limit: 1, cursor: '?' }), /cursor is malformed/)
   for (const given of [undefined, 'a', { shop: 1 }, { shop: 1, code: null }])
     await t.rejects(by.code.get(given as never), /for each field/)
+  await t.rejects(by.code.get('a' as never), /write `get\(\{ 'shop': value, 'code': value \}\)`/)
   await t.rejects(by.code.get({ shop: 1, code: 1 }, { limit: 1 } as never), /unknown option/)
   await t.rejects((by.state as unknown as typeof by.code).get({ shop: 1, code: 1 }), /needs a unique index/)
   t.same(world.queries, [])
+})
+
+collectionTest(t, 'the reason tells the input of a visitor from a mistake of the program', async (t, { db }) => {
+  const items = createCollection(db, 'r/', 'json', options)
+  const { by } = items
+  for (const key of 'ab') await items.put(key, { state: 'x'.repeat(600) })
+  const foreign = (await by.code.page({ limit: 1 })).cursor
+  for (const cursor of ['?', 'abcd', 'a'.repeat(20_000), ['a'] as never, foreign])
+    await t.rejects(by.state.page({ limit: 1, cursor }), { name: 'StrettoError', reason: 'bad-cursor' })
+  await t.rejects(items.page({ limit: 1, cursor: '?' }), { code: 'BAD_REQUEST', reason: 'bad-cursor' })
+  await t.rejects(items.page({ limit: 1, cursor: 'a'.repeat(20_000) }), { code: 'TOO_LARGE', reason: 'bad-cursor' })
+  const badValue = { code: 'BAD_REQUEST', reason: 'bad-value' }
+  for (const value of [undefined, {}, [], Number.NaN, '\ud800'] as never[]) {
+    await t.rejects(by.state.count({ where: { state: value } }), badValue)
+    await t.rejects(by.state.count({ bounds: { state: { gt: value } } }), badValue)
+  }
+  for (const startsWith of ['é'.repeat(256), 5, null] as never[])
+    await t.rejects(by.state.count({ bounds: { state: { startsWith } } }), badValue)
+  await t.rejects(by.code.get({ shop: 1, code: null as never }), badValue)
+  t.equal(await by.state.count({ bounds: { state: { startsWith: 'x'.repeat(511) } } }), 2)
+  t.equal((await errorOf(by.code.get({ shop: 1 } as never)))!.reason, undefined)
+})
+
+collectionTest(t, 'each limit of entries has its reason', async (t, { db }) => {
+  const items = createCollection(db, 'r/', 'json', { indexes: { tag: ['tags[]'] } })
+  const tagged = (length: number) => ({ tags: Array.from({ length }, (_, at) => at) })
+  await items.by.tag.count({ where: { tags: 0 } })
+  await t.rejects(items.put('a', tagged(257)), { code: 'TOO_LARGE', reason: 'oversized-record', fields: undefined })
+  const many = items.transact(tx => {
+    for (let at = 0; at < 300; at++) tx.put(`${at}`.padEnd(1_000), tagged(60))
+  })
+  await t.rejects(many, { code: 'TOO_LARGE', reason: 'too-many-entries' })
 })
 
 collectionTest(t, 'older duplicates and undecodable records fail only the queries that meet them', async (t, world) => {

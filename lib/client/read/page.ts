@@ -1,6 +1,6 @@
 // Pages of a range. A cursor is the last key of a page in base64url, so that it can be part of a URL.
 import { compareBytes } from '../../base/bytes.ts'
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput, withReason } from '../../base/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import {
   boundAfter,
@@ -41,6 +41,11 @@ export function keyOfPageCursor(cursor: string): Uint8Array | null {
   return fromBinaryString(atob(cursor.replaceAll('-', '+').replaceAll('_', '/')))
 }
 
+/** @throws StrettoError BAD_REQUEST, TOO_LARGE */
+export function parseCursor(cursor: string): Uint8Array {
+  return keyOfPageCursor(cursor) ?? refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
+}
+
 /**
  * The part of a range that follows a cursor. Cursors come back from untrusted callers, so one can
  * only narrow the range.
@@ -52,9 +57,7 @@ export function rangeAfterCursor(
   reverse: boolean,
   namespace: Namespace
 ): KeyRange {
-  const key = keyOfPageCursor(cursor)
-  if (key === null) refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
-  const last = namespace.toStoredKey(key)
+  const last = withReason('bad-cursor', () => namespace.toStoredKey(parseCursor(cursor)))
   if (reverse) return { from, to: to !== null && compareBytes(to, last) < 0 ? to : last }
   const next = boundAfter(last)
   return next === null ? { from, to: from } : { from: compareBytes(next, from) > 0 ? next : from, to }

@@ -10,7 +10,7 @@ import {
   readWriteReply,
   type WriteReply
 } from '../../protocol/client.ts'
-import { notUnique } from '../../protocol/kv/indexes/commands.ts'
+import { notUnique, oversizedRecord, tooManyEntries } from '../../protocol/kv/indexes/commands.ts'
 import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
 import {
   commandHeaderBytes,
@@ -317,9 +317,11 @@ function refusalOf(result: CommandReply, operationId: string, { command, namespa
       details.cause = error.cause
     }
   }
-  if (code === 'BAD_REQUEST' && result.answer !== null && Array.isArray(command)) {
+  if ((code === 'BAD_REQUEST' || code === 'TOO_LARGE') && result.answer !== null && Array.isArray(command)) {
     const [kind, ...fields] = unpackResult(result.answer)
     if (kind === notUnique) Object.assign(details, { reason: 'not-unique', fields })
+    else if (kind === oversizedRecord) details.reason = 'oversized-record'
+    else if (kind === tooManyEntries) details.reason = 'too-many-entries'
   }
   return new StrettoError(code, commandErrorText(code, result, command), details)
 }

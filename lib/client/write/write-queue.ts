@@ -160,7 +160,7 @@ export class WriteQueue implements WriteOwner {
     if (this.#joinable?.joins(terms, write.bytes) !== true) this.#joinable = this.#open(terms)
     this.#joinable.add(write)
     this.#joinable.timedSince = terms.calledAt
-    const waits = write.namespace?.hooks?.flatMap(hook => hook.beforeWrite(write, terms.deadline) ?? [])
+    const waits = write.namespace?.hooks?.flatMap(hook => hook.beforeWrite(write) ?? [])
     if (waits?.length) void this.#hold(write, waits)
   }
 

@@ -1,7 +1,13 @@
 // The query of an operator. Unlike that of a collection, it never declares its index, and never waits for a build.
-import { StrettoError } from '../../base/errors.ts'
+import { refuseInput, StrettoError } from '../../base/errors.ts'
 import { sendStoreQuery } from '../../client/store-requests.ts'
-import { type IndexQuery, type IndexResult, packIndexQuery, readIndexAnswer } from '../../protocol/kv/indexes/query.ts'
+import {
+  foreignCursorText,
+  type IndexQuery,
+  type IndexResult,
+  packIndexQuery,
+  readIndexAnswer
+} from '../../protocol/kv/indexes/query.ts'
 import { parseFilter, stringReadings, type TextFilter } from './filter.ts'
 import type { AdminStore, ListedIndex } from './index-admin.ts'
 
@@ -28,6 +34,7 @@ export async function queryIndex(db: AdminStore, query: AdminQuery, terms: PageT
   })
   const answer = readIndexAnswer(await session.attempt(() => sendStoreQuery(session, request, {})))
   if (answer.kind === 'result') return answer
+  if (answer.kind === 'foreign-cursor') refuseInput(foreignCursorText)
   throw new StrettoError('CONDITION_FAILED', `index ${index.id} has been dropped or rebuilt meanwhile`)
 }
 

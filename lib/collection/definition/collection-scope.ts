@@ -6,11 +6,8 @@ import { reservedRangeOf } from '../../client/reserved-keys.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { commandOp } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { type DeclarationWaiter, declarationOf, upgradeError } from './declaration.ts'
+import { declarationOf, upgradeError } from './declaration.ts'
 import type { ParsedIndex } from './parse-indexes.ts'
-
-/** A waiting write holds up the later writes of its client, so writes wait only this long for a missing member. */
-const writePatienceMs = 10_000
 
 /** Declares the indexes of a collection when it is used, and makes its writes wait for the unique ones. */
 export class CollectionScope implements NamespaceHook {
@@ -29,20 +26,21 @@ export class CollectionScope implements NamespaceHook {
   }
 
   /** A build adds the record to any other index later, but it cannot take back a duplicate. */
-  beforeWrite(write: Parameters<NamespaceHook['beforeWrite']>[0], deadline: number): Promise<unknown> | null {
+  beforeWrite(write: Parameters<NamespaceHook['beforeWrite']>[0]): Promise<unknown> | null {
     const missing = this.#indexes.filter(index => index.isUnique && !declarationOf(this.session, index).isConfirmed)
     if (missing.length === 0 || !storesRecord(write.command)) return null
-    const waiter = { isWanted: () => !write.settled, deadline, patienceMs: writePatienceMs }
-    return Promise.all(missing.map(index => this.declare(index, waiter)))
+    return Promise.all(missing.map(index => this.declare(index, () => !write.settled)))
   }
 
   /** Resolves once the index is declared, or no longer wanted. */
-  async declare(index: ParsedIndex, waiter: DeclarationWaiter): Promise<void> {
-    const cause = await declarationOf(this.session, index).confirm(this.namespace.prefix, waiter)
+  async declare(index: ParsedIndex, isWanted: () => boolean): Promise<void> {
+    const cause = await declarationOf(this.session, index).confirm(this.namespace.prefix, isWanted)
     if (cause === null) return
     // The fate and the operation id of the declaration are not those of the call.
     const text = `the index ${quote(index.name)} cannot be declared: ${cause.message}`
-    throw upgradeError(cause) ?? new StrettoError(cause.code, text, { fate: 'not-applied', cause })
+    throw (
+      upgradeError(cause) ?? new StrettoError(cause.code, text, { fate: 'not-applied', reason: cause.reason, cause })
+    )
   }
 }
 

@@ -12,15 +12,6 @@ export const retryAfterFailureMs = 250
 /** This is four times the indexes that a cluster can have. A forgotten index is only declared once more. */
 export const declarationsMax = 1_024
 
-/** A call that needs an index. */
-export interface DeclarationWaiter {
-  readonly isWanted: () => boolean
-  /** In milliseconds of the Env's clock. */
-  readonly deadline: number
-  /** The call waits only until the rise of the machine version has been delayed for this long. */
-  readonly patienceMs: number
-}
-
 interface Failure {
   readonly error: StrettoError
   readonly namespace: Uint8Array
@@ -48,8 +39,6 @@ export class IndexDeclaration {
   #running: Promise<void> | null = null
   #failure: Failure | null = null
   #dueAt = -Infinity
-  /** Since when the leader has been unable to raise the machine version for a reason that may pass. */
-  #delayedSince: number | null = null
 
   constructor(session: SessionClient, definition: Uint8Array) {
     this.#session = session
@@ -67,24 +56,13 @@ export class IndexDeclaration {
   }
 
   /** Waits until the index is declared, or no longer wanted. Returns the error if it cannot be declared. */
-  async confirm(namespace: Uint8Array, waiter: DeclarationWaiter): Promise<StrettoError | null> {
-    const { env } = this.#session.context
-    while (!this.isConfirmed && waiter.isWanted()) {
+  async confirm(namespace: Uint8Array, isWanted: () => boolean): Promise<StrettoError | null> {
+    while (!this.isConfirmed && isWanted()) {
       const failure = this.#now < this.#dueAt ? this.#failure : null
       if (failure === null || !concerns(failure, namespace)) await this.#declare(namespace)
-      else if (this.#mayOutwaitDelay(waiter))
-        await new Promise<void>(resolve => env.after(retryAfterFailureMs, resolve))
       else return failure.error
     }
     return null
-  }
-
-  /** A call gives up before its deadline, so that its error names the cause of the delay. */
-  #mayOutwaitDelay({ deadline, patienceMs }: DeclarationWaiter): boolean {
-    const now = this.#session.context.env.now()
-    return (
-      this.#delayedSince !== null && now + 2 * retryAfterFailureMs < Math.min(deadline, this.#delayedSince + patienceMs)
-    )
   }
 
   #declare(namespace: Uint8Array): Promise<void> {
@@ -104,11 +82,9 @@ export class IndexDeclaration {
   }
 
   #finish(error: StrettoError | null, namespace: Uint8Array): void {
-    const delay = error && delayError(error)
     this.#running = null
-    this.#failure = error && { error: delay ?? error, namespace }
+    this.#failure = error && { error: delayError(error) ?? error, namespace }
     this.#dueAt = this.#now + (error === null ? redeclareAfterMs : retryAfterFailureMs)
-    this.#delayedSince = delay && (this.#delayedSince ?? this.#session.context.env.now())
     if (error === null) this.confirmation = { clusterId: this.#session.clusterId }
     // An index that exists is never refused for good, so this one has been dropped.
     else if (!error.retryable) this.confirmation = null
@@ -141,5 +117,9 @@ function delayError(cause: StrettoError): StrettoError | null {
   const advice = cause.message.includes('is unreachable')
     ? '; start that member, remove it, or run `stretto upgrade --force`'
     : ''
-  return new StrettoError('UNAVAILABLE', cause.message + advice, { fate: 'not-applied', cause })
+  return new StrettoError('UNAVAILABLE', cause.message + advice, {
+    fate: 'not-applied',
+    reason: 'machine-version',
+    cause
+  })
 }

@@ -142,7 +142,8 @@ export class SharedQuery implements ResultListener {
       const result = await readResult(this.#target, this.#selection, terms, known)
       return known.length === 0 || isSameCluster() ? result : null
     } catch (error) {
-      if (error instanceof StrettoError && error.retryable) return null
+      // A member that holds back the machine version may never return, and only this error names it.
+      if (error instanceof StrettoError && error.retryable && error.reason !== 'machine-version') return null
       throw error
     }
   }

@@ -1,9 +1,10 @@
 // Parses what a query selects. Whatever is not understood is refused, because ignoring it would widen the query.
-import { refuseInput } from '../../base/errors.ts'
+import { refuseInput, withReason } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { parseCount, skipsUndecodable } from '../../client/options.ts'
-import { keyOfPageCursor } from '../../client/read/page.ts'
-import { boundRelations, type IndexBound, type IndexQuery } from '../../protocol/kv/indexes/query.ts'
+import { parseCursor } from '../../client/read/page.ts'
+import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
+import { boundRelations, checkBound, type IndexBound, type IndexQuery } from '../../protocol/kv/indexes/query.ts'
 import type { CollectionScope } from '../definition/collection-scope.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'
 import { isPlainObject, propertiesOf, toFieldValue } from '../definition/plain-values.ts'
@@ -21,6 +22,7 @@ export interface IndexSelection extends Omit<IndexQuery, 'op' | 'atRevision'> {
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function selectList({ scope, index }: QueryTarget, options: IndexFilter & ListOptions): IndexSelection {
+  if (!isPlainObject(options as unknown)) refuseInput('the query must be a plain object, and not a promise or a map')
   const { where = {}, bounds = {}, limit, reverse = false } = options
   const values = parseWhere(index, where)
   return {
@@ -47,18 +49,20 @@ export function selectPage(target: QueryTarget, options: IndexFilter & PagingOpt
   const selection = selectList(target, options)
   const text = options.cursor ?? ''
   if (text === '') return selection
-  const cursor = keyOfPageCursor(text) ?? refuseInput('the cursor is malformed; pass the `cursor` of the previous page')
-  return { ...selection, cursor }
+  return { ...selection, cursor: withReason('bad-cursor', () => parseCursor(text)) }
 }
 
 /** Asks for two records, because duplicates can be older than the index. */
 export function selectUnique(target: QueryTarget, where: UniqueValues): IndexSelection {
   const { index } = target
   if (!index.isUnique) refuseInput(`\`get\` needs a unique index; use \`page\` for ${describe(index)}`)
-  if (!isPlainObject(where)) refuseInput(`\`get\` takes an object with a value for each field of ${describe(index)}`)
+  if (!isPlainObject(where) || index.fields.some(({ name }) => !Object.keys(where).includes(name))) {
+    const example = index.fields.map(({ name }) => `${quote(name)}: value`).join(', ')
+    refuseInput(`the index ${quote(index.name)} needs a value for each field: write \`get({ ${example} })\``)
+  }
   const selection = selectList(target, { where, limit: 2 })
-  if (selection.values.length < index.fields.length || selection.values.includes(null))
-    refuseInput(`\`get\` needs a value other than null for each field of ${describe(index)}`)
+  if (selection.values.includes(null))
+    refuseInput(`\`get\` needs a value other than null for each field of ${describe(index)}`, { reason: 'bad-value' })
   return selection
 }
 
@@ -70,10 +74,15 @@ function parseWhere(index: ParsedIndex, where: unknown): IndexSelection['values'
   }
   return index.fields.slice(0, given.size).map(({ name }) => {
     if (!given.has(name)) refuseInput(`\`where\` cannot skip the field ${quote(name)} of ${describe(index)}`)
-    if (isPlainObject(given.get(name)))
-      refuseInput(`the value of ${quote(name)} cannot be an object; give a range in \`bounds\``)
-    return toFieldValue(given.get(name), `the value of ${quote(name)}`)
+    return withReason('bad-value', () => parseValue(name, given.get(name)))
   })
+}
+
+function parseValue(name: string, value: unknown): FieldValue {
+  const subject = `the value of ${quote(name)}`
+  if (value === undefined) refuseInput(`${subject} is undefined`)
+  if (isPlainObject(value)) refuseInput(`${subject} cannot be an object; ranges belong in \`bounds\` of a query`)
+  return toFieldValue(value, subject)
 }
 
 function parseBounds(index: ParsedIndex, position: number, bounds: unknown): IndexBound[] {
@@ -82,16 +91,21 @@ function parseBounds(index: ParsedIndex, position: number, bounds: unknown): Ind
       refuseInput(
         `\`bounds\` cannot name ${quote(name)}, but only the field after those of \`where\` in ${describe(index)}`
       )
-    return propertiesOf(relations, `the bounds of ${quote(name)}`).map(([given, value]) => ({
-      relation:
-        boundRelations.find(relation => relation === given) ??
-        refuseInput(`unknown bound ${quote(given)}; valid bounds: ${boundRelations.join(', ')}`),
-      value: toFieldValue(
-        value ?? refuseInput(`\`${given}\` of ${quote(name)} has no value; leave out a bound that does not apply`),
-        `\`${given}\` of ${quote(name)}`
-      )
-    }))
+    return propertiesOf(relations, `the bounds of ${quote(name)}`).map(([given, value]) => {
+      const relation =
+        boundRelations.find(each => each === given) ??
+        refuseInput(`unknown bound ${quote(given)}; valid bounds: ${boundRelations.join(', ')}`)
+      return withReason('bad-value', () => parseBound(name, relation, value))
+    })
   })
+}
+
+function parseBound(name: string, relation: IndexBound['relation'], value: unknown): IndexBound {
+  const subject = `\`${relation}\` of ${quote(name)}`
+  if (value === undefined) refuseInput(`${subject} is undefined; leave out a bound that does not apply`)
+  const bound = { relation, value: toFieldValue(value, subject) }
+  checkBound(bound, name)
+  return bound
 }
 
 function describe({ name, fields }: ParsedIndex): string {

@@ -1,11 +1,17 @@
 // Sends a query until its index can answer, and continues an answer that has ended early.
-import { hasCode, StrettoError } from '../../base/errors.ts'
+import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { closedError } from '../../client/connection/retry-policy.ts'
 import { recordSeenRevision } from '../../client/connection/seen-state.ts'
 import { PendingRead, type ReadRequirements } from '../../client/read/read-queue.ts'
 import { atRevisionOf, requirementsOf } from '../../client/request-options.ts'
-import { type IndexAnswer, type IndexResult, packIndexQuery, readIndexAnswer } from '../../protocol/kv/indexes/query.ts'
+import {
+  foreignCursorText,
+  type IndexAnswer,
+  type IndexResult,
+  packIndexQuery,
+  readIndexAnswer
+} from '../../protocol/kv/indexes/query.ts'
 import { readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import { pack } from '../../protocol/msgpack.ts'
 import { declarationOf, upgradeError } from '../definition/declaration.ts'
@@ -93,6 +99,7 @@ async function askUntilReady(target: QueryTarget, selection: IndexSelection, ter
         recordSeenRevision(context, revision)
         return { revision, count, cursor, observation, records: entries.map(entry => readEntry(entry)) }
       }
+      if (answer.kind === 'foreign-cursor') refuseInput(foreignCursorText, { reason: 'bad-cursor' })
       if (answer.kind === 'too-early') {
         const text = `the index ${quote(index.name)} is complete only from revision ${answer.readyRevision} on`
         throw new StrettoError('COMPACTED', `${text}, so it cannot be read at revision ${terms.atRevision}`)
@@ -103,9 +110,7 @@ async function askUntilReady(target: QueryTarget, selection: IndexSelection, ter
         progress = 'is not declared yet'
         // The answer says nothing about a declaration that was confirmed after the question.
         if (declaration.confirmation === confirmation) declaration.confirmation = null
-        await waitFor(context, terms, isWanted =>
-          scope.declare(index, { isWanted, deadline: terms.deadline, patienceMs: Infinity })
-        )
+        await waitFor(context, terms, isWanted => scope.declare(index, isWanted))
       }
       await pause(context, terms, backoffMs(pauses))
     }

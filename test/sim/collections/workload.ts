@@ -151,9 +151,7 @@ class CollectionWorkload implements Workload {
 
   async readFinalState(recovered: readonly SimNode[]): Promise<void> {
     const [context, caller] = [this.#context, this.#inspector]
-    const { store, cluster } = context
-    // A member that stays away holds back the machine version, and live queries wait for that without a limit.
-    if (store.indexes.all.length === 0 && recovered.length < cluster.nodes.length) this.#liveQueries.close()
+    const { store } = context
     await context.until(caller, 'all calls have ended', () => this.#runningLoops === 0)
     await context.until(caller, 'all builds and drops have ended', () => store.indexes.unfinished === undefined)
     const db = context.connect(caller, 'root')

@@ -5,11 +5,14 @@
 //   rebuild   [24, id]                                 answers [id of the index that replaces it, true]
 //
 // A write that a unique index refuses is BAD_REQUEST with the answer [`notUnique`, name of a field, ...].
+// A write beyond the limits of entries is TOO_LARGE with the answer [`oversizedRecord`] or [`tooManyEntries`].
 import type { MsgpackValue } from '../../msgpack.ts'
 
 export const indexCommandOp = { declareIndex: 22, dropIndex: 23, rebuildIndex: 24 } as const
 export const indexVersion = 5
 export const notUnique = 1
+export const oversizedRecord = 2
+export const tooManyEntries = 3
 
 /** This much work adds about a hundred small records, in a millisecond or two. */
 export const stepWorkDefault = 1_024

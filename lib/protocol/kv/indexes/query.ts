@@ -5,10 +5,12 @@
 //              cursor | null, [[key, value | null], ...], observation | null]; flags: 1 = reverse, 2 = count only
 //   answer    [0, revision, count, cursor | null, observation, entry, ...]
 //             [1] undeclared · [2, keys visited] building · [3, first complete revision] too early
+//             [4] the cursor belongs to another index
 //
 // An observation describes the entries that a query has covered. A transaction that compares it (`../commands.ts`)
 // learns whether they are unchanged, and a watch (`../watches.ts`) follows them.
 import { isBytes } from '../../../base/bytes.ts'
+import { refuseInput } from '../../../base/errors.ts'
 import type { MsgpackValue } from '../../msgpack.ts'
 import { malformedError, readBounds, readBytesOrNull, readKey, readList, readNumber } from '../fields.ts'
 import { type FieldValue, readFieldValue } from './definition.ts'
@@ -16,17 +18,30 @@ import { type FieldValue, readFieldValue } from './definition.ts'
 export const indexQueryOp = 10
 /** In the order of their numbers, from 0. */
 export const boundRelations = ['gt', 'gte', 'lt', 'lte', 'startsWith'] as const
-const answerKinds = ['result', 'undeclared', 'building', 'too-early'] as const
+const answerKinds = ['result', 'undeclared', 'building', 'too-early', 'foreign-cursor'] as const
 const queryFlag = { reverse: 1, countOnly: 2 } as const
 
 /** An answer ends early, with a cursor, after this many records, or once they have this many bytes. */
 export const answerRecordsMax = 10_000
 export const answerRecordBytesMax = 4_194_304
 
+/** Strings of at least this length are stored as their beginning and a hash, so they cannot be bounds. */
+export const longStringBytes = 512
+
+export const foreignCursorText = 'the cursor does not belong to this index; begin again with the first page'
+
 /** A bound compares values, whatever the direction of its field, and selects only values of its own type. */
 export interface IndexBound {
   readonly relation: (typeof boundRelations)[number]
   readonly value: FieldValue
+}
+
+/** `name` is that of the field. @throws StrettoError BAD_REQUEST */
+export function checkBound({ relation, value }: IndexBound, name: string): void {
+  if (value === null) refuseInput(`a bound of '${name}' cannot be null`)
+  if (isBytes(value) && value.length >= longStringBytes)
+    refuseInput(`a bound of '${name}' must be shorter than ${longStringBytes} bytes`)
+  if (relation === 'startsWith' && !isBytes(value)) refuseInput(`\`startsWith\` of '${name}' must be a string`)
 }
 
 /** A write of a transaction that is not committed yet. */
@@ -75,6 +90,7 @@ export interface IndexResult {
 export type IndexAnswer =
   | IndexResult
   | { readonly kind: 'undeclared' }
+  | { readonly kind: 'foreign-cursor' }
   | { readonly kind: 'building'; readonly visitedKeys: number }
   | { readonly kind: 'too-early'; readonly readyRevision: number }
 
@@ -127,6 +143,7 @@ export function packIndexAnswer(answer: IndexAnswer): MsgpackValue {
     case 'result':
       return [kind, answer.revision, answer.count, answer.cursor, answer.observation, ...answer.entries]
     case 'undeclared':
+    case 'foreign-cursor':
       return [kind]
     case 'building':
       return [kind, answer.visitedKeys]
@@ -140,7 +157,7 @@ export function readIndexAnswer(value: MsgpackValue | undefined): IndexAnswer {
   const fault = 'the answer of an index is malformed'
   const [packedKind, first, count, cursor, observation, ...entries] = readList(value, fault)
   const kind = answerKinds[readNumber(packedKind, 'a kind of answer', 0)]
-  if (kind === 'undeclared') return { kind }
+  if (kind === 'undeclared' || kind === 'foreign-cursor') return { kind }
   const number = readNumber(first, 'a number', 0)
   if (kind === 'building') return { kind, visitedKeys: number }
   if (kind === 'too-early') return { kind, readyRevision: number }

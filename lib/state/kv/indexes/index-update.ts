@@ -2,7 +2,7 @@
 //
 // The old entries of a record follow from its old value, and the new ones from its new value. Only those that differ
 // are written. Nothing here changes the state, because a command whose read fails is executed again.
-import { notUnique } from '../../../protocol/kv/indexes/commands.ts'
+import { notUnique, oversizedRecord, tooManyEntries } from '../../../protocol/kv/indexes/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { CommandRefused, formatStoredKey } from '../commands/command-refused.ts'
 import type { SizeChange } from '../quotas/overdraft.ts'
@@ -76,7 +76,7 @@ export class IndexUpdate {
       const after = newRecord === null ? noEntries : index.rule.entriesOf(key, newRecord)
       const stored = previous !== null && index.contains(previous) ? before : noEntries
       if (after.isOversized)
-        this.refusal ??= new CommandRefused('TOO_LARGE', null, `not applied: ${oversizedText(index, key)}`)
+        this.refusal ??= new CommandRefused('TOO_LARGE', [oversizedRecord], `not applied: ${oversizedText(index, key)}`)
       this.#move(index, key, { stored, before, after })
       this.writtenSizes.push({ key, before: stored.bytes, after: after.bytes })
     }
@@ -173,7 +173,7 @@ export function tooManyEntriesRefusal(): CommandRefused {
   const limits = `${commandEntriesMax} index entries, or ${commandEntryBytesMax} bytes of them`
   return new CommandRefused(
     'TOO_LARGE',
-    null,
+    [tooManyEntries],
     `not applied: it would change more than ${limits}; change fewer records at once`
   )
 }

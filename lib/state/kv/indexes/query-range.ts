@@ -1,12 +1,12 @@
 // Turns the values, bounds and cursor of a query into a range of positions. A position is the term of an entry,
 // followed by the key of its record without the namespace.
 import { refuseInput } from '../../../base/errors.ts'
-import type { IndexBound, IndexQuery } from '../../../protocol/kv/indexes/query.ts'
+import { checkBound, type IndexBound, type IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { DeclaredIndex } from './declared-index.ts'
 import { type BoundedRange, boundedRangeOf } from './hidden-keys.ts'
 import { type RuleField, toScalar } from './index-rule.ts'
-import { afterAllTerms, encodePart, encodePartPrefix, longStringBytes } from './term.ts'
+import { afterAllTerms, encodePart, encodePartPrefix } from './term.ts'
 
 /** Each part of the query can only narrow the range. @throws StrettoError BAD_REQUEST */
 export function rangeOfQuery({ rule: { fields }, cursorPrefix }: DeclaredIndex, query: IndexQuery): BoundedRange {
@@ -20,22 +20,15 @@ export function rangeOfQuery({ rule: { fields }, cursorPrefix }: DeclaredIndex, 
   let range = prefix === '' ? { from: '', to: afterAllTerms } : boundedRangeOf(prefix)
   for (const bound of bounds) range = narrowed(range, rangeOfBound(prefix, bound, fields[values.length]!))
   if (query.cursor === null) return range
-  const cursor = keyText(query.cursor)
-  if (!cursor.startsWith(cursorPrefix)) refuseInput('the cursor does not belong to this index')
-  const last = cursor.slice(cursorPrefix.length)
+  const last = keyText(query.cursor).slice(cursorPrefix.length)
   return narrowed(range, reverse ? { from: '', to: last } : { from: `${last}\0`, to: afterAllTerms })
 }
 
 function rangeOfBound(prefix: string, bound: IndexBound, field: RuleField): BoundedRange {
   const { relation } = bound
   const value = toScalar(bound.value)
-  if (value === null) refuseInput(`a bound of '${field.name}' cannot be null`)
-  if (typeof value === 'string' && value.length >= longStringBytes)
-    refuseInput(`a bound of '${field.name}' must be shorter than ${longStringBytes} bytes`)
-  if (relation === 'startsWith') {
-    if (typeof value !== 'string') refuseInput(`\`startsWith\` of '${field.name}' must be a string`)
-    return boundedRangeOf(prefix + encodePartPrefix(value, field))
-  }
+  checkBound(bound, field.name)
+  if (relation === 'startsWith') return boundedRangeOf(prefix + encodePartPrefix(value as string, field))
   const part = encodePart(value, field)
   const equal = boundedRangeOf(prefix + part)
   const sameType = boundedRangeOf(prefix + part[0]!)

@@ -9,12 +9,11 @@
 // All bits of a descending part are inverted. Strings in this file have one character for each byte.
 import { createHash } from 'node:crypto'
 import type { IndexField } from '../../../protocol/kv/indexes/definition.ts'
+import { longStringBytes } from '../../../protocol/kv/indexes/query.ts'
 import type { JsonScalar } from './json-document.ts'
 
 export type FieldOrder = Pick<IndexField, 'isDescending' | 'ignoresCase'>
 
-/** Strings of at least this length are stored as their beginning and a hash. */
-export const longStringBytes = 512
 /** No term begins with this byte or a higher one. */
 export const afterAllTerms = '\xff'
 

@@ -56,7 +56,7 @@ export function answerIndexQuery(parts: ScanParts, query: IndexQuery, done: Done
   })
 }
 
-/** Returns the answer itself if the index is not complete at the revision. */
+/** Returns the answer itself if no search is possible. */
 function beginSearch(parts: ScanParts, query: IndexQuery): IndexSearch | IndexAnswer {
   const { table } = parts
   table.checkRevision(query.atRevision)
@@ -66,6 +66,7 @@ function beginSearch(parts: ScanParts, query: IndexQuery): IndexSearch | IndexAn
   if (index.state === 'invalid') throw invalidIndexError(index)
   if (index.state === 'building') return { kind: 'building', visitedKeys: index.visitedKeys }
   if (revision < index.readyRevision) return { kind: 'too-early', readyRevision: index.readyRevision }
+  if (query.cursor !== null && !keyText(query.cursor).startsWith(index.cursorPrefix)) return { kind: 'foreign-cursor' }
   return new IndexSearch(new RevisionReader(parts, revision), index, query)
 }
 

@@ -191,12 +191,12 @@ t.test('an invalid query is refused', async t => {
   const byName = definitionOf('t/*/', ['name'])
   await harness.run(declaration(byTag, 't/1/'), declaration(byName, 't/1/'), putJson('t/1/a', {}), putJson('t/1/b', {}))
   const { cursor } = await harness.result(indexQuery(byName, 't/1/', { limit: 1 }))
+  t.same(await harness.answer(withTag(1, { cursor })), { kind: 'foreign-cursor' })
   const bounded = (...bounds: IndexQuery['bounds']) => indexQuery(byName, 't/1/', { bounds })
   const invalid: [RegExp, IndexQuery][] = [
     [/more fields/, withTag(1, { values: [1, 2] })],
     [/more fields/, withTag(1, { bounds: [{ relation: 'gt', value: 1 }] })],
     [/one value for 'tags'/, withTag(1, { values: [] })],
-    [/cursor/, withTag(1, { cursor })],
     [/does not match/, withTag(1, { namespace: bytes('t/') })],
     [/cannot be null/, bounded({ relation: 'gt', value: null })],
     [/shorter than 512/, bounded({ relation: 'gt', value: new Uint8Array(512) })],
