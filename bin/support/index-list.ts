@@ -119,8 +119,7 @@ function jsonOfIndex(index: ListedIndex, totalKeys: number | null): object {
     fields: index.fields.map(jsonOfField),
     unique: index.isUnique,
     only: index.conditions.map(({ field, values }) => ({ ...jsonOfField(field), values: values.map(plainValue) })),
-    state,
-    declaredRevision
+    state
   }
   if (!index.hasFigures) return described
   return {
@@ -130,6 +129,7 @@ function jsonOfIndex(index: ListedIndex, totalKeys: number | null): object {
     bytes,
     duplicates,
     oversized,
+    declaredRevision,
     unusedMs,
     inUse: isIndexInUse(index)
   }
