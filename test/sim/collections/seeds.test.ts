@@ -32,7 +32,7 @@ const rarerFeatures = [
   'query meets duplicates',
   'query meets oversized',
   'transaction conflicts',
-  'call fails with TOO_LARGE',
+  'call fails with oversized-record',
   'call fails with QUOTA_EXCEEDED',
   'call fails with an older release',
   'index after an upgrade',
