@@ -5,7 +5,8 @@ export {
   type CollectionMembers,
   type CreateCollection,
   createCollection,
-  type JsonOf
+  type JsonOf,
+  jsonOf
 } from './create-collection.ts'
 export type { PlainValue } from './definition/field-types.ts'
 export type { CollectionOptions, FieldOptions, IndexOptions } from './definition/index-options.ts'

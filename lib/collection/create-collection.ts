@@ -38,8 +38,18 @@ type IndexesByName<V, Indexes, Unique> = {
     : CollectionIndex<V, FilterOf<V, FieldsOf<Indexes[Name & keyof Indexes]>>>
 }
 
-/** Write `'json' as JsonOf<Ticket>` in place of a schema to type records and queries without validating them. */
+/** The encoding `json` with the type of its records. */
 export type JsonOf<V> = 'json' & { readonly '~record'?: V }
+
+/**
+ * Replaces a schema in `createCollection`, so that the compiler checks records and queries. It validates nothing.
+ *
+ * @example
+ * const notes = createCollection(db, 'notes/', jsonOf<{ title: string }>(), { indexes: { title: ['title'] } })
+ */
+export function jsonOf<V>(): JsonOf<V> {
+  return 'json'
+}
 
 /** A client, or a namespace of one, with any encoding of values. */
 type CollectionHome = Pick<Store<unknown>, 'sub'>

@@ -2,7 +2,7 @@
 
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { createCollection } from '../../lib/collection/collection.ts'
+import { createCollection, jsonOf } from '../../lib/collection/collection.ts'
 import { collectionTest, errorOf, keysOf } from '../helpers/sim/sim-collections.ts'
 
 const options = { indexes: { state: ['state', 'n'] }, unique: { code: ['shop', 'code'] } } as const
@@ -78,7 +78,7 @@ collectionTest(t, 'the reason tells the input of a visitor from a mistake of the
 })
 
 collectionTest(t, 'each limit of entries has its reason', async (t, { db }) => {
-  const items = createCollection(db, 'r/', 'json', { indexes: { tag: ['tags[]'] } })
+  const items = createCollection(db, 'r/', jsonOf<{ tags: number[] }>(), { indexes: { tag: ['tags[]'] } })
   const tagged = (length: number) => ({ tags: Array.from({ length }, (_, at) => at) })
   await items.by.tag.count({ where: { tags: 0 } })
   await t.rejects(items.put('a', tagged(257)), { code: 'TOO_LARGE', reason: 'oversized-record', fields: undefined })

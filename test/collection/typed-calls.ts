@@ -1,6 +1,6 @@
 // Calls that the compiler accepts. `types.test.ts` compiles this file with mistakes added, and nothing runs it.
 import * as v from 'valibot'
-import { type Collection, createCollection, type JsonOf } from '../../lib/collection/collection.ts'
+import { type Collection, createCollection, jsonOf } from '../../lib/collection/collection.ts'
 import type { Client, Store } from '../../lib/index.ts'
 
 declare const db: Client
@@ -72,6 +72,6 @@ interface Tree {
 const trees = createCollection<Tree>(db, 'trees/', 'json', { unique: { name: ['parent.name', 'name'] } })
 export const tree: Tree | undefined = (await trees.by['name']!.get({ 'parent.name': 'a', name: 'b' }))?.value
 
-const plain = createCollection(db, 'p/', 'json' as JsonOf<Ticket>, { unique: { id: ['id'] } })
+const plain = createCollection(db, 'p/', jsonOf<Ticket>(), { unique: { id: ['id'] } })
 export const plainStore: Store<Ticket, Ticket, never> = plain
 export const plainTicket: Ticket | undefined = (await plain.by.id.get({ id: 'a' }))?.value

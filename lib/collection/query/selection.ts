@@ -22,8 +22,8 @@ export interface IndexSelection extends Omit<IndexQuery, 'op' | 'atRevision'> {
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function selectList({ scope, index }: QueryTarget, options: IndexFilter & ListOptions): IndexSelection {
-  if (!isPlainObject(options as unknown)) refuseInput('the query must be a plain object, and not a promise or a map')
   const { where = {}, bounds = {}, limit, reverse = false } = options
+  if (!isPlainObject(options)) refuseInput('the query must be a plain object, and not a promise or a map')
   const values = parseWhere(index, where)
   return {
     definition: index.definition,
