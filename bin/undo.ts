@@ -6,13 +6,10 @@ import type { ObjectStore } from '../lib/backup/stores/object-store.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/client.ts'
-import { endOfPrefix, type Key } from '../lib/client/encoding.ts'
 import { isCompacted } from '../lib/client/watch/key-changes.ts'
 import { jsonOfBytes } from '../lib/node/json-entry.ts'
 import { ttlMsMin } from '../lib/protocol/kv/commands.ts'
-import type { KeyRange } from '../lib/protocol/kv/fields.ts'
 import { keyText } from '../lib/protocol/kv/key-text.ts'
-import { keyAfter } from '../lib/protocol/kv/watches.ts'
 import { entriesInHistory } from '../lib/undo/history-entries.ts'
 import { PutBack, type PutBackOutcome } from '../lib/undo/put-back.ts'
 import { type UndoWritesTerms, undoWrites } from '../lib/undo/writes/undo-writes.ts'
@@ -20,16 +17,19 @@ import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from './suppo
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { warnOfErasedValues } from './support/erasure-warning.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
-import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from './support/key-options.ts'
+import { addRangeOptions } from './support/key-options.ts'
 import { readMoment } from './support/moment.ts'
 import { runOffline } from './support/offline-options.ts'
 import { formatKey, outputOf, printJson, printLine, printValue } from './support/print.ts'
-import { keptSummary, printUndo } from './support/print-undo.ts'
+import { differenceSummary, printUndo } from './support/print-undo.ts'
 import { createProgress } from './support/progress.ts'
 import { restoreProgress } from './support/restore-progress.ts'
+import { readRevisionList } from './support/revision-list.ts'
+import { checkUndoKeys, readUndoKeys, type UndoKeyOptions } from './support/undo-keys.ts'
 
-interface UndoOptions extends ClientOptions, RangeOptions, BackupKeyOptions {
+interface UndoOptions extends ClientOptions, UndoKeyOptions, BackupKeyOptions {
   readonly revision?: string
+  readonly revisions?: string
   readonly at?: string
   readonly writes?: boolean
   readonly until?: string
@@ -57,6 +57,9 @@ export function undo(command: Command): void {
     .option('--revision <n>', 'the revision of the mistake, as printed by del or history')
     .option('--at <time>', 'instead of --revision: the last revision before the mistake, or with --from a time')
     .option('--until <time>', 'with --writes and --at: the last revision or time to take back (default: now)')
+    .option('--revisions <file>', 'with --writes: take back only the revisions in this file, or - for standard input')
+    .option('--subtract <key>', 'with --writes: subtract the changes from this total, and keep later ones', collect)
+    .option('--leave <key>', 'with --writes: leave this key as it is, such as a counter of ids', collect)
     .option('--paged', 'with --writes: take back a very large transaction in several steps (default: keep it)')
     .option('--all-counters', 'with --writes: also set back counters whose ids may be in use (default: keep them)')
     .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
@@ -71,23 +74,29 @@ export function undo(command: Command): void {
     `
 Without --writes, existing keys are never changed, and keys that were created again since do not return.
 With --writes, a transaction is taken back with all its keys, unless a later write that stays has changed one of them.
-Completed jobs and locks never return.`
+--subtract and --leave can be repeated, and take a prefix if it ends with / or is followed by *.
+A tuple key can be given as the command prints it. Completed jobs and locks never return.`
   )
   command.action(runUndo)
 }
 
+function collect(value: string, earlier: readonly string[] = []): string[] {
+  return [...earlier, value]
+}
+
 async function runUndo(text: string, options: UndoOptions): Promise<void> {
-  const range = keyRangeOf(keyOf(text, options), options)
-  const limit = limitOf(options)
+  checkUndoKeys(text, options)
   const ttlMs = parseDuration(options.ttl)
   if (ttlMs !== undefined && ttlMs < ttlMsMin) throw new UsageError('--ttl must be at least 1s')
-  if (options.writes === true) return runUndoWrites(range, limit, ttlMs, options)
-  if (options.until !== undefined) throw new UsageError('--until requires --writes')
-  if (options.paged === true) throw new UsageError('--paged requires --writes')
-  if (options.allCounters === true) throw new UsageError('--all-counters requires --writes')
+  if (options.writes === true) return runUndoWrites(text, ttlMs, options)
+  const { until, revisions, subtract, leave, paged, allCounters } = options
+  for (const [flag, value] of Object.entries({ until, revisions, subtract, leave, paged, 'all-counters': allCounters }))
+    if (value !== undefined) throw new UsageError(`--${flag} requires --writes`)
+  const limit = limitOf(options)
   const { from, yes: writes = false, allJobs = false } = options
   const deletion = options.revision === undefined ? null : limit.revision! + 1
   await useClient(options, async db => {
+    const { range } = await readUndoKeys(db, text, options, limit.revision)
     /** Calls `use` with the entries at a moment, and with its revision. */
     const withEntries = async <T>(
       moment: RestoreLimit,
@@ -110,24 +119,24 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
   })
 }
 
-async function runUndoWrites(
-  range: KeyRange,
-  start: RestoreLimit,
-  ttlMs: number | undefined,
-  options: UndoOptions
-): Promise<void> {
+async function runUndoWrites(text: string, ttlMs: number | undefined, options: UndoOptions): Promise<void> {
   if (options.allJobs === true)
-    throw new UsageError('--all-jobs and --writes cannot be used together: --writes brings no job back')
-  const { after, until } = await selectedRevisions(start, options)
+    throw new UsageError('--all-jobs and --writes cannot be used together: --writes brings back no job that has run')
+  const { after, until, revisions } = await selectedRevisions(options)
+  const output = outputOf(options)
   const isPreview = options.yes !== true
   const bar = await createProgress(progressLinesMax)
   await useClient(options, async db => {
+    const { range, namedKeys } = await readUndoKeys(db, text, options, after)
     let hasBegun = false
     const result = await undoWrites(db, {
       from: keyText(range.from),
       to: range.to === null ? null : keyText(range.to),
       after,
       until,
+      revisions,
+      namedKeys,
+      holdsValues: isPreview && output === 'json',
       isPreview,
       isPaged: options.paged,
       allCounters: options.allCounters,
@@ -144,26 +153,36 @@ async function runUndoWrites(
         throw hasBegun ? withAdvice(error, 'the undo is incomplete: run the same command again to continue') : error
       })
       .finally(bar.stop)
-    const { undone, alreadyUndone, internal, kept } = result.report
-    if (undone + alreadyUndone + internal + kept.length === 0)
+    if (result.report.decisions.size === 0)
       throw new CommandError(
         exitCode.notFound,
         `no such key was changed after revision ${after} and up to revision ${result.until}`
       )
     if (options.from !== undefined && isPreview) await warnOfErasedValues(db, range, after)
-    printUndo({ ...result, after, isPreview }, outputOf(options))
-    if (kept.length > 0 && !isPreview) throw new CommandError(exitCode.failed, keptSummary(result.report))
-    if (kept.length > 0) note(keptSummary(result.report))
+    await printUndo({ ...result, after, isPreview, namedKeys, now: Date.now() }, output)
+    const differences = differenceSummary(result.report)
+    if (differences !== '' && !isPreview) throw new CommandError(exitCode.failed, differences)
+    if (differences !== '') note(differences)
     const end = until === undefined ? `--until ${result.until} ` : ''
     if (isPreview) note(`nothing was changed: add ${end}--yes to take these transactions back`)
   })
 }
 
-/** Finds the revisions between which `--writes` selects. Only a replay of the backup gives the revision of a time. */
+/** Finds the revisions that `--writes` selects. A list needs no span, but may keep that of its preview. */
 async function selectedRevisions(
-  start: RestoreLimit,
   options: UndoOptions
-): Promise<Pick<UndoWritesTerms, 'after' | 'until'>> {
+): Promise<Pick<UndoWritesTerms, 'after' | 'until' | 'revisions'>> {
+  if (options.revisions === undefined) return selectedSpan(options)
+  const list = await readRevisionList(options.revisions)
+  const listed = { after: list[0]! - 1, until: list.at(-1)! }
+  const hasSpan = (options.revision ?? options.at ?? options.until) !== undefined
+  const { after, until = Math.max(after, listed.until) } = hasSpan ? await selectedSpan(options) : listed
+  return { after, until, revisions: new Set(list) }
+}
+
+/** Only a replay of the backup gives the revision of a time. */
+async function selectedSpan(options: UndoOptions): Promise<Pick<UndoWritesTerms, 'after' | 'until'>> {
+  const start = limitOf(options)
   if (options.revision !== undefined) {
     if (options.until !== undefined) throw new UsageError('--until requires --at: --revision selects one transaction')
     return { after: start.revision!, until: start.revision! + 1 }
@@ -208,13 +227,6 @@ function withAdvice(error: unknown, advice: string): CommandError {
 
 function note(line: string): void {
   process.stderr.write(`${line}\n`)
-}
-
-function keyRangeOf(key: Key, options: RangeOptions): KeyRange {
-  const bounds = rangeOf(key, options)
-  const from = Buffer.from(key)
-  if (bounds === null) return { from, to: keyAfter(from) }
-  return { from, to: 'prefix' in bounds ? endOfPrefix(from) : Buffer.from(bounds.to) }
 }
 
 /** The last moment before the mistake. */

@@ -1,115 +1,142 @@
-// Prints the result of `stretto undo --writes`, or its preview.
-import { jsonOfBytes } from '../../lib/node/json-entry.ts'
+// Prints the result of `stretto undo --writes`, or its preview. Only the list of changes is ever shortened.
+import { tupleKeyText } from '../../lib/console/keys/tuple-key-text.ts'
+import { textOfBytes } from '../../lib/node/json-entry.ts'
 import { keyBytes } from '../../lib/protocol/kv/key-text.ts'
-import type { KeptTransaction } from '../../lib/undo/writes/undo-batch.ts'
+import { isOverdue, partsOfJobKey } from '../../lib/queue/bulk/job-changes.ts'
+import { namesKey } from '../../lib/undo/writes/numbers.ts'
 import type { UndoReport } from '../../lib/undo/writes/undo-report.ts'
-import type { UndoWritesResult } from '../../lib/undo/writes/undo-writes.ts'
-import { formatBytes, formatKey, type Output, printJson, printLine, printValue } from './print.ts'
-
-interface PrintedUndo extends UndoWritesResult {
-  readonly after: number
-  readonly isPreview: boolean
-}
+import { isDifference, type KeptTransaction, type UntouchedJob } from '../../lib/undo/writes/undo-rule.ts'
+import { formatBytes, formatText, type Output, printLine, printValue, quotedForShell } from './print.ts'
+import { type PrintedUndo, printUndoJson } from './undo-json.ts'
 
 const linesShown = 20
 const valueCharactersShown = 60
 
-export function printUndo(undo: PrintedUndo, output: Output): void {
-  if (output === 'json') printJson(jsonOf(undo))
+const keptExplanations: Readonly<Record<KeptTransaction['reason'], string>> = {
+  conflict: 'a later write that stays has changed the same key',
+  notSubtractable: 'a key of --subtract is not an integer that still contains the change (name it with --leave)',
+  counterInUse:
+    'a write that stays may use an id from a counter (if none does, select its key alone or add --all-counters)',
+  counterSetBack:
+    'records would return without their counter (also select the undo of the counter, or add --all-counters)',
+  unknownTtl: 'the history does not have the ttl of a key (add --from URL, or --ttl)',
+  index: 'an index refuses an earlier value (remove the cause and run the command again)',
+  quota: 'a quota has no room for an earlier value (raise it and run the command again)',
+  tooLarge: 'the undo does not fit into one transaction (add --paged)'
+}
+
+const jobExplanations: Readonly<Record<UntouchedJob['reason'], string>> = {
+  ran: 'it has run',
+  removed: 'a later write has removed it',
+  changed: 'its id was added or changed again',
+  schedule: 'the application may rely on this schedule, so declare it again or remove it yourself',
+  incomplete: 'it was changed during its run, or deleted in pages'
+}
+
+export async function printUndo(undo: PrintedUndo, output: Output): Promise<void> {
+  if (output === 'json') await printUndoJson(undo)
   else if (output === 'value') printValue(undo.report.undone)
   else printText(undo)
-  for (const note of notesOf(undo)) process.stderr.write(`${note}\n`)
+  const differences = output === 'value' ? differenceLines(undo.report) : []
+  for (const note of [...differences, ...notesOf(undo)]) process.stderr.write(`${note}\n`)
 }
 
-/** Says how many transactions are kept for each reason; empty if none is. */
-export function keptSummary({ kept }: UndoReport): string {
-  const explanations: Record<KeptTransaction['reason'], string> = {
-    conflict: 'a later write that stays has changed the same key',
-    counterInUse:
-      'a later write that stays may use an id from a counter (if none does, select its key alone or add --all-counters)',
-    counterSetBack:
-      'records would return without their counter (also select the undo of the counter, or add --all-counters)',
-    unknownTtl: 'the history does not have the ttl of a key (add --from URL, or --ttl)',
-    index: 'an index refuses an earlier value (remove the cause and run the command again)',
-    tooLarge: 'the undo does not fit into one transaction (add --paged)'
+/** Says why the keys are not as if the transactions had never been made; empty if they are. */
+export function differenceSummary({ kept, untouchedJobs }: UndoReport): string {
+  const parts = Object.entries(keptExplanations).flatMap(([reason, explanation]) => {
+    const { length } = kept.filter(each => each.reason === reason)
+    return length === 0 ? [] : `${counted(length, 'transaction')} cannot be taken back, because ${explanation}`
+  })
+  const number = kept.find(({ isNumber }) => isNumber === true)
+  if (number !== undefined) {
+    const shown = shownKey(number.key)
+    const key = /^[\w/.:-]+$/.test(shown) ? shown : quotedForShell(shown)
+    parts.push(`add --subtract ${key} if that number is a total, or --leave ${key} if it issues ids`)
   }
-  return Object.entries(explanations)
-    .flatMap(([reason, explanation]) => {
-      const { length } = kept.filter(each => each.reason === reason)
-      return length === 0 ? [] : `${counted(length, 'transaction')} cannot be taken back, because ${explanation}`
-    })
-    .join('; ')
+  const { length } = untouchedJobs.filter(isDifference)
+  if (length > 0) parts.push(`the change of ${counted(length, 'job')} cannot be taken back`)
+  return parts.join('; ')
 }
 
-function jsonOf({ report, after, until, isPreview }: PrintedUndo): object {
-  const { undone, alreadyUndone, internal, removedJobs, untouchedJobs, keys } = report
-  const keyField = (key: string): object => jsonOfBytes('key', keyBytes(key))
-  return {
-    written: !isPreview,
-    at: after,
-    until,
-    transactions: undone,
-    keys: keys.size,
-    alreadyUndone,
-    internal,
-    expired: expiredKeys(report),
-    removedJobs,
-    untouchedJobs,
-    first: [...keys]
-      .slice(0, linesShown)
-      .map(([key, value]) => ({ ...keyField(key), action: typeof value === 'string' ? 'delete' : 'put' })),
-    counters: [...report.counters].map(keyField),
-    kept: report.kept.map(({ key, isPartial, ...rest }) => ({ ...rest, ...keyField(key), partial: isPartial }))
-  }
-}
-
-function printText({ report, after, until, isPreview }: PrintedUndo): void {
-  const { keys, kept, undone, removedJobs } = report
-  for (const [key, value] of [...keys].slice(0, linesShown))
-    printLine(typeof value === 'string' ? `delete  ${shownKey(key)}` : `put     ${shownKey(key)}  ${shownValue(value)}`)
-  if (keys.size > linesShown) printLine(`and ${counted(keys.size - linesShown, 'more key')}`)
-  for (const each of kept.slice(0, linesShown)) printLine(keptLine(each))
-  if (kept.length > linesShown) printLine(`and ${kept.length - linesShown} more: -o json lists all kept transactions`)
-  const jobs = removedJobs === 0 ? '' : ` and ${counted(removedJobs, 'waiting job')}`
+function printText({ report, after, until, isPreview, now }: PrintedUndo): void {
+  const { keys, undone, removedJobs, returnedJobs, leftKeys } = report
+  printFirst([...keys], 'key', ([key, value]) =>
+    typeof value === 'string' ? `delete  ${shownKey(key)}` : `put     ${shownKey(key)}  ${shownValue(value)}`
+  )
+  printFirst([...leftKeys], 'key', key => `leave   ${shownKey(key)}`)
+  printFirst(removedJobs, 'job', key => `remove  ${shownJob(key)}`)
+  for (const { key, job } of returnedJobs) if (isOverdue(job, now)) printLine(`return  ${shownJob(key)}: overdue`)
+  const delayed = returnedJobs.filter(({ job }) => !isOverdue(job, now))
+  printFirst(delayed, 'job', ({ key }) => `return  ${shownJob(key)}`)
+  for (const line of differenceLines(report)) printLine(line)
+  const jobCount = removedJobs.length + returnedJobs.length
+  const jobs = jobCount === 0 ? '' : ` and ${counted(jobCount, 'waiting job')}`
   const what = `${counted(undone, 'transaction')} with ${counted(keys.size, 'key')}${jobs}`
   printLine(`revisions ${after + 1} to ${until}: ${what} ${isPreview ? 'would be taken back' : 'taken back'}`)
 }
 
+function printFirst<Item>(items: readonly Item[], noun: string, lineOf: (item: Item) => string): void {
+  for (const item of items.slice(0, linesShown)) printLine(lineOf(item))
+  const rest = items.length - linesShown
+  if (rest > 0) printLine(`and ${counted(rest, `more ${noun}`)}: -o json lists all`)
+}
+
+function differenceLines({ untouchedJobs, kept }: UndoReport): string[] {
+  const jobs = untouchedJobs.map(({ key, reason }) => `skip    ${shownJob(key)}: ${jobExplanations[reason]}`)
+  return [...jobs, ...kept.map(keptLine)]
+}
+
 function keptLine({ revision, reason, key, changedAt, refusal, isPartial }: KeptTransaction): string {
+  const shown = shownKey(key)
   const reasons = {
-    conflict: `${shownKey(key)} was changed again at revision ${changedAt}`,
-    counterInUse: `${shownKey(key)} may have issued an id that revision ${changedAt} uses`,
-    counterSetBack: `the counter ${shownKey(key)} was set back at revision ${changedAt}`,
-    unknownTtl: `the earlier ttl of ${shownKey(key)} is unknown`,
+    conflict: `${shown} was changed again at revision ${changedAt}`,
+    notSubtractable:
+      changedAt === undefined
+        ? `a value of ${shown} is not a safe integer`
+        : `${shown} was deleted or replaced at revision ${changedAt}`,
+    counterInUse: `${shown} may have issued an id that revision ${changedAt} uses`,
+    counterSetBack: `the counter ${shown} was set back at revision ${changedAt}`,
+    unknownTtl: `the earlier ttl of ${shown} is unknown`,
     index: refusal,
-    tooLarge: `the undo of ${shownKey(key)} and its other keys does not fit into one transaction`
+    quota: refusal,
+    tooLarge: `the undo of ${shown} and its other keys does not fit into one transaction`
   }
   return `keep    ${isPartial ? 'the rest of ' : ''}revision ${revision}: ${reasons[reason]}`
 }
 
-function notesOf({ report, until, isRepeated }: PrintedUndo): string[] {
-  const { alreadyUndone, internal, untouchedJobs, counters } = report
-  const expired = expiredKeys(report)
+function notesOf({ report, until, isRepeated, namedKeys, now }: PrintedUndo): string[] {
+  const { alreadyUndone, internal, counters, expiredKeys } = report
   const [counter] = counters
   const others = counters.size > 1 ? ` (as do ${counters.size - 1} more, which -o json lists)` : ''
+  const overdue = report.returnedJobs.filter(({ job }) => isOverdue(job, now)).length
+  const writes = [...report.decisions.keys()].flatMap(transaction => transaction.writes)
+  const unused = namedKeys.filter(named => !writes.some(({ timeline }) => namesKey(named, timeline.key)))
   return [
+    ...unused.map(
+      ({ treatment, key }) =>
+        `--${treatment} ${shownKey(key)} matches no key of these transactions: a prefix must end with / or *`
+    ),
     isRepeated && `this command has run before and selects up to revision ${until} again: add --until for later writes`,
     alreadyUndone > 0 && `another run has already taken back ${counted(alreadyUndone, 'transaction')}`,
     internal > 0 && `left out ${counted(internal, 'transaction')} that changed only locks or the state of queues`,
-    untouchedJobs > 0 &&
-      `left out ${counted(untouchedJobs, 'job')}: only the addition of a job that still waits can be taken back`,
-    expired > 0 && `the earlier ttl has run out for ${counted(expired, 'key')}: such keys are deleted and not restored`,
+    overdue > 0 && `workers start ${counted(overdue, 'overdue job')} immediately, unless the queue is paused`,
+    expiredKeys > 0 &&
+      `the earlier ttl has run out for ${counted(expiredKeys, 'key')}: such keys are deleted and not restored`,
     counter !== undefined &&
       `the counter ${shownKey(counter)} goes back${others}: if it issues ids, it will issue the same ones again`
   ].filter(note => note !== false)
 }
 
-function expiredKeys({ keys }: UndoReport): number {
-  return [...keys.values()].filter(value => value === 'expired').length
+/** A key is never shortened, so that it can be passed to the command again. */
+function shownKey(key: string): string {
+  const bytes = keyBytes(key)
+  const text = textOfBytes(bytes)
+  return text === null ? `${Buffer.from(bytes).toString('base64')} (base64)` : formatText(tupleKeyText(text) ?? text)
 }
 
-function shownKey(key: string): string {
-  return formatKey(keyBytes(key))
+function shownJob(key: string): string {
+  const { namespace, name, id } = partsOfJobKey(key)
+  return `job ${shownKey(id)} of queue ${shownKey(name)}${namespace === '' ? '' : ` in ${shownKey(namespace)}`}`
 }
 
 function shownValue(value: Uint8Array): string {

@@ -2,11 +2,13 @@
 import { join } from 'node:path'
 import { t } from 'tap'
 import { op } from '../../lib/client/client.ts'
+import { tupleKey } from '../../lib/client/tuple-key.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { until } from '../helpers/time/awaited.ts'
 
-const directory = t.testdir({ backup: {}, other: {} })
+const directory = t.testdir({ backup: {}, other: {}, empty: '', words: '2 null', listed: '[2]' })
 const backupTo = `file://${directory}/backup`
 const start = (id: string) =>
   startStore({
@@ -57,6 +59,71 @@ await t.test('the preview shows keys and conflicts, and a conflict gives exit co
   t.same(await valuesOf(''), ['', 'open', 'mended'])
 })
 
+await t.test('the preview has every transaction, and a list chooses among them', async t => {
+  const { db } = store
+  const { revision } = await db.put('p/0', 'good')
+  const numbers = [op.add('n/total'), op.add('ids')]
+  for (let id = 0; id < 30; id++)
+    await db
+      .txn()
+      .then(op.put(`p/${id}`, 'bad'), ...numbers)
+      .commit()
+  const { selected } = JSON.parse((await undo('p/', '--at', revision)).out) as { selected: object[] }
+  t.equal(selected.length, 30)
+  const changes = [
+    { key: 'p/0', old: 'good', new: 'bad' },
+    { key: 'n/total', old: null, new: '1' },
+    { key: 'ids', old: null, new: '1' }
+  ]
+  t.strictSame(selected.at(-1), { revision: revision + 1, outcome: 'undone', changes, jobs: [] })
+  const command = ['undo', 'p/', '--prefix', '--writes', '--revisions', '-', '--yes', '--endpoints', store.address]
+  const listed = (...args: string[]) =>
+    runCommand([...command, ...args], { input: `${revision + 3}\n${revision + 1}\n` })
+  t.match(await listed('--subtract', 'n'), {
+    code: 1,
+    err: /n matches no key.*--subtract n\/total if.*--leave n\/total if/s
+  })
+  for (const out of ['"transactions":2,', '"alreadyUndone":2,'])
+    t.match(await listed('--subtract', 'n/', '--leave', 'id*'), { code: 0, out })
+  const entries = await db.getMany(['p/0', 'p/1', 'p/2', 'n/total', 'ids'])
+  t.same(
+    entries.map(entry => entry?.value),
+    ['good', 'bad', undefined, '28', '30']
+  )
+})
+
+await t.test('a tuple key is accepted as it is printed, unless a key has that very name', async t => {
+  const key = `u/${tupleKey('room 1', { descending: new Date('2030-01-07') }, 4)}`
+  const { revision } = await store.db.put(key, 'bad')
+  const [, printed] = /delete +(.*)/.exec((await undo('u/', '--revision', revision, '-o', 'table')).out)!
+  t.match(await undo('u/("room 1")', '--revision', revision, '--leave', printed!), { out: /"left":1,.*"tuple":"u/ })
+  t.match(await run('undo', printed!, '--writes', '--revision', revision, '--yes'), { code: 0 })
+  await store.db.put('u/(1)', 'literal')
+  t.match(await run('undo', 'u/(1)', '--revision', (await store.db.delete('u/(1)')).revision, '--yes'), { code: 0 })
+  t.same(await valuesOf('u/'), ['literal'])
+})
+
+await t.test('the output names jobs, and only one that has not run changes the exit code', async t => {
+  const queue = createQueue<number>(store.db.namespace('j/'), 'mail')
+  const { revision } = await store.db.read('any')
+  await queue.add(1, { id: 'sent' })
+  const worker = queue.work(() => {})
+  await until('the job is completed', async () => (await queue.get('sent')) === null)
+  await worker.stop()
+  const sent = 'skip    job sent of queue mail in j/: it has run'
+  t.match(await undo('j/', '--at', revision, '--yes', '-o', 'table'), { code: 0, out: sent })
+  for (const [id, delay] of Object.entries({ late: 0, early: 3_600_000, again: 0 })) await queue.add(1, { id, delay })
+  const span = ['--revision', (await store.db.deleteRange({ prefix: 'j/' })).revision]
+  await queue.add(2, { id: 'again' })
+  t.match(await undo('j/', ...span, '-o', 'table'), { out: /return +job late .*: overdue\nreturn +job early .* j\/\n/ })
+  const { code, out } = await undo('j/', ...span, '--yes')
+  t.equal(code, 1)
+  t.match(
+    out,
+    /"id":"late","action":"return","time":\d+,"overdue":true.*"id":"again","action":"skip","reason":"changed"/
+  )
+})
+
 await t.test('bad input gets one line', async t => {
   for (const [args, code, text] of [
     [['--at', 3, '--until', 2], 2, 'must be later'],
@@ -66,6 +133,11 @@ await t.test('bad input gets one line', async t => {
     [['--revision', 2 ** 50], 2, 'does not exist yet'],
     [['--at', 1, '--all-jobs'], 2, 'cannot be used together'],
     [['--at', 1, '--from', `file://${directory}/other`], 2, 'has no backup of cluster'],
+    [['--revisions', join(directory, 'empty')], 2, 'is empty'],
+    [['--revisions', join(directory, 'words')], 2, "the list has 'null'"],
+    [['--revisions', join(directory, 'listed')], 2, 'revision 2 is not among'],
+    [['--at', 1, '--subtract', 'n/', '--leave', 'n/*'], 2, 'cannot both name'],
+    [['--at', 1, '--leave', ''], 2, 'needs a key'],
     [['--at', 1], 3, 'no such key was changed']
   ] as const)
     t.match(await undo('none/', ...args), { code, err: new RegExp(`^.*${text}.*\n$`) })
@@ -125,6 +197,8 @@ await t.test('a user who may not read all keys is refused', async t => {
     await auth.addUser(name, 'secret')
     await auth.grantRole(name, name)
   }
+  // The same permission covers the receipt that a full quota requires.
+  await store.db.quotas.set('', { maxBytes: 1 })
   await auth.enable()
   const args = ['undo', 'own/1', '--writes', '--revision', String(revision), '--yes']
   const as = (user: string) =>

@@ -8,7 +8,7 @@ import type { Client } from '../../lib/client/client.ts'
 import { check } from '../../lib/sim/oracle/violation.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
-import { type SimulatedTerms, SimulatedUndo } from './simulated-undo.ts'
+import { type SimulatedTerms, SimulatedUndo, summaryOf } from './simulated-undo.ts'
 import { changeTicket, type DeskState, deskFault, tenants } from './ticket-desk.ts'
 
 interface Commit {
@@ -59,7 +59,7 @@ class Trial {
     const preview = await this.#undo.run({ ...terms, isPreview: true })
     this.#check((await this.#observe()) === last, 'the preview has written')
     const report = await this.#undo.run(terms)
-    this.#check(isDeepStrictEqual(report, preview), 'the run differs from its preview')
+    this.#check(isDeepStrictEqual(summaryOf(report), summaryOf(preview)), 'the run differs from its preview')
     const { state } = this.#commits[await this.#observe()]!
     const kept = report.kept.map(({ revision }) => revision)
     this.#check(isDeepStrictEqual({ state, kept, undone: report.undone }, expected), 'the run differs from the model')
@@ -175,7 +175,7 @@ function modelOf(commits: readonly Commit[], { prefix, after, until = commits.le
   let doesPutStay = false
   for (let revision = commits.length - 1; revision > after; revision--) {
     const { keys, state } = commits[revision]!
-    const isIncrement = keys.every(key => key.endsWith('/ids/last'))
+    const isIncrement = keys.some(key => key.endsWith('/ids/last'))
     const isSelected = revision <= until && keys.some(key => key.startsWith(prefix))
     if (isSelected && !keys.some(key => staying.has(key)) && !(isIncrement && doesPutStay)) {
       for (const key of keys) setOrDelete(result.state, key, commits[revision - 1]!.state.get(key) ?? null)

@@ -1,23 +1,12 @@
-// `undo --writes` in a simulated cluster, with jobs, locks, leases and quotas.
+// `undo --writes` in a simulated cluster, with jobs, locks, leases and earlier undos.
 import { t } from 'tap'
-import { op } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { KeyTimeline } from '../../lib/undo/writes/key-timeline.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'
-import { SimClients } from '../helpers/sim/sim-clients.ts'
-import { SimulatedUndo } from './simulated-undo.ts'
-
-async function start() {
-  const sim = await new SimClients(1, 1).awaitBootstrap()
-  const { db } = sim.client()
-  const revision = async (): Promise<number> => (await sim.end(db.read('any'))).revision
-  const values = async (): Promise<string[]> =>
-    (await sim.end(db.range({ prefix: 'k/' }).toArray())).map(({ value }) => value)
-  return { sim, db, undo: new SimulatedUndo(sim), revision, values }
-}
+import { startUndoTest } from './simulated-undo.ts'
 
 t.test('a waiting job goes with its transaction, and a completed one neither blocks it nor returns', async t => {
-  const { sim, db, undo, values } = await start()
+  const { sim, db, undo, values } = await startUndoTest()
   const queue = createQueue<string>(db.namespace('shop/'), 'mail')
   const close = (id: string, options: object) =>
     sim.end(
@@ -39,7 +28,11 @@ t.test('a waiting job goes with its transaction, and a completed one neither blo
   await close('grouped', { group: 'g' })
   await close('alone', { group: 'h' })
   await sim.end(queue.add('other', { group: 'g' }))
-  t.match(await undo.run({ prefix: 'k/', after: 1 }), { undone: 5, removedJobs: 4, untouchedJobs: 1 })
+  t.match(await undo.run({ prefix: 'k/', after: 1 }), {
+    undone: 5,
+    removedJobs: { length: 4 },
+    untouchedJobs: { length: 1 }
+  })
   t.same(await values(), [])
   await work()
   await sim.end(queue.add('next', { group: 'h' }))
@@ -50,7 +43,7 @@ t.test('a waiting job goes with its transaction, and a completed one neither blo
 })
 
 t.test('locks and repeating jobs stay as they are', async t => {
-  const { sim, db, undo, revision } = await start()
+  const { sim, db, undo, revision } = await startUndoTest()
   const released = await sim.end(db.lock('released'))
   const after = await revision()
   await sim.end(released.release())
@@ -62,7 +55,7 @@ t.test('locks and repeating jobs stay as they are', async t => {
 })
 
 t.test('a key returns to a living lease, needs a ttl for a lost one, and stays expired', async t => {
-  const { sim, db, undo, revision, values } = await start()
+  const { sim, db, undo, revision, values } = await startUndoTest()
   const lease = await sim.end(db.leases.grant({ ttl: '1h' }))
   await sim.end(db.put('k/a', 'leased', { lease }))
   await sim.end(db.put('k/b', 'session', { ttl: '1h' }))
@@ -73,7 +66,11 @@ t.test('a key returns to a living lease, needs a ttl for a lost one, and stays e
     Promise.all([db.put('k/a', 'x'), db.put('k/b', 'x'), db.increment('k/c'), db.put('k/d', 'x', { ttl: '1s' })])
   )
   await sim.rest(5_000)
-  t.match(await undo.run({ prefix: 'k/', after }), { undone: 3, kept: [{ reason: 'unknownTtl', key: 'k/b' }] })
+  t.match(await undo.run({ prefix: 'k/', after }), {
+    expiredKeys: 1,
+    undone: 3,
+    kept: [{ reason: 'unknownTtl', key: 'k/b' }]
+  })
   t.equal((await sim.end(db.get('k/a')))?.leaseId, lease.id)
   t.match(await undo.run({ prefix: 'k/', after, ttlMs: 2_000 }), { undone: 1, alreadyUndone: 3 })
   t.same(await values(), ['leased', 'session', 'permanent'])
@@ -82,7 +79,7 @@ t.test('a key returns to a living lease, needs a ttl for a lost one, and stays e
 })
 
 t.test('a conflict ends when the later write is taken back, and keys may be binary', async t => {
-  const { sim, db, undo, values } = await start()
+  const { sim, db, undo, values } = await startUndoTest()
   const key = Uint8Array.of(...Buffer.from('k/'), 0xff, 0)
   for (const value of ['good', 'bad', 'good']) await sim.end(db.put(key, value))
   const mistake = { prefix: 'k/', after: 2, until: 3 }
@@ -94,28 +91,8 @@ t.test('a conflict ends when the later write is taken back, and keys may be bina
   t.equal(await sim.end(db.count({ prefix: '' })), 1, 'no receipt is left')
 })
 
-t.test('a quota stops the run between two transactions, and the next run continues', async t => {
-  const { sim, db, undo, values } = await start()
-  await sim.end(
-    db
-      .txn()
-      .then(...['a', 'b', 'c'].map(id => op.put(`k/${id}`, id)))
-      .commit()
-  )
-  await sim.end(db.deleteRange({ from: 'k/a', to: 'k/c' }))
-  await sim.end(db.delete('k/c'))
-  await sim.end(db.quotas.set('k/', { maxKeys: 2 }))
-  await t.rejects(undo.run({ prefix: 'k/', after: 2 }), { code: 'QUOTA_EXCEEDED' })
-  t.same(await values(), ['c'])
-  await sim.rest(3_000)
-  t.equal(await sim.end(db.count({ prefix: receiptKey })), 0, 'no receipt keeps the names of keys from being erased')
-  await sim.end(db.quotas.set('k/', { maxKeys: 3 }))
-  t.match(await undo.run({ prefix: 'k/', after: 2 }), { undone: 1, alreadyUndone: 1 })
-  t.same(await values(), ['a', 'b', 'c'])
-})
-
 t.test('an increment stays as long as a later put does, even outside of the selection', async t => {
-  const { sim, db, undo, values } = await start()
+  const { sim, db, undo, values } = await startUndoTest()
   await sim.end(db.increment('k/last', 50))
   await sim.end(db.put('tickets/50', 'open'))
   await sim.end(db.increment('k/last'))
@@ -131,7 +108,7 @@ t.test('an increment stays as long as a later put does, even outside of the sele
 })
 
 t.test('a job keeps an increment until it is completed', async t => {
-  const { sim, db, undo } = await start()
+  const { sim, db, undo } = await startUndoTest()
   const queue = createQueue<number>(db, 'create-ticket')
   await sim.end(queue.add((await sim.end(db.increment('k/last'))).value))
   t.match(await undo.run({ prefix: 'k/', after: 1 }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
@@ -141,7 +118,7 @@ t.test('a job keeps an increment until it is completed', async t => {
 })
 
 t.test('reversing an undo brings no record back without its counter', async t => {
-  const { sim, db, undo, revision, values } = await start()
+  const { sim, db, undo, revision, values } = await startUndoTest()
   await sim.end(db.increment('ids/last'))
   await sim.end(db.put('k/1', 'open'))
   await undo.run({ prefix: '', after: 1 })
@@ -154,7 +131,7 @@ t.test('reversing an undo brings no record back without its counter', async t =>
 })
 
 t.test('a receipt of an unknown format is refused', async t => {
-  const { sim, db, undo } = await start()
+  const { sim, db, undo } = await startUndoTest()
   await sim.end(db.put(receiptKey, 'x'))
   await t.rejects(undo.run({ prefix: '', after: 1 }), /cannot read what the undo at revision 2/)
 })
@@ -174,16 +151,34 @@ t.test('writes that an undo has not seen do not count as taken back', async t =>
 
 t.test('a stalled run does not bring back a key whose creation another run has taken back', async t => {
   for (const stallsAt of [1, 2]) {
-    const { sim, db, undo, values } = await start()
+    const { sim, db, undo, values } = await startUndoTest()
     await sim.end(db.put('k/a', 'created'))
     const { revision: until } = await sim.end(db.delete('k/a'))
-    let reads = 0
+    let commits = 0
     const stall = async (): Promise<void> => {
-      if (++reads === stallsAt) await undo.start({ prefix: 'k/', after: 1, until }).result
+      if (++commits === stallsAt) await undo.start({ prefix: 'k/', after: 1, until }).result
     }
-    const { report } = await sim.end(undo.start({ prefix: 'k/', after: until - 1, until }, stall).result)
+    const { report } = await sim.end(
+      undo.start({ prefix: 'k/', after: until - 1, until }, { beforeCommit: stall }).result
+    )
     t.match(report, { undone: 0, alreadyUndone: 1 })
     t.same(await values(), [])
     t.equal(await sim.end(db.get(receiptKey)), null)
   }
+})
+
+t.test('only the same command without an end adopts the end of an earlier run', async t => {
+  const { undo, sim, db } = await startUndoTest()
+  for (const key of ['other', 'k/a']) await sim.end(db.put(key, 'bad'))
+  const command = { prefix: 'k/', after: 2 }
+  await undo.run(command)
+  const { revision: until } = await sim.end(db.put('k/b', 'later'))
+  const preview = (terms: object) => sim.end(undo.start({ ...command, ...terms, isPreview: true }).result)
+  t.match(await preview({}), { until: 3, isRepeated: true, report: { undone: 0, alreadyUndone: 1 } })
+  for (const terms of [{ until }, { after: 1 }, { from: 'k' }, { to: 'l' }])
+    t.match(await preview(terms), { until, isRepeated: false, report: { undone: 1 } })
+  t.match(await preview({ from: 'k/a', to: 'k/b' }), { report: { undone: 0, alreadyUndone: 1 } })
+  for (const terms of [{ until: until + 1 }, { after: until + 1 }])
+    await t.rejects(preview(terms), /does not exist yet/)
+  await t.rejects(preview({ revisions: new Set([2, 3]) }), /revision 2 is not among/)
 })

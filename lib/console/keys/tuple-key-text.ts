@@ -2,7 +2,7 @@
 //
 // A key does not record the types of its parts: a date is stored as its milliseconds, and `{ descending: 4 }` as -4.
 // So this file chooses the most likely reading, under one rule: `tupleKey` builds exactly the stored key from the parts
-// that are shown. The text is only for display, and no program should parse it.
+// that are shown. So `keyOfTupleText` can turn the text back into the key.
 import { type KeyPart, tupleKey } from '../../client/tuple-key.ts'
 
 /** Whole numbers in this range are shown as dates, because few other numbers in a key are this large. */
@@ -31,6 +31,34 @@ export function tupleKeyText(key: string): string | null {
     texts.push(shown.text)
   }
   return `${key.slice(0, start)}(${texts.join(', ')})`
+}
+
+const partPattern = /(descending )?("(?:[^"\\]|\\.)*"|[\w.:+-]+)/g
+const tuplePattern = new RegExp(`^(|.*?/)\\((${partPattern.source}(?:, ?${partPattern.source})*)\\)$`, 's')
+
+/** Returns the key that `tupleKeyText` shows as this text, or null if the text does not have that form. */
+export function keyOfTupleText(text: string): string | null {
+  const [, prefix, list] = tuplePattern.exec(text) ?? []
+  if (list === undefined) return null
+  const parts: KeyPart[] = []
+  for (const [, descending, shown] of list.matchAll(partPattern)) {
+    const value = valueOfPart(shown!)
+    if (value === null) return null
+    parts.push(descending === undefined ? value : { descending: value })
+  }
+  return prefix! + tupleKey(...parts)
+}
+
+function valueOfPart(text: string): string | number | null {
+  if (text.startsWith('"')) {
+    try {
+      return JSON.parse(text) as string
+    } catch {
+      return null
+    }
+  }
+  if (new Date(text).toJSON() === text) return Date.parse(text)
+  return text !== 'NaN' && String(Number(text)) === text ? Number(text) : null
 }
 
 function readNumber(field: string): ShownPart | null {

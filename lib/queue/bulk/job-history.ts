@@ -106,7 +106,7 @@ export function isRecordKey(rest: string): boolean {
   return rest.startsWith(jobKey(''))
 }
 
-function isPositionKey(rest: string): boolean {
+export function isPositionKey(rest: string): boolean {
   const section = sectionOf(rest)
   const isTicket = isTicketSection(section) || section === 'timedTicket'
   return section === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket

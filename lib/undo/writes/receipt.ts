@@ -1,13 +1,15 @@
 // The receipt by which a later run recognizes the transactions that `undo --writes` itself has committed.
 //
 // Values alone cannot show that, since an application may also set a key back to an earlier value. So each transaction
-// of an undo puts a receipt under one fixed key. Later runs read the receipts from the history or the backup, which
+// of an undo puts a receipt under a fixed key. Later runs read the receipts from the history or the backup, which
 // means that the key itself need not stay.
 //
 // A receipt is this msgpack array:
 //   [1, from, to | null, after, until, 1 if open-ended, decided at, [[key, revision], ...],
 //    raised | null, lowered | null].
 // The last two are the keys of a counter that the transaction has raised, and of one that it has set back.
+// A transaction that subtracts has format 2, which appends [[key, [revision, ...]], ...]. Release 0.4.0 refuses that
+// format, and so cannot take the same change back a second time.
 // An empty value takes nothing back. It only gives the key a revision that the next transaction can compare.
 import { isBytes } from '../../base/bytes.ts'
 import { UsageError } from '../../base/usage-error.ts'
@@ -15,12 +17,25 @@ import { reservedPrefix } from '../../client/reserved-keys.ts'
 import { malformedError, readList, readNumber } from '../../protocol/kv/fields.ts'
 import { keyBytes, keyText } from '../../protocol/kv/key-text.ts'
 import { type MsgpackValue, pack, unpack } from '../../protocol/msgpack.ts'
-import type { CounterKeys } from './counter-rule.ts'
 import type { PastTransaction, UndoSelection } from './past-transaction.ts'
 
 /** The key lies among those of locks, because typed namespaces of earlier releases already leave these out. */
 export const receiptKey = `${reservedPrefix('lock', 'stretto-undo')}receipt`
-const format = 1
+/**
+ * The key for a receipt that a quota has no room for. It has the form of a key that moves jobs, because a quota grants
+ * those an overdraft for the same reason: without them, no room would become free (`overdraft.ts`).
+ */
+export const overdraftReceiptKey = receiptKey + reservedPrefix('jobqueue', 'overdraft')
+export const receiptKeys: readonly string[] = [receiptKey, overdraftReceiptKey]
+
+/** One counter that an undo has raised, which only 0.4.0 reads, and one that it has set back. */
+export interface CounterKeys {
+  readonly raised: string | null
+  readonly lowered: string | null
+}
+
+/** A number has lost what these revisions had added to it. They are in descending order. */
+export type Subtraction = readonly [key: string, revisions: readonly number[]]
 
 /** A key has got back the entry that it had directly before this revision. */
 export type Rewind = readonly [key: string, revision: number]
@@ -30,14 +45,16 @@ export interface UndoReceipt {
   /** The last revision that the run had read when it decided on this transaction. */
   readonly decidedAt: number
   readonly rewinds: readonly Rewind[]
+  readonly subtractions: readonly Subtraction[]
   readonly counters: CounterKeys
 }
 
-export function packReceipt({ selection, decidedAt, rewinds, counters }: UndoReceipt): Uint8Array {
+export function packReceipt({ selection, decidedAt, rewinds, subtractions, counters }: UndoReceipt): Uint8Array {
   const { from, to, after, until, isOpenEnded } = selection
   const keys = rewinds.map(([key, revision]) => [keyBytes(key), revision])
+  const totals = subtractions.map(([key, revisions]) => [keyBytes(key), revisions])
   return pack([
-    format,
+    totals.length === 0 ? 1 : 2,
     keyBytes(from),
     bytesOrNull(to),
     after,
@@ -46,7 +63,8 @@ export function packReceipt({ selection, decidedAt, rewinds, counters }: UndoRec
     decidedAt,
     keys,
     bytesOrNull(counters.raised),
-    bytesOrNull(counters.lowered)
+    bytesOrNull(counters.lowered),
+    ...(totals.length === 0 ? [] : [totals])
   ])
 }
 
@@ -55,18 +73,18 @@ export function packReceipt({ selection, decidedAt, rewinds, counters }: UndoRec
  * @throws UsageError if the receipt has an unknown format
  */
 export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt | null {
-  const bytes = changes.find(({ key }) => key === receiptKey)?.value
+  const bytes = changes.find(({ key, value }) => value !== null && receiptKeys.includes(key))?.value
   if (bytes == null || bytes.length === 0) return null
   try {
     const fields = readList(unpack(bytes), 'a receipt')
-    const [version, from, to, after, until, isOpenEnded, decidedAt, keys, raised, lowered] = fields
-    if (version !== format) throw malformedError('another format')
+    const [version, from, to, after, until, isOpenEnded, decidedAt, keys, raised, lowered, totals = []] = fields
+    if (version !== 1 && version !== 2) throw malformedError('another format')
     const range = { from: textOf(from), to: textOrNull(to) }
-    const pairs = readList(keys, 'a receipt').map(pair => readList(pair, 'a receipt'))
     return {
       selection: { ...range, after: revisionOf(after), until: revisionOf(until), isOpenEnded: isOpenEnded === 1 },
       decidedAt: revisionOf(decidedAt),
-      rewinds: pairs.map(([key, before]) => [textOf(key), revisionOf(before)]),
+      rewinds: pairsOf(keys).map(([key, before]) => [textOf(key), revisionOf(before)]),
+      subtractions: pairsOf(totals).map(([key, list]) => [textOf(key), readList(list, 'a receipt').map(revisionOf)]),
       counters: { raised: textOrNull(raised), lowered: textOrNull(lowered) }
     }
   } catch (cause) {
@@ -75,6 +93,15 @@ export function receiptOf({ revision, changes }: PastTransaction): UndoReceipt |
       { cause }
     )
   }
+}
+
+/** The oldest revision that the undo has taken back. */
+export function oldestTargetOf({ rewinds, subtractions }: UndoReceipt): number {
+  return Math.min(...rewinds.map(([, target]) => target), ...subtractions.map(([, targets]) => targets.at(-1)!))
+}
+
+function pairsOf(field: MsgpackValue | undefined): (readonly MsgpackValue[])[] {
+  return readList(field, 'a receipt').map(pair => readList(pair, 'a receipt'))
 }
 
 function bytesOrNull(key: string | null): Uint8Array | null {

@@ -1,40 +1,94 @@
 // Sums up what a run of `undo --writes` has done, or what it would do.
-import type { SelectedTransaction } from './selected-transactions.ts'
-import type { KeptTransaction, UndoBatch, UndoDecision } from './undo-batch.ts'
+import type { StoredJob } from '../../queue/bulk/job-changes.ts'
+import type { SelectedTransaction } from './selected-transaction.ts'
+import { mayRaiseCounter, type ValueAfterUndo } from './undo-batch.ts'
+import {
+  isDifference,
+  type KeptTransaction,
+  type TakenBack,
+  type UndoDecision,
+  type UntouchedJob
+} from './undo-rule.ts'
 
-/** The result of a run. Keys have one character for each byte. */
+/** The result of a run. Keys have one character for each byte, and a job goes by the key of its record. */
 export class UndoReport {
-  /** Each selected transaction counts in exactly one of `undone`, `alreadyUndone`, `internal` and `kept`. */
-  undone = 0
-  alreadyUndone = 0
-  internal = 0
-  removedJobs = 0
-  untouchedJobs = 0
-  /** The value that each key gets. A key is deleted if it was `absent` before, or if its entry has `expired` since. */
-  readonly keys = new Map<string, Uint8Array | 'absent' | 'expired'>()
-  /** The keys of counters that go back although no transaction ties them to the records that use their numbers. */
+  /** The last decision on each selected transaction, newest first. */
+  readonly decisions = new Map<SelectedTransaction, UndoDecision>()
+  /** The value that each key gets. */
+  readonly keys = new Map<string, ValueAfterUndo>()
+  /** The integers that go back although nobody has said that they issue no ids. */
   readonly counters = new Set<string>()
-  readonly #keptByRevision = new Map<number, KeptTransaction>()
+  /** The keys whose writes stay because of `--leave`. */
+  readonly leftKeys = new Set<string>()
+  /** For each id, whether a job was waiting before the run, and which one is afterwards. */
+  readonly #jobs = new Map<string, { readonly wasWaiting: boolean; readonly job: StoredJob | null }>()
 
-  get kept(): KeptTransaction[] {
-    return [...this.#keptByRevision.values()]
+  /** Each selected transaction counts in exactly one of `undone`, `alreadyUndone`, `left`, `internal` and `kept`. */
+  get undone(): number {
+    return this.#count('undone')
   }
 
-  /** A later decision replaces the one to keep a transaction. */
-  add(transaction: SelectedTransaction, decision: UndoDecision, { expiryOf }: UndoBatch): void {
-    if (decision.kind === 'kept') this.#keptByRevision.set(transaction.revision, decision.kept)
-    else if (decision.kind !== 'page') {
-      this.#keptByRevision.delete(transaction.revision)
-      this[decision.kind]++
+  get alreadyUndone(): number {
+    return this.#count('alreadyUndone')
+  }
+
+  get left(): number {
+    return this.#count('left')
+  }
+
+  get internal(): number {
+    return this.#count('internal')
+  }
+
+  get kept(): KeptTransaction[] {
+    return [...this.decisions.values()].flatMap(decision => (decision.kind === 'kept' ? decision.kept : []))
+  }
+
+  /** The transactions that make the result differ from the rule, newest first. */
+  get unfinished(): SelectedTransaction[] {
+    return [...this.decisions].flatMap(([transaction, decision]) =>
+      decision.kind === 'kept' || decision.untouchedJobs.some(isDifference) ? transaction : []
+    )
+  }
+
+  get expiredKeys(): number {
+    return [...this.keys.values()].filter(value => value === 'expired').length
+  }
+
+  get removedJobs(): string[] {
+    return [...this.#jobs].flatMap(([key, { wasWaiting, job }]) => (wasWaiting && job === null ? key : []))
+  }
+
+  get returnedJobs(): { readonly key: string; readonly job: StoredJob }[] {
+    return [...this.#jobs].flatMap(([key, { job }]) => (job === null ? [] : { key, job }))
+  }
+
+  /** Names each job once, with a reason that is a difference if it has one. */
+  get untouchedJobs(): UntouchedJob[] {
+    const all = [...this.decisions.values()].flatMap(each => (each.kind === 'kept' ? [] : each.untouchedJobs))
+    return [...new Map([...all, ...all.filter(isDifference)].map(job => [job.key, job])).values()]
+  }
+
+  /** Adds a batch. A transaction may be decided several times: for each page, and after a refusal. */
+  add(decisions: ReadonlyMap<SelectedTransaction, UndoDecision>, values: ReadonlyMap<string, ValueAfterUndo>): void {
+    for (const [key, value] of values) this.keys.set(key, value)
+    for (const [transaction, decision] of decisions) {
+      const isOwnWork = decision.kind === 'alreadyUndone' && this.decisions.get(transaction)?.kind === 'undone'
+      this.decisions.set(transaction, isOwnWork ? { ...decision, kind: 'undone' } : decision)
+      if (decision.kind !== 'kept') this.#addWrites(decision)
     }
-    if (decision.kind !== 'undone' && decision.kind !== 'page') return
-    this.removedJobs += decision.removedJobs
-    if (decision.kind === 'undone') this.untouchedJobs += decision.untouchedJobs
-    const { raised } = transaction.counters
-    for (const { timeline, previous } of decision.writes) {
-      if (previous === null) this.keys.set(timeline.key, 'absent')
-      else this.keys.set(timeline.key, expiryOf(previous) === 'expired' ? 'expired' : previous.value)
-      if (raised === timeline.key || (raised !== null && !transaction.isUndo)) this.counters.add(timeline.key)
+  }
+
+  #addWrites({ restored, left, jobs }: TakenBack): void {
+    for (const { timeline } of restored.filter(mayRaiseCounter)) this.counters.add(timeline.key)
+    for (const { timeline } of left) this.leftKeys.add(timeline.key)
+    for (const { timeline, before, after } of jobs) {
+      const wasWaiting = this.#jobs.get(timeline.key)?.wasWaiting ?? after !== null
+      this.#jobs.set(timeline.key, { wasWaiting, job: before })
     }
+  }
+
+  #count(kind: UndoDecision['kind']): number {
+    return [...this.decisions.values()].filter(decision => decision.kind === kind).length
   }
 }

@@ -2,8 +2,8 @@
 import { equal } from 'node:assert/strict'
 import fc from 'fast-check'
 import t from 'tap'
-import { type KeyPart, tupleKey } from '../../../lib/client/tuple-key.ts'
-import { tupleKeyText } from '../../../lib/console/keys/tuple-key-text.ts'
+import { tupleKey } from '../../../lib/client/tuple-key.ts'
+import { keyOfTupleText, tupleKeyText } from '../../../lib/console/keys/tuple-key-text.ts'
 
 const text = fc.string({
   unit: fc.constantFrom('\0', ' ', '#', '$', '/', '"', '20', '41', '9e', '~', 'é', '😀', 'bff0000000000000'),
@@ -13,21 +13,10 @@ const recentDate = fc.date({ min: new Date('1999'), max: new Date('2101'), noInv
 const value = fc.oneof(text, fc.double({ noNaN: true }), fc.integer(), recentDate)
 const part = fc.oneof(value, fc.record({ descending: value }))
 
-/** Builds the key as a reader of the text would. */
-function keyOfText(shown: string): string {
-  const open = shown.indexOf('(')
-  const words = shown.slice(open + 1, -1).matchAll(/(descending )?("(?:\\.|[^"\\])*"|[^, ]+)/g)
-  const parts = [...words].map(([, descending, word = '']): KeyPart => {
-    const read = word.startsWith('"') ? String(JSON.parse(word)) : word.endsWith('Z') ? new Date(word) : Number(word)
-    return descending === undefined ? read : { descending: read }
-  })
-  return shown.slice(0, open) + tupleKey(...parts)
-}
-
 void t.test('each tuple of several parts is recognized, and its text leads back to the key', async () => {
   const property = fc.property(fc.constantFrom('', 'a b/c/'), fc.array(part, { minLength: 2 }), (prefix, parts) => {
     const key = prefix + tupleKey(...parts)
-    equal(keyOfText(tupleKeyText(key)!), key)
+    equal(keyOfTupleText(tupleKeyText(key)!), key)
   })
   fc.assert(property, { numRuns: 1000 })
 })
@@ -36,7 +25,7 @@ void t.test('no key is shown as a tuple that has another key', async () => {
   const property = fc.property(fc.array(text, { maxLength: 4 }), fields => {
     const key = fields.join('#')
     const shown = tupleKeyText(key)
-    equal(shown === null ? key : keyOfText(shown), key)
+    equal(shown === null ? key : keyOfTupleText(shown), key)
   })
   fc.assert(property, { numRuns: 3000 })
 })
@@ -54,4 +43,6 @@ void t.test('parts are shown with their most likely types', async t => {
 
 void t.test('other keys are not recognized', async t => {
   for (const key of ['', '#', 'languages/C#', 'user#7', 'a b#c#', 'a$41#b#']) t.equal(tupleKeyText(key), null, key)
+  for (const each of ['f(1)', '()', '(copy)', '(01)', '(NaN)', '(1) ', '("\\x")'])
+    t.equal(keyOfTupleText(each), null, each)
 })

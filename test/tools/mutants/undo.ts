@@ -8,22 +8,23 @@ function inUndo(name: string, file: string, find: string, replace: string): Muta
 }
 
 export const undo: readonly Mutant[] = [
-  inUndo(
-    'undo-checks-one-key-for-conflicts',
-    'undo-batch.ts',
-    'changed = writes.find(',
-    'changed = writes.slice(0, 1).find('
-  ),
+  inUndo('undo-overlooks-a-conflict', 'undo-rule.ts', 'batch.newestOf(timeline) !== write)', 'false)'),
   inUndo('undo-conflicts-with-its-own-batch', 'undo-batch.ts', 'undone.write.replaced', 'timeline.newest'),
-  inUndo('undo-sets-back-a-counter-in-use', 'counter-rule.ts', 'putAt > revision', 'putAt < 0'),
-  inUndo('undo-commits-without-comparisons', 'undo-writes.ts', '.if(...unchanged)', '.if()'),
+  inUndo('undo-sets-back-a-counter-in-use', 'counter-rule.ts', '.revision >= revision', '.revision < 0'),
+  inUndo('undo-commits-without-comparisons', 'batch-committer.ts', '.if(...comparisons)', '.if()'),
   inUndo(
     'undo-leaves-keys-outside-the-prefix',
-    'selected-transactions.ts',
-    '!reserved.has(key)',
-    '!reserved.has(key) && key.startsWith(this.selection.from)'
+    'transaction-collector.ts',
+    'isSelected && (!isSetting',
+    'isSelected && change.key.startsWith(this.selection.from) && (!isSetting'
   ),
-  inUndo('undo-repeated-selects-later-writes', 'selected-transactions.ts', 'if (!isOpenEnded ||', 'if (isOpenEnded ||'),
-  inUndo('undo-of-an-undo-omits-absent-keys', 'selected-transactions.ts', ', ...absent]', ']'),
-  inUndo('undo-of-an-undo-leaves-writes-undone', 'key-timeline.ts', 'entered!.isInEffect = true', '')
+  inUndo('undo-repeated-selects-later-writes', 'transaction-collector.ts', 'if (!isOpenEnded ||', 'if (isOpenEnded ||'),
+  inUndo('undo-of-an-undo-omits-absent-keys', 'transaction-collector.ts', ', ...absent]', ']'),
+  inUndo('undo-of-an-undo-leaves-writes-undone', 'key-timeline.ts', 'entered.push(to!)', ''),
+  inUndo(
+    'undo-removes-a-claimed-job',
+    'undo-rule.ts',
+    'if (newest === write) {',
+    'if (newest === write || newest?.revision === timeline.claimedAt) {'
+  )
 ]

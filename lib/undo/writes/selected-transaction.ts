@@ -1,0 +1,69 @@
+// A transaction that the operator has chosen, with all that is needed to take it back.
+import {
+  isDeadJob,
+  isStoredSchedule,
+  type JobChanges,
+  jobAfter,
+  jobBefore,
+  type StoredJob
+} from '../../queue/bulk/job-changes.ts'
+import type { JobTimeline } from './job-timeline.ts'
+import type { FollowedWrite } from './key-timeline.ts'
+import type { NamedKey } from './numbers.ts'
+import type { ReplacedEntry } from './past-transaction.ts'
+
+export interface SelectedWrite extends FollowedWrite {
+  /** The entry that the transaction has replaced; null if the key was absent. */
+  readonly previous: ReplacedEntry | null
+  /** What the transaction has written; null for a deletion. It is held only for a preview that shows it. */
+  readonly value: Uint8Array | null | undefined
+  /** What it has added to an integer; null if a value is no integer. */
+  readonly difference: bigint | null
+  readonly treatment: NamedKey['treatment'] | undefined
+}
+
+export interface SelectedJob extends FollowedWrite<JobTimeline> {
+  /** The job that an undo writes; null if it only removes the one that the transaction has added. */
+  readonly before: StoredJob | null
+  /** What the transaction has left waiting under the id. */
+  readonly after: 'job' | 'schedule' | null
+  /** False if it has changed only some keys of the job, as a deletion in pages does. */
+  readonly isWhole: boolean
+}
+
+export interface SelectedTransaction {
+  readonly revision: number
+  /** Its writes to keys of the application. */
+  readonly writes: readonly SelectedWrite[]
+  /** The waiting and delayed jobs that it has added, moved or removed. */
+  readonly jobs: readonly SelectedJob[]
+  /** The keys of the records of the jobs that had already run when it ended or removed them. */
+  readonly ranJobs: readonly string[]
+  /** True if an undo has committed it. */
+  readonly isUndo: boolean
+}
+
+/** Whether the changes end, remove or replace a job that is running, completed or dead. */
+export function concernsRanJob(changes: JobChanges): boolean {
+  const { record, replacement, claim } = changes
+  const before = jobBefore(changes)
+  const after = jobAfter(changes)
+  // The undo of a retry makes the job dead again, which runs nothing.
+  if (isDeadJob(before)) return after === null
+  const isFirstReplacement = replacement?.previous === null
+  return claim?.value === null || record?.previous?.value.length === 0 || isDeadJob(after) || isFirstReplacement
+}
+
+/** Returns null if the changes concern only a job that has run. */
+export function selectJob(
+  followed: FollowedWrite<JobTimeline>,
+  changes: JobChanges,
+  isUndo: boolean
+): SelectedJob | null {
+  const before = jobBefore(changes)
+  const job = jobAfter(changes)
+  const hasWaitingJob = [before, job].some(each => each !== null && !isDeadJob(each))
+  if (!hasWaitingJob && !isUndo && (changes.claim !== undefined || concernsRanJob(changes))) return null
+  const after = job && (isStoredSchedule(job) ? 'schedule' : 'job')
+  return { ...followed, before, after, isWhole: hasWaitingJob || isUndo }
+}

@@ -1,0 +1,168 @@
+// `undo --writes` with counters of ids and with totals.
+import { t } from 'tap'
+import { op } from '../../lib/client/client.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
+import { type NamedKey, totalIn, treatmentOf } from '../../lib/undo/writes/numbers.ts'
+import { startUndoTest } from './simulated-undo.ts'
+
+const named = (treatment: NamedKey['treatment'], key: string, isPrefix = false): NamedKey => ({
+  key,
+  isPrefix,
+  treatment
+})
+const subtract = { prefix: 'k/', namedKeys: [named('subtract', 'k/total')] }
+
+t.test('the most specific name decides', async t => {
+  const names = [named('leave', 'n/', true), named('subtract', 'n/a', true), named('leave', 'n/a')]
+  for (const each of [names, names.toReversed()])
+    t.same(
+      ['n/b', 'n/ab', 'n/a', 'n'].map(key => treatmentOf(each, key)),
+      ['leave', 'subtract', 'leave', undefined]
+    )
+})
+
+t.test('a total is what the store can add to', async t => {
+  for (const text of ['0', '-7', '9007199254740991']) t.equal(totalIn(Buffer.from(text)), BigInt(text))
+  for (const text of ['', '07', '-0', '1.5', 'x1', '9007199254740992']) t.equal(totalIn(Buffer.from(text)), null)
+})
+
+t.test('each raised integer of a transaction is protected, until the operator says what it is', async t => {
+  const { undo, commit, values } = await startUndoTest()
+  await commit(op.put('k/a', 'bad'), op.put('k/ids', '18446744073709551615'), op.add('k/total', 5))
+  await commit(op.put('invoice', 'uses the id'))
+  const span = { prefix: 'k/', after: 1, until: 2 }
+  const [total, ids] = [named('subtract', 'k/total'), named('leave', 'k/ids')]
+  for (const [name, key] of [
+    [total, 'k/ids'],
+    [ids, 'k/total']
+  ] as const)
+    t.match(await undo.run({ ...span, namedKeys: [name] }), { kept: [{ reason: 'counterInUse', key, isNumber: true }] })
+  t.match(await undo.run({ ...span, namedKeys: [named('leave', '', true)] }), { undone: 0, left: 1, internal: 0 })
+  const report = await undo.run({ ...span, namedKeys: [total, ids] })
+  t.same([report.undone, [...report.leftKeys], [...report.counters]], [1, ['k/ids'], []])
+  t.same(await values(), ['18446744073709551615'])
+  t.match(await undo.run(span), { kept: [{ key: 'k/ids', isPartial: true }] })
+  t.same([...(await undo.run({ ...span, allCounters: true })).counters], ['k/ids'])
+})
+
+t.test(
+  'a record that is left keeps the counter of its own transaction, and a number that is left does not',
+  async t => {
+    const { undo, commit } = await startUndoTest()
+    await commit(op.put('k/1', 'record'), op.add('k/ids'), op.add('k/other'))
+    const leaving = (key: string) => undo.run({ prefix: 'k/', after: 1, namedKeys: [named('leave', key)] })
+    t.match(await leaving('k/1'), { kept: [{ reason: 'counterInUse', changedAt: 2 }] })
+    t.match(await leaving('k/other'), { undone: 1 })
+  }
+)
+
+t.test('a counter stays while the job of its own transaction runs or waits for a retry', async t => {
+  const { sim, db, undo } = await startUndoTest()
+  const queue = createQueue<number>(db, 'billing')
+  await sim.end(db.transact(tx => void [tx.increment('k/ids'), tx.in(queue).add(1)]))
+  let end!: () => void
+  const attempt = new Promise<void>(resolve => (end = resolve))
+  queue.work(job => attempt.then(() => job.postpone('1h')))
+  for (const step of ['runs', 'waits']) {
+    await sim.rest(500)
+    t.match(await undo.run({ prefix: 'k/', after: 1 }), { kept: [{ reason: 'counterInUse' }] }, step)
+    end()
+  }
+})
+
+t.test('a conflict names a record before a number', async t => {
+  const { undo, commit } = await startUndoTest()
+  for (const value of ['bad', 'later']) await commit(op.add('k/a'), op.put('k/b', value))
+  t.match(await undo.run({ prefix: 'k/', after: 1, until: 2 }), { kept: [{ key: 'k/b', isNumber: false }] })
+})
+
+t.test('nothing is subtracted from a number that no longer contains the change', async t => {
+  const { sim, undo, commit, values } = await startUndoTest()
+  for (const between of [op.delete('k/total'), op.put('k/total', 'none'), op.put('k/total', '9', { ttl: '1s' })]) {
+    const until = await commit(op.add('k/total', 5))
+    await commit(between)
+    await sim.rest(2_500)
+    const changedAt = (await commit(op.put('k/total', '1'))) - 1
+    t.match(await undo.run({ ...subtract, after: until - 1, until }), {
+      kept: [{ reason: 'notSubtractable', changedAt }]
+    })
+  }
+  for (const [before, after, later] of [
+    ['1.5', '3', '4'],
+    ['0', '-1', '9007199254740991']
+  ] as const) {
+    const start = await commit(op.put('k/total', before))
+    for (const value of [after, later]) await commit(op.put('k/total', value))
+    t.match(await undo.run({ ...subtract, after: start, until: start + 1 }), { kept: [{ reason: 'notSubtractable' }] })
+    t.same(await values(), [later])
+  }
+})
+
+t.test('a deletion that is taken back too is no obstacle, and the total keeps its lease', async t => {
+  const { sim, db, undo, commit } = await startUndoTest()
+  const lease = await sim.end(db.leases.grant({ ttl: '1h' }))
+  const after = await commit(op.put('k/total', '100', { lease }))
+  for (const step of [
+    op.add('k/total', 1),
+    op.add('k/total', 2),
+    op.add('k/total', 4),
+    op.delete('k/total'),
+    op.put('k/a', '')
+  ])
+    await commit(step)
+  t.match(await undo.run({ ...subtract, after, revisions: new Set([1, 2, 4, 5].map(each => after + each)) }), {
+    undone: 4
+  })
+  t.match(await sim.end(db.get('k/total')), { value: '104', leaseId: lease.id })
+})
+
+t.test('a change that a kept undo has taken back is not subtracted again', async t => {
+  for (const later of [0, 8]) {
+    const { undo, commit, values } = await startUndoTest()
+    await commit(op.put('k/total', '100'))
+    await commit(op.add('k/total', 1), op.put('record', 'bad'))
+    await commit(op.add('k/total', 2))
+    for (const key of ['k/x', 'k/y', 'k/z']) await commit(op.put(key, ''))
+    if (later > 0) await commit(op.add('k/total', later))
+    await undo.run({ ...subtract, after: 2, until: 7 })
+    const until = await commit(op.put('record', 'later'))
+    const { kept } = await undo.run({ ...subtract, after: 3, until })
+    t.match(kept, [{ reason: 'conflict' }, { revision: 4, reason: 'notSubtractable' }])
+    t.same(await values(), ['100'])
+  }
+})
+
+t.test('a write between the decision and the commit of a subtraction', async t => {
+  const terms = { ...subtract, after: 1, until: 2 }
+  for (const [steps, total, report] of [
+    [[op.add('k/total', 100)], ['110'], { undone: 1 }],
+    [[op.delete('k/total')], [], { undone: 0 }],
+    [[op.delete('k/total'), op.add('k/total', 7)], ['7'], { undone: 0 }],
+    [[op.put('k/total', 'none')], ['none'], { undone: 0 }],
+    ['another run', ['10'], { undone: 0, alreadyUndone: 1 }]
+  ] as const) {
+    const { db, undo, commit, values } = await startUndoTest()
+    for (const by of [1, 10]) await commit(op.add('k/total', by))
+    let commits = 0
+    const interfere = async (): Promise<void> => {
+      // The first commit only creates the receipt.
+      if (++commits !== 2) return
+      if (steps === 'another run') await undo.start(terms).result
+      else for (const step of steps) await db.txn().then(step).commit()
+    }
+    t.match(await undo.run(terms, { beforeCommit: interfere }), report)
+    t.same([await values(), commits], [total, 2])
+  }
+})
+
+t.test('a counter goes back if it is selected alone, and a lowered number needs no option', async t => {
+  const { undo, commit, values } = await startUndoTest()
+  for (const step of [op.add('k/ids'), op.add('k/stock', -1), op.add('k/same', 0), op.put('later', '')])
+    await commit(step)
+  const selecting = (from: string, to: string) => undo.run({ prefix: '', from, to, after: 1 })
+  const { undone, counters } = await selecting('k/ids', 'k0')
+  t.same([undone, counters.size], [2, 0])
+  t.match(await selecting('k/', 'k/ids\0'), { undone: 0 })
+  t.match(await selecting('k/ids', 'k/ids\0'), { undone: 1 })
+  t.same(await values(), [])
+})
