@@ -239,8 +239,8 @@ export class JobQueue<V = unknown, In = V> {
   }
 
   /**
-   * Counts the jobs of each group that has jobs, a pause or limits. The longest backlog comes first. The call takes
-   * time in proportion to the number of jobs in groups.
+   * Counts the jobs of each group that has jobs, a pause, limits, or starts that count towards its rate. The longest
+   * backlog comes first. The call takes time in proportion to the number of jobs in groups.
    *
    * @example
    * const [busiest] = await mails.groups()

@@ -48,7 +48,8 @@ export class QueueGroup<V = unknown> {
   }
 
   /**
-   * Removes the jobs of the group in these states, as `queue.empty` does, and returns their number.
+   * Removes the jobs of the group in these states, as `queue.empty` does, and returns their number. If `waiting` is
+   * among them, the earlier starts of the group no longer count towards its rate.
    *
    * @param states - By default `waiting` and `delayed`.
    * @example

@@ -13,7 +13,7 @@
 //   running/<group>\0<worker>/<id>   the same for a job of a group
 //   dead/<id>                        it has used up its attempts
 //
-// A group has these keys only while jobs are in its line (`group-tickets.ts`):
+// A group needs these keys while jobs are in its line (`group-tickets.ts`). Some outlast them (`group-traces.ts`):
 //
 //   due.<rank><group>                a ticket: a worker should visit the group and claim its jobs
 //   due,<time><group>                a ticket that a worker promotes at that time, when the rate limit allows a job

@@ -1,4 +1,5 @@
 // Changes all jobs of a queue or a group that are in some state: removes them, or retries the dead ones.
+
 import { type CallOptions, checkList, knownOptions, rejectUnknownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
@@ -6,6 +7,7 @@ import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
 import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/queue-keys.ts'
 import { when } from '../format/steps.ts'
+import { deleteGroupTraces } from './group-traces.ts'
 import { checkJobState, type JobScope, mayBeSchedule, positionsOf, readPauseState } from './job-listing.ts'
 import { StagedJobs } from './staged-jobs.ts'
 
@@ -54,6 +56,8 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   let count = 0
   for await (const positions of presentPositions(scope, ordered, options))
     count += (await Promise.all(positions.map(remove))).filter(Boolean).length
+  // A regular removal of the dead jobs must not reset the rates of the groups.
+  if (states.includes('waiting')) await deleteGroupTraces(scope, options)
   await jobs.dropOldReserve(options)
   return count
 }

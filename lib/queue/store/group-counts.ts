@@ -1,7 +1,9 @@
 // Counts the jobs of groups. No key holds these numbers, because every job would have to write it.
+
 import type { CallOptions } from '../../client/options.ts'
 import { decodeTerms, type GroupSettings, type JobCounts, type JobState } from '../format/job-record.ts'
 import { limitsKey, schedulesGroup } from '../format/queue-keys.ts'
+import { findGroupTraces } from './group-traces.ts'
 import { groupOf, type JobScope, jobStates, positionsOf, readPauseState } from './job-listing.ts'
 
 /** The jobs of a group in each state, and what `pause` and `setLimits` have stored for it. */
@@ -17,7 +19,7 @@ export interface GroupStats extends JobCounts {
 const noJobs = { waiting: 0, delayed: 0, active: 0, dead: 0 }
 
 /**
- * Counts one group, or all that have jobs or settings, at one revision. The longest backlog comes first.
+ * Counts one group, or all whose names are in any key, at one revision. The longest backlog comes first.
  * @internal
  */
 export async function countGroups(scope: JobScope, options: CallOptions): Promise<GroupStats[]> {
@@ -37,7 +39,8 @@ export async function countGroups(scope: JobScope, options: CallOptions): Promis
   const keys = group === undefined ? { prefix: limitsKey('') } : { from: limitsKey(group), to: `${limitsKey(group)}\0` }
   for await (const { key, value } of jobs.store.range({ ...keys, ...snapshot }))
     settings.set(key.slice(limitsKey('').length), decodeTerms(value))
-  const names = [...new Set([...counts.keys(), ...settings.keys()])].toSorted()
+  const traced = group === undefined ? (await findGroupTraces(scope, snapshot)).keys() : []
+  const names = [...new Set([...counts.keys(), ...traced, ...settings.keys()])].toSorted()
   const all = names.map(name => statsOf(name, countsOf(name), settings.get(name) ?? {}))
   return all.toSorted((a, b) => b.waiting + b.delayed - (a.waiting + a.delayed))
 }
