@@ -1,50 +1,7 @@
 // One worker starts exactly the jobs that the rule names, also when thousands are due together. In virtual time.
 import fc from 'fast-check'
 import t from 'tap'
-import { chooseNextJobs, noJob } from '../../lib/queue/worker/next-jobs.ts'
 import { never, SimQueue } from '../helpers/sim/sim-queues.ts'
-
-const line = fc.array(fc.constantFrom(0, 0, 1, 5), { maxLength: 6 }).map(list => list.toSorted((a, b) => b - a))
-
-void t.test('the slots go to the highest priorities, and are shared evenly within the lowest of them', async t => {
-  fc.assert(
-    fc.property(
-      line,
-      fc.array(line, { maxLength: 4 }),
-      fc.integer({ min: 1, max: 12 }),
-      fc.boolean(),
-      (plain, lines, slots, isGroupNext) => {
-        const offerOf = (priorities: number[]) => ({ priorities, beyond: noJob })
-        const contenders = lines.map((priorities, at) => ({ group: `${at}`, bound: 255, offer: offerOf(priorities) }))
-        const choice = chooseNextJobs({ slots, ungrouped: offerOf(plain), contenders, isGroupNext })
-        const all = [plain, ...lines]
-        const counts = [choice.ungrouped, ...lines.map((_, at) => choice.jobsByGroup.get(`${at}`) ?? 0)]
-        const started = all.flatMap((priorities, at) => priorities.slice(0, counts[at]))
-        const least = Math.min(...started)
-        const atLeast = all.map(
-          (priorities, at) => priorities.slice(0, counts[at]).filter(each => each === least).length
-        )
-        const isWaiting = (at: number): boolean => all[at]![counts[at]!] === least
-        const ofGroups = atLeast.slice(1).reduce((sum, each) => sum + each, 0)
-        const waitingGroups = lines.map((_, at) => at + 1).filter(isWaiting)
-        return (
-          started.length === Math.min(slots, all.flat().length) &&
-          all.every((priorities, at) => (priorities[counts[at]!] ?? -1) <= least) &&
-          waitingGroups.every(at => Math.max(...atLeast.slice(1)) - atLeast[at]! <= 1) &&
-          (!isWaiting(0) || ofGroups - atLeast[0]! <= 1) &&
-          (waitingGroups.length === 0 || atLeast[0]! - ofGroups <= 1)
-        )
-      }
-    )
-  )
-  const unread = { group: 'g', bound: 5 }
-  const ungrouped = { priorities: [9, 0], beyond: noJob }
-  t.match(
-    chooseNextJobs({ slots: 3, ungrouped, contenders: [unread], isGroupNext: false }),
-    { ungrouped: 1, stop: { slots: 2, at: unread } },
-    'the slot of a group that is not read goes to no lesser job'
-  )
-})
 
 const job = fc.record({
   priority: fc.constantFrom(0, 0, 1, 5),
@@ -68,9 +25,7 @@ void t.test('a backlog starts by priority, groups take turns, and each line keep
         const waiting = started
           .slice(place + 1)
           .filter(({ priority, group }) => priority === first.priority && group !== first.group)
-        const hasWaited = waiting.every(
-          ({ group }) => between.includes(group) || (first.group === undefined && between.length > 0)
-        )
+        const hasWaited = waiting.every(({ group }) => between.includes(group))
         return hasWaited && (first.delay - later.delay || first.at - later.at) < 0
       })
     )
@@ -128,4 +83,19 @@ void t.test('an ordered group keeps the order of jobs with one due time over man
   q.work(undefined, { concurrency: 8 })
   await q.untilStarted(301)
   t.same(q.started, [...numbers, 300])
+})
+
+void t.test('slow jobs leave half of the slots to quick ones, whichever of them have no group', async t => {
+  for (const [slow, quick] of [
+    ['slow', 'quick'],
+    [undefined, 'quick'],
+    ['slow', undefined]
+  ]) {
+    const q = await SimQueue.start(t)
+    const add = (data: string, group?: string) => Array.from({ length: 40 }, () => q.queue.add(data, { group }))
+    await q.sim.end(Promise.all([...add('slow', slow), ...add('quick', quick)]))
+    q.work(({ data }) => data === 'slow' && never, { concurrency: 8 })
+    await q.untilStarted(48, 2000)
+    t.equal(q.started.lastIndexOf('quick'), 43)
+  }
 })

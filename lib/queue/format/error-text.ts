@@ -1,10 +1,17 @@
 // Describes what a handler has thrown, for the record of its job.
+
 import { hasCode, isError, retryableCodes, StrettoError } from '../../base/errors.ts'
 import { stringOfThrown } from '../../base/message-text.ts'
+import { encodeText } from '../../client/encoding.ts'
 import { errorLengthMax, type JobHeader } from './job-record.ts'
 
 const causesMax = 5
 const stackLengthMax = 2000
+/**
+ * A full quota lets a record double its size. The smallest one has about 100 bytes, and the loss of a worker adds 35
+ * beside the error.
+ */
+const shortErrorBytes = 60
 
 /** Whether the cluster has no room for a write, or has not answered it. The same write may succeed later. */
 export function isPassingFault(error: unknown): error is StrettoError {
@@ -31,6 +38,18 @@ export function describeFailure(thrown: unknown): Pick<JobHeader, 'stack'> & { r
   } catch {
     return { error: stringOfThrown(thrown), stack: undefined }
   }
+}
+
+/** Keeps only as much of the error as a full quota accepts. That counts the bytes of its JSON, and not characters. */
+export function withShortError<Job extends JobHeader>(job: Job): Job {
+  if (job.error === null) return job
+  let [error, bytes] = ['', 0]
+  for (const character of job.error) {
+    bytes += encodeText(JSON.stringify(character)).length - '""'.length
+    if (bytes > shortErrorBytes) break
+    error += character
+  }
+  return { ...job, error, stack: undefined }
 }
 
 function textOf(thrown: unknown): string {

@@ -12,8 +12,8 @@
 //                        └── has a timed ticket, while its rate is used up or it is paused
 //
 // Workers read tickets and never search the lines. So a job costs the same however many jobs and groups wait, and a
-// group that may start nothing costs nothing. A new ticket sorts behind the others of its priority, so the groups are
-// served in rotation.
+// group that may start nothing costs nothing. A new ticket sorts behind the others of its priority, which shows the
+// group that has waited longest.
 //
 // Invariants:
 // - A group with a job in its line either has a valid ticket or rests. It rests only while it has an active job or

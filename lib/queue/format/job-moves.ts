@@ -21,7 +21,7 @@ import {
   sections,
   timeMax
 } from './queue-keys.ts'
-import { isRun, nextRunTime } from './schedule-times.ts'
+import { isRun, tryNextRunTime } from './schedule-times.ts'
 import type { Operation } from './steps.ts'
 
 export interface KeyWrite {
@@ -119,10 +119,12 @@ export function dyingMove(id: string, job: JobRecord, stamp: Stamp, token: numbe
   return withWrites(move, writesOf(deadId, dead, { group: job.group }))
 }
 
-/** Plans the next run of a schedule. */
+/** Plans the next run of a schedule, or parks the schedule for a worker that can. */
 export function nextRunMove(id: string, job: JobRecord, stamp: Stamp): Move {
-  const plannedAt = nextRunTime(job, stamp.time)
-  return waitingMove(id, { ...withoutFailures(job), plannedAt, regularAt: undefined }, stamp, plannedAt)
+  const plannedAt = tryNextRunTime(job, stamp.time) ?? timeMax
+  // That worker must know until when the schedule rests: this run may have been an extra one before its start.
+  const regularAt = plannedAt === timeMax ? job.regularAt : undefined
+  return waitingMove(id, { ...withoutFailures(job), plannedAt, regularAt }, stamp, plannedAt)
 }
 
 /** The job as it was before its first attempt. */

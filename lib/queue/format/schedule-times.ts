@@ -5,6 +5,7 @@
 // Workers of 0.3.0 do not know `cron`, and would delete a job without `everyMs` after its first run. A schedule with
 // `cron` therefore also has the longest possible `everyMs`. An old worker then plans the next run for the latest time
 // that a key can hold. Such a schedule is called parked, and a current worker gives it its right time again.
+// A worker whose Node does not know the time zone of a schedule parks it in the same way.
 import { Cron } from 'croner'
 import { compareBytes } from '../../base/bytes.ts'
 import type { JobHeader, JobRecord } from './job-record.ts'
@@ -23,7 +24,7 @@ const definitionFields = [
   'isLast'
 ] as const
 
-/** The positions of the schedules that a worker of 0.3.0 has parked begin with it. */
+/** The positions of the parked schedules begin with it. */
 export const parkedPrefix = sections.scheduled.from + timeMax.toString(16)
 
 /** The first time after `after` that fits the expression. @throws if the expression or the time zone is invalid */
@@ -46,6 +47,15 @@ export function nextRunTime(schedule: JobHeader, now: number): number {
     return nextCronTime(cron, timeZone, Math.max(now, plannedAt % timeMax, ((regularAt ?? 0) % timeMax) - 1))
   const next = regularAt ?? plannedAt + everyMs
   return next + everyMs * Math.max(0, Math.floor((Math.max(now, plannedAt) - next) / everyMs) + 1)
+}
+
+/** Null if this process cannot compute the time, usually because its Node does not know the time zone. */
+export function tryNextRunTime(schedule: JobHeader, now: number): number | null {
+  try {
+    return nextRunTime(schedule, now)
+  } catch {
+    return null
+  }
 }
 
 /** Inserts an extra run of a schedule, as `runNow` does. The next regular run keeps its time. */

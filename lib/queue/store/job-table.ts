@@ -28,7 +28,14 @@ import { op } from '../../client/txn/operations.ts'
 import { inBackground } from '../../client/watch/background-watch.ts'
 import { txnRangesMax } from '../../protocol/kv/commands.ts'
 import { type Wake, Wakes, wakeKeys } from '../format/group-tickets.ts'
-import { completingMove, type KeyWrite, type Move, withWrites, writeOperationsOf } from '../format/job-moves.ts'
+import {
+  completingMove,
+  type KeyWrite,
+  type Move,
+  operationsOf,
+  withWrites,
+  writeOperationsOf
+} from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, type JobRecord, recordOf, type Terms } from '../format/job-record.ts'
 import {
   claimKey,
@@ -258,18 +265,29 @@ export class JobTable {
     return active === null ? null : claimOf(key, active.createRevision, job)
   }
 
-  /** Ends a claim as `endClaim` does. Completions of one tick of the event loop share a transaction. */
+  /** Ends a claim as `commitEnd` does. Completions of one tick of the event loop share a transaction. */
   complete(claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
     const move = withWrites(completingMove(claim.id, claim.record, this.stamp()), result)
     // A completion that stores a value is sent alone, because a quota that refused it would refuse the whole batch.
-    if (move.writes.some(({ value }) => value !== null)) return this.endClaim(claim, move)
+    if (move.writes.some(({ value }) => value !== null)) return this.commitEnd(claim, move)
     if (this.#completions.length === 0) this.env.defer(() => this.#sendCompletions())
     return new Promise(settle => this.#completions.push({ claim, move, settle }))
   }
 
   /** False if the claim has ended before, or if its job has a replacement, which `move` must not pass over. */
-  async endClaim(claim: Claim, move: Move): Promise<boolean> {
-    return (await this.#endClaims([{ claim, move }]))[0]!.succeeded
+  async commitEnd(claim: Claim, move: Move): Promise<boolean> {
+    return (await this.#commitEnds([{ claim, move }]))[0]!.succeeded
+  }
+
+  /**
+   * Marks a claim whose outcome waits for room, so that its group may start another job. The mark is a second write of
+   * the key, which needs no room itself, and which workers of earlier releases do not notice.
+   */
+  async setAside(claim: Claim): Promise<void> {
+    const { key, group, token } = claim
+    if (group === undefined) return
+    const mark = operationsOf({ writes: [{ key, value: emptyValue }], wake: wakeAfter(claim) }, this.stamp())
+    await this.commit([when([cmp(key).modRevision.eq(token)], mark)])
   }
 
   /**
@@ -336,12 +354,12 @@ export class JobTable {
   #sendCompletions(): void {
     const sizeOf = ({ claim }: Completion): StepSize => ({ keys: 4 + wakeKeys, bytes: claim.record.data.length })
     for (const batch of this.inTransactions(this.#completions.splice(0), sizeOf)) {
-      const committed = this.#endClaims(batch)
+      const committed = this.#commitEnds(batch)
       for (const [at, { settle }] of batch.entries()) settle(committed.then(answers => answers[at]!.succeeded))
     }
   }
 
-  async #endClaims(ends: readonly { readonly claim: Claim; readonly move: Move }[]): Promise<readonly TxnAnswer[]> {
+  async #commitEnds(ends: readonly { readonly claim: Claim; readonly move: Move }[]): Promise<readonly TxnAnswer[]> {
     const wakes = new Wakes()
     const moves = ends.map(({ claim, move }) => {
       const wake = wakeAfter(claim)
@@ -361,6 +379,11 @@ export function wakeAfter({ group, record }: Pick<Claim, 'group' | 'record'>): W
 
 export function candidateOf({ key, modRevision, value }: Entry<Uint8Array>): Candidate {
   return { key, modRevision, terms: decodeTerms(value), ...parseWaiting(key) }
+}
+
+/** Whether `setAside` has marked this key of a claim. */
+export function isSetAside({ version }: Entry<unknown>): boolean {
+  return version > 1
 }
 
 export function hasJob(claim: Claim): claim is JobClaim {

@@ -1,6 +1,6 @@
 // Changes jobs within an optimistic transaction, which may also write the data of the application.
 import { compareBytes } from '../../base/bytes.ts'
-import { hasCode, refuseInput } from '../../base/errors.ts'
+import { hasCode, refuseInput, StrettoError } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import type { CallOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
@@ -51,6 +51,7 @@ import {
   hasSameTiming,
   isParked,
   nextRunTime,
+  tryNextRunTime,
   withDefinition,
   withExtraRun
 } from '../format/schedule-times.ts'
@@ -62,7 +63,7 @@ import { StagedChanges } from './staged-changes.ts'
 /** What `declare` has done. The id is `taken` if it belongs to a job that is no schedule. */
 export type Declaration = 'added' | 'updated' | 'unchanged' | 'taken'
 
-/** The options of `endClaim`. */
+/** The options of `endClaimWith`. */
 interface EndOptions extends CallOptions {
   /** Saves a round trip unless the job has a replacement. If it has one, `body` first runs as if it had none. */
   readonly isOptimistic?: boolean
@@ -103,7 +104,7 @@ export class StagedJobs {
    * Ends a claim together with the writes of `body`. If the job has a replacement, that takes over, and `moveOf` is not
    * called. Rejects with FENCED if the claim has ended before.
    */
-  static endClaim<T>(
+  static endClaimWith<T>(
     jobs: JobTable,
     claim: JobClaim,
     moveOf: (job: JobRecord) => Move,
@@ -112,7 +113,7 @@ export class StagedJobs {
   ): Promise<T> {
     let runs = 0
     const run = async (staged: StagedJobs): Promise<T> =>
-      await body(staged, await staged.#endClaim(claim, moveOf, isOptimistic && runs++ === 0))
+      await body(staged, await staged.#stageEnd(claim, moveOf, isOptimistic && runs++ === 0))
     const fencing = { key: jobs.namespace.toStoredKey(claim.key), fencingToken: claim.token }
     return StagedJobs.transact(jobs, run, { ...options, fencing })
   }
@@ -182,12 +183,21 @@ export class StagedJobs {
     return true
   }
 
-  /** Gives a schedule its right time, if a worker of 0.3.0 has parked it. */
-  async unpark(id: string): Promise<void> {
+  /** Gives a parked schedule its right time. Returns an error to report if this process cannot compute it either. */
+  async unpark(id: string): Promise<StrettoError | null> {
     const record = recordOf(await this.#tx.get(jobKey(id)))
-    if (record === null || !isParked(record) || (await this.#tx.get(record.position)) === null) return
+    if (record === null || !isParked(record) || (await this.#tx.get(record.position)) === null) return null
+    if (tryNextRunTime(record, this.#jobs.now()) === null) {
+      const timing = `${quote(record.cron!)} in the time zone ${quote(record.timeZone ?? 'UTC')}`
+      const advice = 'it rests until a worker runs that can, such as one with a newer Node'
+      return new StrettoError(
+        'BAD_REQUEST',
+        `this worker cannot plan the schedule ${quote(id)} for ${timing}; ${advice}`
+      )
+    }
     this.apply(leaving(record.position, {}))
     this.apply(nextRunMove(id, record, this.#jobs.stamp()))
+    return null
   }
 
   /**
@@ -313,7 +323,7 @@ export class StagedJobs {
   }
 
   /** Returns whether a replacement takes over. */
-  async #endClaim(claim: JobClaim, moveOf: (job: JobRecord) => Move, assumesNoReplacement: boolean): Promise<boolean> {
+  async #stageEnd(claim: JobClaim, moveOf: (job: JobRecord) => Move, assumesNoReplacement: boolean): Promise<boolean> {
     const { id, key, record } = claim
     let [job, replacement]: [JobRecord, Entry<Uint8Array> | null] = [record, null]
     if (record.everyMs) {
@@ -331,12 +341,16 @@ export class StagedJobs {
 }
 
 /** Ends a claim with the move of its job, or lets its replacement take over. False if the claim has ended before. */
-export async function endClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
-  if (!claim.record.everyMs && (await jobs.endClaim(claim, moveOf(claim.record)))) return true
+export async function releaseClaim(
+  jobs: JobTable,
+  claim: JobClaim,
+  moveOf: (job: JobRecord) => Move
+): Promise<boolean> {
+  if (!claim.record.everyMs && (await jobs.commitEnd(claim, moveOf(claim.record)))) return true
   return await readAndEndClaim(jobs, claim, moveOf)
 }
 
-/** Completes a job as `endClaim` would, but usually in one transaction with other jobs. */
+/** Completes a job as `releaseClaim` would, but usually in one transaction with other jobs. */
 export async function completeClaim(jobs: JobTable, claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
   if (!claim.record.everyMs && (await jobs.complete(claim, result))) return true
   return await readAndEndClaim(jobs, claim, job => withWrites(completingMove(claim.id, job, jobs.stamp()), result))
@@ -344,7 +358,7 @@ export async function completeClaim(jobs: JobTable, claim: JobClaim, result: rea
 
 async function readAndEndClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
   try {
-    return await StagedJobs.endClaim(jobs, claim, moveOf, () => Promise.resolve(true), {})
+    return await StagedJobs.endClaimWith(jobs, claim, moveOf, () => Promise.resolve(true), {})
   } catch (error) {
     if (hasCode(error, 'FENCED')) return false
     throw error

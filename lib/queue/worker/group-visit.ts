@@ -9,6 +9,7 @@
 // - A job may be added or end between the read and the commit. That does not make the visit fail. Instead, the
 //   transaction checks for such a change before it leaves the group without a ticket or lowers the ticket's priority,
 //   and issues a ticket if it finds one. So a group that can start a job is never forgotten.
+
 import { decodeText, encodeText } from '../../client/encoding.ts'
 import type { Entry } from '../../client/results.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
@@ -31,7 +32,8 @@ import {
 import { RecentStarts } from '../format/recent-starts.ts'
 import { scheduleOfDeadRun } from '../format/schedule-times.ts'
 import { when } from '../format/steps.ts'
-import type { Candidate, Selection } from '../store/job-table.ts'
+import { concurrencyMax } from '../queue-options.ts'
+import { type Candidate, isSetAside, type Selection } from '../store/job-table.ts'
 import { type GroupState, underSettings } from './group-state.ts'
 import { isSuspect } from './isolation.ts'
 import { noJob, type Offer } from './next-jobs.ts'
@@ -185,6 +187,8 @@ class GroupLimiter {
   readonly isHeld: boolean
   readonly #state: GroupState
   readonly #now: number
+  /** How many of the active jobs wait for room in a quota, and so do not count unless the group is ordered. */
+  readonly #setAside: number
   #active: number
 
   constructor(state: GroupState, now: number) {
@@ -193,10 +197,14 @@ class GroupLimiter {
     this.#state = state
     this.#now = now
     this.#active = state.running.length
+    // A group may have more claims than were read, and those may all be running.
+    this.#setAside = this.#active < concurrencyMax ? state.running.filter(isSetAside).length : 0
   }
 
   isFull({ key, terms }: Candidate): boolean {
-    return (this.isHeld && this.#state.holder!.key !== key) || this.#active >= (terms.concurrency ?? Infinity)
+    const { concurrency = Infinity } = terms
+    if (this.isHeld && this.#state.holder!.key !== key) return true
+    return this.#active - (concurrency === 1 ? 0 : this.#setAside) >= concurrency
   }
 
   mayStart(job: Candidate): boolean {

@@ -233,7 +233,7 @@ export class JobRun {
         const isApplied = uncertain !== null && (await this.#hasEndedClaim())
         const result = isApplied
           ? uncertain!.result
-          : await StagedJobs.endClaim(jobs, claim, moveOf, run, { ...options, isOptimistic: true })
+          : await StagedJobs.endClaimWith(jobs, claim, moveOf, run, { ...options, isOptimistic: true })
         this.#isSettled = true
         this.#waitsForCluster = false
         return result

@@ -51,43 +51,47 @@ export class LeftJobs {
   }
 
   leave(job: Waiting, until: number, whileFailing?: Left['whileFailing']): void {
-    if (this.#left.size === entriesMax) this.#left.delete(this.#left.keys().next().value!)
+    if (this.#left.size === entriesMax) this.#forget(this.#left.keys().next().value!)
     const isAnnounced = this.#left.get(attemptName(job))?.isAnnounced ?? false
     this.#left.set(attemptName(job), { until, whileFailing, isAnnounced })
   }
 
-  /** Ignores the ticket of a group for a while, because the worker leaves the next jobs of that group to others. */
-  leaveTicket(ticket: Waiting, until: number): void {
-    if (this.#tickets.size === entriesMax) this.#tickets.clear()
-    this.#tickets.add(attemptName(ticket))
-    this.leave(ticket, until)
+  /** Ignores the tickets of groups for a while, because the worker leaves the next jobs of these groups to others. */
+  leaveTickets(tickets: readonly Waiting[], until: number): void {
+    for (const ticket of tickets) {
+      this.leave(ticket, until)
+      this.#tickets.add(attemptName(ticket))
+    }
   }
 
   /** Call it when the worker may be able to start a job that it has left in a group. */
   forgetTickets(): void {
-    for (const name of this.#tickets) this.#left.delete(name)
-    this.#tickets.clear()
+    for (const name of this.#tickets) this.#forget(name)
   }
 
   /** @param now - Unix milliseconds. */
   has(job: Waiting, now: number): boolean {
-    const left = this.#left.size === 0 ? undefined : this.#left.get(attemptName(job))
+    const left = this.#left.get(attemptName(job))
     if (left === undefined) return false
     return (left.whileFailing?.successes === this.#successes ? left.whileFailing : left).until > now
   }
 
   /**
-   * Returns whether to wake another worker for a job that this one leaves. It is true only once for each job, because
-   * workers that all leave the job would otherwise wake each other forever.
+   * Wakes another worker for due jobs that this one leaves. It does so only once for each job, because workers that all
+   * leave the job would otherwise wake each other forever.
    */
-  announce(job: Waiting): boolean {
-    const left = this.#left.get(attemptName(job))
-    if (left === undefined || left.isAnnounced) return false
-    left.isAnnounced = true
-    return true
+  announce(jobs: readonly Waiting[]): void {
+    const unannounced = jobs.flatMap(job => this.#left.get(attemptName(job)) ?? []).filter(left => !left.isAnnounced)
+    for (const left of unannounced) left.isAnnounced = true
+    if (unannounced.length > 0) this.onLeave()
   }
 
   clear(): void {
-    this.#left.clear()
+    for (const name of this.#left.keys()) this.#forget(name)
+  }
+
+  #forget(name: string): void {
+    this.#left.delete(name)
+    this.#tickets.delete(name)
   }
 }

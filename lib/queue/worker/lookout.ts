@@ -14,19 +14,10 @@ import { hasCode } from '../../base/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
 import type { Lock } from '../../client/lock/lock.ts'
 import { attemptName, duePrefix, isDue, parseWaiting, type Waiting } from '../format/queue-keys.ts'
+import { clockCheckMs, type DispatchNotice } from './dispatch-events.ts'
 import { type QueueFront, readQueueFront } from './queue-front.ts'
 import { Wakeup } from './wakeup.ts'
 import type { WorkerContext } from './worker-context.ts'
-
-/** The part of the dispatcher that the lookout informs. */
-export interface FrontReader {
-  /** The last read of the front that found no due job. */
-  readonly idleFront: QueueFront
-  /** When the first job is due; Infinity if there is none, or while the front is being read. */
-  readonly nextAt: number
-  /** The front may have changed since it was read. */
-  frontChanged(): void
-}
 
 const lockName = 'lookout'
 /** The holder has between one and two times this long to take a job. The random part spreads the other workers. */
@@ -36,8 +27,6 @@ const patienceMs = 1000
  * behind delayed ones if the clock of its producer is ahead.
  */
 const checkedJobs = 8
-/** Timers do not follow a wall clock that is adjusted, so long waits look at the clock again after this time. */
-export const clockCheckMs = 10_000
 
 /** The place of one worker in the line of idle workers. */
 export class Lookout {
@@ -46,20 +35,23 @@ export class Lookout {
   /** Resolves when the lock is neither held nor awaited. */
   ended: Promise<unknown> = Promise.resolve()
   readonly #context: WorkerContext
-  readonly #reader: FrontReader
+  readonly #notify: (notice: DispatchNotice) => void
+  /** The last read of the front that found no due job. */
+  #idleFront: QueueFront = { revision: 0, entries: [] }
   /** Ends the wait for the lock, or releases it; null unless the worker is in the line. */
   #inLine: AbortController | null = null
 
-  constructor(context: WorkerContext, reader: FrontReader) {
+  constructor(context: WorkerContext, notify: (notice: DispatchNotice) => void) {
     this.#context = context
-    this.#reader = reader
+    this.#notify = notify
   }
 
-  enter(): void {
+  enter(idleFront: QueueFront): void {
+    this.#idleFront = idleFront
     if (this.#inLine !== null) return
     this.#inLine = new AbortController()
     const { signal } = this.#inLine
-    this.ended = this.ended.then(() => this.#repeat(() => this.#watch(signal), signal))
+    this.ended = this.ended.then(() => this.#context.repeat(() => this.#watch(signal), signal))
   }
 
   leave(): void {
@@ -71,14 +63,10 @@ export class Lookout {
   stepBack(): void {
     if (!this.isWatching || this.#inLine === null) return
     this.leave()
-    this.enter()
+    this.enter(this.#idleFront)
   }
 
-  async #repeat(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
-    while (!signal.aborted && !this.#context.jobs.session.isClosing) await this.#context.persist(step, signal)
-  }
-
-  /** Waits for the lock, and reports each new job that is due before the known first one. */
+  /** Waits for the lock, and reports each new job and ticket. */
   async #watch(inLine: AbortSignal): Promise<void> {
     const lock = await this.#awaitLock(inLine)
     if (lock === null) return
@@ -88,14 +76,15 @@ export class Lookout {
       if (inLine.aborted) return
       for await (const keys of this.#context.jobs.changes(duePrefix, 'put', lock.signal)) {
         this.isWatching = true
-        const isEarlier = keys.map(parseWaiting).some(job => isDue(job, this.#reader.nextAt - 1))
-        if (keys.length === 0 || isEarlier) this.#reader.frontChanged()
+        this.#notify(
+          keys.length === 0 ? { kind: 'changes-missed' } : { kind: 'entries-added', entries: keys.map(parseWaiting) }
+        )
       }
     } catch (error) {
       if (!lock.signal.aborted) throw error
     } finally {
       this.isWatching = false
-      this.#reader.frontChanged()
+      this.#notify({ kind: 'changes-missed' })
       inLine.removeEventListener('abort', release)
       if (!lock.signal.aborted) release()
     }
@@ -105,11 +94,11 @@ export class Lookout {
   async #awaitLock(inLine: AbortSignal): Promise<Lock | null> {
     const { jobs, settings } = this.#context
     const waiting = new AbortController()
-    let front = this.#reader.idleFront
+    let front = this.#idleFront
     const supervise = async (): Promise<void> => {
       front = await this.#checkHolder(front, waiting.signal)
     }
-    void this.#repeat(supervise, waiting.signal)
+    void this.#context.repeat(supervise, waiting.signal)
     try {
       return await jobs.store.lock(lockName, { ttl: settings.ttlMs, signal: inLine })
     } catch (error) {
@@ -131,7 +120,7 @@ export class Lookout {
     await new Wakeup(jobs.env).wait(signal, patienceMs + jobs.env.random(patienceMs))
     const next = await readQueueFront(jobs, checkedJobs, { signal })
     if (next.entries.some(job => expected.has(attemptName(job)))) {
-      this.#reader.frontChanged()
+      this.#notify({ kind: 'changes-missed' })
       await this.#removeHolder(signal)
     }
     return next

@@ -1,7 +1,9 @@
 // Reads the front of a queue: the first jobs or tickets of each section of its `due` keys (see `queue-keys.ts`).
+
 import type { CallOptions } from '../../client/options.ts'
-import { duePrefix, pausedKey, type QueueSection, sectionOf, sections } from '../format/queue-keys.ts'
+import { duePrefix, isDue, pausedKey, type QueueSection, sectionOf, sections } from '../format/queue-keys.ts'
 import { type Candidate, candidateOf, type JobTable } from '../store/job-table.ts'
+import { noJob } from './next-jobs.ts'
 
 export interface FrontEntry extends Candidate {
   readonly section: QueueSection
@@ -12,6 +14,16 @@ export interface QueueFront {
   readonly revision: number
   /** Includes entries that are not due yet. It is empty while the queue is paused. */
   readonly entries: readonly FrontEntry[]
+}
+
+/** The part of a front that a worker can act on. */
+export interface DueFront {
+  /** The entries that are due, and that the worker does not leave to others. */
+  readonly due: readonly FrontEntry[]
+  /** The highest priority of a due job without a group that stands behind the front; `noJob` if there is none. */
+  readonly beyondJobs: number
+  /** The highest priority of a ticket that stands behind the front; `noJob` if there is none. */
+  readonly beyondTickets: number
 }
 
 /** Reads the first `limit` entries of each section. One read is enough if all sections together have fewer. */
@@ -35,4 +47,29 @@ export async function readQueueFront({ store }: JobTable, limit: number, options
     return to <= last || missing === 0 ? [] : read({ from: from > last ? from : `${last}\0`, to }, missing)
   })
   return { revision, entries: [...entries, ...(await Promise.all(rest)).flatMap(each => each.entries)] }
+}
+
+/** Sorts out a front that was read with `limit` entries for each section. `time` is in Unix milliseconds. */
+export function dueFrontOf(
+  { entries }: QueueFront,
+  limit: number,
+  time: number,
+  isLeft: (entry: Candidate) => boolean
+): DueFront {
+  const allDue = entries.filter(entry => isDue(entry, time))
+  const beyond = (name: QueueSection): number => {
+    const found = allDue.filter(({ section }) => section === name)
+    // No round would shorten a section of which the worker leaves all entries, so no slot must wait for its end.
+    return found.length < limit || found.every(isLeft) ? noJob : found.at(-1)!.priority
+  }
+  return {
+    due: allDue.filter(entry => !isLeft(entry)),
+    beyondJobs: Math.max(beyond('ready'), beyond('timed')),
+    beyondTickets: beyond('ticket')
+  }
+}
+
+/** Whether the entry is a job that needs neither a promotion nor a visit to a group. */
+export function isClaimable({ section }: FrontEntry): boolean {
+  return section === 'ready' || section === 'timed'
 }

@@ -1,14 +1,15 @@
 // Decides and stores what becomes of a job whose attempt has ended without a completion.
 
-import { hasCode } from '../../base/errors.ts'
-import { describeFailure, isPassingFault } from '../format/error-text.ts'
+import { hasCode, StrettoError } from '../../base/errors.ts'
+import { describeFailure, isPassingFault, withShortError } from '../format/error-text.ts'
 import { completingMove, deadIdOf, dyingMove, type Move, waitingMove } from '../format/job-moves.ts'
 import { decodeTerms, emptyValue, infoOf, isMalformed, type JobRecord } from '../format/job-record.ts'
 import { limitsKey, parseClaimKey, parseWaiting } from '../format/queue-keys.ts'
+import { tryNextRunTime } from '../format/schedule-times.ts'
 import type { JobClaim } from '../store/job-table.ts'
-import { endClaim, StagedJobs } from '../store/staged-jobs.ts'
+import { releaseClaim, StagedJobs } from '../store/staged-jobs.ts'
 import { registeredWorkers, stemOf } from './registration.ts'
-import type { WorkerContext } from './worker-context.ts'
+import { pauseMs, type WorkerContext } from './worker-context.ts'
 
 /** How an attempt has ended. Only `failed` and `lost` always count as failures. */
 export type AttemptOutcome =
@@ -24,8 +25,9 @@ export interface Release {
   readonly isLeft?: boolean
 }
 
-/** Where a quota has no room for the text of an error, this much of it is stored. */
-const shortErrorLength = 60
+/** The way in which an outcome is stored. Each needs less room than the one before. */
+type Form = 'whole' | 'short error' | 'no dead run'
+
 /** If more workers than this cannot decode a job, the attempt fails without waiting for the remaining workers. */
 const refusalsMax = 64
 
@@ -53,23 +55,44 @@ export async function decideRelease(
   return { ...afterFailure(context, claim, outcome.error, null), isLeft: others.length > 0 }
 }
 
-/** Returns the job to the queue, or makes it dead. Returns false if the claim had already ended. */
+/**
+ * Returns the job to the queue, or makes it dead. Returns false if the claim had already ended.
+ *
+ * A full quota must not keep a job active for the sake of a long error, nor stop a schedule for the sake of a dead run.
+ * So what it refuses is tried again in a form that needs less room.
+ */
 export async function storeRelease(context: WorkerContext, claim: JobClaim, release: Release): Promise<boolean> {
+  const { record, next } = release
+  const store = (form: Form): Promise<boolean> =>
+    next === 'dead' ? bury(context, claim, record, form) : requeue(context, claim, release, form)
   try {
-    return await (release.next === 'dead' ? bury(context, claim, release.record) : requeue(context, claim, release))
+    return await unlessRefused(store('whole'), () => store('short error'))
+  } catch (cause) {
+    if (!hasCode(cause, 'QUOTA_EXCEEDED') || next !== 'dead' || !holdsUpNextRun(record, context.jobs.now())) throw cause
+    const goOn = (job: JobRecord): Move => completingMove(claim.id, job, context.jobs.stamp())
+    const hasEnded = await unlessRefused(store('no dead run'), () => releaseClaim(context.jobs, claim, goOn))
+    const text = 'the failed run is not kept as a dead job, because the quota is full and the next run is due'
+    if (hasEnded) context.reportAttempt(claim, new StrettoError('QUOTA_EXCEEDED', text, { cause }))
+    return hasEnded
+  }
+}
+
+async function unlessRefused(commit: Promise<boolean>, otherwise: () => Promise<boolean>): Promise<boolean> {
+  try {
+    return await commit
   } catch (error) {
     if (!hasCode(error, 'QUOTA_EXCEEDED')) throw error
-    // A full quota refuses a record that grows by a long error. The job must not stay active for that reason, so it is
-    // stored with only the beginning of the error.
-    const record = {
-      ...release.record,
-      error: release.record.error?.slice(0, shortErrorLength) ?? null,
-      stack: undefined
-    }
-    return await (release.next === 'dead'
-      ? bury(context, claim, record)
-      : requeue(context, claim, { ...release, record }))
+    return await otherwise()
   }
+}
+
+/** Whether the job is a schedule whose next run would be missed, and so skipped, if this one waited any longer. */
+function holdsUpNextRun(record: JobRecord, now: number): boolean {
+  return Boolean(record.everyMs) && (tryNextRunTime(record, record.plannedAt!) ?? now) < now + 2 * pauseMs
+}
+
+function inForm(record: JobRecord, form: Form): JobRecord {
+  return form === 'whole' ? record : withShortError(record)
 }
 
 /**
@@ -114,7 +137,8 @@ function afterFailure(
 async function requeue(
   { jobs, left }: WorkerContext,
   claim: JobClaim,
-  { record, next, isLeft }: Release
+  { record, next, isLeft }: Release,
+  form: Form
 ): Promise<boolean> {
   const settings = claim.group === undefined ? null : await jobs.store.get(limitsKey(claim.group))
   const isOrdered = (decodeTerms(settings?.value ?? emptyValue).concurrency ?? record.concurrency) === 1
@@ -125,18 +149,21 @@ async function requeue(
   const moveOf = (job: JobRecord): Move =>
     job.isLast === true
       ? completingMove(claim.id, job, stamp)
-      : waitingMove(claim.id, job, rank, time, isOrdered && job.group === claim.group)
+      : waitingMove(claim.id, inForm(job, form), rank, time, isOrdered && job.group === claim.group)
   if (isLeft === true)
     left.leaveAfterFailure(parseWaiting(moveOf(record).writes[0]!.key), stamp.time, next !== 'in place')
-  return await endClaim(jobs, { ...claim, record }, moveOf)
+  return await releaseClaim(jobs, { ...claim, record }, moveOf)
 }
 
 /** Makes a job dead, together with the writes of `onDead`. */
-async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord): Promise<boolean> {
+async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord, form: Form): Promise<boolean> {
   const { jobs, settings } = context
   const { onDead, ttlMs } = settings
-  const moveOf = (dead: JobRecord): Move => dyingMove(claim.id, dead, jobs.stamp(), claim.token)
-  if (onDead === undefined) return await endClaim(jobs, { ...claim, record }, moveOf)
+  const moveOf = (dead: JobRecord): Move =>
+    form === 'no dead run'
+      ? completingMove(claim.id, dead, jobs.stamp())
+      : dyingMove(claim.id, inForm(dead, form), jobs.stamp(), claim.token)
+  if (onDead === undefined) return await releaseClaim(jobs, { ...claim, record }, moveOf)
   const job = infoOf(deadIdOf(claim.id, record, claim.token), { ...record, time: jobs.now() }, 'dead', context.decode)
   // A function that hangs must not keep the job active forever.
   const run = ({ forHandler }: StagedJobs, isReplaced: boolean): Promise<unknown> =>
@@ -146,12 +173,12 @@ async function bury(context: WorkerContext, claim: JobClaim, record: JobRecord):
       void (async () => await onDead(forHandler, job))().then(resolve, reject).finally(cancel)
     })
   try {
-    await StagedJobs.endClaim(jobs, { ...claim, record }, moveOf, run, {})
+    await StagedJobs.endClaimWith(jobs, { ...claim, record }, moveOf, run, {})
     return true
   } catch (fault) {
     // The cluster is at fault, and not the function: the caller tries again.
     if (isPassingFault(fault)) throw fault
-    const hasDied = await endClaim(jobs, { ...claim, record: withFault(record, 'onDead', fault) }, moveOf)
+    const hasDied = await releaseClaim(jobs, { ...claim, record: withFault(record, 'onDead', fault) }, moveOf)
     if (hasDied) context.reportAttempt(claim, fault)
     return hasDied
   }

@@ -19,13 +19,6 @@ export class WorkerContext {
   /** Throws for data that the queue of this worker does not accept. */
   readonly decode: (data: Uint8Array) => unknown
   readonly left = new LeftJobs()
-  /**
-   * Whether the groups of the last read were all ordered. The next ones probably are too, so the worker saves a read by
-   * asking for `lineWindow` jobs of each from the start.
-   */
-  hasOrderedGroups = false
-  /** Whether the worker has seen a `concurrency` from `setLimits`. It then cannot rely on the one in a job's record. */
-  hasSeenSettings = false
 
   constructor(jobs: JobTable, settings: WorkerSettings, decode: (data: Uint8Array) => unknown) {
     this.jobs = jobs
@@ -48,6 +41,11 @@ export class WorkerContext {
         if (signal.aborted) return undefined
       }
     }
+  }
+
+  /** Calls `step` again whenever it ends or fails, until `signal` is aborted or the client is closed. */
+  async repeat(step: () => Promise<void>, signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.jobs.session.isClosing) await this.persist(step, signal)
   }
 
   /**

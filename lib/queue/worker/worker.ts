@@ -1,24 +1,21 @@
-// A worker: registers with its queue, runs the jobs that its dispatcher claims, and releases those of dead workers.
+// A worker: registers with its queue, runs the jobs that its dispatcher claims, and stops.
 //
 // One lease, that of the registration, keeps all claims of the worker alive, however long its jobs take. A worker that
 // loses it registers again under a new name.
+
 import { hasHadAnswer } from '../../client/connection/seen-state.ts'
 import { letExpireSoon } from '../../client/lock/lease.ts'
 import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
-import { cancelKey, cancelPrefix, idOfPosition } from '../format/queue-keys.ts'
-import { isRun, parkedPrefix } from '../format/schedule-times.ts'
+import { cancelKey, cancelPrefix } from '../format/queue-keys.ts'
 import { parseDelay, type WorkerStopOptions } from '../queue-options.ts'
-import { mayBeSchedule } from '../store/job-listing.ts'
-import type { JobClaim } from '../store/job-table.ts'
-import { type Claim, hasJob, type Registration } from '../store/job-table.ts'
-import { StagedJobs } from '../store/staged-jobs.ts'
-import { adoptStrandedReplacements } from '../store/stranded-replacements.ts'
-import { Dispatcher, type Slots } from './dispatcher.ts'
+import { hasJob, type Registration } from '../store/job-table.ts'
+import { Dispatcher, type JobStarter } from './dispatcher.ts'
 import { type JobHandler, JobRun } from './job-run.ts'
-import { claimKeys, findAbandoned, newWorkerStem, register, registrationsPrefix } from './registration.ts'
-import { decideRelease, storeRelease } from './release.ts'
+import { claimKeys, newWorkerStem, register } from './registration.ts'
+import { Slots } from './slots.ts'
+import { keepQueueUp } from './upkeep.ts'
 import { Wakeup } from './wakeup.ts'
-import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
+import { type WorkerContext } from './worker-context.ts'
 
 /** Runs the jobs of a queue until it is stopped or its client is closed. Create it with `queue.work(handler)`. */
 export interface QueueWorker extends AsyncDisposable {
@@ -34,19 +31,15 @@ export interface QueueWorker extends AsyncDisposable {
 const stopMsDefault = 30_000
 /** How often `awaitOthers` looks at the claims of the other workers. */
 const othersPollMs = 100
-/**
- * At most this many jobs give up their slots while a full quota refuses their outcomes. Without a limit, the worker
- * could run the handlers of the whole queue and complete none of the jobs.
- */
-const waitingForRoomMax = 100
 
 /**
  * The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs.
  * @internal
  */
-export class RunningWorker implements QueueWorker, Slots {
+export class RunningWorker implements QueueWorker {
   readonly #context: WorkerContext
   readonly #handler: JobHandler<unknown>
+  readonly #slots: Slots
   readonly #dispatcher: Dispatcher
   /** The running jobs, each with its end. */
   readonly #runs = new Map<JobRun, Promise<void>>()
@@ -55,10 +48,6 @@ export class RunningWorker implements QueueWorker, Slots {
   #registration: Registration | null = null
   readonly #stem: string
   #registrations = 0
-  /** The runs that occupy a slot. */
-  readonly #handling = new Set<JobRun>()
-  /** The runs whose outcome a full quota refuses. They occupy no slot, because completing other jobs frees space. */
-  readonly #waitingForRoom = new Set<JobRun>()
   #hasGivenUp = false
 
   /** @throws StrettoError BAD_REQUEST */
@@ -67,50 +56,9 @@ export class RunningWorker implements QueueWorker, Slots {
     this.#context = context
     this.#handler = handler
     this.#stem = newWorkerStem(context.jobs)
-    this.#dispatcher = new Dispatcher(context, this)
+    this.#slots = new Slots(context.settings.concurrency)
+    this.#dispatcher = new Dispatcher(context, this.#slots, this.#start)
     this.#ended = this.#work()
-  }
-
-  /**
-   * A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. At
-   * most one outcome for each slot may be on its way to the store.
-   *
-   * A job whose group may be at its limit keeps its slot until its outcome is stored. The group cannot start its next
-   * job before that, so a less urgent job would otherwise take the slot.
-   */
-  get free(): number {
-    const { concurrency } = this.#context.settings
-    return Math.min(concurrency - this.#handling.size, 2 * concurrency - this.#runs.size + this.#waitingForRoom.size)
-  }
-
-  get isEmpty(): boolean {
-    return this.#runs.size === 0
-  }
-
-  async fill(claim: Claim, registration: Registration): Promise<void> {
-    const context = this.#context
-    if (!hasJob(claim))
-      return void (await context.persist(() => context.jobs.endClaim(claim, { writes: [] }), registration.signal))
-    const run: JobRun = new JobRun(context, registration, claim, () => this.#setAside(run))
-    const isOfGroup = claim.group !== undefined
-    let keepsSlot = false
-    const handled = (isCompleted: boolean): void => {
-      keepsSlot = isOfGroup && (!isCompleted || this.#mayBeBlocked(claim))
-      if (keepsSlot) return
-      this.#handling.delete(run)
-      this.#dispatcher.slotFreed(isOfGroup)
-    }
-    this.#handling.add(run)
-    const ended = run.run(this.#handler, handled).then(() => {
-      this.#runs.delete(run)
-      this.#handling.delete(run)
-      this.#waitingForRoom.delete(run)
-      this.#dispatcher.slotFreed(keepsSlot)
-    })
-    this.#runs.set(run, ended)
-    if (this.#hasGivenUp) run.handBack()
-    else if (registration.signal.aborted) run.warn()
-    await ended
   }
 
   async stop(options: WorkerStopOptions = {}): Promise<void> {
@@ -131,21 +79,37 @@ export class RunningWorker implements QueueWorker, Slots {
     return this.stop()
   }
 
-  #setAside(run: JobRun): void {
-    // The handler of an attempt that has timed out may still be trying to complete it.
-    if (!this.#runs.has(run) || this.#waitingForRoom.size === waitingForRoomMax) return
-    this.#waitingForRoom.add(run)
-    this.#handling.delete(run)
-    this.#dispatcher.slotFreed(false)
-  }
-
-  /** Whether the group may be unable to start another job until this one has ended. Other workers are not counted. */
-  #mayBeBlocked({ group, record }: JobClaim): boolean {
-    if (isRun(record) || this.#context.hasSeenSettings) return true
-    let left = record.concurrency ?? Infinity
-    if (left > this.#runs.size) return false
-    for (const { claim } of this.#runs.keys()) if (claim.group === group) left--
-    return left <= 0
+  readonly #start: JobStarter = async (claim, terms, registration) => {
+    const context = this.#context
+    if (!hasJob(claim))
+      return void (await context.persist(() => context.jobs.commitEnd(claim, { writes: [] }), registration.signal))
+    const job = { group: claim.group ?? null, terms }
+    const notify = (mayWakeGroup: boolean): void =>
+      this.#dispatcher.notify({ kind: 'slot-freed', mayWakeGroup: mayWakeGroup && job.group !== null })
+    await new Promise<void>(resolve => {
+      let hasLeftSlot = false
+      const handled = (isCompleted: boolean): void => {
+        hasLeftSlot = this.#slots.endHandler(job, isCompleted)
+        if (hasLeftSlot) notify(true)
+      }
+      const waitsForRoom = (): void => {
+        if (!this.#slots.waitForRoom(job)) return
+        void context.persist(() => context.jobs.setAside(claim), registration.signal)
+        notify(true)
+        resolve()
+      }
+      const ended = (): void => {
+        this.#runs.delete(run)
+        this.#slots.end(job)
+        notify(!hasLeftSlot)
+        resolve()
+      }
+      const run = new JobRun(context, registration, claim, waitsForRoom)
+      this.#slots.occupy(job)
+      this.#runs.set(run, run.run(this.#handler, handled).then(ended))
+      if (this.#hasGivenUp) run.handBack()
+      else if (registration.signal.aborted) run.warn()
+    })
   }
 
   #endsWithin(ms: number): Promise<boolean> {
@@ -208,57 +172,9 @@ export class RunningWorker implements QueueWorker, Slots {
     const { signal } = ended
     await Promise.all([
       this.#dispatcher.run(registration, signal),
-      this.#recover(registration, signal),
-      this.#unpark(signal),
-      this.#adoptReplacements(signal)
+      keepQueueUp(this.#context, registration.name, signal)
     ])
     for (const cause of causes) cause.removeEventListener('abort', end)
-  }
-
-  /** Releases abandoned claims at the start, and whenever a registration ends. */
-  async #recover({ name }: Registration, signal: AbortSignal): Promise<void> {
-    const { jobs, left } = this.#context
-    const follow = async (): Promise<void> => {
-      for await (const _ of jobs.changes(registrationsPrefix, 'delete', signal)) {
-        // A worker has ended, so the jobs that this one has left to others may have nobody else to run them.
-        left.clear()
-        for (let isSettled = false; !isSettled; ) {
-          const { claims, mustLookAgain } = await findAbandoned(jobs, { signal })
-          await Promise.all(claims.map(claim => this.#releaseAbandoned(claim, name)))
-          isSettled = !mustLookAgain || (await new Wakeup(jobs.env).wait(signal, pauseMs))
-        }
-      }
-    }
-    while (!signal.aborted) await this.#context.persist(follow, signal)
-  }
-
-  async #releaseAbandoned(claim: Claim, worker: string): Promise<void> {
-    const context = this.#context
-    if (!hasJob(claim)) return void (await context.jobs.endClaim(claim, { writes: [] }))
-    const error = claimLostError('its worker died, was closed, or was paused or cut off for longer than its ttl')
-    const release = await decideRelease(context, claim, { kind: 'lost', error }, worker)
-    // All workers try this, and only the one that succeeds reports it.
-    if (await storeRelease(context, claim, release)) context.reportAttempt(claim, error)
-  }
-
-  /** Gives the schedules with a cron expression their next time, after a worker of 0.3.0 has run them. */
-  async #unpark(signal: AbortSignal): Promise<void> {
-    const { jobs } = this.#context
-    const follow = async (): Promise<void> => {
-      for await (const _ of jobs.changes(parkedPrefix, 'put', signal)) {
-        for await (const position of jobs.store.range({ prefix: parkedPrefix, signal })) {
-          if (mayBeSchedule(position))
-            await StagedJobs.transact(jobs, staged => staged.unpark(idOfPosition(position.key)), { signal })
-        }
-      }
-    }
-    while (!signal.aborted) await this.#context.persist(follow, signal)
-  }
-
-  async #adoptReplacements(signal: AbortSignal): Promise<void> {
-    const { jobs } = this.#context
-    while (!signal.aborted && !jobs.session.isClosing)
-      await this.#context.persist(() => adoptStrandedReplacements(jobs, signal), signal)
   }
 
   /** Ends the runs whose jobs are removed with `force`, until the registration ends. */
@@ -272,7 +188,7 @@ export class RunningWorker implements QueueWorker, Slots {
           if (notices.has(cancelKey(name, run.claim.id, run.claim.token))) run.cancel()
       }
     }
-    while (!signal.aborted && !jobs.session.isClosing) await this.#context.persist(follow, signal)
+    await this.#context.repeat(follow, signal)
   }
 
   async #unregister(): Promise<void> {

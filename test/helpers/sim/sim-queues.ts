@@ -31,8 +31,12 @@ export class SimQueue {
     this.queue = createQueue(this.db, 'jobs')
   }
 
-  static async start(t: Test): Promise<SimQueue> {
-    return new SimQueue(await new SimClients(t.name.length, 1).awaitBootstrap())
+  static start(t: Test): Promise<SimQueue> {
+    return SimQueue.withSeed(t.name.length)
+  }
+
+  static async withSeed(seed: number): Promise<SimQueue> {
+    return new SimQueue(await new SimClients(seed, 1).awaitBootstrap())
   }
 
   get started(): unknown[] {

@@ -25,6 +25,8 @@ export interface ModelJob extends JobSpec {
   /** The workers whose loss counts against it, without the numbers of their registrations. */
   readonly lostBy: readonly string[]
   readonly worker?: string
+  /** It is active, and its outcome waits for room in the quota. */
+  readonly waitsForRoom?: boolean
   /** It has started, so its ordered group waits for it. */
   readonly hasStarted: boolean
   /** The workers that have given it back since its last failure. */
@@ -114,25 +116,29 @@ export class QueueModel {
       return other.waitsSince < job.waitsSince && other.dueAt + clockSpreadMs < job.dueAt
     }
     const rules = this.groups.get(job.group ?? '') ?? {}
+    const concurrency = rules.concurrency ?? job.concurrency ?? Infinity
+    const counts = (other: ModelJob): boolean => other.state === 'active' && (concurrency === 1 || !other.waitsForRoom)
     const overlaps = ([name, other]: [string, ModelJob]): boolean =>
       other.state === 'active' && other.group === job.group && scheduleOf(name) === scheduleOf(id)
     this.require(rules.isPaused !== true, id, 'starts although its group is paused')
     this.require(![...this.jobs].some(overlaps), id, 'overlaps another run of its schedule')
     this.require(this.workers.has(worker), id, 'is claimed by a worker that is not registered')
     this.require(isOldWorker ? job.group === undefined : !this.isPaused, id, 'starts in a pause, or in an old worker')
-    this.require(
-      peers.filter(({ state }) => state === 'active').length < (rules.concurrency ?? job.concurrency ?? Infinity),
-      id,
-      'exceeds the concurrency of its group'
-    )
+    this.require(peers.filter(counts).length < concurrency, id, 'exceeds the concurrency of its group')
     this.require(
       job.concurrency !== 1 || job.hasStarted || !peers.some(isBefore),
       id,
       'passes another job of its group'
     )
-    const besideSuspect = others.some(other => other.state === 'active' && other.worker === worker && other.losses > 0)
+    const besideSuspect = others.some(
+      other => other.state === 'active' && other.worker === worker && other.losses > 0 && !other.waitsForRoom
+    )
     this.require(!besideSuspect || this.#isMixed, id, 'starts beside a job that must run alone')
-    this.#move(id, ['waiting'], { state: 'active', worker, hasStarted: true })
+    this.#move(id, ['waiting'], { state: 'active', worker, hasStarted: true, waitsForRoom: false })
+  }
+
+  waitForRoom(id: string): void {
+    this.jobs.set(id, { ...this.jobs.get(id)!, waitsForRoom: true })
   }
 
   complete(id: string): void {

@@ -3,6 +3,7 @@ import { decodeText } from '../../../lib/client/encoding.ts'
 import type { Batch } from '../../../lib/client/watch/watch-options.ts'
 import { decodeJob, decodeTerms, type JobRecord } from '../../../lib/queue/format/job-record.ts'
 import {
+  groupOfLine,
   idOfPosition,
   isClaimKey,
   isReplacementKey,
@@ -11,7 +12,15 @@ import {
 } from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
 import { clockSpreadMs, type JobSpec, type ModelJob, QueueModel } from './model.ts'
-import { type ClaimSpan, type ClockSample, judgeStart, longestSpanMs, type QueueState, rate } from './start-rule.ts'
+import {
+  type ClaimSpan,
+  type ClockSample,
+  judgeStart,
+  longestSpanMs,
+  type QueueState,
+  rate,
+  type Start
+} from './start-rule.ts'
 
 export const queuePrefix = '\0jobqueue\0work\0'
 
@@ -42,8 +51,9 @@ export interface Testimony {
   /** The serials of the jobs that were passed to `add` with `replace`. */
   readonly replacing: ReadonlySet<number>
   readonly samples: readonly ClockSample[]
-  /** Every worker has one slot. Otherwise a claim that fails leaves its slot free, which the history does not show. */
+  /** Every worker has one slot, so no claim of a round can fail while another one succeeds. */
   readonly hasSingleSlots: boolean
+  readonly hasQuota: boolean
 }
 
 const isPosition = (key: string): boolean => /^(?:due[+/]|(?:line|active|running|dead)\/)/.test(key)
@@ -62,8 +72,12 @@ export class Replay {
   readonly replacedAt = new Map<number, number>()
   /** The data with which each job has started. */
   readonly #started = new Map<string, Work>()
-  /** The revision of the last start of each worker. */
-  readonly #lastStarts = new Map<string, number>()
+  /** The last two revisions at which each worker has started jobs. */
+  readonly #lastStarts = new Map<string, readonly number[]>()
+  /** The starts of the current revision. */
+  readonly #starts: Omit<Start, 'isContested'>[] = []
+  /** The revision at which the line or the ticket of each group has last changed. */
+  readonly #changedAt = new Map<string | undefined, number>()
   readonly #slowClaims: ClaimSpan[] = []
   readonly #records = new Map<string, JobRecord>()
   /** The stored replacements, as the serials of their jobs. */
@@ -85,12 +99,16 @@ export class Replay {
     const { model } = this
     model.revision = revision
     const before = new Map<string, JobRecord | undefined>()
+    const changedGroups = new Set<string>()
     const followed: string[] = []
     /** The keys of the application that the same transaction has written. */
     const notes = new Set(changes.map(({ entry }) => entry.key))
     for (const { type, entry } of changes.filter(change => change.entry.key.startsWith(queuePrefix))) {
       const key = entry.key.slice(queuePrefix.length)
-      if (key === pausedKey) model.isPaused = type === 'put'
+      const group = key.startsWith('turn/') ? key.slice('turn/'.length) : groupOfLine(key)
+      if (group !== undefined) changedGroups.add(group)
+      if (key === 'rate/slow' && type !== 'put' && this.#isEmptying) this.#slowClaims.length = 0
+      else if (key === pausedKey) model.isPaused = type === 'put'
       else if (key.startsWith('limits/'))
         model.groups = new Map(model.groups).set(
           key.slice('limits/'.length),
@@ -126,6 +144,8 @@ export class Replay {
         groups: model.groups,
         replacements: new Map(model.replacements)
       })
+    for (const start of this.#starts.splice(0)) this.#checkRule(start)
+    for (const group of changedGroups) this.#changedAt.set(group, revision)
   }
 
   #store(id: string, key: string, value: Uint8Array | null): void {
@@ -214,13 +234,21 @@ export class Replay {
       model.redeclare(id, state)
       return 'declare again'
     }
+    if (state === 'active' && was === 'active') {
+      model.require(this.#testimony.hasQuota, id, 'waits for room without a quota')
+      model.waitForRoom(id)
+      return 'wait for room'
+    }
     if (state === 'active') {
       this.#started.set(id, workOf(before))
       const { worker } = parseClaimKey([...this.#positions.get(id)!][0]!)
       const isOld = !worker.includes('.')
-      if (this.#testimony.hasSingleSlots && !this.#isMixed) this.#checkRule(id, worker)
-      if (group === 'slow') this.#checkRate(id, worker)
-      this.#lastStarts.set(worker, model.revision)
+      const previous =
+        this.#lastStarts.get(worker)?.findLast(at => at < model.revision) ?? model.workers.get(worker) ?? 0
+      // A retry may stand at the front of an ordered group, whatever its priority is.
+      if (!this.#isMixed && !model.jobs.get(id)!.hasStarted) this.#starts.push({ id, previous })
+      if (group === 'slow') this.#checkRate(id, previous)
+      this.#lastStarts.set(worker, [previous, model.revision])
       model.start(id, worker, isOld)
       return isOld ? 'old start' : 'start'
     }
@@ -235,6 +263,11 @@ export class Replay {
       return was === 'dead' ? 'retry' : 'promote'
     }
     if (deadRun === undefined && (after === undefined || after.plannedAt !== before.plannedAt) && state !== 'dead') {
+      if ([...notes].some(note => note.startsWith(`died/${id}@`))) {
+        model.require(this.#testimony.hasQuota, id, 'loses its dead run although there is room')
+        model.complete(id)
+        return 'dead run without room'
+      }
       model.require(isPlain ? this.#testimony.returned.has(serial) : notes.has(`done/${serial}`), id, 'is lost')
       model.complete(id)
       return 'complete'
@@ -253,21 +286,20 @@ export class Replay {
     return deadId === undefined ? cause : deadId === id ? 'death' : 'dead run'
   }
 
-  #checkRule(id: string, worker: string): void {
+  #checkRule({ id, previous }: Omit<Start, 'isContested'>): void {
     const { model } = this
-    const previous = this.#lastStarts.get(worker) ?? model.workers.get(worker) ?? 0
-    // A retry may stand at the front of an ordered group, whatever its priority is.
-    if (model.jobs.get(id)!.hasStarted) return
-    const { rivals, passed } = judgeStart(id, this.history, this.#testimony.samples, previous)
+    const isContested = (group: string | undefined): boolean =>
+      !this.#testimony.hasSingleSlots && (this.#changedAt.get(group) ?? 0) > previous
+    const { rivals, passed } = judgeStart({ id, previous, isContested }, this.history, this.#testimony.samples)
     if (rivals > 0) this.#count('start beside a rival')
     model.require(passed === undefined, id, `starts before ${passed} (${JSON.stringify(model.jobs.get(passed!))})`)
   }
 
   /** A worker decides on a claim after it has seen the job, the group's previous turn, and its own previous claim. */
-  #checkRate(id: string, worker: string): void {
+  #checkRate(id: string, previous: number): void {
     const { model } = this
     const claims = this.#slowClaims
-    const earlier = [model.jobs.get(id)!.since, claims.at(-1)?.revision ?? 0, this.#lastStarts.get(worker) ?? 0]
+    const earlier = [model.jobs.get(id)!.since, claims.at(-1)?.revision ?? 0, previous]
     claims.push({ after: Math.max(...earlier.filter(revision => revision < model.revision)), revision: model.revision })
     const ms = longestSpanMs(claims, this.#testimony.samples)
     if (ms < 2 * rate.per) this.#count('start near the rate')

@@ -26,6 +26,14 @@ export interface ClaimSpan {
   readonly revision: number
 }
 
+export interface Start {
+  readonly id: string
+  /** The revision of the previous start of its worker, or of the registration. */
+  readonly previous: number
+  /** Whether a visit to this group may have failed in the same round. The history does not show the slot it had. */
+  readonly isContested: (group: string | undefined) => boolean
+}
+
 /** The rate of the group `slow`. */
 export const rate = { max: 2, per: 1000 }
 
@@ -35,14 +43,12 @@ const leftGroupMs = 1_000
 
 /**
  * The waiting jobs that the rule lets the job be compared with, and the first of them that it has wrongly passed.
- * @param history - Up to the state just before the start.
- * @param previous - The revision of the previous start of the worker, or of its registration.
+ * @param history - Up to the state just after the start, and after the others of the same round.
  */
 export function judgeStart(
-  id: string,
+  { id, previous, isContested }: Start,
   history: readonly QueueState[],
-  samples: readonly ClockSample[],
-  previous: number
+  samples: readonly ClockSample[]
 ) {
   const { jobs } = history.at(-1)!
   const job = jobs.get(id)!
@@ -59,7 +65,7 @@ export function judgeStart(
   }
   const [window, longWindow] = [statesSince(readAt), statesSince(readAt - leftGroupMs - clockSpreadMs)]
   const rivals = [...jobs].filter(([name, { dueAt, group }]) => {
-    if (name === id || dueAt > readAt - clockSpreadMs) return false
+    if ((group !== job.group && isContested(group)) || dueAt > readAt - clockSpreadMs) return false
     return window.every(state => canStart(state, name, dueAt)) && !longWindow.some(state => hasExceptions(state, group))
   })
   const precedes = ({ priority, group, dueAt }: ModelJob): boolean =>

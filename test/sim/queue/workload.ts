@@ -44,7 +44,8 @@ const groups: readonly JobGroup[] = [
   { name: 'slow', rate },
   { name: 'wide' }
 ]
-const plannedFailure = new Error('the handler fails')
+/** Its characters take three bytes each, so a full quota has no room for all of them. */
+const plannedFailure = new Error('処理に失敗しました。'.repeat(9))
 
 interface Process {
   readonly caller: SimulatedCaller
@@ -107,14 +108,15 @@ class ModelWorkload implements Workload {
   constructor(parts: WorkloadParts, seed: number, steps: Map<string, number>, earlier: EarlierRelease | undefined) {
     this.#cluster = parts.cluster
     this.#steps = steps
+    this.#quota = earlier === undefined ? quotas[seed % quotas.length]! : null
     this.#testimony = {
+      hasQuota: this.#quota !== null,
       returned: new Set(),
       replacing: new Set(),
       emptied: [],
       samples: [],
       hasSingleSlots: seed % 2 === 0
     }
-    this.#quota = earlier === undefined ? quotas[seed % quotas.length]! : null
     // One node has a wrong clock.
     for (const [at, node] of parts.cluster.nodes.entries())
       node.setWallClock(() => this.#trueTime + (at === 0 ? hourMs : 0))

@@ -1,10 +1,16 @@
 // Bugs in job queues: jobs that are lost, stuck, completed twice or started at the wrong moment.
 import { type Mutant, without } from './mutant.ts'
 
-/** A bug that the model of the queue finds. `file` is relative to `lib/`. */
-function againstModel(name: string, file: string, find: string, replace: string): Mutant {
+/** A bug that a model of the queue finds. `file` is relative to `lib/`. */
+function againstModel(
+  name: string,
+  file: string,
+  find: string,
+  replace: string,
+  scenario = 'queue-follows-its-model'
+): Mutant {
   const patches = [{ file: `lib/${file}`, find, replace }]
-  return { name, invariant: 'IF3', also: [], patches, by: { scenario: 'queue-follows-its-model' } }
+  return { name, invariant: 'IF3', also: [], patches, by: { scenario } }
 }
 
 export const queues: readonly Mutant[] = [
@@ -38,10 +44,38 @@ export const queues: readonly Mutant[] = [
     by: { scenario: 'partial-undo-keeps-jobs-completed' }
   },
   againstModel(
-    'starts-jobs-without-a-group-before-urgent-groups',
+    'starts-jobs-whatever-their-priority',
     'queue/worker/next-jobs.ts',
-    'ofJob > ofGroup || (ofJob === ofGroup && !isGroupNext)',
-    'ofJob !== noJob'
+    'later.priority - first.priority ||',
+    'Number(later.priority !== noJob) - Number(first.priority !== noJob) ||'
+  ),
+  againstModel(
+    'gives-a-slow-group-all-slots',
+    'queue/worker/next-jobs.ts',
+    ' || first.running - later.running',
+    '',
+    'slots-are-filled-by-the-rule'
+  ),
+  againstModel(
+    'reads-ahead-past-the-end-of-a-grouped-job',
+    'queue/worker/dispatch.ts',
+    ' && !mayMissTicket',
+    '',
+    'slots-are-filled-by-the-rule'
+  ),
+  againstModel(
+    'lowers-a-ticket-despite-a-new-urgent-job',
+    'queue/worker/group-visit.ts',
+    'if (priority < ticket.priority)',
+    'if (false)',
+    'urgent-job-arrives-during-a-visit'
+  ),
+  againstModel(
+    'counts-a-job-that-waits-for-room',
+    'queue/store/job-table.ts',
+    'return version > 1',
+    'return false',
+    'waiting-for-room-holds-nothing'
   ),
   againstModel(
     'starts-jobs-of-a-paused-group',
