@@ -36,19 +36,24 @@ const pages = {
   '../pages/price.js': `export const getStaticProps = async () => ({ props: { text: await (${load})() } })
     export default function Price({ text }) { return <p>{text}</p> }`,
   '../pages/api/price.js': `export default async function handle(_, response) { await response.revalidate('/price'); response.end() }`,
+  'mail/route.js': `import { openMails } from '../../mails.mjs'
+    export async function POST(request) { await (await openMails()).add({ to: await request.text() }); return new Response() }`,
   'layout.js': 'export default ({ children }) => <html lang="en"><body>{children}</body></html>'
 }
 const paths = ['page', 'part', 'data']
 const children = new Set()
 
 class Instance {
+  printed = ''
+
   constructor(command, port, variables) {
     this.port = port
     this.child = spawn(process.execPath, command, {
       cwd: project,
-      stdio: ['ignore', 'ignore', 'inherit'],
+      stdio: ['ignore', 'pipe', 'inherit'],
       env: { ...process.env, HOSTNAME: '127.0.0.1', PORT: String(port), ...variables }
     })
+    this.child.stdout.on('data', text => (this.printed += text))
     children.add(this.child)
   }
 
@@ -132,11 +137,35 @@ async function tryWithoutMajority([alone, ...others]) {
   console.log('an instance without a majority serves built pages, and its tags reach the others later')
 }
 
+/** Adds a job, and returns the word with which a handler has begun its line. */
+async function sendMail(instances, to) {
+  assert.equal(await instances[0].status('mail', { method: 'POST', body: to }), 200)
+  for (const end = performance.now() + 60_000; performance.now() < end; await sleep(20)) {
+    const line = new RegExp(`(\\w+) to ${to}\\b`).exec(instances.map(({ printed }) => printed).join('\n'))
+    if (line !== null) return line[1]
+  }
+  throw new Error(`no worker has sent the mail to ${to}`)
+}
+
+async function tryEditedHandler(instances) {
+  const source = readFileSync(join(project, 'mails.mjs'), 'utf8')
+  for (const word of ['letter', 'card']) {
+    user.write('mails.mjs', source.replace('mail to', `${word} to`))
+    // Next.js needs a moment to notice the edit.
+    for (let at = 0; (await sendMail(instances, `early${word}${at}`)) !== word; await sleep(200))
+      assert(++at < 300, 'the edited handler takes no job')
+    const words = await Promise.all(Array.from({ length: 20 }, (_, at) => sendMail(instances, `${word}${at}`)))
+    assert.deepEqual([...new Set(words)], [word])
+  }
+  console.log('after an edit under next dev, the new handler takes all jobs')
+}
+
 async function tryInstances(kind, command, count) {
   console.time(kind)
   const ports = await Promise.all(Array.from({ length: 2 * count }, freePort))
   const nodes = ports.slice(count).map((port, at) => `n${at + 1}=127.0.0.1:${port}`)
-  const variables = at => ({ CLUSTER: nodes.join(), ID: `n${at + 1}`, DATA_DIR: join(project, kind, `n${at + 1}`) })
+  const signals = kind === 'dev' ? {} : { NEXT_MANUAL_SIG_HANDLE: 'true' }
+  const variables = at => ({ ...signals, CLUSTER: nodes.join(), ID: `n${at + 1}`, DATA_DIR: join(project, kind, `n${at + 1}`) })
   const instances = ports.slice(0, count).map((port, at) => new Instance(command, port, variables(at)))
   if (count > 1) for (const each of instances) assert.equal(await each.firstStatus('built'), 200)
   for (const each of instances) await each.caches()
@@ -146,6 +175,8 @@ async function tryInstances(kind, command, count) {
     console.log(`${kind}: instances served old values until ${delays.join(', ')} ms after revalidateTag`)
     for (const other of instances) await other.caches()
   }
+  assert.equal(await sendMail(instances, 'ann'), 'mail')
+  if (kind === 'dev') await tryEditedHandler(instances)
   if (count > 1) {
     const [first, second] = instances
     first.child.kill('SIGSTOP')

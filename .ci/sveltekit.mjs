@@ -89,8 +89,29 @@ await shows(origin, 'chair: 0')
 const [, chair] = /name="id"[^>]*value="([^"]+)"/.exec(await textOf(origin))
 for (const price of [1, 2]) await submit(origin, 'bid', { id: chair, bidder: `dev${price}@example.com`, price })
 await until('a mail from the restarted worker', () => printed.includes('mail to dev1@example.com'))
-dev.kill('SIGKILL')
 console.log('vite dev recovers from an invalid option, and runs with a changed one')
+
+const hooksFile = 'src/hooks.server.ts'
+const hooks = readFileSync(join(user.path, hooksFile), 'utf8')
+assert(readFileSync('docs/guides/vite.md', 'utf8').includes(hooks.slice(hooks.indexOf('import'))), 'the guide shows another worker')
+// This handler is still running when the module of the store is evaluated again.
+const slowHandler = `async ({ data }) => {
+  console.log('letter to', data.to)
+  do await new Promise(resolve => setTimeout(resolve, 500)); while (!globalThis.isStoreEdited)
+  await new Promise(resolve => setTimeout(resolve, 1000))
+}, {`
+const report = "console.log('started with', JSON.stringify(await mails.counts()))\n"
+user.write(hooksFile, hooks.replace(/\(\{ data \}\) => .*, \{/, slowHandler) + report)
+const starts = () => printed.match(/(?<=^started with ).*/gm) ?? []
+await until('the edited handler', async () => (await textOf(origin)) && starts().length === 1)
+await submit(origin, 'bid', { id: chair, bidder: 'dev3@example.com', price: 3 })
+await until('a job in the edited handler', () => printed.includes('letter to dev2@example.com'))
+user.write(storeFile, `globalThis.isStoreEdited = true\n${source}`)
+await until('the edited store', async () => (await textOf(origin)) && starts().length === 2)
+assert.deepEqual(JSON.parse(starts()[1]), { waiting: 0, delayed: 0, active: 0, dead: 0 })
+assert.equal(printed.match(/to dev2@/g).length, 1)
+dev.kill('SIGKILL')
+console.log('vite dev runs an edited handler, and completes a running job before it restarts the store')
 
 const [, storage] = /```js auth-storage\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/guides/adapters.md', 'utf8'))
 user.write('auth-storage.mjs', storage)
