@@ -9,9 +9,13 @@ import type { ExportedTypes, Member, Shape } from './types.ts'
 /** Options that a page explains once for all calls. */
 const commonOptions = ['CallOptions', 'WriteOptions', 'ChangeOptions', 'ReadOptions', 'Bounds', 'EmbeddedOptions']
 
+/** For the name and the meaning of each option that a page has explained so far, the first call that has it. */
+type ExplainedOptions = Map<string, string>
+
 /** The page with all of its parts made again. */
 export async function withReferences(page: string, types: ExportedTypes): Promise<string> {
   const nodeOptions = await nodeOptionRows()
+  const explained: ExplainedOptions = new Map()
   return page.replaceAll(
     /^<!-- (?!end)(\w+)(?: ([\w ]+?))?(?:: ([\w ]+))? -->\n[\s\S]*?^<!-- end -->$/gm,
     (part: string, kind: string, subject: string, names: string | undefined) => {
@@ -21,10 +25,11 @@ export async function withReferences(page: string, types: ExportedTypes): Promis
         if (kind === 'functions')
           return callTables(
             types,
-            subject.split(' ').map(name => types.function(name))
+            subject.split(' ').map(name => types.function(name)),
+            explained
           )
         const members = pick(types.members(subject), names?.split(' '))
-        if (kind === 'calls') return callTables(types, members)
+        if (kind === 'calls') return callTables(types, members, explained)
         if (kind === 'members') return memberTable(members)
         throw new Error(`unknown part: ${head}`)
       }
@@ -49,15 +54,27 @@ function table(head: string, rows: readonly (readonly string[])[]): string {
 }
 
 /** The calls, and the options that only they have. */
-function callTables(types: ExportedTypes, calls: readonly Member[]): string {
+function callTables(types: ExportedTypes, calls: readonly Member[], explained: ExplainedOptions): string {
   const rows = calls.map(({ name, shape, type, text }) => {
     if (shape === null) return [code(name), code(shortened(type)), marked(text)]
     return [code(`${name}(${shape.parameters})`), resultOf(shape, types), marked(text)]
   })
   const options = optionRows(types, calls)
-  return (
-    table('Call, Result, Meaning', rows) + (options.length === 0 ? '' : `\n${table('Option, Of, Meaning', options)}`)
-  )
+  return table('Call, Result, Meaning', rows) + (options.length === 0 ? '' : `\n${optionTable(options, explained)}`)
+}
+
+/** Options that the page has explained already share a row, which names the call to look at. */
+function optionTable(options: readonly (readonly string[])[], explained: ExplainedOptions): string {
+  const rows: string[][] = []
+  for (const [name, calls, meaning] of options as readonly (readonly [string, string, string])[]) {
+    const first = explained.get(name + meaning)
+    if (first === undefined) explained.set(name + meaning, calls.split(', ')[0]!)
+    const text = first === undefined || meaning === '' ? meaning : `See ${first} above.`
+    const shared = text === meaning ? undefined : rows.find(row => row[1] === calls && row[2] === text)
+    if (shared === undefined) rows.push([name, calls, text])
+    else shared[0] += `, ${name}`
+  }
+  return table('Option, Of, Meaning', rows)
 }
 
 function optionRows(types: ExportedTypes, calls: readonly Member[]): (readonly string[])[] {
