@@ -5,7 +5,7 @@ import { existsSync } from 'node:fs'
 // An installation without the development dependencies cannot build.
 const hasTools = existsSync('node_modules/esbuild')
 // For a dependency from Git, npm first installs the tools with this variable, and then runs the script again.
-const isRepeatedLater = Boolean(process.env._PACOTE_NO_PREPARE_)
+const isRepeatedLater = Boolean(process.env['_PACOTE_NO_PREPARE_'])
 // `npx stretto` links the clone, which runs this script before each command.
 const isBuiltForNpx = process.env.npm_command === 'exec' && existsSync('dist/bin/stretto.js')
 

@@ -5,7 +5,9 @@ import { createServer } from 'node:http'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { t } from 'tap'
+import { eraseMembers } from '../../bin/support/erase-members.ts'
 import { freePorts } from '../../bin/support/local-cluster.ts'
+import type { NodeHttp } from '../../bin/support/node-http.ts'
 import { RateLimitStore } from '../../lib/adapters/express-rate-limit/express-rate-limit.ts'
 import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
 import { strettoDriver } from '../../lib/adapters/unstorage/unstorage.ts'
@@ -13,6 +15,7 @@ import { LockStore } from '../../lib/adapters/verrou.ts'
 import { toPromise } from '../../lib/base/process/to-promise.ts'
 import type { Client } from '../../lib/client/client.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
+import type { MemberStatus } from '../../lib/protocol/admin.ts'
 import { createStateFiles } from '../../lib/storage/files/state-files.ts'
 import { withLogDatabase } from '../../lib/storage/leveldb/create-database.ts'
 import { blockBound } from '../../lib/storage/log/block-index.ts'
@@ -115,6 +118,8 @@ t.test('members that are stopped, too old or have set-aside files are named, and
   await once(standIn.listen(Number(cluster.address(away).split(':')[1]), '127.0.0.1'), 'listening')
   t.match(await erase(endpoint, revision, ...patient), { code: 1, err: new RegExp(`${away} at \\S+ runs a release`) })
   for (const id of cluster.running) t.same(filesWith(cluster.dataDir(id), secret), [], 'the others are erased')
+  const pruning = await erase(endpoint, revision, ...patient, '--prune-backup', '-o', 'table')
+  t.match(pruning, { code: 1, out: '\nbackups and exports are not changed' }, 'pruning waits for all members')
   answer = { id: away, incarnation: 'another', state: 'erased' }
   t.match(await erase(endpoint, revision, ...patient, '--max-wait', '1ms'), { code: 5, err: /another node answers/ })
   standIn.close().closeAllConnections()
@@ -219,6 +224,13 @@ t.test('locks, indexes and adapters leave no name in the files or in a pruned ba
   t.match(await runCommand(['snapshot', 'verify', url]), { code: 0, out: '"keys":1,' })
 })
 
+t.test('a leader of 0.4.0, which erases its files instead, does not count as having pruned the backup', async t => {
+  const leader = { id: 'n1', incarnation: 'a', address: 'n1:7001', role: 'voter' } as MemberStatus
+  const http = { endpoints: [], getJson: async () => ({ ...leader, state: 'erased' }) } as unknown as NodeHttp
+  const terms = { http, members: async () => [leader], revision: 2, timeoutMs: 1_000, waitMs: 1_000 }
+  t.match(await eraseMembers({ ...terms, target: 'backup' }), [{ state: 'too-old' }])
+})
+
 t.test('the history of later flushes stays readable, and invalid requests change nothing', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, db] = [cluster.address('n1'), cluster.client()]
@@ -270,8 +282,7 @@ t.test('rows and blocks that no background compaction would reach are erased', a
   // A node does not search a history of more than 1 MiB when it starts, and the base of the log will not move again.
   const rows = new RowBatch()
   const values = [Buffer.from(secret.repeat(200_000))]
-  for (const key of [historyKey('a', 2), historyKey('b', 2), effectsKey(2)])
-    rows.put(key, writePacked(key, values))
+  for (const key of [historyKey('a', 2), historyKey('b', 2), effectsKey(2)]) rows.put(key, writePacked(key, values))
   const store = createStateFiles(join(cluster.dataDir('n1'), 'state-1'))
   await toPromise(done => store.open(done))
   await toPromise(done => store.write(rows, true, done))
