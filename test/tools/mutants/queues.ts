@@ -96,6 +96,12 @@ export const queues: readonly Mutant[] = [
     ''
   ),
   againstModel(
+    'ends-a-claim-without-its-replacement',
+    'queue/store/job-table.ts',
+    'if (hasJob(claim)) condition.push(cmp(replacementKey(claim.id)).absent())',
+    ''
+  ),
+  againstModel(
     'plans-by-the-own-clock',
     'queue/store/node-clock.ts',
     'return this.#clock.now()',
