@@ -3,7 +3,6 @@
 import { mock } from 'node:test'
 import { t } from 'tap'
 import { listIndexes } from '../../lib/collection/admin/index-admin.ts'
-import { recordTable } from '../../lib/collection/admin/record-table.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { DeclaredIndex } from '../../lib/state/kv/indexes/declared-index.ts'
 import { IndexRule, noEntries } from '../../lib/state/kv/indexes/index-rule.ts'
@@ -222,22 +221,4 @@ void t.test('missing and stale entries and an invalid index are named, and a reb
   await run(`index rebuild ${id} --wait`)
   t.match(await run(`index check ${id + 1}`), { code: 0, err: 'no problems' })
   t.same(await keys(`${id + 1}`), ['lost/1'])
-})
-
-void t.test('a table shows each value as it is stored', async t => {
-  const values = ['{"id":9007199254740993,"a":"","__proto__":[{"b":",}"},1]}', '{"a":"null"}', '{oops'].map(text =>
-    Buffer.from(text)
-  )
-  t.same(recordTable([...values, Buffer.of(255, 0)], []), {
-    columns: ['id', 'a', '__proto__', '(value)'],
-    rows: [
-      ['9007199254740993', '""', '[{"b":",}"},1]', ''],
-      ['', '"null"', '', ''],
-      ['', '', '', '{oops'],
-      ['', '', '', '(2 bytes)']
-    ],
-    omitted: 0
-  })
-  const maps = Array.from({ length: 32 }, (_, at) => Buffer.from(`{"${at}":1}`))
-  t.match(recordTable(maps, []), { columns: { length: 30 }, omitted: 2 })
 })

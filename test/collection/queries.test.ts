@@ -1,6 +1,7 @@
 // What queries refuse, how they wait, and how they read large results.
 
 import { getEventListeners } from 'node:events'
+import { mock } from 'node:test'
 import t from 'tap'
 import { createCollection, jsonOf } from '../../lib/collection/collection.ts'
 import { collectionTest, errorOf, keysOf } from '../helpers/sim/sim-collections.ts'
@@ -187,5 +188,21 @@ collectionTest(t, 'a page and a live query continue an answer that has ended ear
   t.strictSame(
     (await next).value!.entries.map(({ version }) => version),
     [2, 1, 1, 1, 1, 2]
+  )
+})
+
+collectionTest(t, 'only a client with its own replica continues a range without the leader', async (t, { db }) => {
+  const items = createCollection(db, 'r/', 'json', { indexes: { n: ['n'] } })
+  await Promise.all(Array.from({ length: 1_001 }, (_, n) => items.put(`${n}`, { n })))
+  const { revision } = await items.by.n.page({ limit: 1 })
+  const { session } = db.internals
+  const reads = mock.method(session, 'sendRead')
+  await items.by.n.range().toArray()
+  Object.defineProperty(session, 'locallyReadRevision', { value: revision })
+  await items.by.n.range().toArray()
+  await items.by.n.range({ consistency: 'stale' }).toArray()
+  t.strictSame(
+    reads.mock.calls.map(call => call.arguments[1].consistency),
+    ['linearizable', 'linearizable', 'linearizable', 'session', 'stale', 'stale']
   )
 })
