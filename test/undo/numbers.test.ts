@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { op } from '../../lib/client/client.ts'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { type NamedKey, totalIn, treatmentOf } from '../../lib/undo/writes/numbers.ts'
+import { TransactionCollector } from '../../lib/undo/writes/transaction-collector.ts'
 import { startUndoTest } from './simulated-undo.ts'
 
 const named = (treatment: NamedKey['treatment'], key: string, isPrefix = false): NamedKey => ({
@@ -165,4 +166,28 @@ t.test('a counter goes back if it is selected alone, and a lowered number needs 
   t.match(await selecting('k/', 'k/ids\0'), { undone: 0 })
   t.match(await selecting('k/ids', 'k/ids\0'), { undone: 1 })
   t.same(await values(), [])
+})
+
+t.test('only a limited number of other puts is followed, and those beyond it count as staying', async t => {
+  const collector = new TransactionCollector({ from: 'ids', to: 'idt', after: 1, until: 2, isOpenEnded: false }, {})
+  const take = (revision: number, keys: string[], value: Uint8Array | null): void =>
+    collector.take({
+      revision,
+      isExpiry: false,
+      changes: keys.map(key => ({ key, value, leaseId: 0, previous: null }))
+    })
+  /** Adds a job and completes it. Returns the revision of the newest put that stays. */
+  const runJob = (revision: number, id: string): number | undefined => {
+    const keys = (position: string) => [`job/${id}`, position + id].map(key => `\0jobqueue\0q\0${key}`)
+    take(revision, keys('due/#ff00000000000000!'), Buffer.from('job'))
+    take(revision + 1, keys('active/worker/'), null)
+    return collector.counterRule.beginBatch(new Set()).putSince(2, new Set())
+  }
+  take(2, ['ids'], Buffer.from('1'))
+  take(
+    3,
+    Array.from({ length: 99_999 }, () => 'other'),
+    Buffer.from('record')
+  )
+  t.same([runJob(4, 'a'), runJob(6, 'b')], [3, 6])
 })

@@ -3,6 +3,7 @@ import { t } from 'tap'
 import { createQueue } from '../../lib/queue/queue.ts'
 import { KeyTimeline } from '../../lib/undo/writes/key-timeline.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'
+import { undoWrites } from '../../lib/undo/writes/undo-writes.ts'
 import { startUndoTest } from './simulated-undo.ts'
 
 t.test('a waiting job goes with its transaction, and a completed one neither blocks it nor returns', async t => {
@@ -181,4 +182,15 @@ t.test('only the same command without an end adopts the end of an earlier run', 
   for (const terms of [{ until: until + 1 }, { after: until + 1 }])
     await t.rejects(preview(terms), /does not exist yet/)
   await t.rejects(preview({ revisions: new Set([2, 3]) }), /revision 2 is not among/)
+})
+
+t.test('a run closes its watches', async t => {
+  const { sim, db: application, undo } = await startUndoTest()
+  await sim.end(application.put('k/a', 'bad'))
+  const { db } = undo.connect()
+  const calls = t.capture(db, 'watch', db.watch.bind(db))
+  await sim.end(undoWrites(db, { from: '', to: null, after: 1, isPreview: false, now: () => sim.now }))
+  await sim.end(application.put('k/a', 'later'))
+  const watches = calls().map(call => (call as { returned: AsyncIterable<unknown> }).returned)
+  t.match(await sim.end(watches.at(-1)![Symbol.asyncIterator]().next()), { done: true })
 })
