@@ -117,6 +117,7 @@ void t.test('the front has the first entries of each section, and needs no more 
   const kinds = { s: { delay: '1h', priority: 1 }, r: {}, t: { delay: '1h' } }
   for (const [kind, options] of Object.entries(kinds))
     for (const at of [1, 2, 3]) await q.sim.end(q.queue.add(0, { ...options, id: kind + at }))
+  await q.sim.end(Promise.all(['active/worker/a', 'dead/b'].map(key => raw.put(key, ''))))
   const jobs = jobTableOf(q)
   const ranges = t.capture(jobs.store, 'range', jobs.store.range)
   const front = async (limit: number): Promise<string> => {

@@ -1,9 +1,11 @@
 // The line of the idle workers, without workers that would take the jobs. In virtual time.
+
 import t, { type Test } from 'tap'
 import { parseWorkerOptions } from '../../lib/queue/queue-options.ts'
 import { JobTable } from '../../lib/queue/store/job-table.ts'
 import { Lookout } from '../../lib/queue/worker/lookout.ts'
 import { readQueueFront } from '../../lib/queue/worker/queue-front.ts'
+import { Wakeup } from '../../lib/queue/worker/wakeup.ts'
 import { WorkerContext } from '../../lib/queue/worker/worker-context.ts'
 import { SimQueue } from '../helpers/sim/sim-queues.ts'
 
@@ -16,7 +18,7 @@ async function lineUp(t: Test, { sim }: SimQueue, { db } = sim.client()) {
   const reads = t.capture(jobs.store, 'range', jobs.store.range)
   for (const _ of [1, 2]) lookout.enter(front)
   await sim.rest(100)
-  return { lookout, notices, reads }
+  return { lookout, notices, reads, jobs }
 }
 
 void t.test('the first in line watches, until it steps back or leaves', async t => {
@@ -77,4 +79,29 @@ void t.test('a worker that has lost its place while it was paused lines up again
   await q.sim.rest(5500)
   holder.lookout.leave()
   t.ok(await q.sim.cluster.runAsync(300, () => next.lookout.isWatching))
+})
+
+void t.test('a worker that leaves the line during its check does not remove the holder', async t => {
+  const q = await SimQueue.start(t)
+  const [holder, { lookout, jobs }] = [await lineUp(t, q), await lineUp(t, q)]
+  const holders = jobs.store.holders.bind(jobs.store)
+  let read: ReturnType<typeof holders> | undefined
+  jobs.store.holders = (...parameters) => {
+    lookout.leave()
+    read = lookout.ended.then(() => holders(...parameters))
+    return read
+  }
+  await q.sim.end(q.queue.add(0))
+  await q.sim.rest(4000)
+  await t.rejects(read!, 'the read of the holder is aborted')
+  t.ok(holder.lookout.isWatching)
+})
+
+void t.test('a sleep ends immediately if it was woken or aborted before it began', async t => {
+  const { sim, db } = await SimQueue.start(t)
+  const wakeup = new Wakeup(db.internals.session.context.env)
+  const isWoken = (signal = new AbortController().signal) => sim.end(wakeup.wait(signal, 500))
+  t.same([await isWoken(), await isWoken(AbortSignal.abort())], [false, true])
+  wakeup.set()
+  t.ok(await sim.end(wakeup.wait(new AbortController().signal), 100))
 })

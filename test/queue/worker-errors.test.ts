@@ -1,6 +1,8 @@
 // What a worker reports to `onError`, and how it goes on after errors of the cluster. In virtual time.
+
 import t from 'tap'
-import { registrationsPrefix } from '../../lib/queue/worker/registration.ts'
+import { findAbandoned, registrationsPrefix } from '../../lib/queue/worker/registration.ts'
+import { jobTableOf } from '../helpers/sim/group-visits.ts'
 import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
 
 void t.test('each failure is reported once, with the id of its job and the number of its attempt', async t => {
@@ -48,4 +50,14 @@ void t.test('a worker whose claim is fenced registers again at once, and warns i
   await q.untilStarted(2, 3000)
   t.match(q.runs[0]!.job.signal.reason, { code: 'LOCK_LOST' })
   t.same(q.started, ['first', 'second'])
+})
+
+void t.test('an abandoned claim that another worker releases during the search is left out', async t => {
+  const q = await SimQueue.start(t)
+  const jobs = jobTableOf(q)
+  await q.sim.end(Promise.all(['a', 'b'].map(id => jobs.store.put(`active/lost.1/${id}`, new Uint8Array(0)))))
+  const readClaim = jobs.readClaim.bind(jobs)
+  jobs.readClaim = key => jobs.store.delete('active/lost.1/a').then(() => readClaim(key))
+  const { claims, mustLookAgain } = await q.sim.end(findAbandoned(jobs, {}))
+  t.same([claims.map(({ id }) => id), mustLookAgain], [['b'], false])
 })

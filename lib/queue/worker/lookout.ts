@@ -28,6 +28,13 @@ const patienceMs = 1000
  */
 const checkedJobs = 8
 
+interface Place {
+  /** Ends the wait for the lock, or releases it. */
+  readonly leaving: AbortController
+  /** The last read of the front that found no due job. */
+  idleFront: QueueFront
+}
+
 /** The place of one worker in the line of idle workers. */
 export class Lookout {
   /** Whether the worker holds the lock, and its watch reports every new job. */
@@ -36,10 +43,8 @@ export class Lookout {
   ended: Promise<unknown> = Promise.resolve()
   readonly #context: WorkerContext
   readonly #notify: (notice: DispatchNotice) => void
-  /** The last read of the front that found no due job. */
-  #idleFront: QueueFront = { revision: 0, entries: [] }
-  /** Ends the wait for the lock, or releases it; null unless the worker is in the line. */
-  #inLine: AbortController | null = null
+  /** Null unless the worker is in the line. */
+  #place: Place | null = null
 
   constructor(context: WorkerContext, notify: (notice: DispatchNotice) => void) {
     this.#context = context
@@ -47,28 +52,32 @@ export class Lookout {
   }
 
   enter(idleFront: QueueFront): void {
-    this.#idleFront = idleFront
-    if (this.#inLine !== null) return
-    this.#inLine = new AbortController()
-    const { signal } = this.#inLine
-    this.ended = this.ended.then(() => this.#context.repeat(() => this.#watch(signal), signal))
+    if (this.#place !== null) {
+      this.#place.idleFront = idleFront
+      return
+    }
+    const place = { leaving: new AbortController(), idleFront }
+    const { signal } = place.leaving
+    this.#place = place
+    this.ended = this.ended.then(() => this.#context.repeat(() => this.#watch(place.idleFront, signal), signal))
   }
 
   leave(): void {
-    this.#inLine?.abort()
-    this.#inLine = null
+    this.#place?.leaving.abort()
+    this.#place = null
   }
 
   /** Lets the next idle worker watch, and lines up behind the others. */
   stepBack(): void {
-    if (!this.isWatching || this.#inLine === null) return
+    if (!this.isWatching || this.#place === null) return
+    const { idleFront } = this.#place
     this.leave()
-    this.enter(this.#idleFront)
+    this.enter(idleFront)
   }
 
   /** Waits for the lock, and reports each new job and ticket. */
-  async #watch(inLine: AbortSignal): Promise<void> {
-    const lock = await this.#awaitLock(inLine)
+  async #watch(idleFront: QueueFront, inLine: AbortSignal): Promise<void> {
+    const lock = await this.#awaitLock(idleFront, inLine)
     if (lock === null) return
     const release = (): void => void letExpire(lock.release())
     inLine.addEventListener('abort', release)
@@ -91,10 +100,10 @@ export class Lookout {
   }
 
   /** Null if the worker has lost its place in the line. */
-  async #awaitLock(inLine: AbortSignal): Promise<Lock | null> {
+  async #awaitLock(idleFront: QueueFront, inLine: AbortSignal): Promise<Lock | null> {
     const { jobs, settings } = this.#context
     const waiting = new AbortController()
-    let front = this.#idleFront
+    let front = idleFront
     const supervise = async (): Promise<void> => {
       front = await this.#checkHolder(front, waiting.signal)
     }
