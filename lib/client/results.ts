@@ -159,15 +159,16 @@ export function decodeOrSkip(
   namespace: Namespace,
   skipped: Key[] | null
 ): Entry<unknown>[] {
-  return entries.flatMap(entry => {
+  const decoded: Entry<unknown>[] = []
+  for (const entry of entries) {
     try {
-      return withDecodedValue(entry, namespace)
+      decoded.push(withDecodedValue(entry, namespace))
     } catch (error) {
       if (skipped === null) throw error
       skipped.push(entry.keyBytes ?? entry.key)
-      return []
     }
-  })
+  }
+  return decoded
 }
 
 export function decodeEntryOrNull(

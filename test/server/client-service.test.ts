@@ -135,6 +135,7 @@ class Harness {
   readonly port: ClientService
   readonly memory: RequestMemory
   running = true
+  isKeyValue = true
   revision = 0
   readonly findings: string[] = []
   leader: string | null = 'n1'
@@ -165,6 +166,7 @@ class Harness {
         memory: this.memory,
         runtime,
         welcome,
+        machine: () => this,
         reportCorruption: warn,
         revision: () => this.revision,
         ...(observers && { observers })
@@ -589,6 +591,34 @@ t.test('reads are answered by the machine, with the term and index they were ser
     { number: 42, code: 'COMPACTED', text: 'too old' },
     { number: 43, code: 'UNAVAILABLE' }
   ])
+})
+
+t.test('only the lone read of an idle node runs before its read index, and is not answered without it', async t => {
+  const earlyQueries = (
+    questions: Partial<QueryFrame>[],
+    prepare = (_: Harness, _link: FakeLink): unknown => null
+  ): number => {
+    const harness = new Harness({ count: 3 })
+    harness.play.append(2, 1)
+    const { link, handler } = harness.connected()
+    prepare(harness, link)
+    for (const [at, each] of questions.entries()) handler.message(question({ ...each, number: 1 + at }))
+    harness.settle()
+    for (const query of harness.machine.queries) query.done(null, nothing)
+    harness.settle()
+    t.same(link.take(), [])
+    return harness.machine.queries.length
+  }
+  t.equal(earlyQueries([{}, {}, {}]), 1)
+  for (const other of [{ scan: true }, { leastIndex: 9 }, { leastRevision: 9 }]) t.equal(earlyQueries([other]), 0)
+  t.equal(
+    earlyQueries([{}], (_, link) => (link.buffered = clientServiceLimits.pauseBytes + 1)),
+    0
+  )
+  t.equal(
+    earlyQueries([{}], harness => (harness.isKeyValue = false)),
+    0
+  )
 })
 
 t.test('a stale read needs no leader and returns the age of the state', async t => {

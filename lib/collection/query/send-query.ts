@@ -56,9 +56,13 @@ export async function readResult(
     const { revision, cursor } = answer
     answers.push(answer)
     count += answer.count
-    if (cursor === null || count === limit)
-      return { revision, cursor, count, answers, records: answers.flatMap(({ records }) => records) }
+    if (cursor === null || count === limit) return { revision, cursor, count, answers, records: recordsOf(answers) }
   }
+}
+
+/** Most results have one answer, and `flatMap` is slow. */
+function recordsOf(answers: readonly Answer[]): readonly StoredEntry[] {
+  return answers.length === 1 ? answers[0]!.records : answers.flatMap(({ records }) => records)
 }
 
 /** Reads the first answer of a query, or the one after `previous` at the same revision. */

@@ -16,6 +16,7 @@ const refusableAfterMs = 250
 export interface ReadTimeline {
   readonly askedAt: number
   readonly grantedAt: number
+  readonly readIndex: Index
 }
 
 /** Null: the read was answered without a ticket, or failed. */
@@ -111,7 +112,7 @@ export class PendingReads {
     const asked = this.#awaitingReadIndex.get(ticket)
     if (asked === undefined) return
     this.#awaitingReadIndex.delete(ticket)
-    const stamps = { askedAt: asked.askedAt, grantedAt: now }
+    const stamps = { askedAt: asked.askedAt, grantedAt: now, readIndex: index }
     for (const read of asked.reads) this.#awaitingApply.push({ index: Math.max(index, read.leastIndex), read, stamps })
   }
 

@@ -122,6 +122,7 @@ export class ClientConnection implements LinkHandler {
       observer: this.#observer,
       outbox: this.#outbox,
       scans: this.#scans,
+      isKeyValue: () => parts.machine?.()?.isKeyValue !== false,
       isClosed: () => this.#closed
     })
     this.#timer = parts.env.after(limits.helloMs, () => this.#refuseLink(`no hello within ${limits.helloMs} ms`))

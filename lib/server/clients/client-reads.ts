@@ -8,6 +8,7 @@ import type { ReadTimeline } from '../../node/requests/reads.ts'
 import { type QueryFrame, writeQueryReply, writeWindowHint } from '../../protocol/client.ts'
 import type { Caller } from '../../protocol/record.ts'
 import type { ServedRuntime } from './client-service-parts.ts'
+import { EarlyQuery, type RunQuery } from './early-query.ts'
 import type { ConnectionLoad } from './load.ts'
 import type { Outbox } from './outbox.ts'
 import type { ConnectionObserver } from './request-observers.ts'
@@ -27,6 +28,7 @@ interface ReadConnection extends WatchConnection {
   readonly observer: ConnectionObserver
   readonly outbox: Outbox
   readonly scans: Scans
+  readonly isKeyValue: () => boolean
   readonly isClosed: () => boolean
 }
 
@@ -40,7 +42,7 @@ export class ClientReads {
 
   /** @param frame - The one that the query was read from. */
   read(query: QueryFrame, frame: Uint8Array, { node, machine }: ServedRuntime, now: number): void {
-    const { env, revision, load, observer, outbox, scans, isClosed } = this.#connection
+    const { env, revision, load, observer, outbox, scans, login, isClosed } = this.#connection
     const scan = query.scan ? scans.begin(query.number) : null
     if (query.scan && scan === null) return
     const request = observer.begin(frame, query.number, now)
@@ -57,7 +59,11 @@ export class ClientReads {
       bytes: query.body.length,
       isRetried: true
     }
+    const runQuery: RunQuery = done => machine.query(query.body, done, node.clusterTime, login.caller)
+    let early: EarlyQuery | null = null
+    let isWaiting = true
     const granted = (error: Error | null, stamps: ReadTimeline | null): void => {
+      isWaiting = false
       if (isClosed()) return
       const servedAt = env.now()
       const ended = (fault: Error | null): void => {
@@ -74,26 +80,49 @@ export class ClientReads {
         this.#connection.refuse(query.number, refused)
       }
       if (error !== null) return refuse(error)
+      const answer: RunQuery = done => {
+        const begun = early
+        // If the outbox drops this answer, it must not stay in memory.
+        early = null
+        if (begun === null) runQuery(done)
+        else begun.answer(stamps!.readIndex, done)
+      }
       const run = (ran: (isAnswered: boolean) => void): void => {
         const refused = env.now() >= deadline ? notReceivedError() : tooOld(query, node)
-        if (refused === null) return this.#runQuery(query, { node, machine }, ended, ran)
+        if (refused === null) return this.#reply(query, { node, machine }, answer, ended, ran)
         refuse(refused)
         ran(true)
       }
       outbox.queries.run(deadline, ran => this.#connection.guard(() => run(ran)))
     }
     node.read(conditions, (...outcome) => this.#connection.guard(() => granted(...outcome)))
+    if (!this.#mayRunEarly(query, node)) return
+    // That turn sends the request for the read index, which the query must not delay.
+    node.afterNextTurn(() => {
+      if (isWaiting) this.#connection.guard(() => (early = new EarlyQuery(runQuery, node.applied)))
+    })
+  }
+
+  /**
+   * Only a node with nothing else to do runs a query early, because the work is lost if a write comes in between. The
+   * code of an application's machine never sees a state that may be outdated.
+   */
+  #mayRunEarly({ scan, consistency, leastIndex, leastRevision }: QueryFrame, node: Node): boolean {
+    if (scan || consistency !== 'linearizable' || leastIndex > 0 || leastRevision > 0) return false
+    const isIdle = node.waitingReads === 1 && node.applied === node.raft.status.last.index
+    return isIdle && !this.#connection.outbox.isFull && this.#connection.isKeyValue()
   }
 
   /** @param ran - Called with false if the answer was dropped, because the client has not received earlier ones. */
-  #runQuery(
+  #reply(
     query: QueryFrame,
     { node, machine }: ServedRuntime,
+    answer: RunQuery,
     ended: (fault: Error | null) => void,
     ran: (isAnswered: boolean) => void
   ): void {
     const { number, consistency } = query
-    const { load, outbox, login, isClosed } = this.#connection
+    const { load, outbox, isClosed } = this.#connection
     const ageMs = consistency === 'stale' ? Math.ceil(node.stateAgeMs) : 0
     const answered = (error: Error | null, body: Uint8Array): void => {
       if (isClosed()) return
@@ -110,7 +139,7 @@ export class ClientReads {
       } else this.#connection.refuse(number, error)
       ran(true)
     }
-    machine.query(query.body, answered, node.clusterTime, login.caller)
+    answer(answered)
   }
 }
 

@@ -59,6 +59,15 @@ export const clients: readonly Mutant[] = [
     by: { faults: ['delay', 'partition'] }
   },
   {
+    name: 'keeps-an-early-answer-from-before-the-read-index',
+    invariant: 'IK1',
+    also: [],
+    patches: [
+      { file: 'lib/server/clients/early-query.ts', find: 'readIndex > this.#applied', replace: 'readIndex < 0' }
+    ],
+    by: { faults: ['delay', 'partition'] }
+  },
+  {
     name: 'confirms-a-read-index-without-a-quorum',
     invariant: 'IK1',
     also: [],

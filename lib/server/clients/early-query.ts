@@ -1,0 +1,34 @@
+// Runs the query of a linearizable read while its read index is on the way, so that the two times do not add up.
+//
+// The answer is used only if the state had applied the read index when the query began. It then has every write that
+// was acknowledged before the read, exactly as a later answer would. Otherwise the query runs again.
+import type { Done } from '../../base/env.ts'
+import type { Index } from '../../raft/types.ts'
+
+/** Answers one query from the current state. */
+export type RunQuery = (done: Done<Uint8Array>) => void
+
+/** A query that has begun before the node knew how recent its answer has to be. */
+export class EarlyQuery {
+  readonly #run: RunQuery
+  readonly #applied: Index
+  #outcome: Parameters<Done<Uint8Array>> | null = null
+  #onOutcome: Done<Uint8Array> | null = null
+
+  /** @param applied - The index that the state has applied now. */
+  constructor(run: RunQuery, applied: Index) {
+    this.#run = run
+    this.#applied = applied
+    run((...outcome) => {
+      this.#outcome = outcome
+      this.#onOutcome?.(...outcome)
+    })
+  }
+
+  /** Call it once, when the state has applied `readIndex`. It may call `done` synchronously. */
+  answer(readIndex: Index, done: Done<Uint8Array>): void {
+    if (readIndex > this.#applied) this.#run(done)
+    else if (this.#outcome === null) this.#onOutcome = done
+    else done(...this.#outcome)
+  }
+}
