@@ -65,7 +65,7 @@ export const clients: readonly Mutant[] = [
     patches: [
       { file: 'lib/server/clients/early-query.ts', find: 'readIndex > this.#applied', replace: 'readIndex < 0' }
     ],
-    by: { faults: ['delay', 'partition'] }
+    by: { scenario: 'idle-follower-misses-a-write' }
   },
   {
     name: 'confirms-a-read-index-without-a-quorum',
