@@ -596,7 +596,7 @@ t.test('reads are answered by the machine, with the term and index they were ser
 t.test('only the lone read of an idle node runs before its read index, and is not answered without it', async t => {
   const earlyQueries = (
     questions: Partial<QueryFrame>[],
-    prepare = (_: Harness, _link: FakeLink): unknown => null
+    prepare = (_harness: Harness, _link: FakeLink): unknown => null
   ): number => {
     const harness = new Harness({ count: 3 })
     harness.play.append(2, 1)

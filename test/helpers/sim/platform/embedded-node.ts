@@ -1,6 +1,6 @@
 // A simulated node as the embedded layer controls it: in the thread of its application, or in a thread of its own.
 
-import type { Done, Env } from '../../../../lib/base/env.ts'
+import type { Env } from '../../../../lib/base/env.ts'
 import { unguarded } from '../../../../lib/base/process/guard.ts'
 import { leaderId } from '../../../../lib/cluster/build-status.ts'
 import type { ControlledServer, LinkedServer } from '../../../../lib/embedded/controlled-server.ts'
@@ -10,7 +10,6 @@ import { toSentError } from '../../../../lib/embedded/thread/sent-error.ts'
 import type { ControlledThread } from '../../../../lib/embedded/thread/threaded-server.ts'
 import type { ClientLinkHandler, ClientNet, Link } from '../../../../lib/network/net.ts'
 import type { NodeStatus, Readiness } from '../../../../lib/node/status.ts'
-import type { QueryReply } from '../../../../lib/protocol/client.ts'
 import type { ClientConnection } from '../../../../lib/server/clients/client-connection.ts'
 import { linksInMemory, type OwnLinks, type OwnNode } from '../../../../lib/server/clients/own-node-net.ts'
 import type { SimNode } from '../../../../lib/sim/node/sim-node.ts'
