@@ -12,7 +12,6 @@ import type { ApplicationMachine, RunningMachine } from './application-machine.t
 import { logOrDefault } from './default-log.ts'
 import { EmbeddedServer, startEmbedded } from './embedded-server.ts'
 import type { EmbeddedOptions } from './options.ts'
-import { withOwnReplica } from './own-replica.ts'
 import { readEmbeddedOptions } from './read-options.ts'
 import { alreadyStarted, startOnce } from './start-once.ts'
 import type { WaitReport } from './wait-report.ts'
@@ -61,8 +60,7 @@ async function openNode(options: NodeOptions, wait: WaitReport): Promise<Embedde
   await startEmbedded(server, serverOptions, wait)
   const [parts, own] = clientPartsOf(linksInMemory(server), serverOptions)
   const endpoints = [...own, ...otherEndpoints(server, serverOptions)]
-  const client = new MachineClient(withOwnReplica(parts), endpoints, { name: 'embedded', token })
-  return new EmbeddedNode(server, client, wait, running)
+  return new EmbeddedNode(server, new MachineClient(parts, endpoints, { name: 'embedded', token }), wait, running)
 }
 
 /** A node with the application's own state machine in this process. */

@@ -15,8 +15,8 @@ import type { Consistency, ErrorReply } from '../protocol/client.ts'
 
 /** After the own node has failed a read, other nodes get the reads for this long, as it may be far behind. */
 const avoidedMs = 2_000
-/** A node checks the timeouts of its reads only at intervals, so its refusal can come this late. */
-const ownAttemptMsMax = retryElsewhereAfterMs + 100
+/** The watchdog needs two periods and their ticks, and the leader needs some time afterwards. */
+const ownAttemptMsMax = 3 * retryElsewhereAfterMs
 
 /** Returns the parts for a client that reads the replica of the node that `parts.net` calls local. */
 export function withOwnReplica(parts: ClientParts): ClientParts {
@@ -34,6 +34,8 @@ class OwnReplicaRoute extends ReadRoute {
   readonly #watchdog: OwnNodeWatchdog
   /** The current attempt of a linearizable read is at the own node, and the leader is another one. */
   #isAtOwnFollower = false
+  /** From then on, the read follows the leader, even if the own node becomes that. */
+  #hasLeftOwnFollower = false
 
   constructor({ connections }: ClientContext, consistency: Consistency, watchdog: OwnNodeWatchdog) {
     super(connections, consistency)
@@ -57,12 +59,13 @@ class OwnReplicaRoute extends ReadRoute {
   override retriesElsewhereAfter(refused: ErrorReply, from: Connection, now: number): boolean {
     if (!this.#isAtOwnFollower) return super.retriesElsewhereAfter(refused, from, now)
     if (mayRetry(refused)) from.avoidedUntil = now + avoidedMs
-    return this.retryElsewhere(from, now, false)
+    this.#hasLeftOwnFollower = true
+    return true
   }
 
   /** The own follower gets a read only if the leader could still answer it afterwards. */
   #ownFollower(path: Connection, now: number, deadline: number): Connection | null {
-    if (!this.#isLinearizable || deadline - now <= ownAttemptMsMax) return null
+    if (!this.#isLinearizable || this.#hasLeftOwnFollower || deadline - now <= ownAttemptMsMax) return null
     const other = this.connections.alternativeTo(path, now)
     return other?.isLocal === true && other.welcome!.leader !== null && this.hasAlternative(other, now) ? other : null
   }

@@ -99,7 +99,9 @@ t.test('an embedded store answers a traced get from its own node, even on a foll
     t.ok(await eventually(() => stores[at]!.status().appliedIndex >= seenIndex))
     const { calls } = await traced(async () => {
       t.notOk('timings' in (await db.get('a', { consistency: 'session' }))!)
-      t.match(await db.get('a', { consistency: 'session', explain: true }), { timings: { query: Number, reply: Number } })
+      t.match(await db.get('a', { consistency: 'session', explain: true }), {
+        timings: { query: Number, reply: Number }
+      })
       // The own node fails this read, so the client sends it to the cluster.
       await t.rejects(db.get('a', { atRevision: 1e9 }), { code: 'FUTURE_REVISION' })
     })

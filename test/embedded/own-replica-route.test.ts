@@ -50,7 +50,7 @@ for (const [name, read] of Object.entries(reads)) {
     t.same(await wayOf(read(db, { atRevision })), ['n3 session'])
     t.same(await wayOf(read(db, { atRevision, consistency: 'linearizable' })), ['n3 linearizable'])
     t.same(await wayOf(read(db, { consistency: 'lease' })), ['n1 lease'])
-    t.same(await wayOf(read(db, { timeout: 250 })), ['n1 linearizable'], 'no time would be left for the leader')
+    t.same(await wayOf(read(db, { timeout: 600 })), ['n1 linearizable'], 'no time would be left for the leader')
     const unseen = await rig.settled(rig.client().put('k', 'w'))
     t.same(await wayOf(read(db, { atRevision: unseen.revision })), ['n3 linearizable'])
   })
@@ -65,6 +65,17 @@ for (const [name, read] of Object.entries(reads)) {
     t.same(await wayOf(read(db)), ['n1 linearizable'])
     rig.time.run(200)
     t.same(await wayOf(read(db)), ['n3 linearizable'])
+  })
+
+  t.test(`${name} returns to an own node that has refused it and then becomes the leader`, async t => {
+    const { rig, db, own, wayOf } = await startInstance()
+    refuseQueries(own, 'TIMED_OUT')
+    rig.node('n1').intercept = isQuery
+    const result = read(db)
+    rig.time.run(500)
+    own.intercept = () => false
+    rig.cluster.elect('n3')
+    t.same(await wayOf(result, 100), ['n1 linearizable', 'n3 linearizable', 'n3 linearizable'])
   })
 
   for (const consistency of ['linearizable', 'session']) {

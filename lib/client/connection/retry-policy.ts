@@ -86,16 +86,16 @@ export class ReadRoute {
     const { code } = refused
     const others = this.#ofAnyNode && (code === 'FUTURE_REVISION' || mayRetry(refused))
     // A node with corrupt data can still answer other reads.
-    if (code === 'CORRUPT') return this.retryElsewhere(from, now, false)
-    return (code === 'COMPACTED' || others) && this.retryElsewhere(from, now)
+    if (code === 'CORRUPT') return this.#retryElsewhere(from, now, false)
+    return (code === 'COMPACTED' || others) && this.#retryElsewhere(from, now)
   }
 
   /** Whether to discard the response of a node without contact to a leader for `ageMs`, and to try another node. */
   retriesElsewhereIfStale(ageMs: number, from: Connection, now: number): boolean {
-    return ageMs > outOfTouchMs && this.retryElsewhere(from, now)
+    return ageMs > outOfTouchMs && this.#retryElsewhere(from, now)
   }
 
-  protected retryElsewhere(from: Connection, now: number, avoids = this.#ofAnyNode): boolean {
+  #retryElsewhere(from: Connection, now: number, avoids = this.#ofAnyNode): boolean {
     if (!this.hasAlternative(from, now)) return false
     this.#skippedConnection = from
     if (avoids) this.connections.avoidFor(from, now)
