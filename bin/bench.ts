@@ -86,7 +86,7 @@ export function bench(command: Command): void {
     )
     .option(
       '--duration <duration>',
-      `measured time of each run (default: 10s, in the workload quiet ${quietDefaults.duration})`
+      `measured time of each run, for which the workload quiet assumes ${quietDefaults.duration} (default: 10s)`
     )
     .option(
       '--workloads <list>',
