@@ -20,7 +20,7 @@ export interface WorkerMoment {
   readonly revision: number
   readonly ttlMs: number
   readonly slots: SlotUse
-  /** Whether the worker is told of every new job (see `lookout.ts`). */
+  /** Whether a watch reports every new job to the worker (see `lookout.ts`). */
   readonly isWatching: boolean
   /** Whether a worker of the same client runs a suspect. A crash would count against a second one too. */
   readonly hasSuspect: boolean
