@@ -161,13 +161,13 @@ function limitsOf({ concurrency, rate }: QueueOptions): JobGroupLimits {
   }
 }
 
-/** A group exists only through its jobs and settings, so an empty one cannot be told from a misspelt one. */
+/** A group exists only through its keys, so an empty one cannot be told from a misspelt one. */
 async function chosenJobs(jobs: Queue, { group }: QueueOptions): Promise<Jobs> {
   if (group === undefined) return jobs
   const chosen = jobs.group(group)
   for (const state of jobStates) if ((await chosen.list(state, { limit: 1 })).jobs.length > 0) return chosen
-  const { paused, limits } = await chosen.stats()
-  if (paused || Object.keys(limits).length > 0) return chosen
+  // A group without jobs may still have settings or recent starts, and `empty` must be able to erase its name.
+  if ((await jobs.groups()).some(({ name }) => name === group)) return chosen
   const hint = `'stretto queue groups ${quotedForShell(jobs.name)}' lists all groups`
   throw new CommandError(exitCode.notFound, `the group '${formatText(group)}' has no jobs: ${hint}`)
 }

@@ -104,6 +104,18 @@ await t.test('a group is counted, listed, paused, limited and emptied', async t 
   t.match(await run('limit', 'hooks', '--rate', '5/1s'), { code: 2, err: /belong to a group/ })
 })
 
+await t.test('empty erases the name of a group whose jobs have all run', async t => {
+  const letters = createQueue<number>(db, 'letters')
+  const group = { name: 'ada', rate: { max: 1, per: '30d' } } as const
+  const { id } = await letters.add(1, { group, keepResult: '1h' })
+  const worker = letters.work(() => {})
+  await letters.result(id, { wait: '1m' })
+  await worker.stop()
+  t.match(await letters.groups(), [{ name: 'ada' }])
+  t.match(await run('empty', 'letters', '--group', 'ada'), { code: 0 })
+  t.same(await letters.groups(), [])
+})
+
 await t.test('schedules are listed and removed, and a remembered id is freed', async t => {
   const upkeep = createQueue(db, 'upkeep')
   await upkeep.schedule('purge', 1, { cron: '0 3 1 1 *', timeZone: 'Asia/Tokyo' })
