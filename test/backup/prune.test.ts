@@ -6,9 +6,11 @@ import { logName, ownerName, partName, stateDirectory } from '../../lib/backup/o
 import { readBack } from '../../lib/backup/restore/read-objects.ts'
 import { listRestorableRanges } from '../../lib/backup/restore/restorable-ranges.ts'
 import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
+import { DirectoryStore } from '../../lib/backup/stores/directory-store.ts'
 import type { ObjectStore } from '../../lib/backup/stores/object-store.ts'
 import { removeRestorePoints } from '../../lib/backup/upload/prune.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
+import { filesWith } from '../helpers/files-with.ts'
 import { backedUp } from '../helpers/sim/backups/uploading-cluster.ts'
 import type { MemoryBucket } from '../helpers/sim/object-store.ts'
 
@@ -147,6 +149,21 @@ t.test('the removal', async t => {
       await t.rejects(removeRestorePoints(store, owner, applied), /missing|gap|corrupt|no longer owns/)
       t.same([...bucket.objects.keys()], names)
     }
+  })
+
+  t.test('includes the files of interrupted uploads, but not those of running ones', async t => {
+    const directory = t.testdir()
+    const store = new DirectoryStore('file:', directory, realEnv())
+    for (const [name, bytes] of original.objects) await store.put(name, bytes)
+    const logFrom = (first: number) => logName(owner, { ...log, first, index: applied + 9 })
+    const interrupted = [...leftovers, logFrom(applied), logName(former, { ...log, first: 999_999, index: 999_999 })]
+    const running = [logFrom(applied + 1), plan.state.parts[0]!]
+    for (const name of interrupted) await store.put(`${name}-7.part`, Buffer.from(secret))
+    for (const name of running) await store.put(`${name}-7.part`, Buffer.from('RUNNING'))
+    await removeRestorePoints(store, owner, applied)
+    t.same(filesWith(directory, secret), [])
+    t.equal(filesWith(directory, 'RUNNING').length, running.length)
+    t.equal(await restorableIndex(store), plan.index)
   })
 
   t.test('names an earlier object that is still there afterwards', async t => {

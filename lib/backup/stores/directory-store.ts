@@ -5,10 +5,8 @@ import type { Env } from '../../base/env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { makeDirectory, syncDirectory } from '../../storage/log/directory.ts'
-import type { ListRange, ObjectStore } from './object-store.ts'
+import { type ListRange, type ObjectStore, unfinishedSuffix } from './object-store.ts'
 
-/** The suffix of a file that is still being written. Listings leave such files out. */
-const partial = '.part'
 /** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
 const entriesPerRead = 1_024
 
@@ -48,13 +46,14 @@ export class DirectoryStore implements ObjectStore {
     return bytes
   }
 
-  async list(prefix: string, { after = '', limit = Number.POSITIVE_INFINITY }: ListRange = {}): Promise<string[]> {
+  async list(prefix: string, range: ListRange = {}): Promise<string[]> {
+    const { after = '', limit = Number.POSITIVE_INFINITY, includesUnfinished } = range
     const names: string[] = []
     // A directory is skipped unless it can hold a wanted name.
     const isWanted = (name: string): boolean =>
       name.startsWith(prefix) && (name > after || (name.endsWith('/') && after.startsWith(name)))
     const visit = async (directory: string): Promise<void> => {
-      for (const name of await this.#entries(directory, isWanted)) {
+      for (const name of await this.#entries(directory, isWanted, includesUnfinished)) {
         if (names.length >= limit) return
         if (name.endsWith('/')) await visit(name)
         else names.push(name)
@@ -85,12 +84,12 @@ export class DirectoryStore implements ObjectStore {
   }
 
   /** Lists the wanted names in one directory, in order. The names of subdirectories end with `/`. */
-  async #entries(prefix: string, isWanted: (name: string) => boolean): Promise<string[]> {
+  async #entries(prefix: string, isWanted: (name: string) => boolean, includesUnfinished = false): Promise<string[]> {
     const directory = await nullIfAbsent(opendir(join(this.#directory, prefix), { bufferSize: entriesPerRead }))
     const names: string[] = []
     for await (const entry of directory ?? []) {
       const name = `${prefix}${entry.name}${entry.isDirectory() ? '/' : ''}`
-      if (!name.endsWith(partial) && isWanted(name)) names.push(name)
+      if ((includesUnfinished || !name.endsWith(unfinishedSuffix)) && isWanted(name)) names.push(name)
     }
     return names.toSorted()
   }
@@ -101,7 +100,7 @@ export class DirectoryStore implements ObjectStore {
     const directory = dirname(file)
     await toPromise(done => makeDirectory(directory, done))
     // A process id would not be unique: threads share one, and in each container the first process has the id 1.
-    const part = `${file}-${this.#env.random(0x1_0000_0000)}${partial}`
+    const part = `${file}-${this.#env.random(0x1_0000_0000)}${unfinishedSuffix}`
     try {
       const handle = await open(part, 'wx', 0o600)
       try {

@@ -5,7 +5,12 @@ export interface ListRange {
   readonly after?: string
   /** At most this many names are listed. */
   readonly limit?: number
+  /** Also lists what running and interrupted uploads have written so far. Only a directory has such files. */
+  readonly includesUnfinished?: boolean
 }
+
+/** The file of an unfinished upload has the name of its object, a hyphen, a random number and this suffix. */
+export const unfinishedSuffix = '.part'
 
 /**
  * A call rejects if the store fails, and every call may be retried. A listing never silently leaves out names. Names

@@ -9,13 +9,13 @@
 // suspended former owner needs them to learn that it has been replaced.
 import { sleep } from '../../base/process/sleep.ts'
 import type { Index } from '../../raft/types.ts'
-import { layoutsOf, listLogs } from '../objects/catalog.ts'
+import { layoutsOf } from '../objects/catalog.ts'
 import { type Generation, type Lineage, readLineage } from '../objects/lineage.ts'
-import { readStateNames, type StateObject } from '../objects/object-names.ts'
+import { readLogNames, readStateNames, type StateObject } from '../objects/object-names.ts'
 import { shortWaits } from '../pace.ts'
 import { readBack } from '../restore/read-objects.ts'
 import { planNewest } from '../restore/restore-plan.ts'
-import type { ObjectStore } from '../stores/object-store.ts'
+import { type ObjectStore, unfinishedSuffix } from '../stores/object-store.ts'
 import type { GenerationWriter, GenerationWriterParts } from './generation-writer.ts'
 import { removeBefore, removeDataOf } from './retention.ts'
 
@@ -60,9 +60,8 @@ export async function removeRestorePoints(
   const states = (await listAllStates(store, owner)).filter(({ index }) => index < state.index)
   await removeBefore(store, owner, states, state)
   for (const generation of earlier) await removeDataOf(store, generation)
-  // An object may have arrived late, or hold records from both sides of the full backup. The next attempt removes it.
-  await requireNothingUpTo(store, owner, applied)
-  for (const generation of earlier) await requireNothingUpTo(store, generation, Number.POSITIVE_INFINITY)
+  await finishRemoval(store, owner, applied)
+  for (const generation of earlier) await finishRemoval(store, generation, Number.POSITIVE_INFINITY)
   return { url: store.url, oldestTime: state.time, oldestRevision: state.revision }
 }
 
@@ -80,9 +79,23 @@ async function listAllStates(store: ObjectStore, generation: Generation): Promis
   return readStateNames(names.flat())
 }
 
-async function requireNothingUpTo(store: ObjectStore, generation: Generation, applied: Index): Promise<void> {
-  const state = (await listAllStates(store, generation)).find(({ index }) => index < applied)
-  const log = (await listLogs(store, generation, 0)).find(({ first }) => first <= applied)
-  const name = state?.parts[0] ?? log?.name
-  if (name !== undefined) throw new Error(`${name} in ${store.url} still has earlier data`)
+/** Removes what interrupted uploads have left of the records up to `applied`, and throws if an object has any. */
+async function finishRemoval(store: ObjectStore, generation: Generation, applied: Index): Promise<void> {
+  for (const prefix of layoutsOf(generation).flatMap(({ statePrefix, logPrefix }) => [statePrefix, logPrefix])) {
+    for (const name of await store.list(prefix, { includesUnfinished: true })) {
+      const isUnfinished = name.endsWith(unfinishedSuffix)
+      if (!hasEarlierData(isUnfinished ? name.slice(0, name.lastIndexOf('-')) : name, applied)) continue
+      // An object may have arrived late, or hold records from both sides of the full backup.
+      // The next attempt removes it.
+      if (!isUnfinished) throw new Error(`${name} in ${store.url} still has earlier data`)
+      await store.remove(name)
+    }
+  }
+}
+
+function hasEarlierData(name: string, applied: Index): boolean {
+  return (
+    readStateNames([name]).some(({ index }) => index < applied) ||
+    readLogNames([name]).some(({ first }) => first <= applied)
+  )
 }
