@@ -112,7 +112,7 @@ async function runUndo(text: string, options: UndoOptions): Promise<void> {
         return keys
       })
     await withEntries(limit, async (read, revision) => {
-      if (from !== undefined && !writes) await warnOfErasedValues(db, range, revision)
+      if (from !== undefined) await warnOfErasedValues(db, range, revision)
       const putBack = new PutBack(db, { range, read, revision, deletion, readSurvivors, writes, ttlMs, allJobs })
       return runAndReport(putBack, revision, options)
     })
@@ -158,7 +158,7 @@ async function runUndoWrites(text: string, ttlMs: number | undefined, options: U
         exitCode.notFound,
         `no such key was changed after revision ${after} and up to revision ${result.until}`
       )
-    if (options.from !== undefined && isPreview) await warnOfErasedValues(db, range, after)
+    if (options.from !== undefined) await warnOfErasedValues(db, range, after)
     await printUndo({ ...result, after, isPreview, namedKeys, now: Date.now() }, output)
     const differences = differenceSummary(result.report)
     if (differences !== '' && !isPreview) throw new CommandError(exitCode.failed, differences)

@@ -1,4 +1,4 @@
-// Warns an operator before `undo --from` brings back values that a physical compaction may have erased.
+// Warns an operator when `undo --from` brings back values that a physical compaction may have erased.
 import { type Client, StrettoError } from '../../lib/client/client.ts'
 import { isCompacted } from '../../lib/client/watch/key-changes.ts'
 import type { KeyRange } from '../../lib/protocol/kv/fields.ts'

@@ -45,7 +45,13 @@ await t.test('without the history, jobs return only on request, and still only o
   await backedUp(last.revision)
   await db.cluster.compact(last.revision)
   const fromBackup = (...more: string[]) => undo('old/', '--revision', revision, '--from', backupTo, ...more)
-  t.match(await fromBackup(), { code: 1, restored: 0, unclearJobs: 1, deletedLater: 1, err: /add --all-jobs/ })
+  t.match(await fromBackup(), {
+    code: 1,
+    restored: 0,
+    unclearJobs: 1,
+    deletedLater: 1,
+    err: /has erased since.*add --all-jobs/s
+  })
   t.match(await fromBackup('--all-jobs'), { code: 0, restored: 1 })
   t.same(await drain(queue), ['job'])
   t.match(await fromBackup('--all-jobs'), { code: 0, restored: 0, superseded: 1 })

@@ -158,7 +158,7 @@ await t.test('the backup supplies times, ttls and conflicts, also across a resto
   await store.db.put('b/y', 'mended after')
   t.match(await undo('b/', '--revision', revision), { code: 1, err: /history no longer has .* add --from/ })
   const fromBackup = () => undo('b/', '--at', before, '--until', end, '--from', backupTo, '--yes')
-  t.match(await fromBackup(), { code: 1, out: /"transactions":2,/, err: /2 transactions cannot/ })
+  t.match(await fromBackup(), { code: 1, out: /"transactions":2,/, err: /has erased since.*2 transactions cannot/s })
   t.same(await valuesOf('b/'), ['good', 'session', 'mended before', 'mended after'])
   const { ttl: ttlMs } = (await store.db.leases.ttl((await store.db.get('b/session'))!.leaseId))!
   t.ok(ttlMs > 3_000_000 && ttlMs < 3_600_000, 'the session ends at its original time')

@@ -156,13 +156,48 @@ t.test('a write between the decision and the commit of a subtraction', async t =
   }
 })
 
-t.test('a counter goes back if it is selected alone, and a lowered number needs no option', async t => {
+t.test('a counter is protected below zero too, and a lowered stock is named', async t => {
+  const { undo, commit } = await startUndoTest()
+  for (const [before, change, kept, named] of [
+    ['0', op.add('k/n', -1), ['counterInUse'], []],
+    ['-5', op.add('k/n', -1), ['counterInUse'], []],
+    ['-5', op.add('k/n', 1), ['counterInUse'], []],
+    ['1', op.add('k/n', -1), [], ['k/n']],
+    ['-5', op.add('k/n', 0), [], []],
+    ['-5', op.delete('k/n'), [], []],
+    ['5', op.delete('k/n'), [], []]
+  ] as const) {
+    const after = await commit(op.put('k/n', before))
+    for (const step of [change, op.put('invoice', 'may use the id')]) await commit(step)
+    const report = await undo.run({ prefix: 'k/', after })
+    t.same([report.kept.map(({ reason }) => reason), [...report.counters]], [kept, named])
+  }
+})
+
+t.test('a record that is named as a total is reported as no integer', async t => {
+  const { undo, commit } = await startUndoTest()
+  for (const value of ['{"sum":1}', '{"sum":2}']) await commit(op.put('k/total', value))
+  const { kept } = await undo.run({ ...subtract, after: 1, until: 2 })
+  t.strictSame(kept, [{ revision: 2, reason: 'notSubtractable', key: 'k/total', isPartial: false }])
+})
+
+t.test('a name to leave that matches only as a prefix is refused before any write', async t => {
   const { undo, commit, values } = await startUndoTest()
-  for (const step of [op.add('k/ids'), op.add('k/stock', -1), op.add('k/same', 0), op.put('later', '')])
-    await commit(step)
+  await commit(op.put('k/ids', 'a'), op.put('k/ids:mail', 'b'))
+  const leaving = (...keys: string[]) =>
+    undo.run({ prefix: 'k/', after: 1, namedKeys: keys.map(key => named('leave', key)) })
+  await t.rejects(leaving('k/ids:'), /append \* for a prefix/)
+  t.same(await values(), ['a', 'b'])
+  await leaving('k/ids', 'unchanged')
+  t.same(await values(), ['a'])
+})
+
+t.test('a counter goes back if it is selected alone, and an unchanged number needs no option', async t => {
+  const { undo, commit, values } = await startUndoTest()
+  for (const step of [op.add('k/ids'), op.add('k/same', 0), op.put('later', '')]) await commit(step)
   const selecting = (from: string, to: string) => undo.run({ prefix: '', from, to, after: 1 })
   const { undone, counters } = await selecting('k/ids', 'k0')
-  t.same([undone, counters.size], [2, 0])
+  t.same([undone, counters.size], [1, 0])
   t.match(await selecting('k/', 'k/ids\0'), { undone: 0 })
   t.match(await selecting('k/ids', 'k/ids\0'), { undone: 1 })
   t.same(await values(), [])

@@ -1,6 +1,6 @@
-// Keeps a counter of ids from falling below an id that is in use.
+// Keeps a counter of ids from going back behind an id that is in use.
 //
-// Any integer that a transaction has raised may be such a counter. The record that gets its number may be written by
+// Any integer that a transaction has advanced may be such a counter. The record that gets its number may be written by
 // another transaction, under any key and in any encoding, which leaves only the order of writes as evidence:
 // - An increment is kept while a put of the same or a later transaction stays, because that put may use its number.
 // - The transaction of an undo is kept while a later undo that has set a counter back stays. Reversing only the first

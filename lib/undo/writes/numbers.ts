@@ -33,6 +33,15 @@ export function differenceOf({ value, previous }: PastChange): bigint | null {
   return before === null || after === null ? null : after - before
 }
 
+/**
+ * Whether the change has raised an integer, or has lowered it to below zero, as a counter of negative ids does. Any
+ * other decrease is not protected, because that would also keep the wrong reset of a counter.
+ */
+export function advancesInteger(change: PastChange): boolean {
+  const difference = differenceOf(change) ?? 0n
+  return change.value !== null && (difference > 0n || (difference < 0n && storedInteger(change.value)! < 0n))
+}
+
 function storedInteger(value: Uint8Array): bigint | null {
   const text = value.length > integerLengthMax ? '' : keyText(value)
   return /^-?\d+$/.test(text) ? BigInt(text) : null

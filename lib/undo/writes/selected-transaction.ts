@@ -19,6 +19,9 @@ export interface SelectedWrite extends FollowedWrite {
   readonly value: Uint8Array | null | undefined
   /** What it has added to an integer; null if a value is no integer. */
   readonly difference: bigint | null
+  /** See `advancesInteger`. */
+  readonly isAdvance: boolean
+  readonly isDeletion: boolean
   readonly treatment: NamedKey['treatment'] | undefined
 }
 

@@ -9,7 +9,7 @@ import { changesByJob, isQueueSetting, type JobChanges, jobAfter } from '../../q
 import { CounterRule } from './counter-rule.ts'
 import { JobTimeline } from './job-timeline.ts'
 import { type FollowedWrite, KeyTimeline } from './key-timeline.ts'
-import { differenceOf, type NamedKey, totalIn, treatmentOf } from './numbers.ts'
+import { advancesInteger, differenceOf, type NamedKey, totalIn, treatmentOf } from './numbers.ts'
 import type { PastChange, PastTransaction, UndoSelection } from './past-transaction.ts'
 import { oldestTargetOf, receiptKeys, receiptOf, type UndoReceipt } from './receipt.ts'
 import {
@@ -110,7 +110,7 @@ export class TransactionCollector {
     const source = { revision, receipt, isSelected }
     const isUndo = receipt !== null
     const changedJobs = changesByJob(changes)
-    this.#hasIncrement ||= isSelected && changes.some(change => (differenceOf(change) ?? 0n) > 0n)
+    this.#hasIncrement ||= isSelected && changes.some(advancesInteger)
 
     const writes: SelectedWrite[] = []
     for (const change of changes) {
@@ -189,6 +189,8 @@ export class TransactionCollector {
       previous: previous && { ...previous, value: Buffer.from(previous.value) },
       value: this.#terms.holdsValues === true ? value && Buffer.from(value) : undefined,
       difference: differenceOf(change),
+      isAdvance: advancesInteger(change),
+      isDeletion: value === null,
       treatment: this.#treatmentOf(key)
     }
   }

@@ -44,7 +44,7 @@ export class UndoBatch {
     for (const write of restored) {
       const { timeline, difference } = write
       this.restored.set(timeline, write)
-      if (mayRaiseCounter(write)) this.counters = { ...this.counters, lowered: timeline.key }
+      if (mayAdvanceCounter(write)) this.counters = { ...this.counters, lowered: timeline.key }
       else if (isUndo && (difference ?? 0n) < 0n) this.counters = { ...this.counters, raised: timeline.key }
     }
     for (const { timeline, write, difference } of subtracted) {
@@ -98,7 +98,7 @@ export class UndoBatch {
   }
 }
 
-/** Whether the write has raised an integer about which the operator has said nothing. */
-export function mayRaiseCounter({ difference, treatment }: SelectedWrite): boolean {
-  return treatment === undefined && (difference ?? 0n) > 0n
+/** Whether the write has advanced an integer about which the operator has said nothing. */
+export function mayAdvanceCounter({ isAdvance, treatment }: SelectedWrite): boolean {
+  return treatment === undefined && isAdvance
 }

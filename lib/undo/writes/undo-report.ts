@@ -1,7 +1,7 @@
 // Sums up what a run of `undo --writes` has done, or what it would do.
 import type { StoredJob } from '../../queue/bulk/job-changes.ts'
 import type { SelectedTransaction } from './selected-transaction.ts'
-import { mayRaiseCounter, type ValueAfterUndo } from './undo-batch.ts'
+import type { ValueAfterUndo } from './undo-batch.ts'
 import {
   isDifference,
   type KeptTransaction,
@@ -80,7 +80,9 @@ export class UndoReport {
   }
 
   #addWrites({ restored, left, jobs }: TakenBack): void {
-    for (const { timeline } of restored.filter(mayRaiseCounter)) this.counters.add(timeline.key)
+    // A lowered integer is named too, since it may count ids down.
+    for (const { timeline, treatment, difference, isDeletion } of restored)
+      if (treatment === undefined && !isDeletion && (difference ?? 0n) !== 0n) this.counters.add(timeline.key)
     for (const { timeline } of left) this.leftKeys.add(timeline.key)
     for (const { timeline, before, after } of jobs) {
       const wasWaiting = this.#jobs.get(timeline.key)?.wasWaiting ?? after !== null

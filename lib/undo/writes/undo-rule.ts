@@ -6,7 +6,7 @@
 // `decideUndo` applies it to one transaction after the other, newest first:
 // - A key gets its earlier entry if no later write to it stays. Otherwise the whole transaction is kept. It then stays
 //   the newest write of its keys, and so keeps the older transactions that share one with it.
-// - A raised integer may be a counter of ids, which `counter-rule.ts` protects. Only the operator can say what it is:
+// - An integer may be a counter of ids, which `counter-rule.ts` protects. Only the operator can say what it is:
 //   `--leave` excludes a key from the undo, and `--subtract` takes a change out from below later ones.
 // - A job is as it was before, unless its id has been claimed or changed since. Such a job is named, and keeps no
 //   transaction. Otherwise nothing that has sent a mail could be taken back.
@@ -14,7 +14,7 @@ import { isSafeTotal } from './numbers.ts'
 import type { SelectedJob, SelectedTransaction, SelectedWrite } from './selected-transaction.ts'
 import { TotalTimeline } from './total-timeline.ts'
 import { TransactionSpace } from './transaction-space.ts'
-import { mayRaiseCounter, type UndoBatch, type UndoneWrites } from './undo-batch.ts'
+import { mayAdvanceCounter, type UndoBatch, type UndoneWrites } from './undo-batch.ts'
 
 /** Only the cluster knows what its indexes and quotas accept, so a run learns that from refused commits. */
 export interface ClusterRefusal {
@@ -154,11 +154,12 @@ function conflictOf({ timeline, write, difference }: SelectedWrite, batch: UndoB
   const { key } = timeline
   const changedAt = batch.newestOf(timeline)?.revision ?? timeline.changedAt
   if (!(timeline instanceof TotalTimeline)) return { reason: 'conflict', key, changedAt, isNumber: difference !== null }
+  if (difference === null) return { reason: 'notSubtractable', key }
   const interruptedAt = timeline.interruptionAfter(write.revision, each => each.isInEffect && !batch.writes.has(each))
   if (interruptedAt !== undefined) return { reason: 'notSubtractable', key, changedAt: interruptedAt }
   const total = batch.totalOf(timeline)
   const sum = batch.subtracted.get(timeline)?.sum ?? 0n
-  const isExact = total !== null && difference !== null && [total - difference, sum + difference].every(isSafeTotal)
+  const isExact = total !== null && [total - difference, sum + difference].every(isSafeTotal)
   return isExact ? null : { reason: 'notSubtractable', key }
 }
 
@@ -168,7 +169,7 @@ function findCounter(
   { counterEvidence }: UndoBatch,
   { protectsCounter }: DecisionTerms
 ): Obstacle | undefined {
-  const key = restored.find(write => mayRaiseCounter(write) && protectsCounter(write.timeline.key))?.timeline.key
+  const key = restored.find(write => mayAdvanceCounter(write) && protectsCounter(write.timeline.key))?.timeline.key
   if (key !== undefined) {
     const undone = new Set([...restored, ...subtracted, ...jobs].map(({ write }) => write))
     const changedAt = counterEvidence.putSince(revision, undone)
@@ -189,8 +190,8 @@ function findUnknownTtl(restored: readonly SelectedWrite[], { expiryOf }: UndoBa
  * counter comes last, so that it goes back only when nothing of the transaction can still use its number.
  */
 function firstPageOf({ restored, subtracted, jobs }: UndoneWrites, { writesMax }: DecisionTerms): UndoneWrites | null {
-  const records = restored.filter(write => !mayRaiseCounter(write))
-  const all = [...records, ...subtracted, ...jobs, ...restored.filter(mayRaiseCounter)]
+  const records = restored.filter(write => !mayAdvanceCounter(write))
+  const all = [...records, ...subtracted, ...jobs, ...restored.filter(mayAdvanceCounter)]
   const space = new TransactionSpace()
   const page = new Set(all.slice(0, writesMax).filter((write, at) => space.take(write) || at === 0))
   if (page.size === all.length) return null

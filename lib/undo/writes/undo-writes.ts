@@ -6,7 +6,9 @@
 import { StrettoError } from '../../base/errors.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import type { Client } from '../../client/client.ts'
+import { decodeText } from '../../client/encoding.ts'
 import { isCompacted } from '../../client/watch/key-changes.ts'
+import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { BatchCommitter } from './batch-committer.ts'
 import { ClusterHistoryReader } from './history-reader.ts'
 import type { TakeTransaction, UndoSelection } from './past-transaction.ts'
@@ -41,6 +43,7 @@ export async function undoWrites(db: Client<Uint8Array>, terms: UndoWritesTerms)
   try {
     await history.readWithPrevious(until)
     requireListedRevisions(collector, terms)
+    requireClearNames(collector, terms)
     const report = await new UndoRun(db, terms, collector, new BatchCommitter(db, history)).run()
     return { report, until: collector.selection.until, isRepeated: collector.selection.until !== until }
   } catch (error) {
@@ -60,6 +63,16 @@ async function requireReadOfAllKeys(db: Client<Uint8Array>): Promise<number> {
     if (!(error instanceof StrettoError) || error.code !== 'PERMISSION_DENIED') throw error
     const why = 'a transaction may have changed any key, so taking it back needs the permission to read all keys'
     throw new StrettoError('PERMISSION_DENIED', `${error.message}; ${why}`)
+  }
+}
+
+/** Otherwise a forgotten `*` would set back the very keys that the operator wants to leave. */
+function requireClearNames({ selected }: TransactionCollector, { namedKeys = [] }: CollectorTerms): void {
+  for (const { key } of namedKeys.filter(({ treatment, isPrefix }) => treatment === 'leave' && !isPrefix)) {
+    const keys = selected.flatMap(({ writes }) => writes.map(({ timeline }) => timeline.key))
+    if (keys.includes(key) || !keys.some(each => each.startsWith(key))) continue
+    const shown = JSON.stringify(decodeText(keyBytes(key)))
+    throw new UsageError(`--leave ${shown} is only the beginning of changed keys: append * for a prefix, or omit it`)
   }
 }
 
