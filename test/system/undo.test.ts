@@ -55,7 +55,7 @@ t.test('the keys of a wrong deletion come back, with their leases and ttls', asy
   t.match(await undo(...at), { code: 1, err: /add --from/ })
   await backedUp()
   const fromBackup = await undo(...at, '--from', backupTo, '--yes')
-  t.match(fromBackup, { code: 0, err: '' })
+  t.match(fromBackup, { code: 0, err: /^warning: only the backup has .*\n$/ })
   t.match(JSON.parse(fromBackup.out), { restored: 1, kept: 602, unknownTtl: 0 })
   const { ttl } = (await db.leases.ttl((await db.get('tmp/session'))!.leaseId))!
   t.ok(ttl > 6_600_000 && ttl < 7_200_000, `the key has the rest of its two hours: ${ttl} ms`)
