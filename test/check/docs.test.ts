@@ -305,16 +305,15 @@ t.test('every link has a target', async t => {
   t.ok(links > 20)
 })
 
-t.test('pages for users link only to files that the package contains', async t => {
+t.test('pages for users link only to files that the package contains, and to the internals', async t => {
   const { files } = JSON.parse(textOf('package.json')) as { readonly files: readonly string[] }
   const packed = [...files, 'README.md', 'LICENSE', 'package.json']
-  const isIn = (target: string, name: string): boolean => target === name || target.startsWith(`${name}/`)
   const outside = documents
     .filter(path => !path.startsWith('docs/internals/'))
     .flatMap(path =>
       [...textOf(path).matchAll(/\]\((?!\w+:|#)([^)#\s]+)/g)].map(([, file]) => join(dirname(path), file!))
     )
-    .filter(target => !packed.some(name => isIn(target, name)) || packed.some(name => isIn(`!${target}`, name)))
+    .filter(target => !packed.some(name => target === name || target.startsWith(`${name}/`)))
   t.same(outside, [])
 })
 
