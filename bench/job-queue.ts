@@ -7,12 +7,11 @@
 // median and range of all turns. `--grouped` compares a queue with that many waiting jobs in 10,000 groups with one
 // that has only the jobs of a turn, in 100 groups. `--against DIR` compares this client with that of another built
 // checkout on the same nodes, with plain jobs and with 100 groups.
-import { createRequire } from 'node:module'
-import { resolve as resolvePath } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Queue, Worker } from 'bullmq'
 import { connect } from '../lib/client/client.ts'
 import { createQueue } from '../lib/queue/queue.ts'
+import { loadBuiltEntry } from './built-entry.ts'
 import { TestCluster } from './test-cluster.ts'
 
 /** One queue of one system. */
@@ -61,10 +60,7 @@ function strettoQueue(name: string, groups = 0, open = () => createQueue(db, nam
 
 /** A queue with the client of a built checkout. */
 function builtQueue(directory: string, groups: number): MeasuredQueue {
-  const require = createRequire(resolvePath(directory, 'package.json'))
-  const { exports } = require('./package.json') as { exports: Record<string, { default: string }> }
-  // tsx would resolve the name of the package to the sources of this checkout.
-  const load = (entry: string): unknown => require(exports[entry]!.default)
+  const load = (entry: string): unknown => loadBuiltEntry(directory, entry)
   const client = (load('./client') as { connect: typeof connect }).connect([...cluster.nodes.values()], {
     timeout: '60s'
   })

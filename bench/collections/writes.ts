@@ -5,11 +5,11 @@
 // Each figure comes from a new process that has a single node and its client. The ways to write take turns.
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type Client, tupleKey } from '../../lib/client/client.ts'
+import { loadBuiltEntry } from '../built-entry.ts'
 import { forEachId, ownCpuUs, printSpread, type Ticket, ticketOf } from './tickets.ts'
 
 const warmUpCount = 15_000
@@ -50,8 +50,8 @@ function compare(turns: number, released: string | undefined): void {
 }
 
 async function measure(way: Way, directory: string): Promise<Costs> {
-  const load = createRequire(resolve(directory, 'package.json'))
-  const { startStore } = load('stretto/node') as typeof import('../../lib/embedded/embed.ts')
+  const load = (entry: string): unknown => loadBuiltEntry(directory, entry)
+  const { startStore } = load('./node') as typeof import('../../lib/embedded/embed.ts')
   const dataDir = mkdtempSync(join(tmpdir(), 'stretto-bench-'))
   const store = await startStore({ dataDir, listen: '127.0.0.1:0', thread: false, ballast: '0', timeout: '1m' })
   try {
@@ -69,9 +69,9 @@ async function measure(way: Way, directory: string): Promise<Costs> {
   }
 }
 
-async function writerOf(way: Way, db: Client, load: (name: string) => unknown): Promise<Writer> {
+async function writerOf(way: Way, db: Client, load: (entry: string) => unknown): Promise<Writer> {
   const declare = async (prefix: string) => {
-    const { createCollection } = load('stretto/collection') as typeof import('../../lib/collection/collection.ts')
+    const { createCollection } = load('./collection') as typeof import('../../lib/collection/collection.ts')
     const collection = createCollection(db, prefix, 'json', { indexes: { status: ['status', '-priority', 'id'] } })
     await collection.by.status.count({})
     return collection
