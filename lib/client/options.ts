@@ -128,7 +128,14 @@ export interface DeleteRangeOptions extends ChangeOptions {
  * Bounds of which at least one is given, so that no call affects all keys by mistake. `{ prefix: '' }` means all keys.
  */
 export type NamedBounds =
-  | { readonly prefix: Key; readonly from?: undefined; readonly to?: undefined }
+  | {
+      /** All keys that begin with this text. */
+      readonly prefix: Key
+      /** Instead of `prefix`: the first key of the range. */
+      readonly from?: undefined
+      /** Instead of `prefix`: the first key after the range. */
+      readonly to?: undefined
+    }
   | { readonly prefix?: undefined; readonly from: Key; readonly to?: Key | undefined }
   | { readonly prefix?: undefined; readonly from?: Key | undefined; readonly to: Key }
 

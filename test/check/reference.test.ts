@@ -20,7 +20,8 @@ t.test('the references are up to date', async t => {
   for (const [name, page] of pages) {
     const made = await withReferences(page, types)
     t.equal(made, page, `${name}: run npm run reference`)
-    t.notMatch(made, /^\| .*\| \|$/m, `${name}: each name has a meaning`)
+    const tables = made.split('\n\n').filter(block => /^\|.* Meaning \|\n/.test(block))
+    t.notMatch(tables.join('\n'), /\| +\|$/m, `${name}: each name has a meaning`)
   }
 })
 

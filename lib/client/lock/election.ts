@@ -85,7 +85,12 @@ export class Election<V, In = V> {
    * @example
    * for await (const leader of election.observe()) console.log(leader?.value)
    */
-  observe(options: { readonly signal?: AbortSignal } = {}): AsyncGenerator<Leader<V> | null, void> {
+  observe(
+    options: {
+      /** Ends the iteration. */
+      readonly signal?: AbortSignal
+    } = {}
+  ): AsyncGenerator<Leader<V> | null, void> {
     let watch: Watch<V> | undefined
     const begin = (): Watch<V> => (watch = this.#candidates.watch({ ...options, prefix: '', initial: true }))
     return endedByReturn(this.#leaders(begin), () => watch?.return?.())

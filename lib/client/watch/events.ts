@@ -23,6 +23,7 @@ export interface EventsOptions {
    * @defaultValue the events of later commands
    */
   readonly after?: number | undefined
+  /** Ends the iteration. */
   readonly signal?: AbortSignal | undefined
 }
 
