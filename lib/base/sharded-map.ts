@@ -33,10 +33,19 @@ export class ShardedMap<Value> {
   }
 
   #shardOf(key: string): Map<string, Value> {
-    let hash = 0
-    for (let at = Math.max(0, key.length - hashedLength); at < key.length; at++) {
-      hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
-    }
-    return this.#shards[(hash ^ (hash >>> 15)) & (shards - 1)]!
+    return this.#shards[shardNumberOf(key)]!
   }
+}
+
+/** A command looks its key up in several maps, one after the other, so the last result is kept. */
+const last = { key: '', shardNumber: 0 }
+
+function shardNumberOf(key: string): number {
+  if (key === last.key) return last.shardNumber
+  let hash = 0
+  for (let at = Math.max(0, key.length - hashedLength); at < key.length; at++) {
+    hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193)
+  }
+  last.key = key
+  return (last.shardNumber = (hash ^ (hash >>> 15)) & (shards - 1))
 }

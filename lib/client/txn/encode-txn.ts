@@ -58,9 +58,15 @@ export function packTxn(
     checkTxnSize((bytes += leastBytesOf(step)))
     return step
   }
+  // `flatMap` and `flat` take several times as long as this loop.
+  const comparisons: PackedComparison[] = []
+  for (const each of compares) {
+    const packed = each.pack(namespace)
+    for (const part of Array.isArray(packed) ? packed : [packed]) comparisons.push(counted(part))
+  }
   return {
     op: 'txn',
-    compares: compares.flatMap(each => [each.pack(namespace)].flat().map(counted)),
+    compares: comparisons,
     onTrue: onTrue.map(each => counted(each.pack(namespace, depth - 1))),
     onFalse: onFalse.map(each => counted(each.pack(namespace, depth - 1)))
   }
@@ -74,9 +80,10 @@ export function checkTxnSize(leastBytes: number): void {
 /** A lower bound of the bytes of a step in a command: its keys and values, and those of its nested steps. */
 export function leastBytesOf(step: TxnOperation | PackedComparison): number {
   let bytes = stepBytesMin
-  for (const field of Object.values(step)) {
-    if (isBytes(field)) bytes += field.length
-    else if (Array.isArray(field)) for (const nested of field) bytes += leastBytesOf(nested)
+  for (const name in step) {
+    const field: unknown = step[name as keyof typeof step]
+    if (Array.isArray(field)) for (const nested of field) bytes += leastBytesOf(nested)
+    else if (isBytes(field)) bytes += field.length
   }
   return bytes
 }

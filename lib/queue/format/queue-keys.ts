@@ -55,6 +55,7 @@ export const sections = {
 } as const
 
 export type QueueSection = keyof typeof sections
+const sectionList = Object.entries(sections)
 
 export const lines = { from: 'line/', to: 'line0' }
 export const ticketPrefix = 'due.'
@@ -168,9 +169,7 @@ export function dueTimeOf({ time, order, serial = order }: Stamp): string {
 }
 
 export function sectionOf(key: string): QueueSection | undefined {
-  return (Object.keys(sections) as QueueSection[]).find(
-    section => key >= sections[section].from && key < sections[section].to
-  )
+  return sectionList.find(([, { from, to }]) => key >= from && key < to)?.[0] as QueueSection | undefined
 }
 
 export function isTicketSection(section: QueueSection | undefined): boolean {

@@ -352,7 +352,10 @@ export class JobTable {
   }
 
   #sendCompletions(): void {
-    const sizeOf = ({ claim }: Completion): StepSize => ({ keys: 4 + wakeKeys, bytes: claim.record.data.length })
+    const sizeOf = ({ claim }: Completion): StepSize => ({
+      keys: wakeAfter(claim) === undefined ? 4 : 4 + wakeKeys,
+      bytes: claim.record.data.length
+    })
     for (const batch of this.inTransactions(this.#completions.splice(0), sizeOf)) {
       const committed = this.#commitEnds(batch)
       for (const [at, { settle }] of batch.entries()) settle(committed.then(answers => answers[at]!.succeeded))

@@ -71,7 +71,8 @@ export class LeftJobs {
 
   /** @param now - Unix milliseconds. */
   has(job: Waiting, now: number): boolean {
-    const left = this.#left.get(attemptName(job))
+    // Every entry that the worker reads comes here, and its name takes long to build.
+    const left = this.#left.size === 0 ? undefined : this.#left.get(attemptName(job))
     if (left === undefined) return false
     return (left.whileFailing?.successes === this.#successes ? left.whileFailing : left).until > now
   }

@@ -32,10 +32,11 @@ export async function readQueueFront({ store }: JobTable, limit: number, options
     const range = store.range({ ...bounds, limit: most, ...options })
     const found = await range.toArray()
     const revision = range.revision!
-    const entries = found.flatMap(entry => {
+    const entries: FrontEntry[] = []
+    for (const entry of found) {
       const section = sectionOf(entry.key)
-      return section === undefined ? [] : { ...candidateOf(entry), section }
-    })
+      if (section !== undefined) entries.push(Object.assign(candidateOf(entry), { section }))
+    }
     return { found, revision, entries }
   }
   const { found, revision, entries } = await read({ from: duePrefix, to: sections.timed.to }, limit)
