@@ -42,7 +42,7 @@ import {
   type WorkerOptions
 } from './queue-options.ts'
 import { removeJobs, retryDeadJobs } from './store/backlog-changes.ts'
-import { inCallOrder } from './store/call-order.ts'
+import { inCallOrder, overwriteInCallOrder } from './store/call-order.ts'
 import { countGroups, type GroupStats } from './store/group-counts.ts'
 import {
   countJobs,
@@ -463,7 +463,9 @@ export class JobQueue<V = unknown, In = V> {
       const { job, time, stamp } = this.#placed(data, options)
       return staged.replace(id, job, time, stamp)
     }
-    await this.#change(id, replace, options)
+    await overwriteInCallOrder(this.#jobs, id, options, remaining =>
+      StagedJobs.transact(this.#jobs, replace, remaining)
+    )
     return { id, added: true }
   }
 

@@ -146,6 +146,27 @@ void t.test('of calls that do not await each other, the last one wins', async t 
   t.same([ended, (await sim.end(queue.get(id)))?.data], [[...calls.keys()], 29])
 })
 
+void t.test('a burst of calls costs one write, so its last call does not run out of time', async t => {
+  const { sim, queue, db } = await SimQueue.start(t)
+  await sim.end(Promise.all(Array.from({ length: 500 }, (_, at) => queue.add(at, { ...replacing, timeout: 500 }))))
+  t.same([(await sim.end(queue.get(id)))?.data, (await sim.end(db.get(`${prefix}job/x`)))?.version], [499, 1])
+  const outcomesOf = async (...calls: Promise<unknown>[]) =>
+    (await sim.end(Promise.allSettled(calls))).map(call => call.status === 'fulfilled' && call.value)
+  const add = (options = {}) => queue.add(0, { ...replacing, ...options }).then(({ added }) => added)
+  t.same(await outcomesOf(queue.remove(id), add(), queue.remove(id), add()), [true, true, true, true])
+  for (const options of [{ signal: AbortSignal.abort() }, { timeout: 1 }])
+    t.same(await outcomesOf(add(), add(options)), [true, false], 'a call does not depend on the limits of another')
+  const earlier = Promise.all(Array.from({ length: 100 }, () => queue.remove(id)))
+  t.same((await outcomesOf(add({ timeout: 100 }), earlier))[0], false)
+  t.same(await outcomesOf(add({ timeout: 100 })), [true], 'a call does not join one that has timed out')
+  const begun = add()
+  await sim.rest(1)
+  await outcomesOf(begun, queue.add('later', replacing))
+  t.equal((await sim.end(queue.get(id)))?.data, 'later', 'a call does not join a write that has begun')
+  await sim.end(Promise.all([queue.remove(id), queue.schedule(id, 0, { every: '1h' })]))
+  t.same(await outcomesOf(add(), add()), [false, false], 'no call succeeds unless the write does')
+})
+
 void t.test('the calls of a transaction take effect in their order, or not at all', async t => {
   const { sim, queue, db } = await SimQueue.start(t)
   const winners = {

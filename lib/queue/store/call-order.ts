@@ -5,19 +5,32 @@
 import { timeoutError } from '../../client/connection/retry-policy.ts'
 import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
+import type { SessionClient } from '../../client/session-client.ts'
 import type { JobTable } from './job-table.ts'
+
+/** Overwrites of one job that were called in a row, and share one place in its line. */
+interface Burst {
+  readonly options: CallOptions
+  readonly outcome: Promise<void>
+  /** The change of the last call. */
+  write: () => Promise<void>
+}
+
+/** The bursts that wait at the end of their lines, so that further calls can join them. By client and line. */
+const openBursts = new WeakMap<SessionClient, Map<string, Burst>>()
 
 /** Calls `change` with the remaining time, when the earlier changes of this job have ended. */
 export async function inCallOrder<T>(
-  { session, namespace, env }: JobTable,
+  jobs: JobTable,
   id: string,
   options: CallOptions,
   change: (options: CallOptions) => Promise<T>
 ): Promise<T> {
+  const { session, env } = jobs
   const { contention } = session
   const { signal } = options
-  // No key of a queue has this name, so the transaction in `change` never waits in the same line.
-  const line = toBinaryString(namespace.toStoredKey(`calls/${id}`))
+  const line = lineOf(jobs, id)
+  openBursts.get(session)?.delete(line)
   const deadline = session.deadline(options)
   const late = () => timeoutError('not-applied', 'the time ran out behind earlier changes of the same job')
   const admission = contention.enter(line, contention.nextTicket++, deadline, late, signal)
@@ -29,4 +42,43 @@ export async function inCallOrder<T>(
     // After a success, the line would admit several changes together.
     contention.leave(line, false)
   }
+}
+
+/**
+ * Like `inCallOrder`, but of several overwrites that wait in a row only the last is made, and all share its outcome.
+ * Otherwise the last calls of a burst, which are the ones that matter, would run out of time behind the others.
+ */
+export function overwriteInCallOrder(
+  jobs: JobTable,
+  id: string,
+  options: CallOptions,
+  change: (options: CallOptions) => Promise<void>
+): Promise<void> {
+  const { session, env } = jobs
+  const { timeout, signal } = options
+  const deadline = session.deadline(options)
+  const write = () => change({ timeout: Math.max(1, deadline - env.now()), signal })
+  const line = lineOf(jobs, id)
+  const bursts = openBursts.get(session) ?? new Map<string, Burst>()
+  const open = bursts.get(line)
+  // A call must not be ended by the signal or the shorter timeout of another one.
+  if (open !== undefined && open.options.signal === signal && open.options.timeout === timeout) {
+    open.write = write
+    return open.outcome
+  }
+  const close = (): void => {
+    if (bursts.get(line) === burst) bursts.delete(line)
+  }
+  const takeTurn = (): Promise<void> => {
+    close()
+    return burst.write()
+  }
+  const burst: Burst = { options, write, outcome: inCallOrder(jobs, id, options, takeTurn).finally(close) }
+  openBursts.set(session, bursts.set(line, burst))
+  return burst.outcome
+}
+
+/** No key of a queue has this name, so the transaction of a change never waits in the same line. */
+function lineOf({ namespace }: JobTable, id: string): string {
+  return toBinaryString(namespace.toStoredKey(`calls/${id}`))
 }
