@@ -230,6 +230,22 @@ void t.test('an extra run keeps the start of a schedule, even if the timing chan
   }
 })
 
+void t.test('a schedule that is removed and declared anew during a run gets its new start', async t => {
+  const at = 30 * 86_400_000
+  for (const timing of [{ cron: '* * * * * *' }, { every: '1s' }] as const) {
+    const q = await SimQueue.start(t)
+    const { sim, queue } = q
+    await sim.end(queue.schedule('s', 0, timing))
+    q.work((_, { sleep }) => sleep(1_000))
+    await q.untilStarted(1)
+    await sim.end(queue.unschedule('s'))
+    t.equal(await sim.end(queue.schedule('s', 0, { ...timing, at })), 'updated')
+    await sim.end(queue.schedule('s', 'other data', timing))
+    await sim.rest(1_500)
+    t.match(await sim.end(queue.get('s')), { state: 'delayed', time: at })
+  }
+})
+
 void t.test('a timing that means something else in another scheduler or country is refused', async t => {
   const { sim, queue } = await SimQueue.start(t)
   const declare = (cron: string, timeZone = 'UTC') => queue.schedule('s', 0, { cron, timeZone })

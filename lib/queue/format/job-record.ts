@@ -134,12 +134,33 @@ export const errorLengthMax = 1000
 export const dataBytesMax = valueBytesMax - 8192
 export const emptyValue = new Uint8Array(0)
 const lineFeed = 0x0a
-const textFields = new Set('position error stack lostBy refusedBy group holds nonce follows cron timeZone'.split(' '))
-const numberFields = new Set(
-  'time failures rememberMs losses priority resultMs everyMs plannedAt regularAt concurrency rateMax ratePerMs'.split(
-    ' '
-  )
-)
+const textFields = new Set([
+  'position',
+  'error',
+  'stack',
+  'lostBy',
+  'refusedBy',
+  'group',
+  'holds',
+  'nonce',
+  'follows',
+  'cron',
+  'timeZone'
+])
+const numberFields = new Set([
+  'time',
+  'failures',
+  'rememberMs',
+  'losses',
+  'priority',
+  'resultMs',
+  'everyMs',
+  'plannedAt',
+  'regularAt',
+  'concurrency',
+  'rateMax',
+  'ratePerMs'
+])
 
 /**
  * @throws StrettoError TOO_LARGE

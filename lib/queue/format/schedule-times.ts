@@ -91,13 +91,8 @@ export function hasSameDefinition(a: JobRecord, b: JobRecord): boolean {
   return definitionFields.every(name => a[name] === b[name]) && compareBytes(a.data, b.data) === 0
 }
 
-/** The current run of `job`, with the data and options of `declared`. */
+/** The current run of `job`, with the data, the options and the next regular time of `declared`. */
 export function withDefinition(job: JobRecord, declared: JobRecord): JobRecord {
   const definition = Object.fromEntries(definitionFields.map(name => [name, declared[name]]))
-  return {
-    ...job,
-    ...definition,
-    data: declared.data,
-    regularAt: hasSameTiming(job, declared) ? job.regularAt : declared.regularAt
-  }
+  return { ...job, ...definition, data: declared.data, regularAt: declared.regularAt }
 }

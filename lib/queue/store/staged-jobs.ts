@@ -165,7 +165,8 @@ export class StagedJobs {
     }
     if (!stored?.everyMs) return 'taken'
     if (hasSameDefinition(stored, declared)) return 'unchanged'
-    const job = withDefinition(stored, { ...declared, regularAt: time ?? undefined })
+    const keepsTimes = hasSameTiming(stored, declared) && stored.isLast !== true
+    const job = withDefinition(stored, { ...declared, regularAt: keepsTimes ? stored.regularAt : (time ?? undefined) })
     const position = await this.#tx.get(stored.position)
     // The worker of an active schedule reads the record again when the run ends.
     if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
