@@ -100,3 +100,26 @@ void t.test('a worker that does not know a time zone says so, and leaves the pla
     await q.untilStarted(3, 2000)
   }
 })
+
+void t.test(
+  'however many jobs wait for room, the job behind them starts, and they do not flood the cluster',
+  async t => {
+    const q = await SimQueue.start(t)
+    const { sim, queue } = q
+    const count = 1040
+    await sim.end(Promise.all(Array.from({ length: count + 1 }, (_, at) => queue.add(at, { keepResult: '1h' }))))
+    await fillQuota(q)
+    const result = 'r'.repeat(500)
+    q.work(job => (Number(job.data) % 2 === 0 ? result : job.complete(() => result)), { concurrency: 16 })
+    await q.untilStarted(1000)
+    await sim.rest(1000)
+    t.ok(q.runs.length < count, 'the worker slows down')
+    await q.untilStarted(count + 1, 15_000)
+    const refusals = q.errors.length
+    await sim.rest(2000)
+    t.ok(q.errors.length - refusals < count * 0.75)
+    await sim.end(q.db.quotas.delete('\0jobqueue\0'))
+    await sim.rest(6000)
+    t.same([q.runs.length, await sim.end(queue.counts())], [count + 1, noJobs])
+  }
+)

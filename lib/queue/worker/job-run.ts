@@ -19,7 +19,7 @@ import { type JobTransaction, parseDelay } from '../queue-options.ts'
 import { resultWrites } from '../store/job-result.ts'
 import type { JobClaim, Registration } from '../store/job-table.ts'
 import { completeClaim, StagedJobs } from '../store/staged-jobs.ts'
-import { type AttemptOutcome, decideRelease, type Release, storeRelease } from './release.ts'
+import { type AttemptOutcome, decideRelease, type Release, spareMsOf, storeRelease } from './release.ts'
 import { Wakeup } from './wakeup.ts'
 import { claimLostError, pauseMs, type WorkerContext } from './worker-context.ts'
 
@@ -84,7 +84,7 @@ export class JobRun {
   readonly registration: Registration
   readonly claim: JobClaim
   readonly #context: WorkerContext
-  readonly #waitsForRoom: () => void
+  readonly #waitsForRoom: () => number
   readonly #signal = new LazySignal()
   /** The last call of `job.complete`. */
   #completion: Promise<unknown> | null = null
@@ -101,8 +101,8 @@ export class JobRun {
   /** Ends the wait for the handler; null after that wait. */
   #decide: ((outcome: AttemptOutcome | Success) => void) | null = null
 
-  /** @param waitsForRoom - Called each time that a quota refuses the outcome, which is then tried again. */
-  constructor(context: WorkerContext, registration: Registration, claim: JobClaim, waitsForRoom: () => void) {
+  /** @param waitsForRoom - Called each time that a quota refuses the outcome. Returns the pause until the next try. */
+  constructor(context: WorkerContext, registration: Registration, claim: JobClaim, waitsForRoom: () => number) {
     this.#context = context
     this.#waitsForRoom = waitsForRoom
     this.registration = registration
@@ -248,9 +248,9 @@ export class JobRun {
           })
         if (!this.#waitsForCluster) throw error
         if ((error as StrettoError).fate === 'unknown') uncertain = returned ?? uncertain
-        if (hasCode(error, 'QUOTA_EXCEEDED')) this.#waitsForRoom()
+        const waitMs = Math.min(this.#noteRefusal(error), deadline - jobs.env.now())
         this.#context.settings.report(error, null)
-        if (await new Wakeup(jobs.env).wait(this.#signal.signal, pauseMs)) {
+        if (await new Wakeup(jobs.env).wait(this.#signal.signal, waitMs)) {
           this.#waitsForCluster = false
           throw error
         }
@@ -282,10 +282,13 @@ export class JobRun {
         context.reportAttempt(claim, claimLostError('it returned to the queue before its handler finished'))
       }
     }
-    const noteRefusal = (error: unknown): never => {
-      if (hasCode(error, 'QUOTA_EXCEEDED')) this.#waitsForRoom()
-      throw error
-    }
-    await context.persist(isRetry => store(isRetry).catch(noteRefusal), registration.signal)
+    await context.persist(store, registration.signal, error => this.#noteRefusal(error))
+  }
+
+  /** Returns the pause before the outcome is sent again. */
+  #noteRefusal(error: unknown): number {
+    if (!hasCode(error, 'QUOTA_EXCEEDED')) return pauseMs
+    const ms = this.#waitsForRoom()
+    return Math.max(pauseMs, Math.min(ms, spareMsOf(this.claim.record, this.#context.jobs.now())))
   }
 }

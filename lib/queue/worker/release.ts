@@ -68,7 +68,7 @@ export async function storeRelease(context: WorkerContext, claim: JobClaim, rele
   try {
     return await unlessRefused(store('whole'), () => store('short error'))
   } catch (cause) {
-    if (!hasCode(cause, 'QUOTA_EXCEEDED') || next !== 'dead' || !holdsUpNextRun(record, context.jobs.now())) throw cause
+    if (!hasCode(cause, 'QUOTA_EXCEEDED') || next !== 'dead' || spareMsOf(record, context.jobs.now()) > 0) throw cause
     const goOn = (job: JobRecord): Move => completingMove(claim.id, job, context.jobs.stamp())
     const hasEnded = await unlessRefused(store('no dead run'), () => releaseClaim(context.jobs, claim, goOn))
     const text = 'the failed run is not kept as a dead job, because the quota is full and the next run is due'
@@ -86,9 +86,9 @@ async function unlessRefused(commit: Promise<boolean>, otherwise: () => Promise<
   }
 }
 
-/** Whether the job is a schedule whose next run would be missed, and so skipped, if this one waited any longer. */
-function holdsUpNextRun(record: JobRecord, now: number): boolean {
-  return Boolean(record.everyMs) && (tryNextRunTime(record, record.plannedAt!) ?? now) < now + 2 * pauseMs
+/** How long the run of a schedule can still wait without the next one being missed. Infinite for other jobs. */
+export function spareMsOf(record: JobRecord, now: number): number {
+  return record.everyMs ? (tryNextRunTime(record, record.plannedAt!) ?? now) - now - 2 * pauseMs : Infinity
 }
 
 function inForm(record: JobRecord, form: Form): JobRecord {

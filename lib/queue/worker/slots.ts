@@ -7,6 +7,7 @@
 // A slot is free as soon as its handler has ended, so that the outcome and the next claim share one log entry. A job
 // that waits for room has no slot either, because completing other jobs frees that room.
 import type { Terms } from '../format/job-record.ts'
+import { pauseMs } from './worker-context.ts'
 
 /** A job that a worker has claimed. */
 export interface Occupant {
@@ -27,10 +28,13 @@ export interface SlotUse {
 }
 
 /**
- * At most this many jobs wait for room without using a slot. Without a limit, the worker could run the handlers of the
- * whole queue and complete none of the jobs, and all of them would run again after a crash.
+ * While this many jobs wait for room, each further one stays busy for one pause. Otherwise the worker could soon hold
+ * the whole queue in memory, and all those handlers would run again after a crash. It only slows down and does not
+ * stop, because the next job may be the one that frees the room.
  */
-const waitingForRoomMax = 100
+const manyWaitingForRoom = 1000
+/** Together, the jobs that wait for room repeat about one write in this time. */
+const roomPauseMsPerJob = 5
 
 /** The jobs of one worker, from their claims until their outcomes are stored. */
 export class Slots implements SlotUse {
@@ -46,8 +50,12 @@ export class Slots implements SlotUse {
 
   /** At most one outcome for each slot may be on its way to the store. */
   get free(): number {
-    const taken = Math.max(this.#inSlot.size, this.#busy.size - this.concurrency)
-    return this.concurrency - taken - Math.max(0, this.#waitingForRoom.size - waitingForRoomMax)
+    return this.concurrency - Math.max(this.#inSlot.size, this.#busy.size - this.concurrency)
+  }
+
+  /** How long a job waits before it repeats a write that a quota has refused. */
+  get roomPauseMs(): number {
+    return Math.max(pauseMs, this.#waitingForRoom.size * roomPauseMsPerJob)
   }
 
   get isEmpty(): boolean {
@@ -74,9 +82,11 @@ export class Slots implements SlotUse {
     return !keepsSlot && this.#inSlot.delete(job)
   }
 
-  /** False if the job waits already, or has ended: a handler that has timed out may still call `complete`. */
-  waitForRoom(job: Occupant): boolean {
+  /** Returns whether the job begins to wait now. */
+  waitForRoom(job: Occupant, wasRefusedBefore: boolean): boolean {
+    // It waits already, or has ended: a handler that has timed out may still call `complete`.
     if (!this.#busy.has(job)) return false
+    if (!wasRefusedBefore && this.#waitingForRoom.size >= manyWaitingForRoom) return false
     this.end(job)
     this.#waitingForRoom.add(job)
     return true

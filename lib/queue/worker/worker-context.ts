@@ -29,15 +29,20 @@ export class WorkerContext {
   /**
    * Calls `step` until it succeeds, and reports its errors. Gives up with undefined after an error if `signal` is
    * aborted or the client is closed.
+   * @param pauseAfter - Returns how many milliseconds to wait after an error.
    */
-  async persist<T>(step: (isRetry: boolean) => Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  async persist<T>(
+    step: (isRetry: boolean) => Promise<T>,
+    signal: AbortSignal,
+    pauseAfter?: (error: unknown) => number
+  ): Promise<T | undefined> {
     for (let isRetry = false; ; isRetry = true) {
       try {
         return await step(isRetry)
       } catch (error) {
         if (signal.aborted || this.jobs.session.isClosing) return undefined
         this.settings.report(error, null)
-        await new Wakeup(this.jobs.env).wait(signal, pauseMs)
+        await new Wakeup(this.jobs.env).wait(signal, pauseAfter?.(error) ?? pauseMs)
         if (signal.aborted) return undefined
       }
     }

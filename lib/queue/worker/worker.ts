@@ -15,7 +15,7 @@ import { claimKeys, newWorkerStem, register } from './registration.ts'
 import { Slots } from './slots.ts'
 import { keepQueueUp } from './upkeep.ts'
 import { Wakeup } from './wakeup.ts'
-import { type WorkerContext } from './worker-context.ts'
+import type { WorkerContext } from './worker-context.ts'
 
 /** Runs the jobs of a queue until it is stopped or its client is closed. Create it with `queue.work(handler)`. */
 export interface QueueWorker extends AsyncDisposable {
@@ -92,11 +92,14 @@ export class RunningWorker implements QueueWorker {
         hasLeftSlot = this.#slots.endHandler(job, isCompleted)
         if (hasLeftSlot) notify(true)
       }
-      const waitsForRoom = (): void => {
-        if (!this.#slots.waitForRoom(job)) return
-        void context.persist(() => context.jobs.setAside(claim), registration.signal)
-        notify(true)
-        resolve()
+      let refusals = 0
+      const waitsForRoom = (): number => {
+        if (this.#slots.waitForRoom(job, refusals++ > 0)) {
+          void context.persist(() => context.jobs.setAside(claim), registration.signal)
+          notify(true)
+          resolve()
+        }
+        return this.#slots.roomPauseMs
       }
       const ended = (): void => {
         this.#runs.delete(run)

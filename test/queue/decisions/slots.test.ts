@@ -40,13 +40,17 @@ void t.test('a job keeps its slot if the next job of its group may depend on its
   t.same([frees({}, false), frees({ concurrency: 2 }), frees({ isRun: true })], [false, false, false])
 })
 
-void t.test('a hundred jobs can wait for room without a slot', async t => {
+void t.test('beyond a thousand jobs that wait for room, each keeps its slot for one pause, which grows', async t => {
   const slots = new Slots(3)
-  const jobs = several(101, () => start(slots))
-  t.ok(jobs.every(job => slots.waitForRoom(job)))
-  t.same([slots.free, slots.isEmpty, slots.waitForRoom(jobs[1]!)], [2, true, false])
+  const jobs = several(1000, () => start(slots))
+  t.equal(slots.roomPauseMs, 1000)
+  t.ok(jobs.every(job => slots.waitForRoom(job, false)))
+  t.same([slots.free, slots.isEmpty, slots.waitForRoom(jobs[1]!, true), slots.roomPauseMs], [3, true, false, 5000])
+  const further = start(slots)
+  t.same([slots.waitForRoom(further, false), slots.free], [false, 2])
+  t.same([slots.waitForRoom(further, true), slots.free, slots.roomPauseMs], [true, 3, 5005])
   slots.end(jobs[0]!)
-  t.same([slots.waitForRoom(jobs[0]!), slots.free], [false, 3])
+  t.same([slots.waitForRoom(jobs[0]!, true), slots.free], [false, 3])
 })
 
 void t.test('a worker leaves a retry for 2 s, twice as long with each failure in a row, up to 5 minutes', async t => {
