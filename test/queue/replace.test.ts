@@ -255,3 +255,15 @@ void t.test('invalid options and the id of a schedule are refused, unless that s
   await sim.rest(5_000)
   t.same([q.started, await q.keys()], [['run', 'new'], []])
 })
+
+void t.test('`complete` calls its function without waiting for a read of the replacement', async t => {
+  const q = await SimQueue.start(t)
+  const waits: number[] = []
+  await replace(q, 0)
+  q.work(job => {
+    const calledAt = q.sim.now
+    return job.complete(() => waits.push(q.sim.now - calledAt))
+  })
+  await q.untilStarted(1)
+  t.same(waits, [0])
+})

@@ -1,7 +1,8 @@
 // Schedules: their times, their declaration, and their runs. In virtual time.
 
 import t from 'tap'
-import { nextCronTime } from '../../lib/queue/format/schedule-times.ts'
+import { warnOfAmbiguity } from '../../lib/queue/cron-checks.ts'
+import { nextCronTime, parkedPrefix } from '../../lib/queue/format/schedule-times.ts'
 import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
 
 const fail = (): Promise<never> => Promise.reject(new Error('no'))
@@ -273,4 +274,27 @@ void t.test('further schedules in a time zone create no further formatter, which
   const formatters = t.capture(Intl, 'DateTimeFormat', Intl.DateTimeFormat)
   await declare('second')
   t.equal(formatters().length, 0)
+})
+
+void t.test('a late report of a parked schedule changes none that was planned or removed since', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, queue, db } = q
+  await sim.end(queue.schedule('planned', 0, { cron: '0 8 * * *' }))
+  q.work()
+  await sim.rest(500)
+  for (const id of ['planned', 'removed']) await sim.end(db.put(`\0jobqueue\0jobs\0${parkedPrefix}00000@${id}`, ''))
+  await sim.rest(500)
+  t.same([(await sim.end(queue.get('planned')))?.time, q.errors], [8 * 3_600_000, []])
+})
+
+void t.test('in a browser, the warning about an ambiguous timing goes to the console, once', async t => {
+  const warnings = t.capture(console, 'warn')
+  const original = Object.getOwnPropertyDescriptor(globalThis, 'process')!
+  Reflect.deleteProperty(globalThis, 'process')
+  try {
+    for (const id of ['a', 'b']) warnOfAmbiguity(id, 'it is ambiguous')
+  } finally {
+    Object.defineProperty(globalThis, 'process', original)
+  }
+  t.same(warnings.args(), [["the schedule 'a' keeps its times, but it is ambiguous"]])
 })
