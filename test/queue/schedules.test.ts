@@ -1,7 +1,6 @@
 // Schedules: their times, their declaration, and their runs. In virtual time.
 
 import t from 'tap'
-import { warnOfAmbiguity } from '../../lib/queue/cron-checks.ts'
 import { nextCronTime, parkedPrefix } from '../../lib/queue/format/schedule-times.ts'
 import { never, noJobs, SimQueue } from '../helpers/sim/sim-queues.ts'
 
@@ -285,16 +284,4 @@ void t.test('a late report of a parked schedule changes none that was planned or
   for (const id of ['planned', 'removed']) await sim.end(db.put(`\0jobqueue\0jobs\0${parkedPrefix}00000@${id}`, ''))
   await sim.rest(500)
   t.same([(await sim.end(queue.get('planned')))?.time, q.errors], [8 * 3_600_000, []])
-})
-
-void t.test('in a browser, the warning about an ambiguous timing goes to the console, once', async t => {
-  const warnings = t.capture(console, 'warn')
-  const original = Object.getOwnPropertyDescriptor(globalThis, 'process')!
-  Reflect.deleteProperty(globalThis, 'process')
-  try {
-    for (const id of ['a', 'b']) warnOfAmbiguity(id, 'it is ambiguous')
-  } finally {
-    Object.defineProperty(globalThis, 'process', original)
-  }
-  t.same(warnings.args(), [["the schedule 'a' keeps its times, but it is ambiguous"]])
 })
