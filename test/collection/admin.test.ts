@@ -1,7 +1,8 @@
 // How the command line and the console read filters, and show definitions and records.
 import t from 'tap'
 import { filterText, stringReadings } from '../../lib/collection/admin/filter.ts'
-import { definitionText } from '../../lib/collection/admin/index-text.ts'
+import { definitionText, problemTexts } from '../../lib/collection/admin/index-text.ts'
+import { matchesExactly } from '../../lib/collection/admin/patterns.ts'
 import { recordTable } from '../../lib/collection/admin/record-table.ts'
 import { readDefinition } from '../../lib/protocol/kv/indexes/definition.ts'
 import { definitionOf } from '../helpers/machine/index-requests.ts'
@@ -18,6 +19,29 @@ void t.test('digits are a number, except as the beginning of a string', async t 
   t.equal(textOf('gt'), 'items.sku = 5 and address.zip > 10')
   t.equal(textOf('startsWith'), 'items.sku = 5 and address.zip starting with "10"')
   t.strictSame(stringReadings({ values: ['a', '5'], bounds: [] }), [{ values: ['a', '"5"'], bounds: [] }])
+})
+
+void t.test('null is a value of its own, unless it is quoted', async t => {
+  t.equal(
+    filterText(definition, { values: ['null', '"null"'], bounds: [] }),
+    'items.sku = null and address.zip = "null"'
+  )
+})
+
+void t.test('a namespace must end where the pattern ends', async t => {
+  const pattern = [Buffer.from('t/'), Buffer.from('/r/')]
+  const prefixes = ['t/1/r/', 't/1/r', 't/1/r/x', 'u/1/r/', '']
+  t.same(
+    prefixes.filter(prefix => matchesExactly(pattern, Buffer.from(prefix))),
+    ['t/1/r/']
+  )
+  t.ok(matchesExactly([Buffer.alloc(0)], Buffer.alloc(0)))
+})
+
+void t.test('a dropped index has no problems left to solve', async t => {
+  const problemsIn = (state: string): string[] => problemTexts({ state, duplicates: 2, oversized: 1 } as never)
+  t.same(problemsIn('ready'), ['2 duplicates', '1 oversized record'])
+  t.same(problemsIn('dropping'), [])
 })
 
 void t.test('a table shows each value as it is stored', async t => {

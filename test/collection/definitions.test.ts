@@ -77,6 +77,12 @@ collectionTest(t, 'a pattern shares an index, and keeps customers apart', async 
   t.strictSame(await all.rewrite(), { checked: 2, rewritten: 0 })
 })
 
+collectionTest(t, 'the prefix may end between two stars of its pattern', async (t, { db }) => {
+  const records = createCollection(db, 't/1/', 'json', { pattern: 't/*/r-*/', indexes: { code: ['code'] } })
+  await Promise.all(['r-a/x', 's-a/x'].map(key => records.put(key, { code: 1 })))
+  t.equal(keysOf(await records.by.code.range().toArray()), 'r-a/x')
+})
+
 const Doubled = v.pipe(
   v.object({ n: v.number() }),
   v.transform(({ n }) => ({ n, twice: 2 * n }))

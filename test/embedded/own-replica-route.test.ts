@@ -94,6 +94,30 @@ t.test('a long read stays at an own node that answers pings', async t => {
   t.same(await wayOf(db.count({ prefix: 'k' })), ['n3 linearizable'])
 })
 
+t.test('an own node that hangs does not disturb a read at the leader', async t => {
+  const { rig, db, own, wayOf } = await startInstance()
+  own.mute = true
+  rig.node('n1').intercept = (frame, link) =>
+    isQuery(frame) && Boolean(rig.parts.env.after(1_000, () => link.handle(frame)))
+  const both = Promise.all([db.get('k', { consistency: 'lease' }), db.get('k')])
+  t.same(await wayOf(both), ['n1 lease', 'n1 linearizable'])
+})
+
+t.test('an own leader that pauses keeps the reads that only it can answer', async t => {
+  const { rig, db, own, wayOf } = await startInstance('n1')
+  const held: (() => void)[] = []
+  own.intercept = (frame, link) => Boolean(held.push(() => link.handle(frame)))
+  const both = Promise.all([db.get('k'), db.get('k', { consistency: 'session' })])
+  rig.time.run(700)
+  own.intercept = () => false
+  for (const handle of held) handle()
+  const ways = await wayOf(both)
+  t.same(
+    ways.filter(way => way.endsWith('linearizable')),
+    ['n1 linearizable']
+  )
+})
+
 t.test('the leader decides what the own node refuses, and that node gets the next read', async t => {
   const { db, own, wayOf } = await startInstance()
   refuseQueries(own, 'UNAUTHENTICATED')

@@ -2,7 +2,6 @@
 import { t } from 'tap'
 import { RowCache } from '../../../../lib/state/kv/table/row-cache.ts'
 import { declaration, definitionOf, indexQuery } from '../../../helpers/machine/index-requests.ts'
-import { del } from '../harness.ts'
 import { IndexHarness, putJson } from './index-harness.ts'
 
 const byEmail = definitionOf('t/', ['email'], { unique: true })
@@ -24,7 +23,7 @@ t.test('an index does not read what a client has stored under one of its keys be
   const key = Buffer.from(term, 'latin1')
 
   const harness = await IndexHarness.create(t)
-  await harness.run(putJson('', 1, { key }), del('', { key }))
+  await harness.run(putJson('', 1, { key }), { op: 'delete', key, ifRevision: null, previous: false })
   await harness.state.flush(harness.records.last)
   t.same(await harness.run(declaration(byEmail, 't/'), putJson('t/1', { email: 'a' })), ['ok', 'ok'])
   await harness.state.flush(harness.records.last)
