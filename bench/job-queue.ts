@@ -99,7 +99,9 @@ async function compare(queues: Readonly<Record<string, MeasuredQueue>>, labels: 
     const rates = Object.keys(queues).map((): number[] => [])
     // New processes are slow at first: the turn 0 does not count.
     for (let turn = 0; turn <= Number(options.turns); turn++) {
-      for (const [at, queue] of Object.values(queues).entries()) {
+      // The nodes keep getting faster for a while, which would favour the queue that always came last.
+      const inOrder = [...Object.values(queues).entries()]
+      for (const [at, queue] of turn % 2 === 0 ? inOrder : inOrder.toReversed()) {
         await addAll(queue, jobs, 0)
         const begun = performance.now()
         await queue.work(jobs, concurrency)
