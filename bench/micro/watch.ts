@@ -11,6 +11,7 @@ import { clientFrameKind, framesOf, readControlFrame, writeWelcome } from '../..
 import { clientServiceLimits } from '../../lib/server/clients/client-service-parts.ts'
 import { Outbox } from '../../lib/server/clients/outbox.ts'
 import { ClientConnectionWatches, type WatchesParts } from '../../lib/server/clients/watches.ts'
+import { textRangeOf } from '../../lib/state/kv/auth/rights.ts'
 import { WatchHub } from '../../lib/state/kv/watch/hub.ts'
 import { type WatchHubParts, watchLimits } from '../../lib/state/kv/watch/types.ts'
 
@@ -28,8 +29,17 @@ const table: { revision: number; compacted: number; cause: 'command'; listener: 
   cause: 'command',
   listener: null
 }
-// oxlint-disable-next-line typescript/no-unsafe-type-assertion -- the parts that live watches use
-const hub = new WatchHub({ env, table } as unknown as WatchHubParts, { ...watchLimits, paceMs: 0, paceMsPerMessage: 0 })
+const readHistory = (): never => {
+  throw new Error('a watcher has fallen behind')
+}
+const hubParts: WatchHubParts = {
+  env,
+  table,
+  watchedKeys: request => ({ ...textRangeOf(request), keys: [], hides: () => false, guard: () => null }),
+  scan: readHistory,
+  changes: readHistory
+}
+const hub = new WatchHub(hubParts, { ...watchLimits, paceMs: 0, paceMsPerMessage: 0 })
 const node = {
   sinceLeaderContactMs: 0,
   stateAgeMs: 0,
