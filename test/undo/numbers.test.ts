@@ -226,3 +226,16 @@ t.test('only a limited number of other puts is followed, and those beyond it cou
   )
   t.same([runJob(4, 'a'), runJob(6, 'b')], [3, 6])
 })
+
+void t.test('a total that becomes text just before the commit keeps its transaction', async t => {
+  const { db, undo, commit, values } = await startUndoTest()
+  const after = await commit(op.put('k/a', 'good'), op.put('k/total', '5'))
+  await commit(op.put('k/a', 'wrong'), op.add('k/total', 2))
+  let overwrite: Promise<unknown> | undefined
+  const report = await undo.run(
+    { prefix: 'k/', after, namedKeys: [{ key: 'k/total', isPrefix: false, treatment: 'subtract' }] },
+    { beforeCommit: () => (overwrite ??= db.put('k/total', 'unknown')) }
+  )
+  t.match(report, { undone: 0, kept: [{ key: 'k/total', reason: 'notSubtractable' }] })
+  t.same(await values(), ['wrong', 'unknown'])
+})
