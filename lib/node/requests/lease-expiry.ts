@@ -40,7 +40,7 @@ const renewedLeftMsMin = 30_000 - renewalGapMs
 const intervalGrowth = 4
 /**
  * While other records have been written within `busyMs`, the steps of background work are this far apart. A step is
- * short, but the garbage collection of its entries delays other writes in proportion to their rate.
+ * short, but the flush and the garbage collection of its entries delay other writes in proportion to their rate.
  */
 const busyStepIntervalMs = 45
 const busyMs = 1_000
