@@ -15,8 +15,11 @@ import type { RowStore } from './row-store.ts'
 import { RowSnapshotSink } from './snapshot-sink.ts'
 import { takeSnapshot } from './snapshot-source.ts'
 
-/** Work in one turn, followed by a pause: requests that arrive in the meantime wait only a little longer. */
-const pace = { turnMs: 0.5, restMs: 2, stepsPerLook: 8 } as const
+/**
+ * Work in one turn, followed by a pause: requests that arrive in the meantime wait only a little longer. The clock is
+ * read often, because a single row can list hundreds of changes.
+ */
+const pace = { turnMs: 0.5, restMs: 2, stepsPerLook: 2 } as const
 /** If turn and pause take this long, the process has little CPU time, and the flush continues without pauses. */
 const restedMsMax = 50
 

@@ -88,9 +88,9 @@ class ChangedVersions {
     return true
   }
 
-  /** The newest version of each key, in no particular order. */
+  /** The newest version of each key, in the order of the keys. */
   *values(): Generator<Version, undefined> {
-    for (const { newest } of this.#chains.values()) yield newest
+    for (const { newest } of this.keys.values()) yield newest
   }
 }
 
