@@ -18,8 +18,11 @@ export type ReadErrorTest = (error: unknown) => boolean
 export interface BlockReadOptions {
   /** Absent: reads the disk. */
   readonly cache?: BlockCache
-  /** Where the blocks are read to, if there is no cache. The bytes of a row are valid until the next one is read. */
-  readonly memory?: BlockMemory
+  /**
+   * Where the blocks are read to, instead of the cache. The bytes of a row are then valid until the next one is read.
+   * With null, each read gets new memory.
+   */
+  readonly memory?: BlockMemory | null
   /** Skips the blocks whose read fails with such an error. Older rows with the same keys may appear in their place. */
   readonly passes?: ReadErrorTest
   /** Newer tables that are merged with this one. Large rows that they replace are left out, and are not even read. */

@@ -22,6 +22,8 @@ export interface CursorRange {
   readonly keysOnly: boolean
   /** Also returns deletions that are still in a memtable. */
   readonly deleted?: boolean
+  /** False for a reader that passes over many rows once, whose blocks would only evict those that others need. */
+  readonly fillsCache?: boolean
 }
 
 /** Takes rows as they are on disk, or as they are in memory. Both return false if the page is full. */
@@ -66,7 +68,7 @@ export class MergingCursor<Row extends Keyed & { readonly deleted: boolean }, Va
     this.#view = view
     this.#range = range
     this.#passedPerLook = store.limits.passedPerLook
-    this.#rows = store.rows(entryBounds(from, to), reverse)
+    this.#rows = store.rows(entryBounds(from, to), reverse, range.fillsCache)
     this.#keys = new MemtableKeys(view.memtables, textRange(range))
   }
 

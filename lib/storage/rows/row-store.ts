@@ -116,8 +116,8 @@ export class RowStore {
   }
 
   /** The rows of the range as they are at this call. Close the cursor. */
-  rows(range: RowRange, reverse = false): RangeCursor {
-    return this.#opened.rows(range, reverse)
+  rows(range: RowRange, reverse = false, fillsCache = true): RangeCursor {
+    return this.#opened.rows(range, reverse, fillsCache ? undefined : { memory: null })
   }
 
   /**
@@ -126,7 +126,7 @@ export class RowStore {
    * files, are still thrown.
    */
   readableRows(range: RowRange, passes: ReadErrorTest = isDataLoss): RangeCursor {
-    return this.#opened.rows(range, false, passes)
+    return this.#opened.rows(range, false, { passes })
   }
 
   /** All rows as they are at this call. Close the view. */

@@ -118,7 +118,7 @@ t.test('a cursor that passes corruption does not pass a table that cannot be ope
   await harness.write([['a', '1']])
   await harness.reopen()
   const count = (): number => {
-    const rows = harness.tree.rows({ from: null, to: Buffer.from('z') }, false, isDataLoss)
+    const rows = harness.tree.rows({ from: null, to: Buffer.from('z') }, false, { passes: isDataLoss })
     try {
       let count = 0
       while (rows.next()) count++

@@ -87,7 +87,7 @@ t.test('a lost table is replaced as a whole', async t => {
   const [first] = readdirSync(harness.path).filter(name => name.endsWith('.table'))
   writeFileSync(join(harness.path, first!), '')
   await harness.reopen()
-  const readable = harness.tree.rows({ from: null, to: null }, false, isDataLoss)
+  const readable = harness.tree.rows({ from: null, to: null }, false, { passes: isDataLoss })
   t.ok(readable.next(), 'the other tables can be read')
   readable.close()
   t.equal(await repairAll(harness, harness.model), 1)

@@ -80,7 +80,7 @@ export function declareIndex({ definition, stepWork }: DeclareIndexCommand, stag
     throw new CommandRefused('TOO_LARGE', [
       `there are ${indexesMax} indexes: drop one, or let similar collections share theirs with \`pattern\``
     ])
-  if (!indexes.isUsed && !visitPresent(table, textRangeOfPrefix(hiddenPrefix), false, () => false))
+  if (!indexes.isUsed && !visitPresent(table, textRangeOfPrefix(hiddenPrefix), {}, () => false))
     throw new CommandRefused('BAD_REQUEST', [
       'indexes need the keys that begin with the bytes FF FF FF FF: move the keys that are there'
     ])

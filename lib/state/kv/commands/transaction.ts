@@ -72,7 +72,7 @@ function observationHolds(compare: PackedComparison, staging: Staging): boolean 
   staging.countReadEntries(observation.count)
   let left = observation.count
   const wasObserved = ({ modRevision }: Version): boolean => modRevision <= observation.revision && left-- > 0
-  return visitPresent(staging.table, keys, false, wasObserved) && left === 0
+  return visitPresent(staging.table, keys, {}, wasObserved) && left === 0
 }
 
 function entryHolds({ target, relation, operand, absentAsZero }: PackedComparison, entry: Version | null): boolean {

@@ -42,7 +42,7 @@ class IndexCheck {
     if (!isOfRecords && !rangeHas(hiddenRange, from)) refuseInput('the position does not belong to this index')
     let next = isOfRecords ? hiddenRange.from : null
     let checkedKeys = 0
-    visitPresent(this.#table, { from, to: (isOfRecords ? recordRange : hiddenRange).to }, false, version => {
+    visitPresent(this.#table, { from, to: (isOfRecords ? recordRange : hiddenRange).to }, {}, version => {
       if (this.#work >= pageWork) {
         next = version.key
         return false
@@ -79,7 +79,7 @@ class IndexCheck {
   #checkUniqueTerm(namespace: string, term: string, holders: number): void {
     const prefix = this.#index.prefixOf(hiddenKind.entry, namespace) + term
     const keys: string[] = []
-    visitPresent(this.#table, boundedRangeOf(prefix), false, entry => {
+    visitPresent(this.#table, boundedRangeOf(prefix), {}, entry => {
       this.#work += workOfVisit(entry, 1)
       return keys.push(namespace + entry.key.slice(prefix.length)) < namedDuplicatesMax
     })

@@ -34,7 +34,7 @@ export function stepIndex(
   let position = index.position!
   let work = 0
   let visitedKeys = 0
-  const isLast = visitPresent(table, { from, to: position }, true, version => {
+  const isLast = visitPresent(table, { from, to: position }, { reverse: true, fillsCache: false }, version => {
     if (work >= index.stepWork) return false
     work += workOfVisit(version, index.isDropped ? drop(version) : build(version))
     position = version.key

@@ -1,5 +1,6 @@
 // Reads a short range of the current state within one turn. Unlike the reads of clients, it also sees hidden keys.
 import { keyBytes } from '../../../protocol/kv/key-text.ts'
+import type { CursorRange } from '../../../storage/rows/merging-cursor.ts'
 import type { TextRange } from '../auth/key-ranges.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'
@@ -8,10 +9,10 @@ import type { Version } from '../table/version.ts'
 export function visitPresent(
   table: StateTable,
   { from, to }: TextRange,
-  reverse: boolean,
+  { reverse = false, fillsCache = true }: Partial<Pick<CursorRange, 'reverse' | 'fillsCache'>>,
   visit: (version: Version) => boolean
 ): boolean {
-  const range = { from: keyBytes(from), to: to === null ? null : keyBytes(to), reverse, keysOnly: false }
+  const range = { from: keyBytes(from), to: to === null ? null : keyBytes(to), reverse, fillsCache, keysOnly: false }
   const cursor = table.cursor(table.present, range)
   try {
     for (let row = cursor.next(); row !== null; row = cursor.next()) if (!visit(row.version!)) return false

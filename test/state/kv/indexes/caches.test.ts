@@ -1,6 +1,7 @@
-// The keys of indexes and the cache of entries.
+// What indexes do to the caches of entries and of blocks.
 import { t } from 'tap'
 import { RowCache } from '../../../../lib/state/kv/table/row-cache.ts'
+import { BlockCache } from '../../../../lib/storage/lsm/block-cache.ts'
 import { declaration, definitionOf, indexQuery } from '../../../helpers/machine/index-requests.ts'
 import { IndexHarness, putJson } from './index-harness.ts'
 
@@ -13,6 +14,19 @@ t.test('the keys of an index take no room from the records', async t => {
   await harness.state.flush(harness.records.last)
   const cachedKeys = puts().map(({ args: [version] }) => version.key)
   t.same(cachedKeys.toSorted(), ['t/new', 't/old'])
+})
+
+t.test('a build evicts no blocks from the cache, but a query keeps those that it reads', async t => {
+  const harness = await IndexHarness.create(t)
+  await harness.run(...Array.from({ length: 1_000 }, (_, id) => putJson(`t/${id}`, { email: id })))
+  await harness.run(declaration(byEmail, 't/'))
+  await harness.restart()
+  const allocations = t.capture(BlockCache.prototype, 'allocate', BlockCache.prototype.allocate)
+  t.ok((await harness.settle()) > 1, 'the build has read the records from disk')
+  t.equal(allocations().length, 0)
+  await harness.state.flush(harness.records.last)
+  t.equal((await harness.keys(indexQuery(byEmail, 't/')))[0], 't/0')
+  t.not(allocations().length, 0)
 })
 
 t.test('an index does not read what a client has stored under one of its keys before', async t => {
