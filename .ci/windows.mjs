@@ -17,7 +17,8 @@ try {
   process.exit(77) // the test runner lists it as skipped
 }
 const endAll = () => spawnSync('wineserver', ['-k'], { env })
-process.on('exit', endAll)
+// Wine writes into its directory until it ends, so it must end before that directory is removed.
+process.prependListener('exit', endAll)
 execFileSync('wine', ['reg', 'add', 'HKCU\\Software\\Wine', '/v', 'Version', '/d', 'win10', '/f'], { env, stdio: 'ignore' })
 
 /** Node cannot write to the pipes of Wine, so the output goes to a file. */
