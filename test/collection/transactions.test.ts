@@ -93,3 +93,28 @@ collectionTest(t, 'a query belongs to one transaction of its own client', async 
   )
   t.match(await errorOf(unawaited), { message: /nothing was written/ })
 })
+
+for (const reverse of [false, true]) {
+  collectionTest(t, `a commit compares what a cursor has revealed (reverse: ${reverse})`, async (t, { db, other }) => {
+    const items = createCollection(db, 'r/', 'json', options)
+    const plain = other.sub('r/', 'json')
+    const [first, third] = reverse ? ['c', 'a'] : ['a', 'c']
+    /** Returns for each run whether its page had a cursor. */
+    const cursorsWith = async (keys: string[], change: () => Promise<unknown>, deleted = 'none') => {
+      await plain.deleteRange({ prefix: '' })
+      await Promise.all(keys.map(key => plain.put(key, open.where)))
+      const cursors: boolean[] = []
+      await db.transact(async tx => {
+        tx.in(items).delete(deleted)
+        const { cursor } = await tx.in(items.by.state).page({ ...open, limit: 1, reverse })
+        if (cursors.push(cursor !== null) === 1) await change()
+      })
+      return cursors
+    }
+    t.strictSame(await cursorsWith([first, 'b'], () => plain.delete('b')), [true, false])
+    t.strictSame(await cursorsWith([first], () => plain.put('b', open.where)), [false, true])
+    t.strictSame(await cursorsWith([first, 'b', third], () => plain.delete(third), 'b'), [true, false])
+    t.strictSame(await cursorsWith([first, 'b', third], () => plain.delete(third)), [true])
+    t.strictSame(await cursorsWith([first, 'b'], () => plain.put('b', { ...open.where, edit: 1 })), [true])
+  })
+}

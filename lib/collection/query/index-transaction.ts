@@ -74,7 +74,7 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
   async page(query: IndexFilter & PagingOptions): Promise<Page<V>> {
     rejectUnknownOptions(query, pagingNames)
     const selection = selectPage(this.#target, query)
-    return decodePage(this.#target, selection, await this.#read(selection))
+    return decodePage(this.#target, selection, await this.#read(selection, { revealsCursor: true }))
   }
 
   async range(query: IndexFilter & ListOptions = {}): Promise<Entry<V>[]> {
@@ -88,11 +88,11 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
     return (await this.#read(selectCount(this.#target, query))).count
   }
 
-  #read(selection: IndexSelection): Promise<QueryResult> {
-    return this.#attempt.calls.track(this.#query(selection))
+  #read(selection: IndexSelection, { revealsCursor = false } = {}): Promise<QueryResult> {
+    return this.#attempt.calls.track(this.#query(selection, revealsCursor))
   }
 
-  async #query(selection: IndexSelection): Promise<QueryResult> {
+  async #query(selection: IndexSelection, revealsCursor: boolean): Promise<QueryResult> {
     const { candidates, others, counters } = this.#ownWrites(selection)
     if (counters.length > 0) {
       const entries = (await this.#attempt.get(rawNamespace, counters)) as RawEntry[]
@@ -103,7 +103,11 @@ export class TransactionQueries<V> implements UniqueIndexTransaction<V> {
       this.#target.scope.session.refuseIfClosed()
       const terms = { ...termsOf(this.#target, options), ...snapshotRequirements(atRevision) }
       const result = await this.#readWithout(others, { ...selection, pending: candidates }, terms)
-      return withComparisons(result, selection.namespace)
+      if (!revealsCursor || result.cursor === null) return withComparisons(result, selection.namespace)
+      // A cursor reveals that a further record matches, so the commit must also compare the entries up to that one.
+      const following = { ...selection, pending: candidates, cursor: result.cursor, limit: 1 }
+      const next = await this.#readWithout(others, following, { ...terms, ...snapshotRequirements(result.revision) })
+      return withComparisons({ ...result, answers: [...result.answers, ...next.answers] }, selection.namespace)
     })
   }
 
