@@ -71,7 +71,8 @@ async function rewriteRecord(
     for (let stored: typeof first | null = first; stored !== null; stored = await raw.get(key, attempts.options)) {
       const [entry] = decodeOrSkip([stored], namespace, skipped)
       if (entry === undefined) break
-      const output = namespace.rewritten(stored.value, namespace.value(entry.value))
+      // The input of the schema is the stored JSON. A schema that parses dates would refuse its own output.
+      const output = namespace.rewritten(stored.value, namespace.value(json.decode(stored.value)))
       if (valueDifference(json.decode(stored.value), json.decode(output)) === null) break
       const lease = stored.leaseIdText ?? (stored.leaseId || undefined)
       try {

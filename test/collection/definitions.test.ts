@@ -104,6 +104,15 @@ collectionTest(t, 'rewrite stores only what differs, and keeps leases and unknow
   await t.rejects(items.rewrite({ signal: AbortSignal.abort(new Error('enough')) }), /enough/)
 })
 
+collectionTest(t, 'rewrite works with a schema that does not accept its own output', async (t, { db }) => {
+  const Event = v.object({ at: v.pipe(v.string(), v.toDate()) })
+  const events = createCollection(db, 'r/', Event)
+  await db.put('r/a', '{"at":"2030-01-01T02:00:00+02:00"}')
+  t.strictSame(await events.rewrite(), { checked: 1, rewritten: 1 })
+  t.equal((await db.get('r/a'))?.value, '{"at":"2030-01-01T00:00:00.000Z"}')
+  t.strictSame(await events.rewrite(), { checked: 1, rewritten: 0 })
+})
+
 collectionTest(t, 'rewrite loses no concurrent write, and reports a refusal', async (t, { db }) => {
   const plain = db.sub('r/', 'json')
   await Promise.all([plain.put('a', { n: 1 }), plain.put('b', { n: 2 })])
