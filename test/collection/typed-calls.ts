@@ -75,3 +75,27 @@ export const tree: Tree | undefined = (await trees.by['name']!.get({ 'parent.nam
 const plain = createCollection(db, 'p/', jsonOf<Ticket>(), { unique: { id: ['id'] } })
 export const plainStore: Store<Ticket, Ticket, never> = plain
 export const plainTicket: Ticket | undefined = (await plain.by.id.get({ id: 'a' }))?.value
+
+const Member = v.object({
+  subscription: v.nullable(v.object({ status: v.optional(v.string(), 'active') })),
+  trial: v.optional(v.object({ terms: v.object({ days: v.optional(v.number(), 30) }) })),
+  joinedAt: v.optional(v.date(), () => new Date())
+})
+createCollection(db, 'm/', Member, {
+  indexes: {
+    plain: ['subscription.status', 'trial.terms.days', '-joinedAt'],
+    repeated: [
+      { field: 'subscription.status', default: 'active' },
+      { field: 'joinedAt', default: new Date(0) }
+    ],
+    active: { fields: ['joinedAt'], only: { 'subscription.status': ['active', null] } }
+  }
+})
+
+/** It has ten billion paths of five steps. */
+interface Linked extends Record<`link${Digit}${Digit}`, Linked | string | null> {}
+type Digit = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9
+createCollection(db, 'l/', jsonOf<Linked>(), { indexes: { far: ['link00', '-link01.link02.link03'] } })
+createCollection(db, 'r/', jsonOf<Record<string, { n: number }>>(), {
+  indexes: { x: { fields: ['a.n'], only: { 'b.n': 1 } } }
+})

@@ -45,6 +45,19 @@ const mistakes = [
     "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { id: '1', stauts: ['open'] } } } })",
     'no plain value at stauts'
   ],
+  ["createCollection(db, 't/', Ticket, { indexes: { x: ['billing.ctiy'] } })", 'no plain value at billing.ctiy'],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: ['items[].sku.length'] } })",
+    'no plain value at items.sku.length'
+  ],
+  [
+    "createCollection(db, 't/', jsonOf<{ a: { b: number[] } }>(), { indexes: { x: ['a.b.0'] } })",
+    'no plain value at a.b.0'
+  ],
+  [
+    "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { 'billing.city': 1 } } } })",
+    'a value that billing.city cannot have'
+  ],
   ['await plain.by.id.get({ id: 1 })', "'number' is not assignable"],
   ["await plain.put('a', 1)", "'number' is not assignable"],
   ["await untyped.by.x.count({ where: { 'a.b': { gt: '' } } })", "'gt' does not exist"]

@@ -8,20 +8,36 @@ export type FieldPath = readonly (string | readonly [])[]
 
 type Join<Path extends string, Name extends string> = Path extends '' ? Name : `${Path}.${Name}`
 
-/** The paths of all plain values in `V`. Below five levels, and below an unknown type, every path is allowed. */
-export type PathOf<V, Path extends string = '', Depth extends 0[] = []> = unknown extends V
-  ? AnyPathFrom<Path>
+/**
+ * How the paths of `V` begin. Types that refer to each other have too many paths to list, so `LeadsToValue` checks the
+ * rest of each path that a program gives.
+ */
+export type PathOf<V> = unknown extends V
+  ? string
   : V extends PlainValue | undefined
-    ? V extends null | undefined
-      ? never
-      : Path
-    : Depth['length'] extends 5
-      ? AnyPathFrom<Path>
-      : V extends readonly (infer Element)[]
-        ? PathOf<Element, `${Path}[]`, [...Depth, 0]>
-        : { [Name in keyof V & string]: PathOf<V[Name], Join<Path, Name>, [...Depth, 0]> }[keyof V & string]
+    ? never
+    : { [Name in keyof V & string]: PathFrom<Name, V[Name]> }[keyof V & string]
 
-type AnyPathFrom<Path extends string> = Path extends '' ? string : Path | `${Path}${'.' | '[]'}${string}`
+type PathFrom<Name extends string, V> = unknown extends V
+  ? Name | `${Name}${'.' | '[]'}${string}`
+  : V extends null | undefined
+    ? never
+    : V extends PlainValue
+      ? Name
+      : `${Name}${V extends readonly unknown[] ? '[]' : '.'}${string}`
+
+/** Includes true if the steps lead to a plain value in some member of `V`, with `[]` exactly at its arrays. */
+export type LeadsToValue<V, Steps> = unknown extends V
+  ? true
+  : Steps extends readonly [infer First, ...infer Rest]
+    ? V extends PlainValue | undefined
+      ? false
+      : First extends (V extends readonly unknown[] ? readonly [] : keyof V)
+        ? LeadsToValue<Child<V, First>, Rest>
+        : false
+    : V extends NonNullable<PlainValue>
+      ? true
+      : false
 
 /** The steps of a field, in whichever form it is written. */
 export type StepsOf<Field> = Field extends { readonly field: infer Path }
@@ -60,20 +76,25 @@ export type ValueAt<V, Steps> = unknown extends V
       ? V
       : null
 
-/** Whether the schema fills in the field, or an object around it. The default of an array says nothing of elements. */
+/**
+ * Whether the schema fills in the field, or an object around it, in a way that the default of an index can repeat. That
+ * default would also apply to records without an optional object, and that of a date is usually the current time. The
+ * default of an array says nothing of its elements.
+ */
 export type HasDefault<V, In, Steps, IsFilled = false> = Steps extends readonly [infer First, ...infer Rest]
-  ? HasDefault<
-      NonNullable<Child<V, First>>,
-      NonNullable<Child<In, First>>,
-      Rest,
-      First extends keyof In
-        ? undefined extends Child<V, First>
-          ? false
-          : object extends Pick<In, First>
-            ? string extends keyof In
-              ? false
-              : true
-            : IsFilled
-        : false
-    >
-  : IsFilled
+  ? [Extract<V, null | undefined>] extends [never]
+    ? HasDefault<Child<V, First>, NonNullable<Child<In, First>>, Rest, FillsIn<V, In, First, IsFilled>>
+    : false
+  : [Extract<V, Date>] extends [never]
+    ? IsFilled
+    : false
+
+type FillsIn<V, In, Name, IsParentFilled> = Name extends keyof In
+  ? undefined extends Child<V, Name>
+    ? false
+    : object extends Pick<In, Name>
+      ? string extends keyof In
+        ? false
+        : true
+      : IsParentFilled
+  : false

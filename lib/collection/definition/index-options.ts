@@ -1,5 +1,14 @@
 // The options of `createCollection`, and what the compiler checks in them.
-import type { FieldPath, HasDefault, NameOf, PathOf, PlainValue, StepsOf, ValueAt } from './field-types.ts'
+import type {
+  FieldPath,
+  HasDefault,
+  LeadsToValue,
+  NameOf,
+  PathOf,
+  PlainValue,
+  StepsOf,
+  ValueAt
+} from './field-types.ts'
 
 /** A field of an index, with its options. */
 export interface FieldOptions<Path extends string = string> {
@@ -29,7 +38,13 @@ export interface IndexOptions<V = unknown> {
   /** The fields by which the records are sorted. */
   readonly fields: readonly Field<PathOf<V>>[]
   /** The index has only the records in which each of these fields has one of the given values. */
-  readonly only?: { readonly [Path in ConditionPath<V>]?: Condition<ValueAt<V, StepsOf<Path>>> } | undefined
+  readonly only?:
+    | {
+        readonly [Path in ConditionPath<V>]?: Condition<
+          Path extends `${string}.${string}` ? PlainValue : ValueAt<V, [Path]>
+        >
+      }
+    | undefined
 }
 
 type ConditionPath<V> = Exclude<PathOf<V>, `${string}[]${string}`>
@@ -58,10 +73,17 @@ export type CheckedIndexes<V, In, Indexes> = {
 }
 
 type IndexMistake<V, In, Index> =
+  | PathMistake<V, Extract<FieldsOf<Index>, readonly unknown[]>[number]>
   | FieldMistake<V, In, Extract<FieldsOf<Index>, readonly unknown[]>[number]>
   | (Index extends { readonly only: infer Only }
       ? { [Path in keyof Only & string]: ConditionMistake<V, In, Path, Only[Path]> }[keyof Only & string]
       : never)
+
+type PathMistake<V, Each> = Each extends string | { readonly field: string }
+  ? true extends LeadsToValue<V, StepsOf<Each>>
+    ? never
+    : `the records have no plain value at ${NameOf<StepsOf<Each>>}`
+  : never
 
 type FieldMistake<V, In, Each> = Each extends { readonly default: infer Value }
   ? Value extends ValueAt<V, StepsOf<Each>> | null
@@ -73,11 +95,14 @@ type FieldMistake<V, In, Each> = Each extends { readonly default: infer Value }
       ? `the records have no plain value at ${NameOf<StepsOf<Each>>}`
       : never
 
-type ConditionMistake<V, In, Path extends string, Given> =
-  Path extends ConditionPath<V>
-    ? Given extends { readonly default: unknown }
-      ? never
-      : true extends HasDefault<V, In, StepsOf<Path>>
-        ? `the schema has a default for ${Path}, so the condition needs it too: write { values, default }`
-        : never
+type ConditionMistake<V, In, Path extends string, Given> = Path extends `${string}[]${string}`
+  ? `a condition cannot reach into an array, as ${Path} does`
+  : true extends LeadsToValue<V, StepsOf<Path>>
+    ? Given extends Condition<ValueAt<V, StepsOf<Path>>> | undefined
+      ? Given extends { readonly default: unknown }
+        ? never
+        : true extends HasDefault<V, In, StepsOf<Path>>
+          ? `the schema has a default for ${Path}, so the condition needs it too: write { values, default }`
+          : never
+      : `the condition has a value that ${Path} cannot have`
     : `the records have no plain value at ${Path}`
