@@ -28,7 +28,8 @@ const released = [
   '43e806feb4ba452910f443fb42ade05e07d03d5d',
   '0e02a7e08dbd33f38bb729f28e12577dc4325001',
   '094ded6b4de3924271617c8d13bf8637a8764d87',
-  '35453a971b5a0d92b4b1fdc9ce4ec0c80537edee'
+  '35453a971b5a0d92b4b1fdc9ce4ec0c80537edee',
+  '90e521a83453924028a20ce948a012b151591c01'
 ]
 
 export const lastRelease = released.at(-1)!
