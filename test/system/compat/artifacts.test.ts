@@ -6,12 +6,15 @@ import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type * as Package from 'stretto'
 import * as present from 'stretto'
+import * as presentCollection from 'stretto/collection'
 import * as presentNode from 'stretto/node'
 import * as presentQueue from 'stretto/queue'
 import { type Test, t } from 'tap'
+import { connect } from '../../../lib/index.ts'
 import { type Case, readCase } from '../../../lib/sim/shrink/case.ts'
 import { freeBasePort } from '../../helpers/cluster/free-base-port.ts'
 import { InProcessNode } from '../../helpers/cluster/in-process-node.ts'
+import { checkedIndexes } from '../../helpers/cluster/indexed-accounts.ts'
 import { NodeProcess } from '../../helpers/cluster/real-cluster.ts'
 import { awaited, lateMs, until } from '../../helpers/time/awaited.ts'
 import {
@@ -39,7 +42,11 @@ const firstReleases = {
   tupleKeys: '0e02a7e0',
   queues: '0e02a7e0',
   jobLists: '094ded6b',
-  encryption: '094ded6b'
+  encryption: '094ded6b',
+  receipts: '35453a97',
+  subtractions: '90e521a8',
+  indexes: '90e521a8',
+  replacedJobs: '90e521a8'
 } as const
 
 type Feature = keyof typeof firstReleases
@@ -131,6 +138,26 @@ async function cursorsOf(
 }
 
 const idsOf = ({ jobs }: presentQueue.JobPage<unknown>): string[] => jobs.map(({ id }) => id)
+
+function accountsOf({ createCollection }: typeof presentCollection, db: Package.Client) {
+  return createCollection(db, 'accounts/', 'json', {
+    indexes: { team: ['team', 'rank'] },
+    unique: { email: ['email'] }
+  })
+}
+
+/** Takes an increment back with the release. Only the receipt keeps the present program from doing so again. */
+async function receiptOf({ db, run }: Origin, key: string, flags: readonly string[]): Promise<Use> {
+  await db.put(key, '10')
+  const { revision } = await db.increment(key)
+  const command = ['undo', key, '--writes', '--revision', String(revision), ...flags, '--yes']
+  await run(...command)
+  return async (t, { address }) => {
+    const printed = await succeed(presentProgram, command, { env: variablesFor(address) })
+    t.has(JSON.parse(printed), { transactions: 0, alreadyUndone: 1 })
+    t.equal(await valueAt(address, key), '10')
+  }
+}
 
 const artifactsOfNode: readonly Artifact[] = [
   {
@@ -253,6 +280,73 @@ const artifactsOfNode: readonly Artifact[] = [
       }
     })
   ),
+  {
+    name: 'replaced jobs',
+    needs: 'replacedJobs',
+    async create({ old, db }) {
+      const queue = (await old.loadEntry<typeof presentQueue>('./queue')).createQueue<string>(db, 'replaced')
+      await queue.add('old', { id: 'active' })
+      await queue.add('old', { id: 'delayed', delay: '1h' })
+      // This attempt lasts through the upgrade, so that its replacement is still stored beside the job.
+      let finish: (() => void) | undefined
+      const oldWorker = queue.work(() => new Promise<void>(resolve => (finish = resolve)), { ttl: '1h', onError() {} })
+      await until('the job is active', () => finish !== undefined)
+      for (const id of ['active', 'delayed']) await queue.add('new', { id, replace: true })
+      return async (t, { db }) => {
+        const upgraded = presentQueue.createQueue<string>(db, 'replaced')
+        const done: string[] = []
+        const worker = upgraded.work(({ id, data }) => done.push(`${id} ${data}`))
+        await until('the first job has run', () => done.length > 0)
+        t.has(await upgraded.get('active'), { data: 'old', state: 'active', replacement: { data: 'new' } })
+        const stopped = oldWorker.stop()
+        finish!()
+        await stopped
+        await until('the second job has run', () => done.length > 1)
+        await worker.stop()
+        t.strictSame(done, ['delayed new', 'active new'])
+      }
+    }
+  },
+  {
+    name: 'indexes, and the cursors of their pages',
+    needs: 'indexes',
+    async create({ old, db }) {
+      const where = { team: 'a' }
+      const before = accountsOf(await old.loadEntry('./collection'), db)
+      for (const [rank, id] of oddIds.entries()) await before.put(id, { ...where, rank, email: id })
+      const useCursors = await cursorsOf(
+        cursor => before.by.team.page({ where, limit: 1, cursor }),
+        async (db, cursor) => {
+          const { entries } = await accountsOf(presentCollection, db).by.team.page({ where, limit: 100, cursor })
+          return entries.map(({ key }) => key)
+        }
+      )
+      return async (t, upgraded) => {
+        await useCursors(t, upgraded)
+        const accounts = accountsOf(presentCollection, upgraded.db)
+        const refusal = { code: 'BAD_REQUEST', reason: 'not-unique' }
+        await t.rejects(accounts.put('second', { ...where, rank: 9, email: 'ü' }), refusal)
+        await accounts.put('ü', { team: 'b', rank: 0, email: 'changed' })
+        for (const each of [accounts, before]) {
+          t.equal(await each.by.team.count({ where }), oddIds.length - 1)
+          t.equal((await each.by.email.get({ email: 'changed' }))?.key, 'ü')
+        }
+        const db = connect([upgraded.address], { timeout })
+        t.teardown(() => db.close())
+        t.strictSame(
+          await checkedIndexes(db),
+          [1, 2].map(id => ({ id, entries: oddIds.length, findings: [] })),
+          'the stored indexes are used, and none is built again'
+        )
+      }
+    }
+  },
+  { name: 'the receipt of an undo', needs: 'receipts', create: origin => receiptOf(origin, 'undone', []) },
+  {
+    name: 'the receipt of a subtraction',
+    needs: 'subtractions',
+    create: origin => receiptOf(origin, 'total', ['--subtract', 'total'])
+  },
   {
     name: 'tuple keys',
     needs: 'tupleKeys',
