@@ -17,7 +17,8 @@ export function withFreePort(program, ...options) {
 
 /** The README's order.mjs, with a new data directory for each run. `thread` is the code for that option. */
 export function orderProgram({ thread = false } = {}) {
-  return withFreePort(blockOf('README.md', 'js order.mjs'), `thread: ${thread}`).replace("'data/orders'", '$& + crypto.randomUUID()')
+  const program = blockOf('README.md', 'js order.mjs').replace(/, listen: '.+?'/, '')
+  return withFreePort(program, `thread: ${thread}`).replace("'data/orders'", '$& + crypto.randomUUID()')
 }
 
 export const orderOutput = blockOf('README.md', 'order 42 is placed')

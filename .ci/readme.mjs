@@ -1,9 +1,9 @@
 // Runs the code blocks of a document, by default the README, in order. The fence of a block says what happens to it:
 //
 //   sh               It runs in a shell of its own.
-//   sh background    It starts a cluster or a server, which keeps running until the end.
+//   sh background    It starts a cluster or a server, which keeps running until the end. A leading `npm ci` is left out.
 //   sh terminals     Each line runs in a terminal of its own until all have printed a line, and then gets Ctrl-C.
-//   sh install       It does not run.
+//   sh install       It does not run, because other steps of CI install and test.
 //   js NAME, ts NAME It is written to the file NAME. Without a name, it is an excerpt and is ignored.
 //   text exact       The commands before it must print exactly this.
 //   text             The same with `--exact`, if the commands run a program of the document.
@@ -84,7 +84,7 @@ async function run(language, mode, text, exact, output) {
   }
   console.log(text.trim().replace(/^/gm, '$ '))
   if (mode === 'background') {
-    await untilReady(startShell(`exec ${text.trim()}`))
+    await untilReady(startShell(`exec ${text.trim().replace(/^npm ci && /, '')}`))
   } else if (mode === 'terminals') {
     await runTerminals(text.trim().split('\n'))
   } else {

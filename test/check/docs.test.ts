@@ -311,7 +311,10 @@ t.test('pages for users link only to files that the package contains, and to the
   const outside = documents
     .filter(path => !path.startsWith('docs/internals/'))
     .flatMap(path =>
-      [...textOf(path).matchAll(/\]\((?!\w+:|#)([^)#\s]+)/g)].map(([, file]) => join(dirname(path), file!))
+      [...textOf(path).matchAll(/\]\((?!\w+:|#)([^)#\s]+)/g)]
+        .map(([, file]) => join(dirname(path), file!))
+        // The README is also the front page of the repository, where it leads to the sources.
+        .filter(target => path !== 'README.md' || !/^(lib|test)\//.test(target))
     )
     .filter(target => !packed.some(name => target === name || target.startsWith(`${name}/`)))
   t.same(outside, [])

@@ -105,10 +105,10 @@ t.test('web pages can use the package with any bundler, and without one', async 
   t.equal(await project.run(project.write('page.mjs', outputFiles[0]!.text)), 'true true\n')
 })
 
-t.test('the package contains all files that its README links to', async t => {
+t.test('the package contains all files that its README links to, except sources', async t => {
   const installed = join(project.directory, 'node_modules/stretto')
   const links = [...readFileSync(join(installed, 'README.md'), 'utf8').matchAll(/\]\(([^)#\s]+)[^)]*\)/g)]
-  const missing = links.filter(([, to]) => !/^\w+:/.test(to!) && !existsSync(join(installed, to!)))
+  const missing = links.filter(([, to]) => !/^(\w+:|lib\/|test\/)/.test(to!) && !existsSync(join(installed, to!)))
   t.same(
     missing.map(([, to]) => to),
     []
