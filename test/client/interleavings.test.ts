@@ -7,6 +7,7 @@ import { type EndpointFault, endpointIds, FaultyCluster } from '../helpers/clien
 import { Calls, type Trouble } from '../helpers/client/recorded-calls.ts'
 import { failureOf, inAnyOrder, stackOf } from '../helpers/time/any-order.ts'
 import { Arrivals } from '../helpers/time/arbitrary-event-order.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 200)
 
@@ -177,6 +178,7 @@ const property = inAnyOrder(
 const failure = await failureOf(runs, property)
 t.test('fates are true with responses, disconnects, refusals and timers in any order', async t => {
   if (failure !== null) throw failure
+  reportCases(t, runs)
   t.comment([...ends].map(([how, count]) => `${count} ${how}`).join(', '))
   t.ok((ends.get('ok') ?? 0) > runs, 'calls came to something')
   for (const how of [

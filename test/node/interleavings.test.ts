@@ -10,6 +10,7 @@ import { PeerLinks } from '../helpers/node/scheduled-peer-links.ts'
 import { keyOf } from '../helpers/raft/raft-cluster.ts'
 import { failureOf, inAnyOrder, stackOf } from '../helpers/time/any-order.ts'
 import { Arrivals } from '../helpers/time/arbitrary-event-order.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 100)
 
@@ -367,10 +368,11 @@ const among = inAnyOrder([worldArbitrary, stepsArbitrary], (order, world, steps)
 )
 const failures = [await failureOf(runs, alone), await failureOf(runs, among)]
 for (const [at, name] of ['a node alone', 'a node among three'].entries()) {
-  t.test(name, async t => {
+  t.test(`${name} answers concurrent calls correctly in any order of events`, async t => {
     const failure = failures[at]
     if (failure) throw failure
     t.equal(failure, null)
+    reportCases(t, runs)
   })
 }
 

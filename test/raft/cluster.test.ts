@@ -5,6 +5,7 @@ import { Random } from '../../lib/base/random.ts'
 import { lastIndexOf, type MemberKey } from '../../lib/raft/types.ts'
 import { describeStatus } from '../helpers/raft/describe.ts'
 import { CoreCluster, type Member, membershipOf } from '../helpers/raft/raft-cluster.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 600)
 const networkMax = 80
@@ -141,6 +142,7 @@ for (const [count, changes] of [
         }),
         { numRuns: Math.ceil(runs / 3) }
       )
+      reportCases(t, Math.ceil(runs / 3))
       t.comment(JSON.stringify(seen))
       t.ok(seen.commits > runs && seen.leaders > runs / 3, 'enough leaders and commits')
     }

@@ -2,6 +2,7 @@
 // once the faults have ended. FC_RUNS sets the number of schedules, SEED the first one.
 import { t } from 'tap'
 import { RandomSchedule } from '../helpers/raft/random-schedule.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 600)
 const first = Number(process.env['SEED'] ?? 1)
@@ -29,6 +30,7 @@ for (const [name, options] of [
       seen.leases += checker.leases
       seen.reads += checker.reads
     }
+    reportCases(t, runs)
     t.comment(JSON.stringify(seen))
     t.ok(seen.commits > runs && seen.leaders > runs && seen.reads > 0, 'enough leaders, commits and reads')
   })

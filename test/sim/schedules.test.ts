@@ -5,14 +5,15 @@ import { type FaultClass, faultNames } from '../../lib/sim/faults/schedule.ts'
 import { type Case, formatCase, runCase } from '../../lib/sim/shrink/case.ts'
 import { type ShrunkRun, shrinkCase } from '../../lib/sim/shrink/shrink.ts'
 import { anySchedule } from '../helpers/sim/arbitrary-sim-case.ts'
+import { reportCases } from '../tools/runner/property-cases.ts'
 
-const runs = Number(process.env['FC_RUNS'] ?? 24)
+const runs = Number(process.env['FC_RUNS'] ?? 12)
 /** Repeats the cases of an earlier failure, or only the one that failed. */
 const repeat = {
   ...(process.env['FC_SEED'] !== undefined && { seed: Number(process.env['FC_SEED']) }),
   ...(process.env['FC_PATH'] !== undefined && { path: process.env['FC_PATH'] })
 }
-t.setTimeout(600_000 + runs * 5_000)
+t.setTimeout(600_000 + runs * 10_000)
 
 /** All fault classes, two of them, or one. */
 const anyKinds: fc.Arbitrary<readonly FaultClass[]> = fc.oneof(
@@ -20,15 +21,17 @@ const anyKinds: fc.Arbitrary<readonly FaultClass[]> = fc.oneof(
   fc.subarray([...faultNames], { minLength: 1, maxLength: 2 })
 )
 
-function anyCase(durationMs: number, eventsMax: number): fc.Arbitrary<Case> {
-  const sizes = fc.record({ nodes: fc.constantFrom(3, 5, 4), clients: fc.integer({ min: 1, max: 4 }), kinds: anyKinds })
+const partitions: readonly FaultClass[] = ['partition', 'one-way', 'bridge', 'ring', 'flapping', 'isolate-leader']
+
+function anyCase(durationMs: number, classes: fc.Arbitrary<readonly FaultClass[]>): fc.Arbitrary<Case> {
+  const sizes = fc.record({ nodes: fc.constantFrom(3, 5, 4), clients: fc.integer({ min: 1, max: 4 }), kinds: classes })
   return sizes.chain(({ nodes, clients, kinds }) =>
     fc.record({
       seed: fc.nat(),
       nodes: fc.constant(nodes),
       clients: fc.constant(clients),
       durationMs: fc.constant(durationMs),
-      schedule: anySchedule({ nodes, durationMs, eventsMax, kinds })
+      schedule: anySchedule({ nodes, durationMs, eventsMin: 1, eventsMax: 12, kinds })
     })
   )
 }
@@ -63,24 +66,30 @@ Put this into a file of test/sim/regressions, with a note, and see it again: npx
 ${formatCase(smallest)}`
 }
 
-t.test(`${runs} schedules of up to 12 faults violate no invariant`, async t => {
-  let operations = 0
-  const run = async (found: Case): Promise<ShrunkRun> => {
-    const report = await runCase(found)
-    operations += report.operations
-    return report
-  }
-  const failure = await firstFailure(anyCase(1_500, 12), runs, run)
-  t.equal(failure === null ? '' : await messageOf(failure, runCase), '')
-  t.ok(operations > runs * 5, `${operations} calls of clients`)
-})
+for (const [faults, classes] of [
+  ['network partitions', fc.constant(partitions)],
+  ['faults of network, disks and processes', anyKinds]
+] as const) {
+  t.test(`concurrent calls to whole nodes stay linearizable under ${faults}`, async t => {
+    let operations = 0
+    const run = async (found: Case): Promise<ShrunkRun> => {
+      const report = await runCase(found)
+      operations += report.operations
+      return report
+    }
+    const failure = await firstFailure(anyCase(1_500, classes), runs, run)
+    t.equal(failure === null ? '' : await messageOf(failure, runCase), '')
+    t.ok(operations > runs * 5, `${operations} calls of clients`)
+    reportCases(t, runs)
+  })
+}
 
 t.test('a failure is reported with its smallest case and the seed that repeats it', async t => {
   const run = async ({ schedule, durationMs }: Case): Promise<ShrunkRun> => {
     const broken = schedule.some(({ kind, at }) => kind === 'crash' && at > 200)
     return { violation: broken ? { invariant: 'IS1', message: 'two lead' } : null, virtualMs: durationMs }
   }
-  const failure = await firstFailure(anyCase(1_000, 12), 1_000, run)
+  const failure = await firstFailure(anyCase(1_000, anyKinds), 1_000, run)
   const text = await messageOf(failure!, run)
   t.match(text, /^IS1: two lead\nfast-check found it \(FC_SEED=-?\d+ FC_PATH=[\d:]+\)/)
   t.match(text, /"schedule": \[\{ "at": \d{3}, "kind": "crash", "node": 0, "ms": 0, "amount": 0 \}\]/)

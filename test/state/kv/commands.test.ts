@@ -5,6 +5,7 @@ import { t } from 'tap'
 import { commandsOfOne, commandsOfThree } from '../../helpers/machine/arbitrary-kv-commands.ts'
 import { ExpectedState, KvModelCluster } from '../../helpers/machine/kv-model-cluster.ts'
 import { failureOf } from '../../helpers/time/any-order.ts'
+import { reportCases } from '../../tools/runner/property-cases.ts'
 
 const runs = Number(process.env['FC_RUNS'] ?? 20)
 const totals = { flushes: 0, revisions: 0, events: 0 }
@@ -38,10 +39,11 @@ const failures = [
   )
 ]
 for (const [at, name] of ['one node, restarted', 'three nodes, of which one may be down'].entries()) {
-  t.test(name, async t => {
+  t.test(`the store follows its model with ${name}`, async t => {
     const failure = failures[at]
     if (failure) throw failure
     t.equal(failure, null)
+    reportCases(t, runs)
   })
 }
 t.test('states were written and flushed', async t => {

@@ -1,7 +1,8 @@
-// Follows the TAP of test processes: prints a line for each file, then all failures and the number of tests.
+// Follows the TAP of test processes: prints a line for each file, then properties, failures and totals.
 import { type FinalResults, Parser, type Result } from 'tap-parser'
 import { stringify } from 'tap-yaml'
 import { processorSeconds } from './processor-time.ts'
+import { casesIn } from './property-cases.ts'
 
 /** A file that took longer is printed with its seconds. */
 const slowMs = 5_000
@@ -16,6 +17,8 @@ export class Report {
   readonly #outcomes = new Map<string, Outcome>()
   /** The jobs in which an assertion has passed. */
   readonly #tried = new Set<string>()
+  /** A line for each property that has held. */
+  readonly #properties: string[] = []
   readonly #showsTimes: boolean
   #passed = 0
   #failed = 0
@@ -59,6 +62,8 @@ export class Report {
   }
 
   print(day: number): void {
+    if (this.#properties.length > 0)
+      console.log(`\nThese properties held, among others:\n  ${this.#properties.toSorted().join('\n  ')}`)
     if (!this.ok) console.log(`\nThe failures, which are explained above:\n  ${this.#failures.join('\n  ')}`)
     if (!this.ok) console.log(`\nDAY=${day} repeats the seeds of this run`)
     if (this.#showsTimes) console.log(`\n${processorSeconds().toFixed(1)} s of processor time in all`)
@@ -77,7 +82,9 @@ export class Report {
     let last: Parser | undefined
     let children = 0
     let found = 0 // failures in this suite and those inside it
+    let cases: number | null = null
 
+    parser.on('comment', text => (cases ??= casesIn(text)))
     parser.on('child', (child: Parser) => {
       children++
       last = child
@@ -103,6 +110,7 @@ export class Report {
       if (children > 0 && !suite) this.#failed++
     })
     parser.on('complete', (results: FinalResults) => {
+      if (cases !== null && results.ok) this.#properties.push(`${path.join(' > ')} (${cases} cases)`)
       if (children === 0 && path.length > 0 && results.count > results.skip + results.todo) {
         const ok = found === 0 && results.ok
         if (ok) this.#passed++

@@ -7,9 +7,10 @@ import { bundle } from './bundle.ts'
 import { root } from './compile.ts'
 import { type Duration, durationOf, measuredFile, readDurations, recordedFile, writeDurations } from './durations.ts'
 import { JobProcess } from './job-process.ts'
+import { isQuick } from './quick-suite.ts'
 import { Report } from './report.ts'
 import { JobQueue, partOf, plan } from './schedule.ts'
-import { commands, isCommand, isQuick, rotation, testFiles } from './suites.ts'
+import { commands, isCommand, rotation, testFiles } from './suites.ts'
 
 const usage = `npm test -- [PATH...] [options]
   PATH             the test files whose paths begin like this (the quick ones)
@@ -45,7 +46,7 @@ function refuse(text: string): never {
 function chooseJobs(): string[] {
   const paths = positionals.map(path => relative(root, path))
   const files = testFiles().filter(file =>
-    paths.length > 0 ? paths.some(path => file.startsWith(path)) : values.all || isQuick(file)
+    paths.length > 0 ? paths.some(path => file.startsWith(path)) : values.all || isQuick(file, durations)
   )
   const unknown = paths.find(path => !files.some(file => file.startsWith(path)))
   if (unknown !== undefined) refuse(`no test file begins with ${unknown}`)

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { root } from './compile.ts'
 import { type Durations, readDurations, writeDurations } from './durations.ts'
+import { reportCases } from './property-cases.ts'
 import { Report } from './report.ts'
 import { casesOfDay, JobQueue, partOf, plan, turns } from './schedule.ts'
 import { commands, rotation, testFiles } from './suites.ts'
@@ -89,6 +90,22 @@ t.test('a job whose tests were all skipped has not passed, and the report ends w
     '\n1 skipped:\n  left > a test: no program',
     '\n1 passed, 0 failed'
   ])
+})
+
+t.test('the report names each property that has held, with the number of its cases', async t => {
+  const comments = t.capture(t, 'comment', () => {})
+  reportCases(t, 24)
+  comments.restore()
+  const comment = String(comments.args()[0])
+  const printed = t.capture(console, 'log', () => {})
+  const report = new Report(false)
+  const job = (name: string, result: string, text: string): string =>
+    `# Subtest: ${name}\n    ${result} 1\n    # ${text}\n    1..1\n${result} - ${name}\n`
+  const jobs = [job('holds', 'ok', comment), job('fails', 'not ok', comment), job('example', 'ok', '3 leaders')]
+  report.parser().end(`TAP version 14\n${jobs.join('')}1..3\n`)
+  printed()
+  report.print(0)
+  t.strictSame(printed.args()[0], ['\nThese properties held, among others:\n  holds (24 cases)'])
 })
 
 t.test('the rotation and the commands name files that exist', async t => {

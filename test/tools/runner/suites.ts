@@ -1,13 +1,6 @@
 // Lists the jobs that the runner knows. A job is a test file, or a command for bash that checks something else.
 import { readdirSync } from 'node:fs'
 
-/**
- * What `npm test` runs: each guarantee and interface with real processes, and the tests of all parts below the store.
- */
-const quick = 'system/guarantees adapters base client queue raft protocol network storage state node'.split(' ')
-/** Their directories that `npm test` leaves out. */
-const slow = ['test/state/kv/', 'test/state/application/', 'test/node/run/']
-
 /** A command that cannot run here ends with this code, and prints the reason as its last line. */
 export const skipCode = 77
 
@@ -41,15 +34,15 @@ const rotatingCommands = [
 ]
 
 const rotatingFiles = [
-  'bin/process-end bin/sim etcd/import node/run/vanished-data',
+  'bin/process-end bin/sim etcd/import',
   'system/deploy/kube-apiserver system/deploy/kubernetes system/deploy/prometheus',
   'system/abort system/browser system/cli system/console system/faults system/full-disk system/history',
   'system/lost-disks system/malformed-traffic system/overload offline/recover offline/repair offline/salvage',
   'system/compat/recipes system/examples/recipes server/conversion-space sim/simulate',
   'bench/bench bench/full-log bench/quiet-run system/deploy/container system/deploy/dns system/examples/bullmq-faults',
   'system/package/start-beside-owner system/package/surroundings system/package/process-starts',
-  'sim/far-behind sim/platform sim/schedules sim/scrubbing sim/table-machine system/compat/job-queue',
-  'sim/run sim/leader-replacement sim/etcd-callers sim/queue/model sim/overload sim/location-defects queue/isolation',
+  'sim/far-behind sim/platform sim/scrubbing sim/table-machine system/compat/job-queue',
+  'sim/run sim/leader-replacement sim/etcd-callers sim/queue/model sim/overload sim/location-defects',
   'system/ephemeral-backup system/erase system/snapshots system/restarts system/tls system/package/process-defaults'
 ].flatMap(line => line.split(' ').map(name => `test/${name}.test.ts`))
 
@@ -67,8 +60,4 @@ export function testFiles(): string[] {
     .filter(name => name.endsWith('.test.ts'))
     .map(name => `test/${name}`)
     .toSorted()
-}
-
-export function isQuick(file: string): boolean {
-  return quick.some(name => file.startsWith(`test/${name}/`)) && !slow.some(directory => file.startsWith(directory))
 }

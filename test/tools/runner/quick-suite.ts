@@ -1,0 +1,47 @@
+// Chooses the files of `npm test` by what they find for each second: all cheap files, and the strongest of the others.
+import type { Durations } from './durations.ts'
+import { rotation } from './suites.ts'
+
+/** Seconds of CPU time. About two in five files need no more. */
+const cheapSecondsMax = 0.5
+
+/** The files that are worth their time, by directory. Most of them compare random cases with a model. */
+export const strongFiles: readonly string[] = Object.entries({
+  'adapters/differential': 'keyv unstorage verrou',
+  backup: 'newer-version prepared-location uploader',
+  client: 'interleavings lock-holders seen-state transact-unawaited',
+  collection: 'declarations live queries scans transactions',
+  embedded: 'embed',
+  'embedded/thread': 'port-fetch',
+  etcd: 'etcd-api',
+  network: 'ws-net',
+  'network/tls': 'client',
+  node: 'interleavings proposals',
+  offline: 'backup',
+  options: 'options',
+  protocol: 'client',
+  'protocol/kv': 'commands',
+  queue: 'groups job-run outcomes replace schedules start-order',
+  raft: 'cluster leases',
+  'raft/scripts': 'snapshot',
+  'server/auth': 'logins',
+  sim: 'schedules',
+  state: 'session',
+  'state/application': 'table-machine',
+  'state/kv': 'commands power-cut quotas transaction',
+  'state/kv/auth': 'refusals',
+  'state/kv/indexes': 'life model readers',
+  'state/kv/leases': 'lease-machine',
+  'storage/log': 'corruption level-log',
+  'storage/lsm': 'compaction purge',
+  'system/guarantees': 'guarantees interfaces',
+  undo: 'jobs numbers undo-writes'
+}).flatMap(([directory, names]) => names.split(' ').map(name => `test/${directory}/${name}.test.ts`))
+
+/** Whether `npm test` runs this file. A new file counts as cheap until its duration is recorded. */
+export function isQuick(file: string, durations: Durations): boolean {
+  if (strongFiles.includes(file)) return true
+  // Tests of the whole system may need other programs, or the history of the repository.
+  if (file.startsWith('test/system/') || rotation.includes(file)) return false
+  return (durations.get(file)?.cpuSeconds ?? 0) <= cheapSecondsMax
+}
