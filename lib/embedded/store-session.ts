@@ -20,10 +20,8 @@ export class StoreSession extends KvSessionClient {
   setToken(token: string): void {
     if (this.#hasLoginFile) refuseInput('this store reads its login from a file: write the new token to tokenFile')
     Object.assign(this.hello, loginOf({ token }))
-    const { connections } = this.context
-    const { active } = connections
-    const warm = active === null ? null : connections.alternativeTo(active, Number.POSITIVE_INFINITY)
-    for (const connection of [warm, active]) connection?.close('the client has a new token')
+    // A connection keeps the login of its hello, which it sends before it is ready.
+    this.context.connections.closeEach('the client has a new token')
   }
 
   /**

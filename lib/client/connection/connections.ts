@@ -163,7 +163,12 @@ export class Connections implements ConnectionOwner {
   close(): void {
     this.#closed = true
     this.#timer?.()
-    for (const connection of [...this.#dials, this.#active, this.#warm]) connection?.close('the client was closed')
+    this.closeEach('the client was closed')
+  }
+
+  /** Closes every connection, including those that still wait for their welcome. An open client dials new ones. */
+  closeEach(reason: string): void {
+    for (const connection of [...this.#dials, this.#warm, this.#active]) connection?.close(reason)
   }
 
   /**
