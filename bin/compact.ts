@@ -1,6 +1,7 @@
 // `stretto compact REVISION`: compacts history older than a revision. With `--physical`, it also erases that history
 // from the files of all members, and with `--prune-backup` from the continuous backup.
 import type { Command } from 'commander'
+import type { PrunedBackup } from '../lib/backup/upload/prune.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
@@ -16,6 +17,7 @@ import { printResult } from './support/print.ts'
 interface CompactOptions extends ClientOptions {
   readonly physical?: boolean
   readonly pruneBackup?: boolean
+  readonly acceptOldVersions?: boolean
   readonly maxWait?: string
 }
 
@@ -41,6 +43,10 @@ export function compact(command: Command): void {
       '--prune-backup',
       'with --physical: make a full backup, and remove all earlier ones and their log permanently'
     )
+    .option(
+      '--accept-old-versions',
+      'with --prune-backup: succeed even if the bucket keeps versions of removed objects'
+    )
     .option('--max-wait <duration>', `with --physical: how long to wait for the members (default: ${maxWaitDefault})`)
     .addHelpText('after', help)
   addClientOptions(command)
@@ -49,6 +55,8 @@ export function compact(command: Command): void {
 
 async function runCompact(text: string | undefined, options: CompactOptions): Promise<void> {
   const compacted = parseWholeNumber('REVISION', text, 1)
+  if (options.acceptOldVersions === true && options.pruneBackup !== true)
+    throw new UsageError('--accept-old-versions requires --prune-backup')
   if (options.physical === true) return compactPhysically(compacted, options)
   if (options.maxWait !== undefined) throw new UsageError('--max-wait requires --physical')
   if (options.pruneBackup === true) throw new UsageError('--prune-backup requires --physical')
@@ -82,15 +90,34 @@ async function compactPhysically(given: number | undefined, options: CompactOpti
     const pruning = areMembersErased && options.pruneBackup === true ? await pruneOnLeader(db, terms) : null
     const backup = pruning?.backup
     const isComplete = areMembersErased && (pruning === null || backup !== undefined)
+    const remainder = backup === undefined ? null : remainingVersions(backup)
     const lines = [
       `erased what was replaced or deleted up to revision ${revision} on ${erased.join(', ') || 'no member'}`,
-      backupLine(pruning)
+      backupLine(pruning),
+      ...(remainder !== null && options.acceptOldVersions === true ? [remainder] : [])
     ]
-    const result = { compactedRevision: revision, erased: isComplete, members, ...(backup && { backup }) }
+    const result = {
+      compactedRevision: revision,
+      erased: isComplete && remainder === null,
+      members,
+      ...(backup && { backup })
+    }
     printResult(options, result, revision, lines.join('\n'))
     if (!areMembersErased) throw incompleteError('old data may remain', members)
     if (!isComplete) throw incompleteError('old data may remain in the backup', [pruning!])
+    if (remainder !== null && options.acceptOldVersions !== true)
+      throw new CommandError(exitCode.failed, `${remainder}; --accept-old-versions accepts this`)
   })
+}
+
+/** Says which versions the bucket may still have after a complete pruning; null if nothing suggests any. */
+export function remainingVersions({ url, keepsVersions }: PrunedBackup): string | null {
+  if (keepsVersions === false || url.startsWith('file:')) return null
+  if (keepsVersions === undefined)
+    return `old data remains in ${url} if the bucket has versioning, which the leader cannot detect: upgrade it`
+  const advice = 'delete the noncurrent versions under that prefix, or let a lifecycle rule expire them'
+  const remainder = 'the bucket has versioning, and keeps the removed full backups and log as noncurrent versions'
+  return `old data remains in ${url}: ${remainder}. Repeating this command does not help: ${advice}`
 }
 
 async function pruneOnLeader(

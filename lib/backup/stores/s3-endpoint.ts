@@ -68,8 +68,19 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
     }
     const otherRegion = response.headers.get('x-amz-bucket-region') ?? region
     const isMisdirected = [301, 307, 400].includes(response.status) && otherRegion !== region
-    return { status: response.status, bytes: concatBytes(pieces), ...(isMisdirected && { otherRegion }) }
+    return {
+      status: response.status,
+      bytes: concatBytes(pieces),
+      ...(isMisdirected && { otherRegion }),
+      // Only a DELETE is evidence: R2 has no versioning, but names a version in its answer to a PUT.
+      ...(method === 'DELETE' && { isVersioned: showsVersioning(response.headers) })
+    }
   }
+}
+
+/** A bucket with suspended versioning keeps its earlier versions. It names the version `null`, but sets the marker. */
+function showsVersioning(headers: Headers): boolean {
+  return headers.get('x-amz-delete-marker') === 'true' || (headers.get('x-amz-version-id') ?? 'null') !== 'null'
 }
 
 interface Dispatcher {

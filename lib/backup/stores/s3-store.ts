@@ -6,7 +6,7 @@ import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { isUnknownIssuer } from '../../network/tls/fault-text.ts'
-import type { ListRange, ObjectStore } from './object-store.ts'
+import type { ListRange, ObjectStore, Removal } from './object-store.ts'
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE'
@@ -22,6 +22,8 @@ export interface S3Answer {
   readonly bytes: Uint8Array
   /** The region of the bucket, if the service names one that differs from the configured one. */
   readonly otherRegion?: string
+  /** The answer to a DELETE shows that the bucket has versioning, or has had it. */
+  readonly isVersioned?: boolean
 }
 
 /**
@@ -114,9 +116,12 @@ export class S3Store implements ObjectStore {
     return [...new Set(names.flatMap(name => /^[^/]+(?=\/)/.exec(name.slice(prefix.length)) ?? []))].toSorted()
   }
 
-  async remove(name: string): Promise<void> {
+  remove(name: string): Promise<Removal> {
     const request = { method: 'DELETE', key: this.#parts.prefix + name } as const
-    await this.#request(request, ({ status }) => (status < 300 || status === 404 ? true : undefined))
+    return this.#request(request, ({ status, isVersioned = false }) => {
+      if (status >= 300 && status !== 404) return undefined
+      return isVersioned ? 'hidden' : 'removed'
+    })
   }
 
   /** Builds a PUT with `Content-MD5`, because a bucket with Object Lock refuses an object without a checksum. */

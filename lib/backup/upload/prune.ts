@@ -7,11 +7,14 @@
 //
 // The records of lineage and the heads stay until `--keep` removes them. They hold no data of the application, and a
 // suspended former owner needs them to learn that it has been replaced.
+//
+// A bucket with versioning only hides what is removed. Pruning reports that, and leaves the versions alone: they are
+// meant to protect the backup from whoever has the credentials of a node.
 import { sleep } from '../../base/process/sleep.ts'
 import type { Index } from '../../raft/types.ts'
 import { layoutsOf } from '../objects/catalog.ts'
 import { type Generation, type Lineage, readLineage } from '../objects/lineage.ts'
-import { readLogNames, readStateNames, type StateObject } from '../objects/object-names.ts'
+import { probeName, readLogNames, readStateNames, type StateObject } from '../objects/object-names.ts'
 import { shortWaits } from '../pace.ts'
 import { readBack } from '../restore/read-objects.ts'
 import { planNewest } from '../restore/restore-plan.ts'
@@ -25,6 +28,8 @@ export interface PrunedBackup {
   /** Milliseconds since 1970. */
   readonly oldestTime: number
   readonly oldestRevision: number
+  /** Whether the bucket has said that it keeps versions of removed objects. A leader of 0.5.0 does not report it. */
+  readonly keepsVersions?: boolean
 }
 
 interface PruneParts extends Pick<GenerationWriterParts, 'env' | 'store' | 'pace'> {
@@ -37,11 +42,20 @@ export async function pruneBackup(parts: PruneParts, applied: Index): Promise<Pr
   const { env, store, pace } = parts
   for (;;) {
     const writer = parts.writer()
-    if (writer?.restorable != null && writer.restorable.stateIndex >= applied)
-      return removeRestorePoints(store, writer.generation, applied)
+    if (writer?.restorable != null && writer.restorable.stateIndex >= applied) {
+      const pruned = await removeRestorePoints(store, writer.generation, applied)
+      return { ...pruned, keepsVersions: await keepsVersions(parts) }
+    }
     writer?.requestState(applied)
     await sleep(env, shortWaits(pace).rolePollMs)
   }
+}
+
+/** Removes an object of its own to find out, because a repeated pruning may have had nothing left to remove. */
+async function keepsVersions({ env, store }: PruneParts): Promise<boolean> {
+  const name = probeName(env.random(0x1_0000_0000))
+  await store.put(name, Uint8Array.of(0))
+  return (await store.remove(name)) === 'hidden'
 }
 
 /** Removes all data before the newest full backup of `owner`, which must include the record `applied`. */
