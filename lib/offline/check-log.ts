@@ -152,5 +152,6 @@ function recover(level: Level, owner: LogOwner, applied: LogId | null): Promise<
 const noStates: Directory = {
   list: done => queueMicrotask(() => done(null, [])),
   create: (_, done) => queueMicrotask(() => done(null)),
-  remove: (_, done) => queueMicrotask(() => done(null))
+  remove: (_, done) => queueMicrotask(() => done(null)),
+  rename: (_from, _to, done) => queueMicrotask(() => done(null))
 }

@@ -27,7 +27,7 @@ import { isAbandoned, removeAbandoned } from './abandoned-files.ts'
 import { type AdoptedState, adoptState } from './adopt-state.ts'
 import { giveToOwnerOf } from './file-owner.ts'
 import { type EarlierLog, writeInitialLog } from './initial-log.ts'
-import { emptyStateOn, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
+import { emptyStateOn, type RestoredSnapshot, restoreState, type StateDisk, stateDiskIn } from './state-directory.ts'
 import { namingDirectory } from './temporary-directory.ts'
 
 export interface InitialMember {
@@ -37,10 +37,15 @@ export interface InitialMember {
   readonly incarnation: string
 }
 
+/** A state without history that is already on the disk of the new member, in the directory `name`. */
+interface StagedSnapshot extends RestoredSnapshot {
+  readonly name: string
+}
+
 /** What the members of a new cluster begin with. */
 export interface InitialContent {
-  /** A snapshot of the state, in pieces; null if it is empty. */
-  readonly snapshot: AsyncIterable<Uint8Array> | null
+  /** A snapshot of the state, in pieces or on disk; null if it is empty. */
+  readonly snapshot: AsyncIterable<Uint8Array> | StagedSnapshot | null
   /** What the program of an application executes at its first start. Default: nothing. */
   readonly earlier?: EarlierLog | null
   /**
@@ -131,8 +136,8 @@ export async function fillMember(
 ): Promise<Pick<NewCluster, 'machine' | 'revision'> & { readonly tail: ChainedLogId }> {
   const { clusterId } = cluster
   const membership = earlier?.membership ?? cluster.membership
-  const state = await emptyStateOn(disk, stateDirectoryName(stateNumber))
-  const restored = snapshot === null ? null : await restoreState(state, snapshot)
+  const restored = await installState(disk, stateDirectoryName(stateNumber), snapshot)
+  const state = disk.state(stateDirectoryName(stateNumber))
   const { last, kind } = restored ?? { last: logOrigin, kind: 'memory' }
   const adopted =
     restored === null
@@ -143,6 +148,21 @@ export async function fillMember(
     pauseMs === undefined ? null : { ms: pauseMs, stateTime: adopted.time, endsLeases: kind === 'key-value' }
   const tail = await writeInitialLog(level, { ...start, membership, state: stateNumber }, cluster, earlier, pause)
   return { machine: kind === 'key-value' ? kind : 'application', revision: adopted.revision, tail }
+}
+
+/** Creates the state directory `name`, in place of what an interrupted attempt may have left. */
+async function installState(
+  disk: StateDisk,
+  name: string,
+  snapshot: InitialContent['snapshot']
+): Promise<RestoredSnapshot | null> {
+  if (snapshot === null || Symbol.asyncIterator in snapshot) {
+    const state = await emptyStateOn(disk, name)
+    return snapshot && restoreState(state, snapshot)
+  }
+  await toPromise(done => disk.directory.remove(name, done))
+  await toPromise(done => disk.directory.rename(snapshot.name, name, done))
+  return snapshot
 }
 
 /**

@@ -2,7 +2,7 @@
 import { toPromise } from '../base/process/to-promise.ts'
 import { UsageError } from '../base/usage-error.ts'
 import type { LogId } from '../raft/types.ts'
-import { KvMachine } from '../state/kv/kv-machine.ts'
+import { KvMachine, kvDefaults } from '../state/kv/kv-machine.ts'
 import { ReplicatedMachine } from '../state/replicated-machine.ts'
 import type { SnapshotSource } from '../storage/snapshot.ts'
 import type { TakeBlocks } from './rewrite-log.ts'
@@ -21,7 +21,7 @@ export async function replayLog(
   { rows, env }: StateLocation,
   forEachBatch: (take: TakeBlocks, revision: () => number, store: KvMachine) => Promise<void>
 ): Promise<ReplicatedMachine> {
-  const store = new KvMachine(rows(), env)
+  const store = new KvMachine(rows(), env, { ...kvDefaults, isOffline: true })
   const machine = new ReplicatedMachine(store)
   const flush = (): Promise<LogId> => toPromise<LogId>(done => machine.flush(done))
   const apply: TakeBlocks = async blocks => {

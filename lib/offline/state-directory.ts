@@ -78,7 +78,7 @@ const refuse = (): never => {
 }
 const withoutProgram = { apply: refuse, query: refuse }
 
-interface RestoredSnapshot {
+export interface RestoredSnapshot {
   /** The last record that it contains. */
   readonly last: LogId
   readonly kind: MachineKind

@@ -1,13 +1,14 @@
 // Restores a cluster from its continuous backup: it loads the full backup that the plan names, and then the log.
 //
-// For the key-value store, the log is executed here, in a scratch state on the disk of the new data directory. Only the
-// application can execute the commands of its own state machine, so that log is copied into the new directory, and
-// executed at the first start.
+// For the key-value store, the log is executed here, in a scratch state on the disk of the new data directory. That
+// state is renamed when it is complete, so that no node opens a part of it. Only the application can execute the
+// commands of its own state machine, so that log is copied into the new directory, and executed at the first start.
 import { readU16 } from '../../base/bytes.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import type { BootstrappedCluster } from '../../network/bootstrap.ts'
 import { adoptState, revisionOffset } from '../../offline/adopt-state.ts'
+import { dropHistory } from '../../offline/drop-history.ts'
 import type { EarlierLog } from '../../offline/initial-log.ts'
 import {
   createClusterWith,
@@ -16,17 +17,11 @@ import {
   type NewCluster,
   requireEmptyDirectory
 } from '../../offline/new-cluster.ts'
-import { piecesOf, replayLog } from '../../offline/replay-log.ts'
+import { replayLog } from '../../offline/replay-log.ts'
 import type { RestoredMember } from '../../offline/restore.ts'
 import { membersFrom } from '../../offline/restore.ts'
 import type { TakeBlocks } from '../../offline/rewrite-log.ts'
-import {
-  emptyStateOn,
-  restoreState,
-  type StateDisk,
-  type StateLocation,
-  stateMachineOf
-} from '../../offline/state-directory.ts'
+import { emptyStateOn, restoreState, type StateDisk, type StateLocation } from '../../offline/state-directory.ts'
 import { clusterTimeOf, recordOffsets } from '../../protocol/block.ts'
 import { readMembership } from '../../protocol/membership.ts'
 import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../protocol/record.ts'
@@ -36,7 +31,6 @@ import type { KvMachine } from '../../state/kv/kv-machine.ts'
 import type { ReplicatedMachine } from '../../state/replicated-machine.ts'
 import type { BackupHeader } from '../../storage/backup/backup-format.ts'
 import type { Level } from '../../storage/log/leveldb.ts'
-import type { SnapshotSource } from '../../storage/snapshot.ts'
 import { type Generation, readLineage } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { blocksOfGeneration, type ObjectRead, openStateObject, uploadedBlocks } from './read-objects.ts'
@@ -85,8 +79,10 @@ async function restoreContent(
   const scratch = await emptyStateOn(disk, scratchName)
   await restoreState(scratch, snapshot)
   const { machine, moment } = await replayPlan(store, plan, scratch, objectRead)
+  const { index, term } = machine.applied
   await toPromise(done => machine.close(done))
-  return { snapshot: drainScratch(disk), moment }
+  await dropHistory(scratch, moment.revision)
+  return { snapshot: { name: scratchName, kind, last: { index, term } }, moment }
 }
 
 export function countObjects(plan: RestorePlan, progress: RestoreProgress): ObjectRead {
@@ -183,20 +179,6 @@ function changesMax(block: Block): number {
     if (isCommandKind(kind)) changes += readU16(block.bytes, at + commandOffset.count)
   }
   return changes
-}
-
-/** A snapshot of the scratch state, which is removed afterwards. A snapshot leaves out the history of the replay. */
-async function* drainScratch(disk: StateDisk): AsyncGenerator<Uint8Array> {
-  const machine = stateMachineOf(disk.state(scratchName), 'key-value')
-  try {
-    await toPromise(done => machine.open(error => done(error)))
-    const source = (await toPromise<SnapshotSource | null>(done => machine.snapshot(done)))!
-    yield* piecesOf(source)
-    source.close()
-  } finally {
-    await toPromise(done => machine.close(done))
-    await toPromise(done => disk.directory.remove(scratchName, done))
-  }
 }
 
 /**

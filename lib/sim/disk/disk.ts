@@ -123,6 +123,10 @@ export class SimDisk {
           this.states.delete(name)
           this.stateFiles.delete(name)
         },
+        renamed: (from, to) => {
+          moveContent(this.states, from, to)
+          moveContent(this.stateFiles, from, to)
+        },
         removalRejected: () => void this.#repeatable++
       }),
       state: name => {
@@ -221,6 +225,12 @@ export class SimDisk {
   }
 }
 
+function moveContent<Content>(contents: Map<string, Content>, from: string, to: string): void {
+  const content = contents.get(from)
+  contents.delete(from)
+  if (content !== undefined) contents.set(to, content)
+}
+
 interface SimStateParts extends Omit<SimTableDirectoryParts, 'took'> {
   readonly limits: StateLimits
   /** The Env of the process that uses the state. */
@@ -276,6 +286,7 @@ interface SimDirectoryParts extends DriveAccess {
   readonly names: Set<string>
   /** Called when a directory is removed with its content. */
   readonly removed: (name: string) => void
+  readonly renamed: (from: string, to: string) => void
   /** Called when the disk has refused to remove one. The next start of the node removes it. */
   readonly removalRejected: () => void
 }
@@ -313,6 +324,16 @@ class SimDirectory implements Directory {
       return error
     }
     this.#change(errorOf, remove, done)
+  }
+
+  rename(from: string, to: string, done: Done): void {
+    const { names, drive, renamed } = this.#parts
+    const rename = (): void => {
+      names.delete(from)
+      names.add(to)
+      renamed(from, to)
+    }
+    this.#change(() => drive.writeError(), rename, done)
   }
 
   /** The change takes effect at some time between call and callback, perhaps also if it fails. */

@@ -75,6 +75,8 @@ export interface KvOptions {
   readonly scanBytesMax?: number
   /** Reports whether the disk has room for history. By default it always has. */
   readonly hasHistorySpace?: HasHistorySpace
+  /** The machine only replays a log and serves no requests, so it flushes without pauses. */
+  readonly isOffline?: boolean
 }
 
 export const kvDefaults: KvOptions & { readonly scanBytesMax: number } = {
@@ -112,8 +114,8 @@ export class KvMachine implements StateMachine {
     const table = new StateTable(store, options.cleanCacheBytesMax, options.scanBytesMax ?? kvDefaults.scanBytesMax)
     const records = new RecordReader(store, env, table)
     const lookup = new VersionLookup({ store, env, table, records })
-    const memtableBytesMax = options.tableBytesMax
-    const state = new DurableState({ store, env, memtableBytesMax, changedBytes: () => table.active.bytes })
+    const { tableBytesMax: memtableBytesMax, isOffline } = options
+    const state = new DurableState({ store, env, memtableBytesMax, isOffline, changedBytes: () => table.active.bytes })
     this.#hasHistorySpace = options.hasHistorySpace ?? (done => done(true))
     this.#table = table
     this.#state = state

@@ -1,5 +1,5 @@
 // The directories of a data directory. The simulator has its own implementation, which can lose and wipe them.
-import { close, fsync, mkdir, open, readdir, rm, stat } from 'node:fs'
+import { close, fsync, mkdir, open, readdir, rename, rm, stat } from 'node:fs'
 import { join } from 'node:path'
 import { type Done, failCallback } from '../../base/env.ts'
 
@@ -12,6 +12,8 @@ export interface Directory {
   create(name: string, done: Done): void
   /** Removes a directory with its content, or a file; no error when it does not exist. */
   remove(name: string, done: Done): void
+  /** Renames a directory atomically and durably. Nothing may have the new name. */
+  rename(from: string, to: string, done: Done): void
 }
 
 /** In the file system, readable by its owner only. Changes are durable when `done` is called. */
@@ -36,6 +38,13 @@ export class FileDirectory implements Directory {
 
   remove(name: string, done: Done): void {
     rm(join(this.#path, name), { recursive: true, force: true }, error => {
+      if (error) return done(error)
+      syncDirectory(this.#path, done)
+    })
+  }
+
+  rename(from: string, to: string, done: Done): void {
+    rename(join(this.#path, from), join(this.#path, to), error => {
       if (error) return done(error)
       syncDirectory(this.#path, done)
     })

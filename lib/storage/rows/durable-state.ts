@@ -20,6 +20,7 @@ import { takeSnapshot } from './snapshot-source.ts'
  * read often, because a single row can list hundreds of changes.
  */
 const pace = { turnMs: 0.5, restMs: 2, stepsPerLook: 2 } as const
+const offlinePace = { turnMs: 4, stepsPerLook: 16 } as const
 /** If turn and pause take this long, the process has little CPU time, and the flush continues without pauses. */
 const restedMsMax = 50
 
@@ -42,6 +43,8 @@ interface DurableStateParts {
   readonly memtableBytesMax: number
   /** Size of the memtable that takes the changes. */
   readonly changedBytes: () => number
+  /** The machine serves no requests, so a flush need not pause for them. */
+  readonly isOffline?: boolean | undefined
 }
 
 /** Opens, flushes and snapshots the rows of a state. The key-value store and machines with tables share it. */
@@ -105,7 +108,7 @@ export class DurableState {
   flush(memtable: MemtableRows, done: Done): void {
     assert(!this.#isFlushing, 'one flush at a time')
     this.#isFlushing = true
-    const { store, env, changedBytes, memtableBytesMax } = this.#parts
+    const { store, env, changedBytes, memtableBytesMax, isOffline = false } = this.#parts
     const { batch, rows } = memtable
     const flushed = (error: Error | null): void => {
       this.#isFlushing = false
@@ -138,7 +141,7 @@ export class DurableState {
     const addRows = (error: Error | null): void => {
       if (error !== null) return flushed(error)
       lastTurn = env.now()
-      inTurns(env, add, added, { ...pace, hurries })
+      inTurns(env, add, added, isOffline ? offlinePace : { ...pace, hurries })
     }
     env.defer(() => addRows(null))
   }
