@@ -39,6 +39,7 @@ interface SnapshotOptions extends OfflineOptions, TlsOptions, LoginOptions, Back
   readonly dataDir?: string
   readonly cluster?: string
   readonly withoutUsers?: boolean
+  readonly copy?: boolean
   readonly at?: string
 }
 
@@ -55,6 +56,7 @@ export function snapshot(command: Command): void {
     .option('--data-dir <dir>', 'restore: new data directory (default: ./stretto-data/ID)')
     .option('--cluster <list>', 'restore: all members of the new cluster, n1=host:port,... (default: only this one)')
     .option('--at <time>', 'restore from a URL: a time such as 2026-12-23T10:15Z, or a revision (default: the newest)')
+    .option('--copy', 'restore: make a copy for staging or a laptop, which never takes the continuous backup over')
     .option('--without-users', 'restore: leave out users, roles and tokens, and allow every request')
   addBackupKeyOption(command)
   addTlsOptions(command)
@@ -73,6 +75,7 @@ with --require-prepared-backup. It changes no backup.`
     if (isStoreUrl(location) && action === 'save')
       throw new UsageError('save needs a file: the URL of a continuous backup is for verify, restore and list')
     if (options.at !== undefined && action !== 'restore') throw new UsageError(`--at is for restore, not for ${action}`)
+    if (options.copy === true && action !== 'restore') throw new UsageError(`--copy is for restore, not for ${action}`)
     if (isStoreUrl(location) && action === 'verify') return verifyUrl(location, options)
     if (!isStoreUrl(location)) readPath('the name of the file', location)
     return actions[action](location, options)
@@ -178,12 +181,12 @@ async function verify(file: string, options: SnapshotOptions): Promise<void> {
 }
 
 async function restore(file: string, options: SnapshotOptions): Promise<void> {
-  const { id, dataDir, cluster, withoutUsers = false } = options
+  const { id, dataDir, cluster, withoutUsers = false, copy: isCopy = false } = options
   // `insecure` accepts any address in --cluster: `stretto start` checks it.
   const flags = { id, 'data-dir': dataDir, cluster, insecure: true }
   const { restoreBackup } = await import('../lib/offline/restore.ts')
   const order = await locateNode({ flags, env: {}, directory: process.cwd() })
-  const target = { id: order.id, directory: order.dataDir, cluster: order.cluster, withoutUsers }
+  const target = { id: order.id, directory: order.dataDir, cluster: order.cluster, withoutUsers, isCopy }
   if (options.at !== undefined && !isStoreUrl(file))
     throw new UsageError('--at needs the URL of a continuous backup: a backup file contains only one state')
   const keys = backupKeysOf(options)
@@ -198,6 +201,8 @@ async function restore(file: string, options: SnapshotOptions): Promise<void> {
     formatText(`restored member ${restored.id} of the new cluster ${restored.clusterId} in ${restored.directory}`)
   )
   if (restored.restored !== undefined) printLine(`it has ${momentText(restored.restored)}`)
+  if (isCopy && restored.machine === 'key-value')
+    printLine('warning: the copy has the waiting jobs and the schedules of the original, and its workers will run them')
   printStartLine(restored)
 }
 

@@ -91,6 +91,8 @@ export interface EmbeddedOptions {
    * mistyped URL cannot begin an empty store.
    */
   readonly requirePreparedBackup?: boolean | undefined
+  /** With `backupTo`, the id of a cluster whose backup this one takes over although its peer secret is lost. */
+  readonly replaceCluster?: string | undefined
   /**
    * With `ephemeral` and `backupTo`: below three voters, a write is applied and answered only when it is in the backup,
    * so that a killed instance loses nothing.

@@ -94,6 +94,8 @@ export interface RestoredMember {
   /** Node id -> `host:port`: all members of the new cluster. */
   readonly cluster: ReadonlyMap<NodeId, string>
   readonly withoutUsers?: boolean
+  /** The new cluster runs beside the old one, and never takes its continuous backup over. */
+  readonly isCopy?: boolean
 }
 
 interface RestoreOptions extends RestoredMember {
@@ -107,22 +109,16 @@ interface RestoreOptions extends RestoredMember {
  * once; a member that is lost later is replaced, since a second directory with its name would not know what the first
  * has acknowledged.
  */
-export async function restoreBackup({
-  file,
-  keys,
-  id,
-  directory,
-  cluster,
-  withoutUsers = false
-}: RestoreOptions): Promise<NewCluster> {
+export async function restoreBackup(options: RestoreOptions): Promise<NewCluster> {
+  const { file, keys, id, directory, withoutUsers = false, isCopy = false } = options
   await requireEmptyDirectory(directory)
   const { header, fingerprint, snapshot } = await readBackup(file, keys)
   return createClusterFromState({
     directory,
     id,
-    initialMembers: membersFrom(fingerprint, cluster, withoutUsers),
+    initialMembers: membersFrom(fingerprint, options),
     snapshot: snapshot(),
-    origin: { cluster: header.clusterId, index: header.last.index, replaces: [header.clusterId] },
+    origin: { cluster: header.clusterId, index: header.last.index, replaces: isCopy ? [] : [header.clusterId] },
     users: withoutUsers ? 'removed' : 'kept'
   })
 }
@@ -130,13 +126,14 @@ export async function restoreBackup({
 /** `content` names what all members begin with. */
 export function membersFrom(
   content: string,
-  cluster: ReadonlyMap<NodeId, string>,
-  withoutUsers: boolean
+  { cluster, withoutUsers = false, isCopy = false }: RestoredMember
 ): InitialMember[] {
   const list = [...cluster].map(([node, address]) => `${node}=${address}`).toSorted()
+  // Each variant has another state, and so needs another cluster id. A copy with the id of a restored cluster would
+  // also count as the owner of that cluster's backup.
+  const variant = [...(withoutUsers ? ['without users'] : []), ...(isCopy ? ['copy'] : [])]
   return [...cluster].map(([node, address]): InitialMember => {
-    // Members with and without users would hold different states: they must not become one cluster.
-    const text = [content, node, ...list, ...(withoutUsers ? ['without users'] : [])].join('\n')
+    const text = [content, node, ...list, ...variant].join('\n')
     return { id: node, address, incarnation: createHash('sha256').update(text).digest('hex').slice(0, 16) }
   })
 }

@@ -93,6 +93,11 @@ export const serverOptionTexts: readonly ServerOptionText[] = [
     summary: 'with --backup-to: restore a new cluster from the continuous backup'
   },
   {
+    name: 'replace-cluster',
+    placeholder: 'ID',
+    summary: 'with --backup-to: take the backup over from this cluster, whose peer secret is lost'
+  },
+  {
     name: 'require-prepared-backup',
     placeholder: null,
     summary: "with --backup-to: refuse an empty location unless 'stretto snapshot prepare' has marked it"

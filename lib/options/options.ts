@@ -81,6 +81,8 @@ export interface ServerOptions {
   readonly waitForBackup: boolean
   /** The node uses the location of the backup only if it holds a backup, or an operator has prepared it. */
   readonly requirePreparedBackup: boolean
+  /** The id of a cluster whose backup this one may take over without its peer secret. */
+  readonly replaceCluster: string | null
   /** Null: history goes back as far as the log. */
   readonly history: HistoryRetention | null
   /** Size of the ballast file, which is deleted when the disk is full; 0 disables it, null derives it from the disk. */
@@ -204,6 +206,7 @@ export async function serverOptionsOf(given: GivenOptions, own: OwnIdentity): Pr
     memoryBytes: readMemory(values.get('memory')),
     logBytesMax: readLogMax(values),
     ...readBackupOptions(values),
+    replaceCluster: readReplaceCluster(values),
     backupKeys: readBackupKeys(values, directory),
     history: readHistory(values.get('history')),
     ballastBytes: readBallast(values),
@@ -316,6 +319,14 @@ function readBackupOptions(
   const requirePreparedBackup = isOn('require-prepared-backup', values)
   if (requirePreparedBackup && backupTo === null) throw usageError`--require-prepared-backup requires --backup-to`
   return { backupTo, keepMs, restoreFromBackup: restoreFromBackup || isImplied, waitForBackup, requirePreparedBackup }
+}
+
+function readReplaceCluster(values: ReadonlyMap<string, string>): string | null {
+  const id = values.get('replace-cluster')
+  if (id === undefined) return null
+  if (!values.has('backup-to')) throw usageError`--replace-cluster requires --backup-to`
+  if (/^[0-9a-f]{32}$/.test(id)) return id
+  throw usageError`--replace-cluster '${id}' is not a cluster id: give the 32 characters that the refusal names`
 }
 
 function readHistory(text: string | undefined): HistoryRetention | null {

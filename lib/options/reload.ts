@@ -33,6 +33,7 @@ const names: Readonly<Record<keyof ServerOptions, string>> = {
   restoreFromBackup: 'restore-from-copy',
   waitForBackup: 'wait-for-copy',
   requirePreparedBackup: 'require-prepared-backup',
+  replaceCluster: 'replace-cluster',
   history: 'history',
   ballastBytes: 'ballast',
   priority: 'priority',

@@ -8,7 +8,7 @@ export interface ClusterOrigin {
   readonly cluster: string
   /** The last record of that cluster that it began with. */
   readonly index: Index
-  /** The clusters whose continuous backup this one may continue once they have stopped, newest first. */
+  /** The clusters whose continuous backup this one may continue once they stop, newest first. A copy has none. */
   readonly replaces: readonly string[]
 }
 
@@ -27,7 +27,9 @@ export function withClusterOrigin(
   settings: ReadonlyMap<string, Uint8Array>,
   { cluster, index, replaces }: ClusterOrigin
 ): Map<string, Uint8Array> {
-  const all = [...new Set([...replaces, ...(readClusterOrigin(settings)?.replaces ?? [])])].slice(0, replacedMax)
+  // A copy does not replace its source, so it must not replace the predecessors of that source either.
+  const inherited = replaces.length === 0 ? [] : (readClusterOrigin(settings)?.replaces ?? [])
+  const all = [...new Set([...replaces, ...inherited])].slice(0, replacedMax)
   const bytes = jsonBytes({ cluster, index, replaces: all })
   return new Map([...settings, [originSetting, bytes]])
 }

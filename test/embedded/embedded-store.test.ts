@@ -262,6 +262,7 @@ t.test('the type of the options has all that a node takes', async t => {
     restoreFromBackup: true,
     waitForBackup: true,
     requirePreparedBackup: true,
+    replaceCluster: true,
     history: true,
     ballast: true,
     priority: true,

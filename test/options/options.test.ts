@@ -71,6 +71,7 @@ t.test('defaults: a single node on loopback, with its data in the working direct
     restoreFromBackup: false,
     waitForBackup: false,
     requirePreparedBackup: false,
+    replaceCluster: null,
     history: null,
     ballastBytes: null,
     priority: 100,

@@ -67,6 +67,7 @@ class Home {
       restoreFromBackup: false,
       waitForBackup: false,
       requirePreparedBackup: false,
+      replaceCluster: null,
       history: null,
       ballastBytes: 0,
       priority: 100,

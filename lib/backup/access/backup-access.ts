@@ -10,11 +10,10 @@ import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
 import type { AccessReading } from '../../node/node-parts.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
-import { otherSecretReason } from '../lease/claim-refusal.ts'
+import { type Claimant, secretRefusal } from '../lease/claim-refusal.ts'
 import { refusalOfLocation } from '../lease/directory-marks.ts'
 import { findGenerationOf, readBackupHead, readLineageEnd, unlessCorrupt } from '../objects/lineage.ts'
 import { probeName } from '../objects/object-names.ts'
-import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
 import { forwardingStore } from '../stores/forwarding-store.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import { tryWrites } from './trial-writes.ts'
@@ -23,7 +22,7 @@ interface BackupAccessParts {
   readonly env: Env
   /** Uses the credentials and keys of this node. */
   readonly store: ObjectStore
-  readonly options: PeerSecrets
+  readonly options: Claimant
   /** Null while the node restarts, and before it has a cluster. */
   readonly runtime: () => NodeRuntime | null
   /** Called after each probe. */
@@ -130,10 +129,10 @@ export class BackupAccess {
     const head = owner && (await unlessCorrupt(readBackupHead(store, owner)))
     const runtime = this.#parts.runtime()
     if (runtime === null) {
-      if (owner !== undefined && hasOtherSecret(head ?? null, owner.cluster, options))
-        return { kind: 'misplaced', problem: otherSecretReason(store.url, owner) }
+      const problem = owner === undefined ? null : secretRefusal(store.url, owner, head ?? null, options)
+      if (problem !== null) return { kind: 'misplaced', problem }
     } else if ((await findGenerationOf(store, end, runtime.metadataStore.metadata.clusterId!)) === null) {
-      const problem = await refusalOfLocation(store, runtime, owner)
+      const problem = await refusalOfLocation(store, runtime, owner, options)
       if (problem !== null) return { kind: 'misplaced', problem }
     }
     await tryWrites(store, this.#name)

@@ -1,4 +1,4 @@
-// Decides whether a new cluster may ever take a continuous backup over, whether or not its owner still runs.
+// Decides whether a cluster may ever take a continuous backup over, whether or not its owner still runs.
 import { kvVersionMax } from '../../protocol/kv/commands.ts'
 import { type BackupHead, type Generation, neededVersion } from '../objects/lineage.ts'
 import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints.ts'
@@ -7,6 +7,8 @@ import { hasOtherSecret, type PeerSecrets } from '../objects/secret-fingerprints
 export interface Claimant extends PeerSecrets {
   /** The highest version of an application's own state machine. Absent for the key-value store. */
   readonly machineVersionMax?: number
+  /** The id of an owner whose backup the node may take over without its peer secret. */
+  readonly replaceCluster?: string | null
 }
 
 /** Returns why the node must neither claim the backup nor ask for its handover; null if it may. */
@@ -16,14 +18,26 @@ export function claimRefusal(
   head: BackupHead | null,
   claimant: Claimant
 ): string | null {
-  if (hasOtherSecret(head, owner.cluster, claimant)) return otherSecretReason(url, owner)
+  const refusal = secretRefusal(url, owner, head, claimant)
+  if (refusal !== null) return refusal
   const [needed, supported] = [neededVersion(owner, head), claimant.machineVersionMax ?? kvVersionMax]
   if (needed <= supported) return null
   const advice = 'deploy the newer code again, or restore a moment before it was deployed'
   return `${url} needs machine version ${needed}, but this node supports only up to ${supported}: ${advice}`
 }
 
-export function otherSecretReason(url: string, { cluster }: Generation): string {
-  const advice = 'choose another location, give that secret as --old-peer-secret-file, or run stretto snapshot restore'
-  return `${url} belongs to cluster ${cluster}, which has another peer secret: ${advice}`
+/**
+ * Returns why the owner's peer secret keeps the node from taking over; null if it does not. The exception names one
+ * cluster, so an option that is left in a configuration permits nothing once that cluster has been replaced.
+ */
+export function secretRefusal(
+  url: string,
+  { cluster }: Generation,
+  head: BackupHead | null,
+  claimant: Claimant
+): string | null {
+  if (claimant.replaceCluster === cluster || !hasOtherSecret(head, cluster, claimant)) return null
+  const advice = 'choose another location, or give that secret as --old-peer-secret-file'
+  const remedy = `if the secret is lost, --replace-cluster ${cluster} (replaceCluster) takes the backup from that cluster`
+  return `${url} belongs to cluster ${cluster}, which has another peer secret: ${advice}; ${remedy}`
 }

@@ -5,8 +5,9 @@ import { toPromise } from '../../base/process/to-promise.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { readClusterOrigin } from '../../state/cluster-origin.ts'
 import type { Directory } from '../../storage/log/directory.ts'
-import type { Generation } from '../objects/lineage.ts'
+import { type Generation, readBackupHead, unlessCorrupt } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
+import { type Claimant, secretRefusal } from './claim-refusal.ts'
 
 /**
  * Names the mark which says that the cluster has had a backup at this URL. If the node later finds the location empty,
@@ -28,16 +29,28 @@ export const moveAdvice = 'choose another location for this one'
  * @param owner - The newest generation of the backup; undefined if the location is empty.
  */
 export async function refusalOfLocation(
-  { url }: ObjectStore,
+  store: ObjectStore,
   { directory, metadataStore, replicatedMachine }: NodeRuntime,
-  owner: Generation | undefined
+  owner: Generation | undefined,
+  claimant: Claimant
 ): Promise<string | null> {
+  const { url } = store
   if (owner !== undefined) {
     const isSuccessor = readClusterOrigin(replicatedMachine.settings)?.replaces.includes(owner.cluster) === true
     if (!isSuccessor) return `${url} contains the backup of cluster ${owner.cluster}: ${moveAdvice}`
+    // A corrupt head prevents the takeover anyway, and need not keep a restored cluster from serving.
+    const head = await unlessCorrupt(readBackupHead(store, owner))
+    const refusal = secretRefusal(url, owner, head ?? null, claimant)
+    if (refusal !== null) return refusal
   }
   if (!(await hasMark(directory, locationMark(metadataStore.metadata.clusterId!, url)))) return null
   return `${url} no longer has the backup of this cluster: mount its disk or check the endpoint, or ${moveAdvice}`
+}
+
+/** Whether an operator has restored this directory, and it has neither applied a record nor had a backup since. */
+export async function isUnusedRestore({ directory, metadataStore, replicatedMachine }: NodeRuntime): Promise<boolean> {
+  if (replicatedMachine.applied.index > (readClusterOrigin(replicatedMachine.settings)?.index ?? -1)) return false
+  return !(await namesIn(directory)).some(name => name.startsWith(`backup-${metadataStore.metadata.clusterId}-`))
 }
 
 export async function hasMark(directory: Directory, mark: string): Promise<boolean> {

@@ -1,8 +1,9 @@
-// Keeps a new cluster from taking over the continuous backup of an unrelated one.
+// Keeps a cluster from taking over the continuous backup of an unrelated one.
 //
-// The owner of a backup stores a fingerprint of each of its peer secrets in its heartbeat object, the head. A new
-// cluster takes over only if it has one of these secrets. That guards against a mistake, such as a staging system with
-// the location of production. It is no access control: whoever can write the bucket can remove the fingerprints.
+// The owner of a backup stores a fingerprint of each of its peer secrets in its heartbeat object, the head. Another
+// cluster takes over only if it has one of these secrets, even if it was restored from the owner's data. That guards
+// against a mistake, such as a staging system with the location of production. It is no access control: whoever can
+// write the bucket can remove the fingerprints.
 import { createHmac } from 'node:crypto'
 import type { BackupHead } from './lineage.ts'
 

@@ -237,7 +237,7 @@ interface ClusterRestoreOptions extends RestoredMember {
 export async function restoreCluster(
   options: ClusterRestoreOptions
 ): Promise<NewCluster & { readonly restored: RestoredMoment }> {
-  const { store, limit, id, directory, cluster, withoutUsers = false, progress = () => {} } = options
+  const { store, limit, id, directory, withoutUsers = false, isCopy = false, progress = () => {} } = options
   await requireEmptyDirectory(directory)
   let restored: RestoredMoment | null = null
   const created = await createClusterWith(directory, async disk => {
@@ -245,7 +245,8 @@ export async function restoreCluster(
     restored = moment
     const identity = `${moment.clusterId} ${moment.index} ${content.revision}`
     const users = withoutUsers ? 'removed' : 'kept'
-    return { ...content, id, initialMembers: membersFrom(identity, cluster, withoutUsers), users }
+    const origin = isCopy ? { ...content.origin, replaces: [] } : content.origin
+    return { ...content, origin, id, initialMembers: membersFrom(identity, options), users }
   })
   return { ...created, restored: restored! }
 }

@@ -6,12 +6,13 @@
 // - In an empty location, a cluster begins the first generation. It refuses if it had a backup there before this
 //   process started, because a disk may not be mounted.
 // - A cluster that was created from the owner's data, by `restore`, by `recover` or from an older snapshot of a disk,
-//   begins the next generation once the owner has stopped.
-// - Any other cluster is refused.
+//   begins the next generation once the owner has stopped. It needs the owner's peer secret, or `--replace-cluster`.
+// - Any other cluster is refused, and so is one that `restore --copy` has created.
 import { StrettoError } from '../../base/errors.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import type { Index } from '../../raft/types.ts'
 import { type ClusterOrigin, readClusterOrigin } from '../../state/cluster-origin.ts'
+import { secretRefusal } from '../lease/claim-refusal.ts'
 import { moveAdvice, refusalOfLocation } from '../lease/directory-marks.ts'
 import type { OwnerWatch } from '../lease/owner-watch.ts'
 import {
@@ -20,6 +21,7 @@ import {
   findGenerationOf,
   type Generation,
   type Lineage,
+  readBackupHead,
   readLineage,
   readLineageEnd,
   writeNewest
@@ -49,7 +51,7 @@ export type GenerationClaim =
   | { readonly kind: 'waiting' | 'refused'; readonly reason: string }
 
 export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScope): Promise<GenerationClaim> {
-  const { store, runtime } = parts
+  const { store, runtime, options } = parts
   const cluster = runtime.metadataStore.metadata.clusterId!
   const lineage = await readRelevantLineage(parts)
   const owner = lineage.at(-1)
@@ -57,6 +59,8 @@ export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScop
     if (owner.number === 0) return beginGeneration(parts, lineage, null)
     const survey = await surveyGeneration(store, owner, scope)
     if (await isOtherHistory(parts, survey)) {
+      const reason = secretRefusal(store.url, owner, await readBackupHead(store, owner), options)
+      if (reason !== null) return { kind: 'refused', reason }
       const why = `${store.url} has another history of this cluster than its log, which may come from an older snapshot of a disk`
       return takeOver(parts, lineage, why, null)
     }
@@ -71,7 +75,7 @@ export async function claimBackup(parts: GenerationClaimParts, scope: SurveyScop
     }
   const wasEmptied = owner === undefined && parts.heads.hasSeenBackup
   if (wasEmptied) parts.warn(`${store.url} was emptied, and the backup begins again: nothing may remove objects there`)
-  const reason = wasEmptied ? null : await refusalOfLocation(store, runtime, owner)
+  const reason = wasEmptied ? null : await refusalOfLocation(store, runtime, owner, options)
   if (reason !== null) return { kind: 'refused', reason }
   if (owner === undefined) return beginGeneration(parts, lineage, null)
   const origin = readClusterOrigin(runtime.replicatedMachine.settings)

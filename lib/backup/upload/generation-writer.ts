@@ -19,10 +19,11 @@ import { type Block, type ChainedLogId, type Index, lastIndexOf } from '../../ra
 import { readClusterOrigin } from '../../state/cluster-origin.ts'
 import { readLogId } from '../../storage/log/log.ts'
 import { freezeBackup, type OpenBackup } from '../full/create-backup.ts'
+import type { Claimant } from '../lease/claim-refusal.ts'
 import { chainsDiffer } from '../objects/catalog.ts'
 import { type Generation, type Restorable, writeBackupHead } from '../objects/lineage.ts'
 import { type LogObject, logName, type ObjectPosition, partName, stateDirectory } from '../objects/object-names.ts'
-import { fingerprintsOf, type PeerSecrets } from '../objects/secret-fingerprints.ts'
+import { fingerprintsOf } from '../objects/secret-fingerprints.ts'
 import type { BackupPace } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
 import type { RecordTimes } from './record-times.ts'
@@ -32,7 +33,7 @@ export interface GenerationWriterParts {
   readonly env: Env
   readonly store: ObjectStore
   readonly pace: BackupPace
-  readonly options: PeerSecrets & { readonly ephemeral?: boolean }
+  readonly options: Claimant & { readonly ephemeral?: boolean }
   readonly machine: () => Pick<ServerMachine, 'revision'> | null
   /** Milliseconds since 1970. */
   readonly wallTime: () => number

@@ -335,7 +335,7 @@ export class HeadKeeper {
     const newest = end.at(-1)
     const generation = await findGenerationOf(store, end, runtime.metadataStore.metadata.clusterId!)
     if (generation === null) {
-      const reason = await refusalOfLocation(store, runtime, newest)
+      const reason = await refusalOfLocation(store, runtime, newest, this.#parts.options)
       return reason === null ? { name: 'unclaimed' } : { name: 'barred', reason }
     }
     if (newest !== undefined && newest.number > generation.number)

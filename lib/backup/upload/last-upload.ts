@@ -9,7 +9,7 @@ import { errorText } from '../../base/usage-error.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { isOnlyVoter } from '../../raft/membership.ts'
 import type { Index } from '../../raft/types.ts'
-import { endMark, setMark } from '../lease/directory-marks.ts'
+import { endMark, isUnusedRestore, setMark } from '../lease/directory-marks.ts'
 import { followLog, listLogs } from '../objects/catalog.ts'
 import { type Generation, readGeneration, unlessCorrupt } from '../objects/lineage.ts'
 import { shortWaits } from '../pace.ts'
@@ -203,6 +203,8 @@ export class LastUpload {
     const known = this.#known ?? this.#parts.leadership()?.writer ?? null
     const claim = await this.#claim(isComplete ? { kind: 'complete' } : { kind: 'quick', known })
     if (claim.kind === 'refused' && this.#parts.heads.lease === null) return null
+    // An ephemeral node keeps trying, unless it has nothing to save, like a copy with the location of its original.
+    if (claim.kind === 'refused' && (await isUnusedRestore(this.#runtime))) return null
     if (claim.kind !== 'granted') throw new Error(claim.reason)
     const { generation, survey } = claim
     this.writer = new GenerationWriter(this.#parts, this.#runtime, generation)
