@@ -99,6 +99,8 @@ export class SessionClient implements AsyncDisposable {
   readonly name: string
   /** The timeout of calls that set none. */
   readonly timeoutMs: number
+  /** The workers of all queues note here until when their jobs run alone after a crash. @internal */
+  readonly isolationDeadlines: number[] = []
   /** Private, so that a client that is logged does not show its login. */
   readonly #hello: HelloFields
   readonly #observe: ClientPlace['observe']

@@ -22,8 +22,8 @@ export interface WorkerMoment {
   readonly slots: SlotUse
   /** Whether a watch reports every new job to the worker (see `lookout.ts`). */
   readonly isWatching: boolean
-  /** Whether a worker of the same client runs a suspect. A crash would count against a second one too. */
-  readonly hasSuspect: boolean
+  /** Until when a suspect runs alone in any worker of the client, on the monotonic clock (see `isolation.ts`). */
+  readonly isolatedUntil: number
   /** Whether the worker leaves this job or ticket to others (see `left-jobs.ts`). */
   readonly isLeft: (entry: Candidate) => boolean
   readonly randomPlace: () => number
@@ -37,8 +37,8 @@ export type DispatchRequest =
   | { readonly kind: 'promote'; readonly batch: PromotionBatch }
   | ({ readonly kind: 'read-groups' } & GroupsRead)
   | { readonly kind: 'claim'; readonly plans: readonly ClaimPlan[] }
-  /** The notice `suspect-ended` follows sooner or later, even if the claim fails. */
-  | { readonly kind: 'claim-suspect'; readonly plan: ClaimPlan }
+  /** The notice `suspect-ended` follows sooner or later with the same `until`, even if the claim fails. */
+  | { readonly kind: 'claim-suspect'; readonly plan: ClaimPlan; readonly until: number }
   | { readonly kind: 'count-workers' }
 
 export type DispatchAnswer =
@@ -60,7 +60,7 @@ export type DispatchNotice =
   /** `mayWakeGroup`: the group of the job may get a ticket, which the earlier reads do not have. */
   | { readonly kind: 'slot-freed'; readonly mayWakeGroup: boolean }
   /** The outcome of the suspect is stored or waits for room. `hasRun` is false if another worker was faster. */
-  | { readonly kind: 'suspect-ended'; readonly hasRun: boolean }
+  | { readonly kind: 'suspect-ended'; readonly hasRun: boolean; readonly until: number }
 
 export type DispatchEvent = DispatchAnswer | DispatchNotice
 

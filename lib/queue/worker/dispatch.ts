@@ -47,7 +47,8 @@ import {
   type Isolation,
   isOrdinaryTime,
   isSuspect,
-  noIsolation
+  noIsolation,
+  waitsForOtherQueue
 } from './isolation.ts'
 import { type DueFront, dueFrontOf, isClaimable, type QueueFront } from './queue-front.ts'
 import { beginRound, type ClaimPlan, decideRound, needsLineWindow, type Round, withGroupStates } from './round.ts'
@@ -146,7 +147,8 @@ export function stepDispatch(state: DispatchState, event: DispatchEvent, moment:
       if (!event.mayWakeGroup) return wake(state)
       return after({ kind: 'forget-left-tickets' }, wake(withRead(state, { isComplete: false, mayMissTicket: true })))
     case 'suspect-ended':
-      assert(isolation.name === 'alone', 'a suspect has ended that was not claimed')
+      // The suspect may have outlasted its isolation, and another one may run alone by now.
+      if (isolation.name !== 'alone' || isolation.until !== event.until) return wake(state)
       return wake({ ...state, isolation: afterSuspect(isolation.since, event.hasRun, moment.now) })
     case 'started':
       return proceed({ ...state, lastRead: noRead, backlog: noBacklog }, moment)
@@ -180,8 +182,13 @@ export function stepDispatch(state: DispatchState, event: DispatchEvent, moment:
 function proceed(state: DispatchState, moment: WorkerMoment): DispatchStep {
   const { ahead, at, isComplete, mayMissTicket, nextAt } = state.lastRead
   const { now, time, slots, isWatching } = moment
+  if (state.isolation.name === 'alone') {
+    const { since, until } = state.isolation
+    if (now < until) return standAside(state, Math.min(until - now, clockCheckMs))
+    return proceed({ ...state, isolation: afterSuspect(since, true, now) }, moment)
+  }
   if (isWatching && isComplete && ahead?.due.length === 0 && time < nextAt) return sleepUntil(state, nextAt, moment)
-  if (slots.free <= 0 || state.isolation.name === 'alone') return standAside(state, Infinity)
+  if (slots.free <= 0) return standAside(state, Infinity)
   const isFresh = now < at + freshMs && !mayMissTicket
   if (ahead !== null && ahead.due.length > 0 && isFresh && state.spread === 1) return choose(state, ahead, moment)
   return readFront(state, moment)
@@ -305,10 +312,12 @@ function claim(state: DispatchState, plans: readonly ClaimPlan[]): DispatchStep 
 
 /** Claims a job that must run alone (see `isolation.ts`), unless it has to wait. */
 function claimSuspect(before: DispatchState, plan: ClaimPlan, moment: WorkerMoment): DispatchStep {
-  if (moment.hasSuspect) return readFront(before, moment)
-  const isolation = beforeSuspect(before.isolation, !moment.slots.isEmpty, moment.ttlMs, moment.now)
+  const suspect = plan.selection.jobs[0]!
+  if (waitsForOtherQueue(suspect, moment)) return readFront(before, moment)
+  const isolation = beforeSuspect(before.isolation, suspect, moment)
   const state = { ...withRead(before, { ahead: null }), isolation }
-  return isolation.name === 'alone' ? ask(state, { kind: 'claim-suspect', plan }) : standAside(state, pauseMs)
+  if (isolation.name !== 'alone') return standAside(state, pauseMs)
+  return ask(state, { kind: 'claim-suspect', plan, until: isolation.until })
 }
 
 function onFailedClaim(state: DispatchState, isCollision: boolean, moment: WorkerMoment): DispatchStep {
@@ -317,9 +326,11 @@ function onFailedClaim(state: DispatchState, isCollision: boolean, moment: Worke
 }
 
 /** Tells the entries that the worker passes over. A suspect is promoted even while it may not start. */
-function leftBy({ isolation }: DispatchState, { now, hasSuspect, isLeft }: WorkerMoment): WorkerMoment['isLeft'] {
-  if (!hasSuspect && !isOrdinaryTime(isolation, now)) return isLeft
-  return entry => isLeft(entry) || (isSuspect(entry) && !entry.key.startsWith(sections.scheduled.from))
+function leftBy({ isolation }: DispatchState, moment: WorkerMoment): WorkerMoment['isLeft'] {
+  const mustWait = (suspect: Candidate): boolean =>
+    isOrdinaryTime(isolation, moment.now) || waitsForOtherQueue(suspect, moment)
+  return entry =>
+    moment.isLeft(entry) || (isSuspect(entry) && !entry.key.startsWith(sections.scheduled.from) && mustWait(entry))
 }
 
 function withDelayed(

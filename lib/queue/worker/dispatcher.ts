@@ -1,7 +1,6 @@
 // Carries out what the state machine of `dispatch.ts` decides for one worker, and reports the results to it.
 import { hasCode } from '../../base/errors.ts'
 import { letExpire } from '../../client/lock/lease.ts'
-import type { SessionClient } from '../../client/session-client.ts'
 import type { Terms } from '../format/job-record.ts'
 import type { Claim, Registration, StepSize } from '../store/job-table.ts'
 import { initialDispatch, stepDispatch } from './dispatch.ts'
@@ -25,9 +24,6 @@ import type { WorkerContext } from './worker-context.ts'
 
 /** Runs a claimed job in a slot. Resolves when its outcome is stored or waits for room, and never rejects. */
 export type JobStarter = (claim: Claim, terms: Terms, registration: Registration) => Promise<void>
-
-/** The clients that are running a suspect, in a worker of any queue. */
-const clientsWithSuspect = new WeakSet<SessionClient>()
 
 /** The loop that fills the free slots of one worker with due jobs. */
 export class Dispatcher {
@@ -78,7 +74,7 @@ export class Dispatcher {
       ttlMs: settings.ttlMs,
       slots: this.#slots,
       isWatching: this.#lookout.isWatching,
-      hasSuspect: clientsWithSuspect.has(jobs.session),
+      isolatedUntil: Math.max(...jobs.session.isolationDeadlines),
       isLeft: entry => left.has(entry, time),
       randomPlace: () => jobs.env.random(2 ** 30)
     }
@@ -122,7 +118,7 @@ export class Dispatcher {
       case 'claim':
         return { kind: 'claimed', hasAll: await this.#claimAll(request.plans, registration) }
       case 'claim-suspect':
-        return { kind: 'claimed', hasAll: await this.#claimSuspect(request.plan, registration) }
+        return { kind: 'claimed', hasAll: await this.#claimSuspect(request.plan, request.until, registration) }
       case 'count-workers':
         return { kind: 'workers-counted', count: (await registeredWorkers(jobs, { signal })).length }
     }
@@ -141,13 +137,13 @@ export class Dispatcher {
     return claimed.every(({ hasAll }) => hasAll)
   }
 
-  async #claimSuspect(plan: ClaimPlan, registration: Registration): Promise<boolean> {
-    const { session } = this.#context.jobs
-    clientsWithSuspect.add(session)
+  async #claimSuspect(plan: ClaimPlan, until: number, registration: Registration): Promise<boolean> {
+    const { isolationDeadlines } = this.#context.jobs.session
+    isolationDeadlines.push(until)
     const { hasAll, ended } = await this.#claim([plan], registration)
     void Promise.all(ended).then(() => {
-      clientsWithSuspect.delete(session)
-      this.notify({ kind: 'suspect-ended', hasRun: hasAll })
+      isolationDeadlines.splice(isolationDeadlines.indexOf(until), 1)
+      this.notify({ kind: 'suspect-ended', hasRun: hasAll, until })
     })
     return hasAll
   }

@@ -164,9 +164,9 @@ void t.test('a suspect waits for the other jobs, runs alone, and is followed by 
   const front = [suspect, ready('a')]
   t.same([worker.finds(...front), worker.wakes(400)], ['leave-line, sleep 1000', 'read-front 32'])
   worker.isEmpty = true
-  t.same([worker.finds(...front), worker.claims()], ['claim-suspect suspect', 'leave-line, sleep Infinity'])
+  t.same([worker.finds(...front), worker.claims()], ['claim-suspect suspect', 'leave-line, sleep 10000'])
   worker.ms = 1000
-  t.same([worker.send({ kind: 'suspect-ended', hasRun: true }), worker.wakes(999)], ['wake', 'read-front 32'])
+  t.same([worker.endsSuspect(), worker.wakes(999)], ['wake', 'read-front 32'])
   for (const _ of [1, 2]) t.same([worker.finds(...front), worker.claims()], ['claim a', 'read-front 34'])
   worker.ms = 2000
   t.equal(worker.finds(...front), 'claim-suspect suspect')
@@ -176,7 +176,7 @@ void t.test('the time for ordinary jobs ends early if there are none', async t =
   const worker = new ScriptedWorker(2)
   worker.finds(suspect)
   worker.claims()
-  worker.send({ kind: 'suspect-ended', hasRun: true })
+  worker.endsSuspect()
   worker.wakes(249)
   t.equal(worker.finds(scheduled('next', { losses: 1 })), 'promote next')
   worker.promotes()
@@ -208,7 +208,7 @@ void t.test('a suspect waits for endless jobs for 5 s or the ttl, counted from t
     t.equal(worker.findsGroups(groupOf(ticket('g'), [])), 'claim (visit g)')
     worker.claims()
     t.equal(worker.finds(suspect), 'claim-suspect suspect')
-    worker.send({ kind: 'suspect-ended', hasRun: false })
+    worker.endsSuspect(false)
     worker.claims(false)
     worker.send({ kind: 'workers-counted', count: 2 })
     t.equal(worker.finds(suspect, ready('a')), 'claim-suspect suspect', 'a collision does not waste the wait')
@@ -217,16 +217,41 @@ void t.test('a suspect waits for endless jobs for 5 s or the ttl, counted from t
 
 void t.test('no suspect starts while another queue of the client runs one', async t => {
   const worker = new ScriptedWorker()
-  worker.finds(ready('a'), suspect)
-  worker.hasSuspect = true
+  const recent = { ...suspect, time: noon }
+  worker.finds(ready('a'), recent)
+  worker.isolatedUntil = Infinity
   worker.left = ['left']
-  t.same([worker.claims(), worker.finds(suspect, ready('left'), ready('b'))], ['read-front 32', 'claim b'])
+  t.same([worker.claims(), worker.finds(recent, ready('left'), ready('b'))], ['read-front 32', 'claim b'])
 })
+
+void t.test(
+  'a suspect waits for other queues and runs alone only so long, and longer after several losses',
+  async t => {
+    for (const [losses, waitMs, aloneMs] of [
+      [1, 10_000, 150_000],
+      [2, 300_000, 3_000_000]
+    ] as const) {
+      const job = ready('suspect', 0, { losses }, noon)
+      const worker = workerWith({ isolatedUntil: Infinity, ms: waitMs - 1 }, 2)
+      t.equal(worker.finds(job), 'line-up, sleep 1000')
+      worker.wakes(1)
+      t.equal(worker.finds(job), 'claim-suspect suspect')
+      worker.claims()
+      t.same([worker.wakes(aloneMs - 1), worker.wakes(1)], ['leave-line, sleep 1', 'read-front 32'])
+      t.equal(worker.finds(job, ready('a')), 'claim a')
+      worker.claims()
+      worker.ms += aloneMs
+      t.equal(worker.finds(job), 'claim-suspect suspect')
+      worker.claims()
+      worker.endsSuspect()
+      t.equal(worker.wakes(), 'leave-line, sleep 10000', 'the late end of the first does not concern the second')
+    }
+  }
+)
 
 void t.test('an answer to a request that was not made is a bug', async t => {
   const worker = new ScriptedWorker()
   worker.finds()
-  const ended = () => worker.send({ kind: 'suspect-ended', hasRun: true })
-  for (const send of [() => worker.finds(), () => worker.findsDelayed([]), () => worker.findsGroups(), ended])
+  for (const send of [() => worker.finds(), () => worker.findsDelayed([]), () => worker.findsGroups()])
     t.throws(send, { name: 'AssertionError' })
 })

@@ -14,7 +14,7 @@ export class ScriptedWorker {
   free: number
   isEmpty = true
   isWatching = false
-  hasSuspect = false
+  isolatedUntil = -Infinity
   readonly running = new Map<string | null, number>()
   /** The ids of the jobs and tickets that it leaves to others. */
   left: readonly string[] = []
@@ -22,6 +22,7 @@ export class ScriptedWorker {
   readonly #concurrency: number
   #state = initialDispatch
   #draws = 0
+  readonly #isolationDeadlines: number[] = []
 
   /** The new worker has asked for the front. */
   constructor(concurrency = 1) {
@@ -30,14 +31,14 @@ export class ScriptedWorker {
   }
 
   send(event: DispatchEvent): string {
-    const { ms, free, isEmpty, ttlMs, revision, isWatching, hasSuspect } = this
+    const { ms, free, isEmpty, ttlMs, revision, isWatching, isolatedUntil } = this
     const { state, actions, request } = stepDispatch(this.#state, event, {
       now: 50_000 + ms,
       time: noon + ms,
       ttlMs,
       revision,
       isWatching,
-      hasSuspect,
+      isolatedUntil,
       slots: { concurrency: this.#concurrency, free, isEmpty, countByGroup: () => this.running },
       isLeft: ({ id }) => this.left.includes(id),
       // This kind of chance reverses the order.
@@ -45,6 +46,7 @@ export class ScriptedWorker {
     })
     this.#state = state
     this.request = request
+    if (request?.kind === 'claim-suspect') this.#isolationDeadlines.push(request.until)
     return [...actions, ...(request === null ? [] : [request])]
       .map(each => [each.kind, ...detailsOf(each)].join(' '))
       .join(', ')
@@ -64,6 +66,11 @@ export class ScriptedWorker {
 
   claims(hasAll = true): string {
     return this.send({ kind: 'claimed', hasAll })
+  }
+
+  /** Ends the oldest suspect. */
+  endsSuspect(hasRun = true): string {
+    return this.send({ kind: 'suspect-ended', hasRun, until: this.#isolationDeadlines.shift()! })
   }
 
   promotes(): string {
