@@ -30,7 +30,8 @@ const jobExplanations: Readonly<Record<UntouchedJob['reason'], string>> = {
   removed: 'a later write has removed it',
   changed: 'its id was added or changed again',
   schedule: 'the application may rely on this schedule, so declare it again or remove it yourself',
-  incomplete: 'it was changed during its run, or deleted in pages'
+  incomplete: 'it was changed during its run, or deleted in pages',
+  displaced: 'the job that was running is gone and may not have been completed, so add it again'
 }
 
 export async function printUndo(undo: PrintedUndo, output: Output): Promise<void> {

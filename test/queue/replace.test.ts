@@ -1,7 +1,11 @@
 // `add` with `replace`: the last call wins, in every state of the earlier job. In virtual time.
 import t from 'tap'
+import { decodeText } from '../../lib/client/encoding.ts'
 import { replacementKey } from '../../lib/queue/format/queue-keys.ts'
 import type { ActiveJob, AddOptions, WorkerOptions } from '../../lib/queue/queue.ts'
+import { JobTable } from '../../lib/queue/store/job-table.ts'
+import { readQueueFront } from '../../lib/queue/worker/queue-front.ts'
+import { register } from '../../lib/queue/worker/registration.ts'
 import { never, noJobs, SimQueue, type WorkerProcess } from '../helpers/sim/sim-queues.ts'
 
 const id = 'x'
@@ -53,6 +57,57 @@ void t.test('a job that is not active gets the new data, time and options, and a
     await sim.rest(5_000)
     t.same([q.started, await q.keys()], [['behind', 'new'], []], state)
   }
+})
+
+void t.test('a due job keeps the place of a due one of its group, and no other job does', async t => {
+  const q = await SimQueue.start(t)
+  const { sim, queue } = q
+  q.work()
+  const orderAfter = async (others: AddOptions, earlier: AddOptions, later: AddOptions = {}): Promise<string> => {
+    await sim.end(queue.pause())
+    await sim.end(queue.add('a', others))
+    await replace(q, 'old', { ...others, ...earlier })
+    await sim.rest(50)
+    await sim.end(queue.add('b', others))
+    for (const data of ['second', 'new']) await replace(q, data, { ...others, ...later })
+    q.runs.length = 0
+    await sim.end(queue.resume())
+    await q.untilStarted(3)
+    return q.started.join(' ')
+  }
+  for (const others of [{}, { priority: 2 }, { group: 'g' }, { group: ordered }]) {
+    for (const earlier of [{}, { delay: 10 }, { priority: 1 }]) t.equal(await orderAfter(others, earlier), 'a new b')
+    for (const earlier of [{ delay: '1h' }, { group: 'other' }]) t.equal(await orderAfter(others, earlier), 'a b new')
+    t.equal(await orderAfter(others, {}, { delay: 100 }), 'a b new')
+  }
+  t.same(await q.keys(), [])
+})
+
+void t.test('a due retry stays first in its ordered group when it is replaced, and a dead job does not', async t => {
+  for (const attempts of [2, 1]) {
+    const q = await SimQueue.start(t)
+    const { worker } = await startOld(q, fail, { attempts, backoff: () => 100 })
+    await q.sim.end(q.queue.add('other', { group: ordered }))
+    await q.sim.end(worker.stop())
+    await q.sim.rest(200)
+    for (const data of ['second', 'new']) await replace(q, data, { group: ordered })
+    q.work()
+    await q.untilStarted(3)
+    t.same([q.started.join(' '), await q.keys()], [attempts === 2 ? 'old new other' : 'old other new', []])
+  }
+})
+
+void t.test('a job that is replaced between the read of a worker and its claim starts with the new data', async t => {
+  const q = await SimQueue.start(t)
+  const jobs = new JobTable(q.db.namespace(prefix).internals.raw)
+  for (const data of [1, 2]) await replace(q, data)
+  const { signal } = new AbortController()
+  const registration = await q.sim.end(register(jobs, 'worker', 1, { ttl: 30_000, signal }))
+  const { entries } = await q.sim.end(readQueueFront(jobs, 10, {}))
+  const claim = async () => (await q.sim.end(jobs.claim([{ jobs: entries }], registration, false)))[0]
+  await replace(q, 3)
+  t.equal(decodeText((await claim())![0]!.record!.data), '3')
+  t.equal(await claim(), null)
 })
 
 void t.test('however an attempt ends, the last replacement takes over in the same transaction', async t => {

@@ -1,6 +1,6 @@
 // `undo --writes` with jobs that were added, moved, replaced or removed.
 import { t } from 'tap'
-import { createQueue } from '../../lib/queue/queue.ts'
+import { type ActiveJob, createQueue } from '../../lib/queue/queue.ts'
 import { startUndoTest } from './simulated-undo.ts'
 
 async function start() {
@@ -181,6 +181,46 @@ t.test('the replacement of a running job is taken back before and after it has t
       t.same(await drain(), kind === 'added' ? ['first'] : ['first', 'good'], `${kind}, ended: ${hasEnded}`)
     }
   }
+})
+
+t.test('a job whose retry a replacement has prevented is a difference, until it is added again', async t => {
+  const { sim, undo, queue, mistake, reasons, get, drain } = await start()
+  const fails = () => Promise.reject(new Error('no'))
+  const ends: Record<string, (job: ActiveJob<string>) => unknown> = {
+    completes: job => job.complete(() => {}),
+    fails,
+    dies: fails,
+    postpones: job => job.postpone('1h'),
+    'is handed back': () => new Promise(() => {}),
+    'is followed by a run': fails
+  }
+  for (const [id, end] of Object.entries(ends)) {
+    await sim.end(queue.add('good', { id }))
+    let proceed: (value?: unknown) => void
+    const handle = (job: ActiveJob<string>) => new Promise(resolve => (proceed = resolve)).then(() => end(job))
+    const worker = queue.work(handle, { attempts: id === 'dies' ? 1 : 2, onError() {} })
+    await sim.rest(300)
+    const replace = () => queue.add('bad', { id, replace: true })
+    const terms = await mistake(replace, replace)
+    proceed!()
+    await sim.end(worker.stop({ timeout: 300 }))
+    if (id === 'is followed by a run') await drain()
+    const { unfinished } = await undo.run({ ...terms, after: terms.until - 1, isPreview: true })
+    t.same(unfinished, [], 'the first replacement would have had the same effect')
+    const expected = [id === 'completes' ? 'ran' : 'displaced']
+    t.same([await reasons(terms), await reasons(terms), await get(id)], [expected, expected, null], id)
+    if (id === 'is followed by a run') continue
+    await sim.end(queue.add('good', { id, delay: '1h' }))
+    t.same(await reasons(terms), ['ran'])
+  }
+})
+
+t.test('a job that was replaced in its place returns to it', async t => {
+  const { sim, undo, queue, mistake, drain } = await start()
+  const group = { name: 'g', concurrency: 1 }
+  for (const id of ['a', 'b', 'c']) await sim.end(queue.add(id, { id, group }))
+  await undo.run(await mistake(() => queue.add('bad', { id: 'b', group, replace: true })))
+  t.same(await drain(), ['a', 'b', 'c'])
 })
 
 t.test('a schedule returns, and goes only with the record for which it was declared', async t => {

@@ -1,18 +1,12 @@
-// Reads from the changed keys of one transaction what it has done to jobs, and computes the writes that reverse it.
-//
-// The keys tell the steps apart: a removal deletes a position, the end of a run deletes a claim, and the removal of a
-// running job also leaves a notice for its worker. All keys here have one character for each byte.
+// Describes the jobs that an undo changes, and computes its writes. All keys here have one character for each byte.
 import { decodeText } from '../../client/encoding.ts'
 import { keyBytes } from '../../protocol/kv/key-text.ts'
 import { type KeyWrite, leaving, type Move } from '../format/job-moves.ts'
-import { decodeJob, decodeTerms, encodeTerms, type Terms } from '../format/job-record.ts'
+import { decodeJob, encodeTerms } from '../format/job-record.ts'
+import { isDeadJob, type JobLocation, type StoredJob } from '../format/job-transitions.ts'
 import {
-  deadKey,
   groupOfLine,
   heldKey,
-  idOfPosition,
-  isClaimKey,
-  isReplacementKey,
   jobKey,
   limitsKey,
   parseWaiting,
@@ -20,80 +14,6 @@ import {
   replacementKey,
   splitQueueKey
 } from '../format/queue-keys.ts'
-import { isPositionKey, isRecordKey } from './job-history.ts'
-
-interface ChangedKey {
-  readonly key: string
-  readonly value: Uint8Array | null
-  readonly previous: { readonly value: Uint8Array } | null
-}
-
-/** The changes of one transaction to the keys of one id. Their keys are without the prefix of the queue. */
-export interface JobChanges {
-  record?: ChangedKey
-  replacement?: ChangedKey
-  claim?: ChangedKey
-  cancellation?: ChangedKey
-  readonly positions: ChangedKey[]
-}
-
-/** Where a job that is not running is stored. The replacement of a running job has no position. */
-export interface JobLocation {
-  readonly position: { readonly key: string; readonly terms: Terms } | null
-}
-
-export interface StoredJob extends JobLocation {
-  readonly record: Uint8Array
-}
-
-const cancelKeyPattern = /^cancel\/[^/]*\/\d+\//
-
-/** Groups changes by the key of their job's record, and leaves out those that belong to no job. */
-export function changesByJob(changes: readonly ChangedKey[]): Map<string, JobChanges> {
-  const jobs = new Map<string, JobChanges>()
-  for (const each of changes) {
-    const parts = splitQueueKey(each.key)
-    if (parts === null) continue
-    const { prefix, rest } = parts
-    const change = { ...each, key: rest }
-    const job = (id: string): JobChanges => {
-      const key = prefix + jobKey(id)
-      if (!jobs.has(key)) jobs.set(key, { positions: [] })
-      return jobs.get(key)!
-    }
-    if (isRecordKey(rest)) job(rest.slice(jobKey('').length)).record = change
-    else if (isReplacementKey(rest)) job(rest.slice(replacementKey('').length)).replacement = change
-    else if (isClaimKey(rest)) job(idOfPosition(rest)).claim = change
-    else if (isPositionKey(rest)) job(idOfPosition(rest)).positions.push(change)
-    else if (cancelKeyPattern.test(rest) && change.value !== null)
-      job(rest.replace(cancelKeyPattern, '')).cancellation = change
-  }
-  return jobs
-}
-
-/** The job that the transaction has found waiting, delayed or dead; null if it has changed no such job. */
-export function jobBefore(changes: JobChanges): StoredJob | null {
-  return storedJobOf(changes, ({ previous }) => previous?.value ?? null)
-}
-
-/** The job that the transaction has left waiting, delayed or dead; null if it has written no such job. */
-export function jobAfter(changes: JobChanges): StoredJob | null {
-  return storedJobOf(changes, ({ value }) => value)
-}
-
-function storedJobOf(changes: JobChanges, read: (change: ChangedKey) => Uint8Array | null): StoredJob | null {
-  const replacement = changes.replacement && read(changes.replacement)
-  if (replacement != null) return { record: Buffer.from(replacement), position: null }
-  const record = changes.record && read(changes.record)
-  const position = changes.positions.find(change => read(change) !== null)
-  if (!record?.length || position === undefined) return null
-  // The bytes are copied, because a view would keep a whole message in memory.
-  return { record: Buffer.from(record), position: { key: position.key, terms: decodeTerms(read(position)!) } }
-}
-
-export function isDeadJob(job: JobLocation | null): boolean {
-  return job?.position?.key.startsWith(deadKey('')) === true
-}
 
 export function isStoredSchedule(job: StoredJob | null): boolean {
   return job !== null && Boolean(decodeJob(job.record)?.everyMs)

@@ -6,12 +6,12 @@ import type { ReplayedChange } from '../../client/watch/key-changes.ts'
 import {
   idOfPosition,
   isClaimKey,
+  isPositionKey,
+  isRecordKey,
   isReplacementKey,
-  isTicketSection,
   jobKey,
   parseClaimKey,
   replacementKey,
-  sectionOf,
   splitQueueKey
 } from '../format/queue-keys.ts'
 import { registrationsPrefix } from '../worker/registration.ts'
@@ -99,17 +99,6 @@ export class JobHistory {
     }
     return trace
   }
-}
-
-/** @param rest - What follows the prefix of the queue. */
-export function isRecordKey(rest: string): boolean {
-  return rest.startsWith(jobKey(''))
-}
-
-export function isPositionKey(rest: string): boolean {
-  const section = sectionOf(rest)
-  const isTicket = isTicketSection(section) || section === 'timedTicket'
-  return section === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket
 }
 
 function workerOf(registration: string): string {

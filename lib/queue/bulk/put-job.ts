@@ -11,6 +11,7 @@ import {
   deadKey,
   frontPriority,
   idOfPosition,
+  isRecordKey,
   isReplacementKey,
   type JobQueueKey,
   jobKey,
@@ -25,7 +26,6 @@ import {
 } from '../format/queue-keys.ts'
 import { decodeReplacement } from '../format/replacements.ts'
 import { when } from '../format/steps.ts'
-import { isRecordKey } from './job-history.ts'
 
 interface StoredEntry {
   readonly key: Uint8Array

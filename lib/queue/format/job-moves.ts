@@ -3,15 +3,25 @@ import { encodeText } from '../../client/encoding.ts'
 import { type Comparison, cmp } from '../../client/txn/comparisons.ts'
 import { op } from '../../client/txn/operations.ts'
 import { type Wake, wakeStep } from './group-tickets.ts'
-import { emptyValue, encodeJob, encodeTerms, type JobHeader, type JobRecord, type Terms } from './job-record.ts'
+import {
+  emptyValue,
+  encodeJob,
+  encodeTerms,
+  isMalformed,
+  type JobHeader,
+  type JobRecord,
+  type Terms
+} from './job-record.ts'
 import {
   deadKey,
   dueTimeOf,
   frontPriority,
   groupOfLine,
   heldKey,
+  isDue,
   jobKey,
   linePrefix,
+  orderOf,
   parseWaiting,
   rankOf,
   replacementKey,
@@ -80,6 +90,19 @@ export function addingMove(id: string, job: JobRecord, stamp: Stamp, time: numbe
   const { writes, wake } = waitingMove(id, job, stamp, time)
   const move: Move = { writes, wake: wake && { ...wake, reason: 'added' } }
   return isNewId ? move : withWrites(move, [{ key: resultKey(id), value: null }])
+}
+
+/**
+ * Adds a job in place of one that is not active. If both are due and in the same group, it keeps the place of the
+ * earlier one. Otherwise a job that is replaced often would never get to the front of a backlog.
+ */
+export function replacingMove(id: string, earlier: JobRecord, job: JobRecord, stamp: Stamp, time: number | null): Move {
+  const place = parseWaiting(earlier.position)
+  const wasDue = !isMalformed(earlier) && earlier.position !== deadKey(id) && isDue(place, stamp.time)
+  if (!wasDue || (time ?? 0) > stamp.time || job.group !== earlier.group) return addingMove(id, job, stamp, time, false)
+  const rank = { time: place.time, order: orderOf(earlier.position) }
+  const holdsGroup = earlier.isHolder === true || place.priority === frontPriority
+  return readyMove(id, { ...job, time: earlier.time }, { stamp: rank, holdsGroup, wasDelayed: true })
 }
 
 /** Deletes the position of a job that is not active. It also wakes the group, which may have waited for this job. */

@@ -81,6 +81,8 @@ export interface JobHeader extends GroupLimits {
   readonly nonce?: string | undefined
   /** The `nonce` of the active job for which a replacement was stored. `undo` and `import` let it replace no other. */
   readonly follows?: string | undefined
+  /** The job has taken over from one that was completed. Version 0.5.0 does not write this. */
+  readonly followsCompletion?: true | undefined
   /** Makes the job a schedule. `schedule-times.ts` explains this field and the following ones. */
   readonly everyMs?: number | undefined
   readonly cron?: string | undefined
@@ -112,7 +114,7 @@ export interface Terms extends GroupLimits {
   readonly priority?: number | undefined
   /** The group of a scheduled or dead job. Version 0.3.0 writes neither it nor the priority. */
   readonly group?: string | undefined
-  /** The job was delayed, so an ordered group sorts it by its due time, and not by the revision that wrote it. */
+  /** The job was delayed or has kept an earlier place, so an ordered group sorts it by its time, not its revision. */
   readonly wasDelayed?: boolean | undefined
   /** The job is a schedule, or a dead run of one that is retried. */
   readonly isRun?: boolean | undefined

@@ -203,6 +203,17 @@ export function idOfPosition(key: string): string {
   return isClaimKey(key) ? parseClaimKey(key).id : parseWaiting(key).id
 }
 
+/** @param rest - What follows the prefix of the queue. */
+export function isRecordKey(rest: string): boolean {
+  return rest.startsWith(jobKey(''))
+}
+
+export function isPositionKey(rest: string): boolean {
+  const section = sectionOf(rest)
+  const isTicket = isTicketSection(section) || section === 'timedTicket'
+  return section === undefined ? isClaimKey(rest) || /^(?:line|dead)\//.test(rest) : !isTicket
+}
+
 export function isReplacementKey(key: string): boolean {
   return key.startsWith(replacementPrefix)
 }

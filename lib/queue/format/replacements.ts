@@ -14,8 +14,8 @@ import { decodeJob, isMalformed, type JobRecord, malformedJob } from './job-reco
 import { jobKey, parseWaiting, replacementKey, type Stamp } from './queue-keys.ts'
 
 /**
- * Stores the record that the job would have if it were added now. It is thus as large as it will be after the takeover,
- * which a full quota therefore cannot refuse.
+ * Stores the record that the job would have if it were added now. The takeover thus frees room, so a full quota cannot
+ * refuse it.
  * @param time - When the job is due; null for immediately.
  */
 export function replacementWrite(id: string, job: JobRecord, stamp: Stamp, time: number | null): KeyWrite {
@@ -27,9 +27,12 @@ export function decodeReplacement(bytes: Uint8Array): JobRecord {
   return decodeJob(bytes) ?? malformedJob(bytes)
 }
 
-/** Makes a replacement the job with its id. The caller deletes the position of the earlier job. */
-export function takeoverMove(id: string, replacement: Uint8Array, stamp: Stamp): Move {
-  const job = decodeReplacement(replacement)
+/**
+ * Makes a replacement the job with its id. The caller deletes the position of the earlier job.
+ * @param isCompletion - The transaction completes that job. No other key shows this (see `job-transitions.ts`).
+ */
+export function takeoverMove(id: string, replacement: Uint8Array, stamp: Stamp, isCompletion = false): Move {
+  const job = { ...decodeReplacement(replacement), followsCompletion: isCompletion || undefined }
   const time = parseWaiting(job.position).isImmediate ? null : job.time
   const move = isMalformed(job) ? dyingMove(id, job, stamp, 0) : addingMove(id, job, stamp, time, false)
   return withWrites(move, [{ key: replacementKey(id), value: null }])

@@ -57,6 +57,7 @@ import { NodeClock } from './node-clock.ts'
 export interface Candidate extends Waiting {
   readonly key: string
   readonly modRevision: number
+  readonly value: Uint8Array
   readonly terms: Terms
 }
 
@@ -381,7 +382,7 @@ export function wakeAfter({ group, record }: Pick<Claim, 'group' | 'record'>): W
 }
 
 export function candidateOf({ key, modRevision, value }: Entry<Uint8Array>): Candidate {
-  return { key, modRevision, terms: decodeTerms(value), ...parseWaiting(key) }
+  return { key, modRevision, value, terms: decodeTerms(value), ...parseWaiting(key) }
 }
 
 /** Whether `setAside` has marked this key of a claim. */
@@ -393,9 +394,13 @@ export function hasJob(claim: Claim): claim is JobClaim {
   return claim.record !== null
 }
 
+/**
+ * Requires the value of each position, which with its key is all that the worker has decided on. The revision changes
+ * whenever the job is replaced in its place, so frequent replacements of the first job would make every claim fail.
+ */
 function claimStep({ jobs, group, conditions = [], operations = [] }: Selection, worker: string, reads: boolean): Step {
   return when(
-    [...jobs.map(({ key, modRevision }) => cmp(key).modRevision.eq(modRevision)), ...conditions],
+    [...jobs.map(({ key, value }) => cmp(key).value.eq(value)), ...conditions],
     [
       ...(reads ? jobs.map(({ id }) => op.get(jobKey(id))) : []),
       ...jobs.flatMap(({ id, key }) => [op.delete(key), op.put(claimKey(worker, id, group), emptyValue)]),

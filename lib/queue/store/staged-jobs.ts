@@ -16,6 +16,7 @@ import {
   type Move,
   nextRunMove,
   promotingMove,
+  replacingMove,
   waitingMove,
   withoutFailures,
   withWrites
@@ -67,6 +68,8 @@ export type Declaration = 'added' | 'updated' | 'unchanged' | 'taken'
 interface EndOptions extends CallOptions {
   /** Saves a round trip unless the job has a replacement. If it has one, `body` first runs as if it had none. */
   readonly isOptimistic?: boolean
+  /** The attempt has succeeded. */
+  readonly isCompletion?: boolean
 }
 
 /** The lifetime of the key that notifies a worker of the removal of its job. A live worker sees it much sooner. */
@@ -109,11 +112,11 @@ export class StagedJobs {
     claim: JobClaim,
     moveOf: (job: JobRecord) => Move,
     body: (staged: StagedJobs, isReplaced: boolean) => Promise<T>,
-    { isOptimistic = false, ...options }: EndOptions
+    { isOptimistic = false, isCompletion = false, ...options }: EndOptions
   ): Promise<T> {
     let runs = 0
     const run = async (staged: StagedJobs): Promise<T> =>
-      await body(staged, await staged.#stageEnd(claim, moveOf, isOptimistic && runs++ === 0))
+      await body(staged, await staged.#stageEnd(claim, moveOf, isCompletion, isOptimistic && runs++ === 0))
     const fencing = { key: jobs.namespace.toStoredKey(claim.key), fencingToken: claim.token }
     return StagedJobs.transact(jobs, run, { ...options, fencing })
   }
@@ -133,7 +136,7 @@ export class StagedJobs {
     if (record !== null && !(await this.#vacate(id, record, false)))
       return this.apply({ writes: [replacementWrite(id, { ...job, follows: record.nonce }, stamp, time)] })
     this.#delete(replacement)
-    this.apply(addingMove(id, job, stamp, time, false))
+    this.apply(record === null ? addingMove(id, job, stamp, time, false) : replacingMove(id, record, job, stamp, time))
   }
 
   /** Lets the replacement with this id take over, unless the earlier job is active. */
@@ -324,7 +327,12 @@ export class StagedJobs {
   }
 
   /** Returns whether a replacement takes over. */
-  async #stageEnd(claim: JobClaim, moveOf: (job: JobRecord) => Move, assumesNoReplacement: boolean): Promise<boolean> {
+  async #stageEnd(
+    claim: JobClaim,
+    moveOf: (job: JobRecord) => Move,
+    isCompletion: boolean,
+    assumesNoReplacement: boolean
+  ): Promise<boolean> {
     const { id, key, record } = claim
     let [job, replacement]: [JobRecord, Entry<Uint8Array> | null] = [record, null]
     if (record.everyMs) {
@@ -335,7 +343,7 @@ export class StagedJobs {
     } else if (assumesNoReplacement) this.#attempt.assumeAbsent(this.#jobs.namespace, replacementKey(id))
     else replacement = await this.#tx.get(replacementKey(id))
     if (replacement === null) this.changes.apply(moveOf(job), 'retained')
-    else this.apply(takeoverMove(id, replacement.value, this.#jobs.stamp()))
+    else this.apply(takeoverMove(id, replacement.value, this.#jobs.stamp(), isCompletion))
     this.apply({ writes: [{ key, value: null }], wake: wakeAfter(claim) })
     return replacement !== null
   }
@@ -354,12 +362,18 @@ export async function releaseClaim(
 /** Completes a job as `releaseClaim` would, but usually in one transaction with other jobs. */
 export async function completeClaim(jobs: JobTable, claim: JobClaim, result: readonly KeyWrite[]): Promise<boolean> {
   if (!claim.record.everyMs && (await jobs.complete(claim, result))) return true
-  return await readAndEndClaim(jobs, claim, job => withWrites(completingMove(claim.id, job, jobs.stamp()), result))
+  const moveOf = (job: JobRecord): Move => withWrites(completingMove(claim.id, job, jobs.stamp()), result)
+  return await readAndEndClaim(jobs, claim, moveOf, { isCompletion: true })
 }
 
-async function readAndEndClaim(jobs: JobTable, claim: JobClaim, moveOf: (job: JobRecord) => Move): Promise<boolean> {
+async function readAndEndClaim(
+  jobs: JobTable,
+  claim: JobClaim,
+  moveOf: (job: JobRecord) => Move,
+  options: EndOptions = {}
+): Promise<boolean> {
   try {
-    return await StagedJobs.endClaimWith(jobs, claim, moveOf, () => Promise.resolve(true), {})
+    return await StagedJobs.endClaimWith(jobs, claim, moveOf, () => Promise.resolve(true), options)
   } catch (error) {
     if (hasCode(error, 'FENCED')) return false
     throw error

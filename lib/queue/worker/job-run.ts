@@ -233,7 +233,11 @@ export class JobRun {
         const isApplied = uncertain !== null && (await this.#hasEndedClaim())
         const result = isApplied
           ? uncertain!.result
-          : await StagedJobs.endClaimWith(jobs, claim, moveOf, run, { ...options, isOptimistic: true })
+          : await StagedJobs.endClaimWith(jobs, claim, moveOf, run, {
+              ...options,
+              isOptimistic: true,
+              isCompletion: true
+            })
         this.#isSettled = true
         this.#waitsForCluster = false
         return result

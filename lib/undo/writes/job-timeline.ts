@@ -3,11 +3,17 @@
 // An addition, a removal, a replacement and a claim are its writes. No undo takes a claim back, so a claim keeps all
 // earlier writes in effect. Two steps of workers are no writes, because they leave the waiting job what it was:
 // - the end of a run, since a replacement may be waiting meanwhile;
-// - a promotion, which makes a delayed job due, or a replacement the job itself.
+// - a promotion, which makes a delayed job due, and likewise the takeover of a replacement.
 import { createHash } from 'node:crypto'
-import { type JobChanges, type JobLocation, jobAfter, jobBefore, type StoredJob } from '../../queue/bulk/job-changes.ts'
-import { decodeJob } from '../../queue/format/job-record.ts'
-import { parseWaiting, sectionOf } from '../../queue/format/queue-keys.ts'
+import {
+  type JobChanges,
+  type JobLocation,
+  jobAfter,
+  jobBefore,
+  jobIdentityOf,
+  type StoredJob,
+  transitionOf
+} from '../../queue/format/job-transitions.ts'
 import { KeyTimeline } from './key-timeline.ts'
 
 /** Follows one id of one queue. */
@@ -19,28 +25,37 @@ export class JobTimeline extends KeyTimeline {
   completedAt = 0
   /** The revisions that have removed the job. */
   readonly removals = new Set<number>()
+  /** The revisions whose replacement has taken over from a job that was not completed. */
+  readonly displacing = new Set<number>()
   /** Recognizes the job at its promotion. The history is read without earlier values after the selected span. */
   #fingerprint: string | null = null
 
   /** Takes the changes of the next transaction, and returns true if they are a write of this timeline. */
   advance(revision: number, changes: JobChanges): boolean {
-    const { record, replacement, claim, cancellation } = changes
     this.changedAt = revision
     // While a replacement waits, the other keys belong to the job that it is going to replace.
-    if (this.location?.position === null && replacement === undefined) return false
+    if (this.location?.position === null && changes.replacement === undefined) return false
     const job = jobAfter(changes)
-    if (job !== null && this.#isPromotion(changes, job)) {
-      if (this.location !== null) this.#moveTo(job)
-      return false
+    const transition = transitionOf(changes, identity => digestOf(identity) === this.#fingerprintBefore(changes))
+    if (transition === 'claim') this.claimedAt = revision
+    if (transition === 'completion') this.completedAt = revision
+    if (transition === 'removal') this.removals.add(revision)
+    if (transition === 'displacement') this.#noteDisplacement()
+    switch (transition) {
+      case 'completion':
+      case 'release':
+        return false
+      case 'promotion':
+      case 'takeover':
+      case 'displacement':
+        if (this.location !== null) this.#moveTo(job)
+        return false
+      case 'write':
+      case 'removal':
+      case 'claim':
+        this.#moveTo(job)
+        return true
     }
-    if (claim?.value === null && cancellation === undefined && replacement === undefined) {
-      if (job === null) this.completedAt = revision
-      return false
-    }
-    if (claim?.value != null) this.claimedAt = revision
-    if (job === null && (replacement ?? record)?.value === null) this.removals.add(revision)
-    this.#moveTo(job)
-    return true
   }
 
   /** Takes the changes of an undo, which is never a step of a worker, whatever its changes look like. */
@@ -52,23 +67,20 @@ export class JobTimeline extends KeyTimeline {
 
   #moveTo(job: StoredJob | null): void {
     this.location = job && { position: job.position }
-    this.#fingerprint = job && fingerprintOf(job, job.position === null)
+    this.#fingerprint = job && digestOf(jobIdentityOf(job))
   }
 
-  #isPromotion(changes: JobChanges, job: StoredJob): boolean {
-    const wasReplacement = changes.replacement !== undefined
-    if (job.position === null) return false
-    const becomesDue =
-      changes.positions.some(({ key }) => sectionOf(key) === 'scheduled') && parseWaiting(job.position.key).isImmediate
-    if (!wasReplacement && !becomesDue) return false
+  #fingerprintBefore(changes: JobChanges): string | null {
     const before = jobBefore(changes)
-    const earlier = before === null ? this.#fingerprint : fingerprintOf(before, wasReplacement)
-    return earlier === fingerprintOf(job, wasReplacement)
+    return before === null ? this.#fingerprint : digestOf(jobIdentityOf(before))
+  }
+
+  #noteDisplacement(): void {
+    for (let write = this.newest; write !== null && write.revision > this.claimedAt; write = write.replaced)
+      this.displacing.add(write.revision)
   }
 }
 
-/** Covers what a promotion keeps. A replacement may get another time, but it has a unique nonce. */
-function fingerprintOf({ record }: StoredJob, isReplacement: boolean): string {
-  const { data = '', time, nonce } = decodeJob(record) ?? {}
-  return isReplacement ? `${nonce}` : createHash('sha256').update(`${time} ${nonce} `).update(data).digest('base64')
+function digestOf(identity: Uint8Array): string {
+  return createHash('sha256').update(identity).digest('base64')
 }

@@ -1,12 +1,14 @@
 // A transaction that the operator has chosen, with all that is needed to take it back.
+
+import { isStoredSchedule } from '../../queue/bulk/job-changes.ts'
 import {
+  concernsRanJob,
   isDeadJob,
-  isStoredSchedule,
   type JobChanges,
   jobAfter,
   jobBefore,
   type StoredJob
-} from '../../queue/bulk/job-changes.ts'
+} from '../../queue/format/job-transitions.ts'
 import type { JobTimeline } from './job-timeline.ts'
 import type { FollowedWrite } from './key-timeline.ts'
 import type { NamedKey } from './numbers.ts'
@@ -44,17 +46,6 @@ export interface SelectedTransaction {
   readonly ranJobs: readonly string[]
   /** True if an undo has committed it. */
   readonly isUndo: boolean
-}
-
-/** Whether the changes end, remove or replace a job that is running, completed or dead. */
-export function concernsRanJob(changes: JobChanges): boolean {
-  const { record, replacement, claim } = changes
-  const before = jobBefore(changes)
-  const after = jobAfter(changes)
-  // The undo of a retry makes the job dead again, which runs nothing.
-  if (isDeadJob(before)) return after === null
-  const isFirstReplacement = replacement?.previous === null
-  return claim?.value === null || record?.previous?.value.length === 0 || isDeadJob(after) || isFirstReplacement
 }
 
 /** Returns null if the changes concern only a job that has run. */

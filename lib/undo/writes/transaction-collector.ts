@@ -5,20 +5,15 @@
 // From the first selected increment on, it also follows the puts to other keys, as `counter-rule.ts` requires.
 import { reservedRangeOf } from '../../client/reserved-keys.ts'
 import type { LeaseId } from '../../protocol/kv/fields.ts'
-import { changesByJob, isQueueSetting, type JobChanges, jobAfter } from '../../queue/bulk/job-changes.ts'
+import { isQueueSetting } from '../../queue/bulk/job-changes.ts'
+import { changesByJob, concernsRanJob, type JobChanges, jobAfter } from '../../queue/format/job-transitions.ts'
 import { CounterRule } from './counter-rule.ts'
 import { JobTimeline } from './job-timeline.ts'
 import { type FollowedWrite, KeyTimeline } from './key-timeline.ts'
 import { advancesInteger, differenceOf, type NamedKey, totalIn, treatmentOf } from './numbers.ts'
 import type { PastChange, PastTransaction, UndoSelection } from './past-transaction.ts'
 import { oldestTargetOf, receiptKeys, receiptOf, type UndoReceipt } from './receipt.ts'
-import {
-  concernsRanJob,
-  type SelectedJob,
-  type SelectedTransaction,
-  type SelectedWrite,
-  selectJob
-} from './selected-transaction.ts'
+import { type SelectedJob, type SelectedTransaction, type SelectedWrite, selectJob } from './selected-transaction.ts'
 import { TotalTimeline } from './total-timeline.ts'
 
 export interface CollectorTerms {

@@ -1,8 +1,9 @@
 // Counts how much of an undo fits into one transaction.
 import { commandBytesMax } from '../../client/write/write-batch.ts'
 import { keyBytesMax } from '../../protocol/kv/fields.ts'
-import { type JobLocation, partsOfJobKey } from '../../queue/bulk/job-changes.ts'
+import { partsOfJobKey } from '../../queue/bulk/job-changes.ts'
 import { wakeKeys } from '../../queue/format/group-tickets.ts'
+import type { JobLocation } from '../../queue/format/job-transitions.ts'
 import { groupOfLine } from '../../queue/format/queue-keys.ts'
 import type { SelectedJob, SelectedWrite } from './selected-transaction.ts'
 

@@ -1,5 +1,5 @@
 // Sums up what a run of `undo --writes` has done, or what it would do.
-import type { StoredJob } from '../../queue/bulk/job-changes.ts'
+import type { StoredJob } from '../../queue/format/job-transitions.ts'
 import type { SelectedTransaction } from './selected-transaction.ts'
 import type { ValueAfterUndo } from './undo-batch.ts'
 import {

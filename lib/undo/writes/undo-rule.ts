@@ -57,8 +57,9 @@ export interface UntouchedJob {
    * - `changed`: a later write has added or changed a job with its id.
    * - `schedule`: it is a schedule that has run since, or that was declared without any other write.
    * - `incomplete`: the transaction has changed only some of its keys.
+   * - `displaced`: its attempt has ended without a completion, and the replacement has prevented its retry.
    */
-  readonly reason: 'ran' | 'removed' | 'changed' | 'schedule' | 'incomplete'
+  readonly reason: 'ran' | 'removed' | 'changed' | 'schedule' | 'incomplete' | 'displaced'
 }
 
 export interface TakenBack extends UndoneWrites {
@@ -124,7 +125,19 @@ function sortJobs(transaction: SelectedTransaction, batch: UndoBatch): Pick<Take
     if (reason === null) jobs.push(job)
     else untouchedJobs.push({ key: job.timeline.key, reason })
   }
+  for (const job of transaction.jobs)
+    if (hasDisplacedJob(job, batch)) untouchedJobs.push({ key: job.timeline.key, reason: 'displaced' })
   return { jobs, untouchedJobs }
+}
+
+/**
+ * Such a job cannot return, because only its worker knew whether and when to retry it. It remains a difference if the
+ * replacement has run. If that is taken back, it remains one until the application adds a job with its id.
+ */
+function hasDisplacedJob({ timeline, write, before }: SelectedJob, batch: UndoBatch): boolean {
+  if (before !== null || !timeline.displacing.has(write.revision)) return false
+  const newest = batch.newestOf(timeline)?.revision ?? 0
+  return newest <= write.revision || (write.isInEffect && timeline.claimedAt > write.revision)
 }
 
 function whyJobStays(

@@ -2,7 +2,7 @@
 import { encodeText } from '../../../lib/client/encoding.ts'
 import type { Entry } from '../../../lib/client/results.ts'
 import { ticketKey } from '../../../lib/queue/format/group-tickets.ts'
-import type { Terms } from '../../../lib/queue/format/job-record.ts'
+import { encodeTerms, type Terms } from '../../../lib/queue/format/job-record.ts'
 import { dueTimeOf, linePrefix, parseWaiting, rankOf, sectionOf } from '../../../lib/queue/format/queue-keys.ts'
 import type { Candidate } from '../../../lib/queue/store/job-table.ts'
 import type { GroupState } from '../../../lib/queue/worker/group-state.ts'
@@ -16,7 +16,7 @@ export const several = <Item>(length: number, make: (id: string, at: number) => 
 export const idsOf = (entries: readonly Candidate[]): string[] => entries.map(({ id }) => id)
 
 function entryOf(key: string, terms: Terms): FrontEntry {
-  return { key, modRevision: 1, terms, section: sectionOf(key)!, ...parseWaiting(key) }
+  return { key, modRevision: 1, value: encodeTerms(terms), terms, section: sectionOf(key)!, ...parseWaiting(key) }
 }
 
 export const ready = (id: string, priority = 0, terms: Terms = {}, time = 1): FrontEntry =>

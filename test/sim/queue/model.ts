@@ -14,6 +14,8 @@ export interface ModelJob extends JobSpec {
   readonly state: 'scheduled' | 'waiting' | 'active' | 'dead'
   readonly failures: number
   readonly losses: number
+  /** The revision that has added it. */
+  readonly addedAt: number
   /** The revision of its last step. */
   readonly since: number
   /** The revision at which it last began to wait. A promotion does not change it. */
@@ -72,6 +74,7 @@ export class QueueModel {
       ...spec,
       ...untried,
       state,
+      addedAt: this.revision,
       since: this.revision,
       waitsSince: this.revision,
       dueAt: 0,
@@ -207,6 +210,13 @@ export class QueueModel {
     this.jobs.delete(id)
     this.replacements.delete(id)
     this.add(id, spec, state)
+  }
+
+  /** The job has just replaced `earlier`. With another priority, it is new to the jobs beside it. */
+  keepPlace(id: string, earlier: ModelJob): void {
+    const job = this.jobs.get(id)!
+    const { since, waitsSince } = earlier.state === 'waiting' && earlier.priority === job.priority ? earlier : job
+    this.jobs.set(id, { ...job, since, waitsSince, wasDelayed: true, hasStarted: earlier.hasStarted })
   }
 
   retry(id: string): void {

@@ -8,6 +8,7 @@ import {
   isClaimKey,
   isReplacementKey,
   parseClaimKey,
+  parseWaiting,
   pausedKey
 } from '../../../lib/queue/format/queue-keys.ts'
 import { registrationsPrefix } from '../../../lib/queue/worker/registration.ts'
@@ -179,6 +180,11 @@ export class Replay {
     model.require(isTakeover || earlier?.state !== 'active', id, 'is replaced while it is active')
     model.require(!notes.has(`died/${id}`), id, 'dies although it is replaced')
     model.replace(id, work, this.#stateOf(id)!)
+    const isReady = ({ position }: JobRecord): boolean => parseWaiting(position).isImmediate
+    if (!isTakeover && before && earlier!.state !== 'dead' && before.group === after.group && isReady(after)) {
+      model.require(after.time === before.time || !isReady(before), id, 'loses its place when it is replaced')
+      if (after.time === before.time) model.keepPlace(id, earlier!)
+    }
     return `${isTakeover ? 'take over from' : 'replace'} ${earlier?.state ?? 'nothing'}`
   }
 

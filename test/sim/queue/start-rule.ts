@@ -64,9 +64,10 @@ export function judgeStart(
     )
   }
   const [window, longWindow] = [statesSince(readAt), statesSince(readAt - leftGroupMs - clockSpreadMs)]
-  const rivals = [...jobs].filter(([name, { dueAt, group }]) => {
+  const rivals = [...jobs].filter(([name, rival]) => {
+    const { dueAt, group } = rival
     if ((group !== job.group && isContested(group)) || dueAt > readAt - clockSpreadMs) return false
-    return window.every(state => canStart(state, name, dueAt)) && !longWindow.some(state => hasExceptions(state, group))
+    return window.every(state => canStart(state, name, rival)) && !longWindow.some(state => hasExceptions(state, group))
   })
   const precedes = ({ priority, group, dueAt }: ModelJob): boolean =>
     priority > job.priority ||
@@ -82,9 +83,10 @@ export function longestSpanMs(claims: readonly ClaimSpan[], samples: readonly Cl
   return (samples.find(({ revision }) => revision >= claims.at(-1)!.revision)?.time ?? Infinity) - from
 }
 
-function canStart({ jobs, groups }: QueueState, id: string, dueAt: number): boolean {
+function canStart({ jobs, groups }: QueueState, id: string, { addedAt, dueAt }: ModelJob): boolean {
   const job = jobs.get(id)
-  if (job?.dueAt !== dueAt || job.state === 'active' || job.state === 'dead' || job.hasStarted) return false
+  if (job?.addedAt !== addedAt) return false
+  if (job.dueAt !== dueAt || job.state === 'active' || job.state === 'dead' || job.hasStarted) return false
   if (job.group === undefined) return true
   const { isPaused, concurrency = job.concurrency ?? Infinity } = groups.get(job.group) ?? {}
   const active = [...jobs.values()].filter(other => other.group === job.group && other.state === 'active')
