@@ -194,7 +194,7 @@ export const replication: readonly Mutant[] = [
   {
     name: 'commits-entries-without-comparing-them',
     invariant: 'IS9',
-    also: ['IS6'],
+    also: ['IS6', 'IA1'],
     patches: [
       {
         file: 'lib/raft/follower.ts',
