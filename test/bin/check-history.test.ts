@@ -101,7 +101,7 @@ t.test('a transaction that is not atomic', async t => {
   ])
   t.equal(json.code, 1)
   t.match(JSON.parse(json.out), {
-    counterexample: { keys: ['a', '\u001b'], stuck: { f: 'txn', value: seen.value }, states: [{}] }
+    counterexample: { keys: ['a', '\u001b'], stuck: { f: 'txn', value: seen.value }, states: [Object] }
   })
   t.match(json.err, /txn .* of process 2 in lines 2 to 3 cannot be ordered among 1 other on its keys\n$/)
   t.notOk(`${table.out}${table.err}${json.err}`.includes('\u001b'), 'keys cannot move the cursor')

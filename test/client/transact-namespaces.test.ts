@@ -55,7 +55,7 @@ void t.test('transact, txn and update write only while their lock is held', asyn
   ]
   let result: unknown
   for (const call of calls) result = await sim.end(call())
-  t.match(result, { succeeded: false, responses: [{}, { value: 'else', version: 4 }] })
+  t.match(result, { succeeded: false, responses: [Object, { value: 'else', version: 4 }] })
   await sim.end(fencing.release())
   for (const call of calls) {
     t.match(await sim.rejection(call()), { code: 'FENCED', fate: 'not-applied', message: /the lock 'l' is no longer/ })

@@ -262,7 +262,7 @@ t.test('JSON clients have the same calls: numbers as text, bytes as base64, defa
   }
   const [status, made] = await ask('/v3/kv/txn', create)
   t.equal(status, 200)
-  t.match(made, { succeeded: true, responses: [{ response_put: {} }] })
+  t.match(made, { succeeded: true, responses: [{ response_put: Object }] })
   const [, found] = await ask('/v3/kv/range', { key, range_end: 'ajA=', sort_order: 'DESCEND' })
   t.match(found, { kvs: [{ key, value, version: '1' }], count: '1', header: { revision: /^\d+$/ } })
   t.notOk('more' in found)
@@ -348,7 +348,7 @@ t.test('WebSockets carry the calls with JSON, one message each', async t => {
   // As clients of etcd's gateway may write it.
   const [put, answer] = await open('kv/put?method=POST')
   put.send(JSON.stringify({ key, value: key }))
-  t.match(await answer(), { header: {} })
+  t.match(await answer(), { header: Object })
   await once(put, 'close')
   t.match(await next(), { result: { events: [{ kv: { key } }] } })
   watch.send('{')
@@ -358,7 +358,7 @@ t.test('WebSockets carry the calls with JSON, one message each', async t => {
   range.send('{}')
   t.match(await refusal(), { code: 3, message: 'etcdserver: key is not provided' })
   const page = new WebSocket(`ws://${store.address}/v3/watch`, { headers: { origin: 'http://page.example' } })
-  t.match(await once(page, 'unexpected-response'), [{}, { statusCode: 403 }])
+  t.match(await once(page, 'unexpected-response'), [Object, { statusCode: 403 }])
   page.on('error', () => {}).terminate()
 })
 

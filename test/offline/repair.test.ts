@@ -181,7 +181,7 @@ t.test('a log with a missing block ends there, and the node needs its leader to 
   t.ok(after.log!.lastIndex < before.log!.lastIndex)
   t.ok(after.log!.lastIndex > 0)
   t.notMatch(after.findings.join('\n'), /corrupt|cut off/)
-  t.match((await repairDirectory(directory)).mended, [])
+  t.strictSame((await repairDirectory(directory)).mended, [])
   t.match(after, { sound: false, needsRepair: false }, 'the leader sends the rest')
 })
 

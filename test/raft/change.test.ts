@@ -387,7 +387,7 @@ t.test('a read ends although the only voter that it waits for is removed', async
   t.same(leader.core.status.membership, membershipOf([number]))
   t.match(leader.reads, [{ ticket }])
   const next = cluster.read(leader)
-  t.match(leader.reads, [{}, { ticket: next }])
+  t.match(leader.reads, [Object, { ticket: next }])
 })
 
 t.test('a change leaves no voters that could not elect a leader without the others', async t => {

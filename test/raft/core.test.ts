@@ -101,7 +101,7 @@ t.test(
     five.propose()
     for (const peer of [2, 3]) five.reply(peer, 1)
     t.same(five.receive(2, 1, request), [], 'two of five need another one')
-    t.match(five.reply(3, 1, { round: 1 }), [])
+    t.strictSame(five.reply(3, 1, { round: 1 }), [])
     t.match(five.reply(2, 1, { round: 1 }), answered)
   }
 )
@@ -348,7 +348,7 @@ t.test('a corrupt log is recorded as intact before the entries that it holds are
   node.autoFlush = false
   node.append(2, 1, id(3, 1), [], 4)
   t.same(node.persists, [], 'the leader has committed more')
-  t.match(node.append(3, 2, id(3, 1), [blockAfter(3, 2)], 3), [])
+  t.strictSame(node.append(3, 2, id(3, 1), [blockAfter(3, 2)], 3), [])
   node.flush()
   t.equal(node.core.status.logIntact, true)
   const other = new SingleCore({ log: [1, 1, 2], acknowledged: id(4, 2), logIntact: false })

@@ -56,7 +56,7 @@ t.test('after three election timeouts an unhealthy node campaigns on `timeout-no
   node.step(stalled)
   node.append(2, 1, { index: 1, term: 1 }, [])
   node.now += heldBackMs
-  t.match(node.receive(2, 1, { kind: 'timeout-now' }), [{ message: { kind: 'vote', force: true } }, {}])
+  t.match(node.receive(2, 1, { kind: 'timeout-now' }), [{ message: { kind: 'vote', force: true } }, Object])
 })
 
 /** A leader of three whose disk has not written the last entry. */

@@ -355,7 +355,7 @@ t.test('a node that waits for other nodes names them, and can be stopped and sta
   t.match(waiting.readiness(), { ready: false, reasons: [/^waiting for n2: /] })
   t.match(waiting.status(), { clusterId: '', role: 'follower', leader: null })
   await waiting.stop()
-  t.match(first!.events('open'), [])
+  t.strictSame(first!.events('open'), [])
   const servers = await Promise.all([first!.start(), second!.start()])
   t.ok(await eventually(() => servers.every(server => server.readiness().ready)))
   const [a, b] = servers.map(server => server.status())

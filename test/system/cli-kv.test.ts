@@ -55,7 +55,7 @@ t.test('transactions, range deletes, locks and elections', async t => {
       succeeded: true,
       responses: [
         { previous: null },
-        {},
+        Object,
         { value: 5 },
         { value: 3 },
         { length: 1 },
@@ -115,7 +115,7 @@ t.test('transactions, range deletes, locks and elections', async t => {
       { keyBase64: key, value: 'x' },
       { keyBase64: after, value: 'y' }
     ]
-    t.match(jsonOf(written), { succeeded: true, responses: [{}, { entries }] })
+    t.match(jsonOf(written), { succeeded: true, responses: [Object, { entries }] })
     t.match(await txn({ then: [{ get: { key } }] }), { code: 2, err: /unknown field 'key' in get: use keyBase64/ })
     t.match(jsonOf(await given('del', '/w==', '--prefix')), { deleted: 2 })
   })

@@ -173,7 +173,7 @@ t.test('the target of each request, addresses in use, and changes already in eff
   const moved = targetMembership({ ...joinRequest, ...member(2), address: '127.0.0.1:7777' }, membership, seen)
   t.match(moved, {
     kind: 'target',
-    target: { voters: membership.voters, members: [{}, { address: '127.0.0.1:7777' }] }
+    target: { voters: membership.voters, members: [Object, { address: '127.0.0.1:7777' }] }
   })
   const left = targetMembership(
     { op: 'move', id: 'n9', incarnation: 'a'.repeat(16), address: '127.0.0.1:7009' },

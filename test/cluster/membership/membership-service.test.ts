@@ -172,7 +172,7 @@ t.test('a new node is admitted as a learner, gets the cluster id, and may repeat
   t.equal(harness.play.status.last.index, before, 'nothing is written for what is so already')
   t.match(harness.join(3, { address: addressOf(2) }).error, { message: 'n2:1 is the address of n2' })
   harness.join(2, { address: 'n2:9' })
-  t.match(readMembers(harness.ask({ op: 'members' }).result), [{}, { id: 'n2', address: 'n2:9', role: 'learner' }])
+  t.match(readMembers(harness.ask({ op: 'members' }).result), [Object, { id: 'n2', address: 'n2:9', role: 'learner' }])
 })
 
 t.test('an operator promotes a learner that has caught up, not one that lags; its own wish does not count', async t => {
@@ -252,7 +252,7 @@ t.test('a second node with the id of a member that runs waits until an operator 
   t.match(harness.change(replace(2, 'n9:1')), /n2 waits at n2:1, not at n9:1/)
   t.equal(harness.change(replace(9)), 'CONDITION_FAILED not-applied: no member n9')
   t.same(harness.change(replace(2)), ['n1 voter', 'n3 voter', 'n2 learner'])
-  t.match(readMembers(harness.ask({ op: 'members' }).result), [{}, {}, otherDisk])
+  t.match(readMembers(harness.ask({ op: 'members' }).result), [Object, Object, otherDisk])
   t.match(readJoinResult(harness.join(2, otherDisk).result), { voter: false })
   t.match(readJoinResult(harness.join(2).result), { wasRemoved: true }, 'the old disk has no way back')
 })

@@ -78,7 +78,7 @@ t.test('a thread that fails is replaced at the same address, and loses no write'
   t.equal(changes, 400, 'a watch continues')
   t.equal(store.address, address)
   t.same(leaders.slice(-4), [null, 'n1', null, 'n1'])
-  t.match(errors, [{ event: 'fault', err: StrettoError, text: /^the thread of the node has failed: / }, {}])
+  t.match(errors, [{ event: 'fault', err: StrettoError, text: /^the thread of the node has failed: / }, Object])
 
   const ended = new Promise(resolve => store.on('ended', resolve))
   await threads.at(-1)!.terminate()

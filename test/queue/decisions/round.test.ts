@@ -101,7 +101,7 @@ void t.test(
     const valid = ticket('a', 1, 9)
     t.equal(worker.finds(ticket('b', 1, 5), valid, a), 'read-groups a to depth 2')
     t.equal(worker.findsGroups(groupOf(valid, [inLine('job', 1)])), 'claim job (remove a)')
-    t.match(worker.request, { plans: [{}, { entries: [a] }] })
+    t.match(worker.request, { plans: [Object, { entries: [a] }] })
   }
 )
 

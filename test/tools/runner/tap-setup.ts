@@ -1,6 +1,7 @@
 // `npx tap` loads this before a test file, so that the test runs under the same conditions as with `npm test`.
 import { createRequire } from 'node:module'
 import { isMainThread } from 'node:worker_threads'
+import { guardEmptyPatterns } from './empty-patterns.ts'
 import { leavePromisesAlone } from './promise-hooks.ts'
 import { removeDirectoriesLast } from './teardown-order.ts'
 
@@ -13,6 +14,7 @@ if (isMainThread) {
 
   if (process.argv[1]?.endsWith('.test.ts')) {
     leavePromisesAlone()
+    guardEmptyPatterns()
     removeDirectoriesLast((await import('tap')).t)
   }
 }

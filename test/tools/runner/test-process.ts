@@ -7,6 +7,7 @@ import { runCommandJob } from './command-job.ts'
 import { compilerFlags } from './compiler-flags.ts'
 import { currentFile, enterFile } from './current-file.ts'
 import type { Duration } from './durations.ts'
+import { guardEmptyPatterns } from './empty-patterns.ts'
 import { processorSeconds } from './processor-time.ts'
 import { leavePromisesAlone } from './promise-hooks.ts'
 import { isCommand } from './suites.ts'
@@ -19,6 +20,7 @@ const [program, first] = process.argv.splice(1)
 const root = new URL('../../../', pathToFileURL(program!))
 process.argv.push('tests') // tap names directories after the command
 leavePromisesAlone()
+guardEmptyPatterns()
 const umask = process.umask()
 const { t } = await import('tap')
 t.setTimeout(0) // each file has a limit of its own
