@@ -5,8 +5,16 @@ import { check } from '../../../lib/sim/oracle/violation.ts'
 import { SimulatedCaller } from '../../../lib/sim/workload/workload.ts'
 import { Scenario } from '../../helpers/sim/scenario.ts'
 
-/** The other two nodes commit a put. Its entry reaches the follower only after a read has arrived there. */
 export async function scenario(): Promise<void> {
+  for (const messagesWithRead of [0, 1, Number.POSITIVE_INFINITY]) await readAfterMissedWrite(messagesWithRead)
+}
+
+/**
+ * The other two nodes commit a put. Its entry reaches the follower only after a read has arrived there.
+ * @param messagesWithRead - How many of the delayed messages arrive in the same turn as the read. The query then begins
+ *   while the entry is in the log, but not yet in the state.
+ */
+async function readAfterMissedWrite(messagesWithRead: number): Promise<void> {
   const scene = new Scenario({ seed: 7, nodes: 3, machine: keyValueMachines })
   const { cluster } = scene
   const follower = scene.others(await scene.elect())[0]!
@@ -24,7 +32,11 @@ export async function scenario(): Promise<void> {
 
   const held = scene.hold(({ to }) => to === follower.key)
   await resultOf(writer.put('k', 'new'))
+  // What arrives during the stall is handled in one turn.
+  follower.stall(30)
   const read = reader.get('k')
+  await scene.pass(10)
+  for (const { release } of held.splice(0, messagesWithRead)) release()
   await scene.pass(50)
   scene.letAllPass()
   for (const { release } of held) release()

@@ -68,6 +68,19 @@ export const clients: readonly Mutant[] = [
     by: { scenario: 'idle-follower-misses-a-write' }
   },
   {
+    name: 'counts-unapplied-records-for-an-early-answer',
+    invariant: 'IK1',
+    also: [],
+    patches: [
+      {
+        file: 'lib/server/clients/client-reads.ts',
+        find: 'new EarlyQuery(runQuery, node.applied)',
+        replace: 'new EarlyQuery(runQuery, node.raft.status.last.index)'
+      }
+    ],
+    by: { scenario: 'idle-follower-misses-a-write' }
+  },
+  {
     name: 'confirms-a-read-index-without-a-quorum',
     invariant: 'IK1',
     also: [],

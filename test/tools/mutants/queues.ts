@@ -13,7 +13,37 @@ function againstModel(
   return { name, invariant: 'IF3', also: [], patches, by: { scenario } }
 }
 
+const scheduleChanges = 'schedule-follows-its-changes'
+
 export const queues: readonly Mutant[] = [
+  againstModel(
+    'changed-schedule-keeps-the-run-of-its-old-time-zone',
+    'queue/format/schedule-times.ts',
+    ' && a.timeZone === b.timeZone',
+    '',
+    scheduleChanges
+  ),
+  againstModel(
+    'changed-schedule-keeps-the-run-of-its-old-expression',
+    'queue/format/schedule-times.ts',
+    ' && a.cron === b.cron',
+    '',
+    scheduleChanges
+  ),
+  againstModel(
+    'changed-schedule-keeps-its-old-time-after-an-extra-run',
+    'queue/format/schedule-times.ts',
+    ', regularAt: declared.regularAt',
+    '',
+    scheduleChanges
+  ),
+  againstModel(
+    'changed-schedule-postpones-its-next-run',
+    'queue/store/staged-jobs.ts',
+    'Math.min(next, stored.time)',
+    'next',
+    scheduleChanges
+  ),
   {
     name: 'claims-a-job-without-fencing',
     invariant: 'IF3',

@@ -2,12 +2,32 @@
 import type { Mutant } from './mutant.ts'
 
 /** `file` is relative to `lib/undo/writes/`. */
-function inUndo(name: string, file: string, find: string, replace: string): Mutant {
+function inUndo(
+  name: string,
+  file: string,
+  find: string,
+  replace: string,
+  scenario = 'undo-keeps-records-and-index'
+): Mutant {
   const patches = [{ file: `lib/undo/writes/${file}`, find, replace }]
-  return { name, invariant: 'IF4', also: [], patches, by: { scenario: 'undo-keeps-records-and-index' } }
+  return { name, invariant: 'IF4', also: [], patches, by: { scenario } }
 }
 
 export const undo: readonly Mutant[] = [
+  inUndo(
+    'undo-forgets-puts-that-another-undo-restored',
+    'transaction-collector.ts',
+    'receipt.decidedAt) === true)',
+    'receipt.decidedAt) === null)',
+    'undo-follows-other-undos'
+  ),
+  inUndo(
+    'undo-counts-puts-that-another-undo-removed',
+    'counter-rule.ts',
+    'write.isInEffect && ',
+    '',
+    'undo-follows-other-undos'
+  ),
   inUndo('undo-overlooks-a-conflict', 'undo-rule.ts', 'batch.newestOf(timeline) !== write)', 'false)'),
   inUndo('undo-conflicts-with-its-own-batch', 'undo-batch.ts', 'undone.write.replaced', 'timeline.newest'),
   inUndo('undo-sets-back-a-counter-in-use', 'counter-rule.ts', '.revision >= revision', '.revision < 0'),
