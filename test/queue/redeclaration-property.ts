@@ -4,8 +4,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Random } from '../../lib/base/random.ts'
 import { check } from '../../lib/sim/oracle/violation.ts'
-import { pick } from '../sim/collections/records.ts'
 import { SimQueue } from '../helpers/sim/sim-queues.ts'
+import { pick } from '../sim/collections/records.ts'
 
 const hourMs = 3_600_000
 const hoursAheadOfUtc = { UTC: 0, 'Asia/Dubai': 4, 'Asia/Tokyo': 9 }

@@ -2,6 +2,7 @@
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
 import { EarlyQuery } from '../../lib/server/clients/early-query.ts'
+import { scenario } from '../sim/scenarios/idle-follower-misses-a-write.ts'
 
 for (const hasEnded of [true, false]) {
   t.test(
@@ -21,3 +22,7 @@ for (const hasEnded of [true, false]) {
     }
   )
 }
+
+t.test('a follower returns a write that it receives after the read, or in the same turn', async t => {
+  await t.resolves(scenario())
+})

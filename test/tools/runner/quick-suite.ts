@@ -21,9 +21,10 @@ export const strongFiles: readonly string[] = Object.entries({
   options: 'options',
   protocol: 'client',
   'protocol/kv': 'commands',
-  queue: 'groups job-run outcomes replace schedules start-order',
+  queue: 'groups job-run outcomes redeclarations replace schedules start-order',
   raft: 'cluster leases',
   'raft/scripts': 'snapshot',
+  server: 'early-query',
   'server/auth': 'logins',
   sim: 'schedules',
   state: 'session',
@@ -35,7 +36,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'storage/log': 'corruption level-log',
   'storage/lsm': 'compaction purge',
   'system/guarantees': 'guarantees interfaces',
-  undo: 'jobs numbers undo-writes'
+  undo: 'chains jobs numbers undo-writes'
 }).flatMap(([directory, names]) => names.split(' ').map(name => `test/${directory}/${name}.test.ts`))
 
 /** Whether `npm test` runs this file. A new file counts as cheap until its duration is recorded. */
