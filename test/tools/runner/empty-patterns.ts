@@ -1,6 +1,6 @@
 // Keeps tap's loose assertions from passing whatever the value is.
 //
-// `match`, `has`, `throws`, `rejects` and their variants compare only what the pattern lists, so to tap `{ faults: [] }`
+// `match`, `has`, `throws`, `rejects` and their variants compare only what the pattern lists, so `{ faults: [] }`
 // matches any faults. All of them compare with tcompare's class `Has`, once for each part of the pattern. A rule in
 // that class therefore also holds for patterns that a test computes.
 import { Has } from 'tcompare'
