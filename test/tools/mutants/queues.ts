@@ -111,7 +111,8 @@ export const queues: readonly Mutant[] = [
     'starts-jobs-of-a-paused-group',
     'queue/worker/group-visit.ts',
     'this.#state.settings.isPaused !== true &&',
-    ''
+    '',
+    'paused-group-starts-nothing'
   ),
   againstModel(
     'forgets-the-starts-of-a-group',
