@@ -1,4 +1,5 @@
 // `stretto import`: writes keys from JSON lines, as `stretto export` and `stretto get -o json` print them.
+
 import { open } from 'node:fs/promises'
 import { addAbortSignal, type Readable } from 'node:stream'
 import type { Command } from 'commander'
@@ -7,6 +8,7 @@ import { parseJson } from '../lib/base/json.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import { encodeText } from '../lib/client/encoding.ts'
 import { EntryImport, type ImportedEntry } from '../lib/import/entry-import.ts'
+import { warnOfUnsortableTimes } from '../lib/import/unsortable-times.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from './support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from './support/exit-code.ts'
 import { readJsonLines } from './support/json-lines.ts'
@@ -67,7 +69,9 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
       errorAtLine: (error, line) => new CommandError(exitCodeOf(error), `line ${line}: ${errorLine(error)}`)
     })
     try {
-      await entries.run(readBatches(input, name, fromLine, interrupted), interrupted)
+      const batches = readBatches(input, name, fromLine, interrupted)
+      const warn = (text: string): void => void process.stderr.write(`${text}\n`)
+      await entries.run(warnOfUnsortableTimes(db, batches, warn), interrupted)
     } catch (error) {
       const next = entries.nextLine
       if (next === fromLine) throw error

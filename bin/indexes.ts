@@ -1,7 +1,9 @@
 // `stretto index ...`: lists, queries, checks, drops and rebuilds the indexes of collections.
+
 import type { Command } from 'commander'
 import { StrettoError } from '../lib/base/errors.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
+import type { Client } from '../lib/client/kv-client.ts'
 import {
   type AdminStore,
   type ListedIndex,
@@ -10,6 +12,7 @@ import {
   requestRebuild
 } from '../lib/collection/admin/index-admin.ts'
 import { collectionText, definitionText } from '../lib/collection/admin/index-text.ts'
+import { indexOptionsVersion } from '../lib/protocol/kv/indexes/commands.ts'
 import { type Actions, addActions } from './support/actions.ts'
 import { parseWholeNumber } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
@@ -44,7 +47,7 @@ const actions: Actions<IndexOptions> = {
   },
   check: {
     takes: '[ID]',
-    summary: 'name duplicates, oversized records and differences; exit with 1 for any',
+    summary: 'name duplicates, oversized records, dates and differences; exit with 1 for any',
     prepare: ([text], options) => {
       const id = parseWholeNumber('the id', text, 1)
       return async db => {
@@ -82,7 +85,9 @@ const actions: Actions<IndexOptions> = {
       return async db => {
         const found = await findIndex(db, replaces)
         if (found.state === 'dropping') refuseUnlessReady(found)
-        const id = await requestRebuild(db, replaces)
+        const id = await (found.isUnique
+          ? rebuildUnique(db, replaces, options.force === true)
+          : requestRebuild(db, replaces))
         printResult(options, { id, replaces }, id, `index ${id} replaces index ${replaces}`)
         if (options.wait === true) (await waitForBuilds(db, () => readIndexes(db, id))).forEach(refuseUnlessReady)
       }
@@ -102,7 +107,7 @@ const flags: readonly (readonly [flag: string, actions: readonly string[], descr
   ['--limit <n>', ['query'], 'at most this many records'],
   ['--reverse', ['query'], 'in the opposite order'],
   ['--count', ['query'], 'print only the number of records'],
-  ['--force', ['drop'], 'even if the index was used within the last hour']
+  ['--force', ['drop', 'rebuild'], 'drop an index that is in use; rebuild without refusing duplicates meanwhile']
 ]
 
 export function index(command: Command): void {
@@ -115,6 +120,31 @@ export function index(command: Command): void {
     })
   }
   addActions(command, actions, 'list')
+}
+
+async function rebuildUnique(db: Client<Uint8Array>, id: number, isForced: boolean): Promise<number> {
+  if (isForced) return await rebuildWithoutGuard(db, id, 'with --force')
+  // A user who may only change indexes cannot ask for the version, and gets the note in any case.
+  const versions = await db.cluster.machineVersions().catch(() => null)
+  try {
+    const successor = await requestRebuild(db, id, true)
+    const effect = `that needs machine version ${indexOptionsVersion}, so the cluster cannot return to 0.5.0`
+    if (versions === null || versions.inForce < indexOptionsVersion)
+      process.stderr.write(`index ${id} refuses duplicates until the build ends; ${effect}\n`)
+    return successor
+  } catch (error) {
+    // An invalid index must also be repairable before an upgrade has ended.
+    if (!(error instanceof StrettoError && error.reason === 'older-release')) throw error
+    return await rebuildWithoutGuard(db, id, 'because a member runs a release before 0.6.0')
+  }
+}
+
+async function rebuildWithoutGuard(db: AdminStore, id: number, cause: string): Promise<number> {
+  const successor = await requestRebuild(db, id)
+  process.stderr.write(
+    `${cause}, duplicates can be stored until the build ends: then run 'stretto index check ${successor}'\n`
+  )
+  return successor
 }
 
 async function readIndexes(db: AdminStore, id: number | undefined): Promise<ListedIndex[]> {

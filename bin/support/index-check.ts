@@ -1,7 +1,10 @@
 // `stretto index check`: prints the problems of indexes while they are found, and says what to do about them.
+
+import { quote } from '../../lib/base/message-text.ts'
 import { type AdminStore, type ListedIndex, readCheckPages } from '../../lib/collection/admin/index-admin.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import type { IndexFinding } from '../../lib/protocol/kv/indexes/inspection.ts'
+import { instantFormsText } from '../../lib/protocol/kv/indexes/instant.ts'
 import type { ClientOptions } from './client-options.ts'
 import { CommandError, exitCode } from './exit-code.ts'
 import { refuseUnlessReady } from './index-list.ts'
@@ -11,7 +14,9 @@ const explanations: Readonly<Record<IndexFinding['kind'], string>> = {
   duplicate: 'these records are duplicates',
   oversized: 'this record is oversized',
   missing: 'an entry of this record is missing',
-  stale: 'an entry does not match its record'
+  stale: 'an entry does not match its record',
+  'invalid-date': 'this record has an invalid date, which counts as null',
+  'unsortable-time': 'this record has a time whose text does not sort as its instant does'
 }
 
 /** Checks all indexes that are ready. @throws CommandError for any problem, and if an index is not ready */
@@ -32,8 +37,7 @@ export async function checkIndexes(
       problems += part.findings.length
       for (const finding of part.findings) {
         printFinding(id, finding, options)
-        const isOfRecords = finding.kind === 'duplicate' || finding.kind === 'oversized'
-        advice.add(isOfRecords ? `change or delete the ${finding.kind} records` : `run 'stretto index rebuild ${id}'`)
+        advice.add(adviceFor(id, finding))
       }
       await outputDrained()
     }
@@ -48,13 +52,22 @@ export async function checkIndexes(
   if (worst !== undefined) refuseUnlessReady(worst)
 }
 
+function adviceFor(id: number, { kind, field = '' }: IndexFinding): string {
+  if (kind === 'invalid-date') return `change ${quote(field)} of these records to ${instantFormsText}`
+  if (kind === 'unsortable-time')
+    return `give the field ${quote(field)} type: 'date' in the application, and then drop index ${id}`
+  return kind === 'missing' || kind === 'stale'
+    ? `run 'stretto index rebuild ${id}'`
+    : `change or delete the ${kind} records`
+}
+
 function problemsText(count: number): string {
   return count === 1 ? '1 problem' : `${count || 'no'} problems`
 }
 
-function printFinding(id: number, { kind, keys }: IndexFinding, options: ClientOptions): void {
+function printFinding(id: number, { kind, keys, field }: IndexFinding, options: ClientOptions): void {
   const output = outputOf(options)
-  if (output === 'json') printJson({ id, kind, records: keys.map(key => jsonOfBytes('key', key)) })
+  if (output === 'json') printJson({ id, kind, field, records: keys.map(key => jsonOfBytes('key', key)) })
   else if (output === 'value') for (const key of keys) printValue(key)
   else printLine(`index ${id}: ${explanations[kind]}: ${keys.map(formatKey).join(', ') || 'the record is gone'}`)
 }

@@ -1,4 +1,5 @@
 // Finds and prints indexes, and waits for their builds.
+
 import { setTimeout as sleep } from 'node:timers/promises'
 import { formatSize } from '../../lib/base/size-text.ts'
 import {
@@ -13,11 +14,11 @@ import {
   definitionText,
   lastUseText,
   pathText,
-  plainValue,
   problemTexts,
   stateText
 } from '../../lib/collection/admin/index-text.ts'
 import { patternText } from '../../lib/collection/admin/patterns.ts'
+import { plainValue } from '../../lib/collection/records/field-values.ts'
 import type { IndexField } from '../../lib/protocol/kv/indexes/definition.ts'
 import type { ClientOptions } from './client-options.ts'
 import { CommandError, exitCode } from './exit-code.ts'
@@ -119,7 +120,9 @@ function jsonOfIndex(index: ListedIndex, totalKeys: number | null): object {
     fields: index.fields.map(jsonOfField),
     unique: index.isUnique,
     only: index.conditions.map(({ field, values }) => ({ ...jsonOfField(field), values: values.map(plainValue) })),
-    state
+    ...(index.excludesNested && { nested: false }),
+    state,
+    ...(index.isGuard && { guarding: true })
   }
   if (!index.hasFigures) return described
   return {
@@ -140,6 +143,7 @@ function jsonOfField(field: IndexField): object {
     field: pathText(field),
     ...(field.isDescending && { descending: true }),
     ...(field.ignoresCase && { ignoreCase: true }),
+    ...(field.isDate && { type: 'date' }),
     ...(field.defaultValue !== null && { default: plainValue(field.defaultValue) })
   }
 }

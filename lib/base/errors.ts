@@ -93,7 +93,10 @@ const codesOfUnknownFate: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * - `not-unique`: two records have, or would have, the same values in a unique index.
  * - `oversized-record`: the index entries of a written record would exceed their limits.
  * - `too-many-entries`: a write would change too many index entries.
- * - `machine-version`: the cluster cannot yet raise its machine version for the first index.
+ * - `invalid-date`: a written record has another value where an index needs a date.
+ * - `index-building`: a write might store a duplicate, because a unique index is still being built.
+ * - `machine-version`: the cluster cannot yet raise its machine version for this call.
+ * - `older-release`: a member runs a release that does not support this call.
  */
 export type ErrorReason =
   | 'no-leader'
@@ -102,7 +105,10 @@ export type ErrorReason =
   | 'not-unique'
   | 'oversized-record'
   | 'too-many-entries'
+  | 'invalid-date'
+  | 'index-building'
   | 'machine-version'
+  | 'older-release'
 
 export interface ErrorDetails {
   /** The fate of the operation. It defaults to `unknown` for codes that can end a request at any stage. */
@@ -113,7 +119,7 @@ export interface ErrorDetails {
   readonly retryAfterMs?: number
   /** The cause, if applications need to distinguish it from other causes of the same code. */
   readonly reason?: ErrorReason | undefined
-  /** With the reason `not-unique`: the fields of the index. */
+  /** With the reason `not-unique`: the fields of the index. With `invalid-date`: the field of the date. */
   readonly fields?: readonly string[]
   /** The entry that failed a condition; null if the key is absent. */
   readonly current?: unknown
@@ -144,7 +150,7 @@ export class StrettoError extends Error {
   readonly operationId?: string
   readonly retryAfterMs?: number
   readonly reason?: ErrorReason
-  /** With the reason `not-unique`: the fields of the index. */
+  /** With the reason `not-unique`: the fields of the index. With `invalid-date`: the field of the date. */
   declare readonly fields?: readonly string[]
   /** The entry that failed a condition; null if the key is absent. */
   readonly current?: unknown

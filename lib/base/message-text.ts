@@ -13,8 +13,13 @@ export function shorten(text: string, lengthMax = reasonLengthMax): string {
 
 /** A key, name or value for a message: in quotation marks, short, and in one line. */
 export function quote(text: string): string {
+  return quoteWhole(shorten(text, quotedLengthMax))
+}
+
+/** Like `quote`, for a stored key that the reader has to look up. */
+export function quoteWhole(text: string): string {
   // oxlint-disable-next-line no-control-regex -- replaces control characters
-  return `'${shorten(text, quotedLengthMax).replaceAll(/[\u0000-\u001f\u007f]/g, '?')}'`
+  return `'${text.replaceAll(/[\u0000-\u001f\u007f]/g, '?')}'`
 }
 
 /** Paths and addresses are longer than keys, and an operator needs them whole. */

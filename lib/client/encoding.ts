@@ -10,14 +10,14 @@ import {
   pooledBytesMax
 } from '../base/bytes.ts'
 import { type ErrorCode, refuseInput, StrettoError } from '../base/errors.ts'
-import { quote, shorten, stringOfThrown } from '../base/message-text.ts'
+import { quote, quoteWhole, shorten, stringOfThrown } from '../base/message-text.ts'
 import { catchRejection, printFailureOf } from '../base/process/guard.ts'
 import type { KeyRange } from '../protocol/kv/fields.ts'
 import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protocol/kv/fields.ts'
 import { keyAfter } from '../protocol/kv/watches.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { checkJsonSize } from './json-size.ts'
-import { isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
+import { type HiddenRangeOf, isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
 
 /** Encodes and decodes values. `decode` gets the bytes in a buffer of their own, which it may keep. */
 export interface Codec<V> {
@@ -31,6 +31,8 @@ export interface Codec<V> {
 export interface ValueCodec extends Codec<unknown> {
   /** Absent for all formats but JSON. `schema`: a schema validates each value. */
   readonly format?: 'json' | 'schema'
+  /** The second half of `decode` for a schema, which validates the parsed JSON. */
+  fromJson?(stored: unknown): unknown
   /** True once this process has read a value from which the schema has removed fields. */
   hasMetUnknownFields?(): boolean
   /** Adds the fields of `stored` that the schema does not know to the encoded value that replaces it. */
@@ -206,10 +208,10 @@ export class NoResult extends Error {
 
 /** The value encoding of this client cannot decode the stored value. */
 export class UndecodableValue extends NoResult {
-  /** @param key - The key of the entry, if known. */
+  /** @param key - The key of the entry with its namespace, if known. */
   constructor(cause: unknown, key?: string) {
     const why = cause instanceof StrettoError ? `: ${cause.message}` : ''
-    const which = key === undefined ? '' : ` of ${quote(key)}`
+    const which = key === undefined ? '' : ` of ${quoteWhole(key)}`
     super('BAD_REQUEST', `the value${which} cannot be decoded${why}`, { cause })
   }
 }
@@ -276,6 +278,10 @@ export class Namespace {
   readonly isTyped: boolean
   /** @internal */
   declare hooks?: readonly NamespaceHook[]
+  /** Set by a collection that has only its direct keys. @internal */
+  declare nestedRangeOf?: HiddenRangeOf | undefined
+  /** Lets a collection compare each value that it decodes with the stored JSON. @internal */
+  declare onDecode?: (stored: unknown, value: unknown, key: string) => void
 
   constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false) {
     this.prefix = prefix
@@ -287,6 +293,8 @@ export class Namespace {
   within(prefix: Key, codec = this.codec, isTyped = this.isTyped): Namespace {
     const inner = new Namespace(this.bound(prefix), codec, isTyped)
     if (this.hooks) inner.hooks = this.hooks
+    // A longer prefix is the way to reach nested keys on purpose.
+    if (this.nestedRangeOf && prefix.length === 0) inner.nestedRangeOf = this.nestedRangeOf
     return inner
   }
 
@@ -298,7 +306,10 @@ export class Namespace {
   /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
   toStoredKey(key: Key): Uint8Array {
     this.#noteUse()
-    return this.#withPrefix(encodeKey(key))
+    const stored = this.#withPrefix(encodeKey(key))
+    if (this.nestedRangeOf?.(stored) && reservedRangeOf(stored) === null)
+      refuseInput(`the key ${quote(this.toUserKey(stored))} has a slash, but its collection has \`nested: false\``)
+    return stored
   }
 
   /** Like `toStoredKey`, for a key that gets a value: no range or watch would show a reserved one. */
@@ -314,9 +325,11 @@ export class Namespace {
     refuseInput('`append` would turn a JSON value into invalid JSON; use `update`')
   }
 
-  /** Whether reads of this range leave out the reserved keys. */
-  hidesReserved(range: KeyRange): boolean {
-    return this.isTyped && !isReservedRange(range)
+  /** Says which keys the reads of this range leave out; null if they show all. */
+  hiddenKeysIn(range: KeyRange): HiddenRangeOf | null {
+    if (!this.isTyped || isReservedRange(range)) return null
+    const { nestedRangeOf } = this
+    return nestedRangeOf ? key => reservedRangeOf(key) ?? nestedRangeOf(key) : reservedRangeOf
   }
 
   /** The parts of a range that a node is to evaluate: one, unless reserved keys of this namespace lie in between. */
@@ -348,9 +361,13 @@ export class Namespace {
    */
   decode(bytes: Uint8Array, key: string): unknown {
     try {
-      return this.codec.decode(bytes)
+      if (this.onDecode === undefined) return this.codec.decode(bytes)
+      const stored = json.decode(bytes)
+      const value = this.codec.fromJson ? this.codec.fromJson(stored) : stored
+      this.onDecode(stored, value, key)
+      return value
     } catch (cause) {
-      throw new UndecodableValue(cause, key)
+      throw new UndecodableValue(cause, decodeText(this.prefix) + key)
     }
   }
 
@@ -368,11 +385,14 @@ export class Namespace {
   }
 
   /**
-   * Like `range`, for commands: nodes reject a command whose range ends before it begins.
+   * Like `range`, for commands: nodes reject a command whose range ends before it begins, and cannot leave out nested
+   * keys.
    * @throws StrettoError BAD_REQUEST, TOO_LARGE
    */
   orderedRange(bounds: Bounds): KeyRange {
     const range = this.range(bounds)
+    if (this.nestedRangeOf && !isReservedRange(range))
+      refuseInput('this range would include nested keys despite `nested: false`; read it in `transact` instead')
     if (range.to === null || compareBytes(range.from, range.to) <= 0) return range
     refuseInput('the range ends before it begins: `to` must be above `from`')
   }

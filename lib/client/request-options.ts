@@ -128,7 +128,7 @@ export function parseRangeOptions(
     signal,
     explain,
     skipUndecodable: skipsUndecodable(options),
-    hidesReserved: namespace.hidesReserved(range)
+    hiddenRangeOf: namespace.hiddenKeysIn(range)
   }
 }
 

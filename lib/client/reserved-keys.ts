@@ -10,10 +10,13 @@ import { compareBytes, concatBytes } from '../base/bytes.ts'
 import { refuseInput } from '../base/errors.ts'
 import { type KeyRange, keyBytesMax, reservedKeyPattern, reservedKinds } from '../protocol/kv/fields.ts'
 
-/** The keys of one lock, semaphore, election or queue. */
-interface ReservedRange extends KeyRange {
+/** Adjacent keys that a namespace leaves out, such as those of one lock, semaphore, election or queue. */
+export interface HiddenRange extends KeyRange {
   readonly to: Uint8Array
 }
+
+/** Returns the hidden range that contains a whole key, or null. A string has one character for each byte. */
+export type HiddenRangeOf = (key: string | Uint8Array) => HiddenRange | null
 
 /** The prefix of the keys of a lock, semaphore, election or queue. @throws StrettoError BAD_REQUEST */
 export function reservedPrefix(kind: string, name: string): string {
@@ -22,7 +25,7 @@ export function reservedPrefix(kind: string, name: string): string {
 }
 
 /** The reserved range that contains a key; null for a key of the user. `key`: its bytes, or one character for each. */
-export function reservedRangeOf(key: string | Uint8Array): ReservedRange | null {
+export function reservedRangeOf(key: string | Uint8Array): HiddenRange | null {
   const isText = typeof key === 'string'
   if (!(isText ? key.includes('\0') : key.includes(0))) return null
   const found = reservedKeyPattern.exec(isText ? key : String.fromCharCode(...key))
@@ -50,7 +53,7 @@ export function splitAroundReserved(range: KeyRange, prefix: Uint8Array): KeyRan
 }
 
 /** `prefix` ends with a zero byte. */
-function rangeOfPrefix(prefix: Uint8Array): ReservedRange {
+function rangeOfPrefix(prefix: Uint8Array): HiddenRange {
   return { from: prefix, to: Uint8Array.from(prefix).fill(1, -1) }
 }
 

@@ -42,6 +42,11 @@ export function codecFor(described: unknown): ValueCodec {
  * So a write is accepted only if its output survives JSON and a second validation unchanged.
  */
 function checked(schema: StandardSchema): ValueCodec {
+  const fromJson = (stored: unknown): unknown => {
+    const known = validate(schema, stored)
+    if (hasStrippedFields(stored, known)) outdated.add(schema)
+    return known
+  }
   return {
     format: 'schema',
     encode(value) {
@@ -54,12 +59,8 @@ function checked(schema: StandardSchema): ValueCodec {
         `the value could not be read back, since the schema must accept its own output as JSON and leave it unchanged: ${shorten(fault, 2 * issueLengthMax)}`
       )
     },
-    decode(bytes) {
-      const stored = json.decode(bytes)
-      const known = validate(schema, stored)
-      if (hasStrippedFields(stored, known)) outdated.add(schema)
-      return known
-    },
+    decode: bytes => fromJson(json.decode(bytes)),
+    fromJson,
     hasMetUnknownFields: () => outdated.has(schema),
     keepUnknownFields: (stored, changed) => keepUnknownFields(schema, stored, changed)
   }

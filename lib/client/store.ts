@@ -187,7 +187,7 @@ export class Store<V = string, In = NotInferred<V>, CounterKey extends Key = Key
     return this.sessionClient.attempt(() => {
       rejectUnknownOptions(options, knownOptions.count)
       const range = this.storeNamespace.range(options)
-      if (this.storeNamespace.hidesReserved(range)) return this.#countKeys(options)
+      if (this.storeNamespace.hiddenKeysIn(range) !== null) return this.#countKeys(options)
       return this.#query('count', [packCount(range, atRevisionOf(options))], [], range.from.length, options)
     })
   }

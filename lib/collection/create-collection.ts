@@ -1,22 +1,36 @@
 // Creates a collection: a namespace of JSON records, with the queries of its indexes.
+
 import { refuseInput } from '../base/errors.ts'
 import { encodeBound, type Key } from '../client/encoding.ts'
-import { rejectUnknownOptions } from '../client/options.ts'
+import { type CallOptions, rejectUnknownOptions } from '../client/options.ts'
 import type { StandardSchema } from '../client/schema.ts'
 import type { Store } from '../client/store.ts'
 import type { CounterKeyFor } from '../client/txn/number-commands.ts'
 import { type CollectionIndex, IndexQueries, type UniqueIndex } from './collection-index.ts'
-import { CollectionScope } from './definition/collection-scope.ts'
 import type { CheckedIndexes, CollectionOptions, FieldsOf, NamedIndexes } from './definition/index-options.ts'
 import { parseIndexes } from './definition/parse-indexes.ts'
-import { parsePattern } from './definition/pattern.ts'
+import { parsePattern, recordPatternOf } from './definition/pattern.ts'
+import { nestedRangesOf } from './nested/direct-keys.ts'
+import { warnOfOverlap } from './nested/overlap.ts'
 import type { FilterOf, UniqueValuesOf } from './query/query-options.ts'
+import { awaitIndexes } from './ready.ts'
+import { watchForMismatches } from './records/schema-mismatch.ts'
 import { type RewriteOptions, type RewriteResult, rewrite } from './rewrite.ts'
+import { CollectionScope } from './scope/collection-scope.ts'
+import { warnOnce } from './warnings.ts'
 
 /** What a collection has beyond the calls of a namespace. */
 export interface CollectionMembers<By> {
   /** The indexes, by their names in `indexes` and `unique`. */
   readonly by: By
+  /**
+   * Declares the indexes, and resolves when all of them are built. Without `timeout`, it waits for as long as the
+   * cluster keeps answering. It rejects if an index cannot be declared, or is invalid.
+   *
+   * @example
+   * await tickets.ready()
+   */
+  ready(options?: CallOptions): Promise<void>
   /**
    * Stores each record again that differs from the output of the schema, so that indexes see its computed fields. A
    * record keeps its lease and its unknown fields, and no concurrent write is lost.
@@ -97,17 +111,26 @@ export const createCollection = ((
     refuseInput('`createCollection` takes a client such as `store.db` or a namespace, and then the prefix')
   if (described !== 'json' && !('~standard' in Object(described)))
     refuseInput("the third argument of `createCollection` must be a schema or 'json', because indexes read JSON")
-  rejectUnknownOptions(options, ['indexes', 'unique', 'pattern'])
+  rejectUnknownOptions(options, ['indexes', 'unique', 'pattern', 'nested'])
+  const { nested } = options
+  if (nested !== undefined && typeof nested !== 'boolean') refuseInput('nested must be true or false')
   const store = db.sub(prefix, described)
   const { session, namespace } = store.internals
   const homePrefix = namespace.prefix.subarray(0, namespace.prefix.length - encodeBound(prefix).length)
-  const patterns = parsePattern(options.pattern, homePrefix, namespace.prefix)
+  const patterns = { ...parsePattern(options.pattern, homePrefix, namespace.prefix), excludesNested: nested === false }
   const indexes = parseIndexes(options, patterns)
-  const scope = new CollectionScope(session, namespace, indexes)
+  const scope = new CollectionScope(session, namespace, patterns, indexes)
   namespace.hooks = [...(namespace.hooks ?? []), scope]
+  const recordPattern = recordPatternOf(patterns)
+  namespace.nestedRangeOf = patterns.excludesNested ? nestedRangesOf(recordPattern) : undefined
+  namespace.onDecode = watchForMismatches(namespace.prefix, indexes, (cause, text) =>
+    warnOnce(session, `${recordPattern.join('*')} ${cause}`, text)
+  )
+  warnOfOverlap(session, recordPattern, nested)
   // A subclass would bring a second copy of the client into the bundle for browsers.
   return Object.assign(store, {
     by: Object.fromEntries(indexes.map(index => [index.name, new IndexQueries({ scope, index })])),
+    ready: (given?: CallOptions) => awaitIndexes(scope, given),
     rewrite: (given?: RewriteOptions) => rewrite(store, patterns, given)
   })
 }) as CreateCollection

@@ -69,7 +69,8 @@ async function rewriteRecord(
   const attempts = new OptimisticRetry(session, options)
   try {
     for (let stored: typeof first | null = first; stored !== null; stored = await raw.get(key, attempts.options)) {
-      const [entry] = decodeOrSkip([stored], namespace, skipped)
+      // The collection's own namespace would warn of the very difference that this call removes.
+      const [entry] = decodeOrSkip([stored], namespace.within(''), skipped)
       if (entry === undefined) break
       // The input of the schema is the stored JSON. A schema that parses dates would refuse its own output.
       const output = namespace.rewritten(stored.value, namespace.value(json.decode(stored.value)))

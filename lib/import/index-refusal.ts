@@ -3,7 +3,7 @@ import { StrettoError } from '../base/errors.ts'
 
 export interface IndexRefusal {
   /** `oversized` concerns the entries of one record, and `tooManyEntries` those of the whole command. */
-  readonly kind: 'notUnique' | 'oversized' | 'tooManyEntries'
+  readonly kind: 'notUnique' | 'invalidDate' | 'oversized' | 'tooManyEntries'
   /** The words of the cluster, which name the record and the index. */
   readonly text: string
 }
@@ -13,6 +13,7 @@ export function indexRefusalOf(error: unknown): IndexRefusal | null {
   if (!(error instanceof StrettoError)) return null
   const text = error.message.replace(/^not applied: /, '')
   if (error.reason === 'not-unique') return { kind: 'notUnique', text }
+  if (error.reason === 'invalid-date') return { kind: 'invalidDate', text }
   if (error.reason === 'oversized-record') return { kind: 'oversized', text }
   return error.reason === 'too-many-entries' ? { kind: 'tooManyEntries', text } : null
 }

@@ -1,6 +1,6 @@
 // The result of a write: an answer, the answer of another node, or a refusal; and what callers get when
 // the node cannot serve.
-import { type ErrorCode, type Fate, StrettoError } from '../base/errors.ts'
+import { type ErrorCode, type ErrorReason, type Fate, StrettoError } from '../base/errors.ts'
 import type { RecordResult } from '../protocol/command-result.ts'
 
 export type WriteResult =
@@ -15,6 +15,7 @@ export interface Refusal {
   readonly fate: Fate
   readonly text: string
   readonly retryAfterMs: number | null
+  readonly reason?: ErrorReason
 }
 
 export function refusal(code: ErrorCode, fate: Fate, text: string, retryAfterMs: number | null = null): Refusal {

@@ -36,7 +36,7 @@ export function loadIndexes(store: RowStore): IndexTable {
  * record thus holds none: the replay cannot see which values it frees, and would refuse the write that took them next.
  */
 export function mendIndexes(store: RowStore, mayBeLost: (key: string) => boolean, batch: RowBatch): void {
-  for (const index of loadIndexes(store).all.filter(({ isDropped }) => !isDropped)) {
+  for (const index of loadIndexes(store).all.filter(({ isDropped, isGuard }) => !isDropped || isGuard)) {
     const holders = new Map<string, number>()
     for (const { entry, uniqueTerm } of derivedKeys(store, index)) {
       if (mayBeLost(entry) && store.get(entryKey(entry)) === undefined) writeHiddenKey(entry, markerValue, batch)

@@ -30,7 +30,7 @@
 //   81    applied    flags: 1 = outcomes follow · 8 u32 number · 12 u32 term · 16 u64 index · 24 u64 first revision
 //                    32: msgpack, per command null or [status, revision, answer | null], and 1 at the end if the answer
 //                    was too large to store
-//   82    refused    8: msgpack [number, code number, 0 not applied | 1 unknown, text, retry after ms | null]
+//   82    refused    8: msgpack [number, code number, 0 not applied | 1 unknown, text, retry after ms | null, reason?]
 //   83    answered   flags: consistency served · 8 u32 number · 12 u32 term · 16 u64 index it was served at
 //                    24 u64 age in ms · 32: the answer, encoded by the state machine
 //   84    page       flags: 1 = last · 8 u32 number of the scan · 12: the page, encoded by the state machine
@@ -41,7 +41,14 @@
 // In applied and answered the u16 at 6 is a window hint, see `writeWindowHint`.
 
 import { allocPooled, isBytes, readU16, readU32, readU64, writeU16, writeU32, writeU64 } from '../base/bytes.ts'
-import { codeOfNumber, type ErrorCode, type Fate, numberOfCode, StrettoError } from '../base/errors.ts'
+import {
+  codeOfNumber,
+  type ErrorCode,
+  type ErrorReason,
+  type Fate,
+  numberOfCode,
+  StrettoError
+} from '../base/errors.ts'
 import type { CommandResult } from './command-result.ts'
 import { type MsgpackValue, pack, unpack } from './msgpack.ts'
 import { isCount } from './msgpack-value.ts'
@@ -347,24 +354,34 @@ export interface ErrorReply {
   readonly fate: Fate
   readonly text: string
   readonly retryAfterMs: number | null
+  /** Nodes before 0.6.0 send none, and their clients ignore it. */
+  readonly reason?: ErrorReason | undefined
 }
 
 export function writeErrorReply(reply: ErrorReply): Uint8Array {
-  const { number, code, fate, text, retryAfterMs } = reply
+  const { number, code, fate, text, retryAfterMs, reason } = reply
   return packedFrame(clientFrameKind.refused, [
     number,
     numberOfCode(code),
     fate === 'unknown' ? 1 : 0,
     text,
-    retryAfterMs
+    retryAfterMs,
+    ...(reason === undefined ? [] : [reason])
   ])
 }
 
 export function readErrorReply(frame: Uint8Array): ErrorReply {
-  const [number, code, fate, text, retryAfterMs] = unpackedFrame(frame)
+  const [number, code, fate, text, retryAfterMs, reason] = unpackedFrame(frame)
   if (!isCount(number) || !isCount(code) || typeof text !== 'string') throw malformed('refused')
   if (retryAfterMs !== null && !isCount(retryAfterMs)) throw malformed('refused')
-  return { number, code: codeOfNumber(code), fate: fate === 0 ? 'not-applied' : 'unknown', text, retryAfterMs }
+  return {
+    number,
+    code: codeOfNumber(code),
+    fate: fate === 0 ? 'not-applied' : 'unknown',
+    text,
+    retryAfterMs,
+    ...(typeof reason === 'string' && { reason: reason as ErrorReason })
+  }
 }
 
 /** The answer to a read, and the index it was served at. */

@@ -1,6 +1,8 @@
 // Finds the cron expressions and time zones that are invalid, or that may not mean what their author has meant.
+
 import { refuseInput } from '../base/errors.ts'
 import { quote } from '../base/message-text.ts'
+import { warn } from '../base/process/warn.ts'
 import type { JobHeader } from './format/job-record.ts'
 
 /** The zones of three letters that mean the same to everybody. `EST` is not one, because it has no summer time. */
@@ -56,10 +58,7 @@ export function ambiguityOf({ cron, timeZone = 'UTC' }: JobHeader): string | nul
 export function warnOfAmbiguity(id: string, ambiguity: string): void {
   if (printedAmbiguities.has(ambiguity)) return
   printedAmbiguities.add(ambiguity)
-  const text = `the schedule ${quote(id)} keeps its times, but ${ambiguity}`
-  const { process } = globalThis as { process?: { emitWarning?(text: string): void } }
-  if (process?.emitWarning === undefined) console.warn(text)
-  else process.emitWarning(text)
+  warn(`the schedule ${quote(id)} keeps its times, but ${ambiguity}`)
 }
 
 function isKnownZone(timeZone: string): boolean {

@@ -89,7 +89,7 @@ for (const way of ['by hand', 'from a backup that names no version'] as const) {
 
 t.test('the store neither claims nor restores the backup of a later release', async t => {
   const url = pathToFileURL(join(shared, 'backup')).href
-  const args = ['--machine-version', '6', '--backup-to', url]
+  const args = ['--machine-version', '7', '--backup-to', url]
   const cluster = await RealCluster.startInProcess(t, { size: 1, args })
   await statusOnce(cluster.address('n1'), ({ backup }) => backup?.restorableUpTo != null)
   const store = open(url)
@@ -97,9 +97,9 @@ t.test('the store neither claims nor restores the backup of a later release', as
   const refusal = async () =>
     claimRefusal(url, owner, { ...(await readBackupHead(store, owner))!, secrets: undefined }, {})
   t.equal(await refusal(), null)
-  await cluster.client().cluster.activateVersion(6, { timeout: '30s' })
-  t.match(await refusal(), /needs machine version 6, but this node supports only up to 5/)
+  await cluster.client().cluster.activateVersion(7, { timeout: '30s' })
+  t.match(await refusal(), /needs machine version 7, but this node supports only up to 6/)
   await cluster.node('n1').stop()
   const restored = await runCommand(['snapshot', 'restore', url, '--data-dir', join(shared, 'restored')])
-  t.match(restored, { code: 2, err: /the data need machine version 6, but this release supports only up to 5/ })
+  t.match(restored, { code: 2, err: /the data need machine version 7, but this release supports only up to 6/ })
 })

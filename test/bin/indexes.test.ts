@@ -16,8 +16,9 @@ const db = node.client({ user: 'root', password: 'secret' })
 const rootToken = await db.auth.createToken('root')
 const eveToken = await db.auth.createToken('eve', { user: 'eve' })
 
-const run = (line: string, token = rootToken) =>
+const run = (line: string, token = rootToken, input = '') =>
   runCommand([...line.split(' '), '--timeout', '30s'], {
+    input,
     env: { STRETTO_TOKEN: token, STRETTO_ENDPOINTS: node.address }
   })
 const objectsOf = (out: string) =>
@@ -175,7 +176,9 @@ void t.test('a customer queries its own namespace of a shared index, and learns 
     ['read', 't/ac', true],
     ['read', 't/acme/u/0', false],
     ['read', 't/acme/v/', false],
-    ['write', 't/acme/', false]
+    ['write', 't/acme/', true],
+    ['write', '', true],
+    ['write', 't/acme/u/0', false]
   ] as const) {
     await db.auth.grantPermission('own', access, { prefix })
     t.equal((await run('index list 3', eveToken)).code, isListed ? 0 : 3, `${access} ${prefix}`)
@@ -218,7 +221,29 @@ void t.test('missing and stale entries and an invalid index are named, and a reb
   for (const line of [`query ${id}`, `check ${id}`, `list ${id} --wait`])
     t.match(await run(`index ${line}`), { code: 1, err: `index ${id} is invalid: ${advice}` }, line)
   t.match((await run('index check')).err, `index ${id}: not checked, because it is invalid`)
-  await run(`index rebuild ${id} --wait`)
+  t.match(await run(`index rebuild ${id} --wait`), { code: 0, err: /refuses duplicates.*cannot return to 0.5.0/ })
   t.match(await run(`index check ${id + 1}`), { code: 0, err: 'no problems' })
   t.same(await keys(`${id + 1}`), ['lost/1'])
+  t.match(await run(`index rebuild ${id + 1}`), { code: 0, err: /^$/ })
+  t.match(await run(`index rebuild ${id + 2} --force`), { code: 0, err: /^with --force, duplicates can be stored/ })
+})
+
+void t.test('an import and a check name the times that an index cannot compare', async t => {
+  const times = ['2030-01-07T10:00:00.000Z', '2030-01-07 10:00:00-05', '2030-01-07T11:00:00Z', 'soon']
+  const lines = times.map((at, n) => JSON.stringify({ key: `times/${n}`, value: JSON.stringify({ at }) })).join('\n')
+  const asText = await declareIndex(db, 'times/', ['at'])
+  t.match(await run('import', rootToken, lines), {
+    code: 0,
+    err: /^line 2: index \d+ compares 'at' as text.*'date'.*\n$/
+  })
+  const advice = `give the field 'at' type: 'date' in the application, and then drop index ${asText}`
+  t.match(await run(`index check ${asText} -o value`), { code: 1, out: /^times.1\ntimes.2\n$/, err: advice })
+  const id = await declareIndex(db, 'times/', ['@at'], { nested: false })
+  t.match((await run(`index list ${id} -o table`)).out, 'at (date); no nested keys')
+  t.match(await objects(`index list ${id}`), [{ fields: [{ type: 'date' }], nested: false }])
+  t.same(await objects(`index check ${id}`), [{ id, kind: 'invalid-date', field: 'at', records: [{ key: 'times/3' }] }])
+  t.same(await keys(`${id} --gt 2030-01-07T10:00Z`), ['times/2', 'times/1'])
+  t.same(await keys(`${id} at=null`), ['times/3'])
+  for (const filter of ['at=soon', '--gt 5']) t.match((await run(`index query ${id} ${filter}`)).err, 'must be a time')
+  t.match(await run('import', rootToken, lines), { code: 1, out: '"imported":3', err: /line 4: 'at' .* is not a date/ })
 })

@@ -118,7 +118,7 @@ void t.test('a mirror that an error has ended throws on access; an aborted one s
   const error = new Promise(resolve => void failed.on('error', resolve))
   await sim.end(Promise.all([db.put('m/b', 'no JSON'), error]))
   for (const access of [() => failed.get('a'), () => failed.size, () => failed.entries(), () => [...failed]]) {
-    t.throws(access, { code: 'BAD_REQUEST', message: /'b' cannot be decoded/ })
+    t.throws(access, { code: 'BAD_REQUEST', message: /'m\/b' cannot be decoded/ })
   }
   t.equal(aborted.get('a')?.value, 1)
 })

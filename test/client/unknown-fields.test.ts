@@ -120,7 +120,10 @@ void t.test('values that the schema rejects can be skipped and repaired', async 
   for (const key of 'abcdef') {
     await sim.end(stored.put(key, 'bcf'.includes(key) ? { name: key, email: 'x' } : { name: key, plan: 'paid' }))
   }
-  await t.rejects(sim.end(users.page({ limit: 2 })), { code: 'BAD_REQUEST', message: /'b' cannot be decoded.*plan/ })
+  await t.rejects(sim.end(users.page({ limit: 2 })), {
+    code: 'BAD_REQUEST',
+    message: /'old\/b' cannot be decoded.*plan/
+  })
   t.match(await sim.end(users.page({ limit: 1 })), { entries: [{ key: 'a' }] }, 'the next page fails no other one')
   const pages: string[] = []
   let cursor: string | null = null

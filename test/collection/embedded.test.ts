@@ -23,7 +23,7 @@ void t.test('collections work in an embedded store', async t => {
     await items.put('a', { code: 1 })
     await items.by.code.count()
     unsubscribe('tracing:stretto:command:start', note)
-    t.strictSame(traces, ['declareIndex r/', 'put r/a', 'index r/'])
+    t.strictSame(traces, ['declareIndex r/', 'put r/a', 'indexes undefined', 'index r/'])
     await items.put(Uint8Array.of(0xfe), { code: 2 })
     const session = store.db.internals.session as StoreSession
     let calls = 0

@@ -35,6 +35,8 @@ export interface ClientContext extends SeenState {
   routeOf(consistency: Consistency): ReadRoute
   /** Schedules a turn, which sends the queued requests. */
   scheduleTurn(): void
+  /** Set once the client has a collection. Resolves with false only if none of its collections has this index. */
+  mayDeclareIndex?: (id: number) => Promise<boolean>
 }
 
 const responseKinds: ReadonlySet<number> = new Set([
@@ -363,10 +365,10 @@ export abstract class Request extends WheelTimer implements SentCalls, CallOwner
   }
 
   /** Handles a final refusal. */
-  protected rejected({ code, text, retryAfterMs }: ErrorReply): void {
+  protected rejected({ code, text, reason, retryAfterMs }: ErrorReply): void {
     const fate = this.fate ?? 'not-applied'
     const hint = retryAfterMs === null ? {} : { retryAfterMs }
-    this.endWith(operationId => new StrettoError(code, text, { fate, operationId, ...hint }))
+    this.endWith(operationId => new StrettoError(code, text, { fate, operationId, reason, ...hint }))
   }
 
   /** Returns the timings of a call that was made at `calledAt`, in milliseconds of the Env's clock. */

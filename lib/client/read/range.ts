@@ -29,7 +29,7 @@ import {
   UndecodableValue,
   undecodableError
 } from '../encoding.ts'
-import { reservedRangeOf } from '../reserved-keys.ts'
+import type { HiddenRangeOf } from '../reserved-keys.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
 import { readTextPage } from './text-page.ts'
 
@@ -46,8 +46,8 @@ export interface RangeSettings extends Scan {
   readonly signal: AbortSignal | null
   readonly explain: boolean
   readonly skipUndecodable: boolean
-  /** Leaves out the keys that stretto keeps for itself. They do not count towards `limit`. */
-  readonly hidesReserved: boolean
+  /** Finds the keys that are left out, such as those of locks; null if all are shown. */
+  readonly hiddenRangeOf: HiddenRangeOf | null
   /** Gets the node and the timings of the first page, if the range is traced. */
   readonly answered?: AnswerObserver | undefined
 }
@@ -71,7 +71,7 @@ export const defaultRangeSettings = {
   signal: null,
   explain: false,
   skipUndecodable: false,
-  hidesReserved: false
+  hiddenRangeOf: null
 } as const
 
 /** The entries of a range in the order of their keys, or in reverse. */
@@ -135,7 +135,7 @@ class RangeRequest extends StreamRequest {
   #calledAt = 0
   /** The first page of the current attempt has arrived. */
   #hasPage = false
-  /** Entries that the consumer has got, and reserved ones that were left out. */
+  /** Entries that the consumer has got, and hidden ones that were left out. */
   #received = 0
   #hidden = 0
   /** How many more entries the node may send in the current attempt. */
@@ -215,26 +215,26 @@ class RangeRequest extends StreamRequest {
   }
 
   #shown(entries: readonly EntryWithKey<ReceivedKey>[]): readonly EntryWithKey<ReceivedKey>[] {
-    const { hidesReserved, limit } = this.#settings
-    if (!hidesReserved) return entries
-    const shown = entries.filter(({ key }) => reservedRangeOf(key) === null)
+    const { hiddenRangeOf, limit } = this.#settings
+    if (hiddenRangeOf === null) return entries
+    const shown = entries.filter(({ key }) => hiddenRangeOf(key) === null)
     this.#hidden += entries.length - shown.length
     return limit === 0 ? shown : shown.slice(0, limit - this.#received)
   }
 
   /**
-   * Notes where the range continues after a page. Returns true if the whole page belongs to one lock or queue: a queue
+   * Notes where the range continues after a page. Returns true if the whole page belongs to one hidden range: a queue
    * can have millions of keys, so a new request skips the rest of them.
    */
   #passed(firstKey: ReceivedKey, lastKey: ReceivedKey): boolean {
-    const { from, to, reverse, hidesReserved } = this.#settings
-    const reserved = hidesReserved ? reservedRangeOf(lastKey) : null
+    const { from, to, reverse, hiddenRangeOf } = this.#settings
+    const hidden = hiddenRangeOf?.(lastKey) ?? null
     const last = typeof lastKey === 'string' ? encodeText(lastKey) : lastKey
-    const start = reverse ? from : (reserved?.to ?? boundAfter(last))
-    const end = reverse ? (reserved?.from ?? last) : to
+    const start = reverse ? from : (hidden?.to ?? boundAfter(last))
+    const end = reverse ? (hidden?.from ?? last) : to
     const isEmpty = start === null || (end !== null && compareBytes(start, end) > 0)
     this.#rest = isEmpty ? { from: last, to: last } : { from: start, to: end }
-    return reserved !== null && compareBytes(reservedRangeOf(firstKey)?.to ?? last, reserved.to) === 0
+    return hidden !== null && compareBytes(hiddenRangeOf!(firstKey)?.to ?? last, hidden.to) === 0
   }
 
   protected override rejected(reply: ErrorReply): void {

@@ -1,15 +1,16 @@
 // Deletes ranges of keys in one atomic change, or in pages.
 
 import { type ErrorDetails, refuseInput, StrettoError } from '../../base/errors.ts'
-import { packCommand, touchedBytesMax } from '../../protocol/kv/commands.ts'
+import { packCommand, touchedBytesMax, txnStepsMax } from '../../protocol/kv/commands.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import { abortReason } from '../core/call.ts'
 import type { WithTimings } from '../core/timings.ts'
-import { boundAfter, fromBinaryString, type Namespace } from '../encoding.ts'
+import { boundAfter, fromBinaryString, type Namespace, toBinaryString } from '../encoding.ts'
 import { type DeleteRangeOptions, knownOptions, type NamedBounds, parseMs, rejectUnknownOptions } from '../options.ts'
-import { unpackResult } from '../results.ts'
+import { readPackedList, unpackResult } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, readAll } from '../store-requests.ts'
+import { OptimisticRetry } from '../write/optimistic-retry.ts'
 import { decodeDeleted, type ResultDecoder } from '../write/result-decoders.ts'
 import { namedRange } from './comparisons.ts'
 import { overParts, sumOf } from './encode-txn.ts'
@@ -36,7 +37,8 @@ export async function deleteRangeInPages(
   options: DeleteRangeOptions
 ): Promise<DeleteRangeResult> {
   rejectUnknownOptions(options, knownOptions.deleteRange)
-  const range = namedRange(namespace, bounds)
+  // Unlike the operations of a transaction, this call can leave out nested keys, so their refusal does not apply.
+  const range = namedRange(Object.assign(namespace.raw(), { nestedRangeOf: undefined }), bounds)
   const { atomic = true, ...call } = options
   // The prefix may be that of a nested namespace, which has reserved keys of its own.
   const nested = namespace.within(bounds.prefix ?? '')
@@ -96,10 +98,67 @@ function deleteAtOnce(
   parts: readonly KeyRange[],
   options: DeleteRangeOptions
 ): Promise<DeleteRangeResult> {
+  if (namespace.nestedRangeOf) return deleteDirectKeys(session, namespace, parts, options)
   const command = packCommand(overParts(parts, part => ({ op: 'deleteRange', ...part }) as const))
   const contentBytes = parts.reduce((sum, { from, to }) => sum + from.length + (to?.length ?? 0), 0)
   const read = parts.length === 1 ? decodeDeleted : decodeDeletedInParts
   return session.sendWrite({ read, namespace, command, contentBytes }, options)
+}
+
+/**
+ * Nodes cannot leave nested keys out of a range, so this reads the other keys, and deletes them unless the range has
+ * got a new key meanwhile.
+ */
+async function deleteDirectKeys(
+  session: SessionClient,
+  namespace: Namespace,
+  parts: readonly KeyRange[],
+  options: DeleteRangeOptions
+): Promise<DeleteRangeResult> {
+  const range = { from: parts[0]!.from, to: parts.at(-1)!.to }
+  const keysMax = txnStepsMax - parts.length
+  const scan = { ...range, keysOnly: true, limit: keysMax + 1, hiddenRangeOf: namespace.hiddenKeysIn(range) }
+  const attempts = new OptimisticRetry(session, options)
+  try {
+    for (;;) {
+      const { timeout, signal = null } = attempts.options
+      const { revision, entries } = await readAll(session, { ...scan, timeoutMs: Number(timeout), signal })
+      if (entries.length > keysMax)
+        throw new StrettoError(
+          'TOO_LARGE',
+          `the range has more than ${keysMax} keys: delete it in pages, with \`atomic: false\``
+        )
+      const command = packCommand({
+        op: 'txn',
+        compares: parts.map(part => ({ target: 'createRevision', relation: 'lt', ...part, operand: revision + 1 })),
+        onTrue: entries.map(({ key }) => ({
+          op: 'delete',
+          key: fromBinaryString(key),
+          ifRevision: null,
+          previous: false
+        })),
+        onFalse: []
+      })
+      const contentBytes = entries.reduce((sum, { key }) => sum + key.length, 0)
+      const request = { read: decodeDeletedKeys, namespace, command, contentBytes }
+      const { succeeded, ...result }: DeleteRangeResult & { readonly succeeded: boolean } = await session.sendWrite(
+        request,
+        { ...options, ...attempts.options }
+      )
+      if (succeeded) return result
+      await attempts.rest(toBinaryString(range.from))
+    }
+  } finally {
+    attempts.end()
+  }
+}
+
+/** The answer of a failed comparison is small, so only that of a deletion can have been too large to keep. */
+const decodeDeletedKeys: ResultDecoder = (revision, answer) => {
+  if (answer === null) return { succeeded: true, ...(decodeDeleted(revision, null) as object) }
+  const [succeeded, responses] = unpackResult(answer)
+  const deleted = readPackedList(responses).filter(response => readPackedList(response)[0] === 1).length
+  return { succeeded: succeeded === 1, deleted, revision }
 }
 
 const decodeDeletedInParts: ResultDecoder = (revision, answer) => {

@@ -14,7 +14,6 @@ import {
   rejectUnknownOptions
 } from '../options.ts'
 import { leaseOf } from '../request-options.ts'
-import { reservedRangeOf } from '../reserved-keys.ts'
 import { decodeEntryOrNull, type Entry, numberOf, readPackedList, toClientEntry, withoutValue } from '../results.ts'
 import { type Comparison, namedRange, validateComparisons } from './comparisons.ts'
 import { overParts, packTxn, readTxn, responsesOf, sumOf, type TxnAnswer, type TxnParts } from './encode-txn.ts'
@@ -179,7 +178,8 @@ export const op = {
       const parts = (namespace.split(range).length === 1 ? [answer] : responsesOf(answer)).map(readPackedList)
       const all = parts.flatMap(part => part.slice(1).map(readEntry))
       const read = all.slice(0, options.limit)
-      const shown = namespace.hidesReserved(range) ? read.filter(({ key }) => reservedRangeOf(key) === null) : read
+      const hiddenRangeOf = namespace.hiddenKeysIn(range)
+      const shown = read.filter(({ key }) => !hiddenRangeOf?.(key))
       return {
         entries: shown.map(entry => (keysOnly ? withoutValue : toClientEntry)(entry, namespace)),
         more: read.length < all.length || parts.some(([more]) => more === 1)

@@ -33,7 +33,6 @@ import {
 } from '../options.ts'
 import { checkReadSize } from '../read/read-queue.ts'
 import { leaseOf } from '../request-options.ts'
-import { reservedRangeOf } from '../reserved-keys.ts'
 import { type Entry, withDecodedValue, withKeyBytes } from '../results.ts'
 import type { SessionClient } from '../session-client.ts'
 import { type RawEntry, rawNamespace, readAll, readSnapshot, snapshotRequirements } from '../store-requests.ts'
@@ -131,10 +130,8 @@ export class TransactionAttempt {
     const { limit = 0, reverse = false } = options
     if (options.limit !== undefined) parseCount(limit, 'limit', 1)
     const range = namespace.range(options)
-    const hidesReserved = namespace.hidesReserved(range)
-    const own = new Map(
-      [...this.#written].filter(([name]) => isWithin(name, range) && !(hidesReserved && reservedRangeOf(name) !== null))
-    )
+    const hiddenRangeOf = namespace.hiddenKeysIn(range)
+    const own = new Map([...this.#written].filter(([name]) => isWithin(name, range) && !hiddenRangeOf?.(name)))
     // Reads more entries, because this transaction may have deleted some of them.
     const asked = limit === 0 ? 0 : limit + own.size
     const start = toBinaryString(range.from)
@@ -143,7 +140,7 @@ export class TransactionAttempt {
       const terms = {
         limit: asked,
         reverse,
-        hidesReserved,
+        hiddenRangeOf,
         timeoutMs: Number(timeout),
         signal,
         ...snapshotRequirements(at)

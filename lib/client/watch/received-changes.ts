@@ -1,7 +1,6 @@
 // The changes of one revision, as a connection delivers them: what is the same for several watches is computed once.
 import { costOfChange, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
 import type { Namespace } from '../encoding.ts'
-import { reservedRangeOf } from '../reserved-keys.ts'
 import { type Change, decodeChange, decodeChangeOrSkip, type WatchSettings } from './watch-options.ts'
 
 /** The changes of one revision, which are decoded when a watch takes them. */
@@ -61,23 +60,19 @@ export class ReceivedChanges {
   }
 
   /** Each watch gets objects of its own, which its consumer may change. @throws UndecodableValue */
-  decode(namespace: Namespace, { previous, skipUndecodable, hidesReserved }: WatchSettings): Change<unknown>[] {
+  decode(namespace: Namespace, { previous, skipUndecodable, hiddenRangeOf }: WatchSettings): Change<unknown>[] {
     const withPrevious = previous && !this.isPage
     this.#keysIn(namespace)
     // Most revisions have one change, and an array that grows reserves 17 slots.
-    if (this.#changes.length === 1 && !(hidesReserved && this.#isReserved(0))) {
+    if (this.#changes.length === 1 && !hiddenRangeOf?.(this.#changes[0]!.entry.key)) {
       return [this.#decodeAt(0, namespace, withPrevious, skipUndecodable)]
     }
     const decoded: Change<unknown>[] = []
     for (let at = 0; at < this.#changes.length; at++) {
-      if (hidesReserved && this.#isReserved(at)) continue
+      if (hiddenRangeOf?.(this.#changes[at]!.entry.key)) continue
       decoded.push(this.#decodeAt(at, namespace, withPrevious, skipUndecodable))
     }
     return decoded
-  }
-
-  #isReserved(at: number): boolean {
-    return reservedRangeOf(this.#changes[at]!.entry.key) !== null
   }
 
   #keysIn(namespace: Namespace): readonly string[] {

@@ -6,6 +6,7 @@ import type { ObservedResult } from '../../protocol/kv/watches.ts'
 import { changeKind, keyAfter, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
 import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
 import { type Duration, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
+import type { HiddenRangeOf } from '../reserved-keys.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
 
 /** One key, or a range of keys as in `range`. */
@@ -104,7 +105,8 @@ export interface WatchSettings {
   readonly progressMs: number
   readonly failIfCompacted: boolean
   readonly skipUndecodable: boolean
-  readonly hidesReserved: boolean
+  /** Finds the keys that are left out, such as those of locks; null if all are shown. */
+  readonly hiddenRangeOf: HiddenRangeOf | null
   readonly signal: AbortSignal | null
   /** @internal */
   readonly observed?: ObservedResult
@@ -135,7 +137,7 @@ export function parseWatchOptions(options: WatchOptions, namespace: Namespace): 
     progressMs: progress === undefined ? 0 : Math.ceil(parseMs(progress, 'progress')),
     failIfCompacted: lost === 'throw',
     skipUndecodable: skipsUndecodable(options),
-    hidesReserved: namespace.hidesReserved(span),
+    hiddenRangeOf: namespace.hiddenKeysIn(span),
     signal
   }
 }

@@ -10,7 +10,7 @@ import {
   readWriteReply,
   type WriteReply
 } from '../../protocol/client.ts'
-import { notUnique, oversizedRecord, tooManyEntries } from '../../protocol/kv/indexes/commands.ts'
+import { invalidDate, notUnique, oversizedRecord, tooManyEntries } from '../../protocol/kv/indexes/commands.ts'
 import { type MsgpackValue, pack } from '../../protocol/msgpack.ts'
 import {
   commandHeaderBytes,
@@ -32,6 +32,7 @@ import { type Namespace, NoResult, UndecodableValue } from '../encoding.ts'
 import { decodeEntryOrNull, unpackResult } from '../results.ts'
 import { commandErrorText } from './error-text.ts'
 import { decodeRevision, type ResultDecoder } from './result-decoders.ts'
+import { explainIndexRefusal } from './undeclared-index.ts'
 
 /** Approximate size of a command in a frame without its keys and values. */
 const commandOverheadBytes = 24
@@ -93,10 +94,14 @@ export class PendingWrite extends BatchedCall {
    * Returns false if the caller may still ask for the result: it no longer waits, or the result cannot be decoded.
    * @throws StrettoError BAD_REQUEST for a malformed response
    */
-  settleWith(result: CommandReply, operationId: string): boolean {
+  settleWith(result: CommandReply, operationId: string, context: ClientContext): boolean {
     if (this.settled) return false
     if (result.status === 0) return this.#applied(result.revision, result.answer, operationId)
-    this.fail(refusalOf(result, operationId, this))
+    const refusal = refusalOf(result, operationId, this)
+    const rejection = explainIndexRefusal(context, this.namespace, refusal)
+    // The promise of the call adopts a rejection that is still being explained.
+    if (rejection === null) this.fail(refusal)
+    else this.succeed(rejection)
     return true
   }
 
@@ -320,6 +325,7 @@ function refusalOf(result: CommandReply, operationId: string, { command, namespa
   if ((code === 'BAD_REQUEST' || code === 'TOO_LARGE') && result.answer !== null && Array.isArray(command)) {
     const [kind, ...fields] = unpackResult(result.answer)
     if (kind === notUnique) Object.assign(details, { reason: 'not-unique', fields })
+    else if (kind === invalidDate) Object.assign(details, { reason: 'invalid-date', fields })
     else if (kind === oversizedRecord) details.reason = 'oversized-record'
     else if (kind === tooManyEntries) details.reason = 'too-many-entries'
   }

@@ -97,7 +97,7 @@ class QueuedWrites extends CallBatch<PendingWrite> {
   protected override timeoutError(): StrettoError {
     const { connections, env } = this.context
     if (this.calls[0]?.isHeld)
-      return this.backoff.timeoutError('not-applied', ', waiting for the declaration of a unique index')
+      return this.backoff.timeoutError('not-applied', ', waiting for the declaration or the build of a unique index')
     const isHeldUp = connections.active === null || this.#queue.holdsBack(this.terms)
     return (isHeldUp ? null : this.lane.flow.overloadError(env.now())) ?? super.timeoutError()
   }
@@ -222,7 +222,7 @@ export class WriteQueue implements WriteOwner {
       const isReceived =
         result === null
           ? write.appliedPlainly(revision + at)
-          : write.settleWith(result, operationIdOf(session, serial + at))
+          : write.settleWith(result, operationIdOf(session, serial + at), this.#context)
       if (!isReceived) this.#outcomeResolver.recordResult(batch.content, at, commandResultOf(applied, at))
     }
     this.#finish(batch)

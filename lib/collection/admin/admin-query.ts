@@ -46,6 +46,8 @@ export async function findStringReading(db: AdminStore, query: AdminQuery): Prom
       (error: unknown) => {
         // An oversized record matches this reading, which must not fail the query that the operator has written.
         if (error instanceof StrettoError && error.code === 'TOO_LARGE') return true
+        // A field of dates refuses the string "null".
+        if (error instanceof StrettoError && error.code === 'BAD_REQUEST') return false
         throw error
       }
     )

@@ -1,7 +1,6 @@
 // Lists, checks, drops and rebuilds indexes, for `stretto index` and the console. None of this counts as their use.
 
 import { StrettoError } from '../../base/errors.ts'
-import { readPackedList } from '../../client/results.ts'
 import type { Store } from '../../client/store.ts'
 import { sendStoreQuery, storeCommand } from '../../client/store-requests.ts'
 import { decodeNumberValue } from '../../client/write/result-decoders.ts'
@@ -12,12 +11,12 @@ import {
   type IndexInspection,
   type IndexStatus,
   packIndexInspection,
-  readIndexCheckPage,
-  readIndexStatus
+  readIndexCheckPage
 } from '../../protocol/kv/indexes/inspection.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
-import { upgradeError } from '../definition/declaration.ts'
-import { recordPatternOf } from './patterns.ts'
+import { readStatuses } from '../definition/declaration.ts'
+import { recordPatternOf } from '../definition/pattern.ts'
+import { delayError, versionObstacleOf } from '../definition/version-errors.ts'
 
 /** The client of an operator, which has no namespace. */
 export type AdminStore = Store<Uint8Array>
@@ -27,13 +26,16 @@ export type ListedIndex = IndexStatus & IndexDefinition
 
 /** Returns the indexes that the user may see, in the order of their ids. */
 export async function listIndexes(db: AdminStore): Promise<ListedIndex[]> {
-  const answer = await inspect(db, { op: 'indexes' }).catch((error: unknown) => {
-    if (upgradeError(error) === null) throw error
-    throw new StrettoError('BAD_REQUEST', 'indexes need stretto 0.5.0 or later: upgrade all nodes of the cluster')
-  })
-  return readPackedList(answer)
-    .map(readIndexStatus)
-    .map(status => ({ ...status, ...readDefinition(status.definition) }))
+  const { session } = db.internals
+  const statuses = await session
+    .attempt(() => readStatuses(session))
+    .catch((error: unknown) => {
+      if (versionObstacleOf(error) === null) throw error
+      throw new StrettoError('BAD_REQUEST', 'indexes need stretto 0.5.0 or later: upgrade all nodes of the cluster', {
+        reason: 'older-release'
+      })
+    })
+  return statuses.map(status => ({ ...status, ...readDefinition(status.definition) }))
 }
 
 export function isIndexInUse({ unusedMs }: IndexStatus): boolean {
@@ -58,7 +60,7 @@ export async function* readCheckPages(
   let position: Uint8Array | null = null
   let checkedKeys = 0
   do {
-    const page = readIndexCheckPage(await inspect(db, { op: 'indexCheck', id, position }))
+    const page = readIndexCheckPage(await inspect(db, { op: 'indexCheck', id, position, checksDates: true }))
     checkedKeys += page.checkedKeys
     position = page.position
     yield { checkedKeys, findings: page.findings }
@@ -73,13 +75,21 @@ export async function requestDrop(db: AdminStore, id: number, isForced: boolean)
     .catch(explainDenial)
 }
 
-/** Resolves with the id of the index that replaces this one. */
-export async function requestRebuild(db: AdminStore, id: number): Promise<number> {
+/**
+ * Resolves with the id of the index that replaces this one. A guarded rebuild needs machine version 6, and rejects with
+ * the reason `older-release` if a member does not support that.
+ */
+export async function requestRebuild(db: AdminStore, id: number, isGuarded = false): Promise<number> {
   const { session } = db.internals
-  const request = storeCommand({ op: 'rebuildIndex', id }, decodeNumberValue)
+  const request = storeCommand({ op: 'rebuildIndex', id, isGuarded }, decodeNumberValue)
   const result: { readonly value: number } = await session
     .attempt(() => session.sendWrite(request, {}))
-    .catch(explainDenial)
+    .catch((cause: unknown) => {
+      if (versionObstacleOf(cause) !== 'older-release') explainDenial(delayError(cause) ?? cause)
+      const text = 'a unique index refuses duplicates during its rebuild only if all members run stretto 0.6.0 or later'
+      const advice = `upgrade them, or accept that risk with 'stretto index rebuild ${id} --force'`
+      throw new StrettoError('BAD_REQUEST', `${text}: ${advice}`, { reason: 'older-release', cause })
+    })
   return result.value
 }
 

@@ -5,7 +5,8 @@ import { decodeText } from '../../client/encoding.ts'
 import { redeclareAfterMs } from '../../protocol/kv/indexes/commands.ts'
 import type { FieldValue, IndexDefinition, IndexField } from '../../protocol/kv/indexes/definition.ts'
 import type { IndexStatus } from '../../protocol/kv/indexes/inspection.ts'
-import { patternText, recordPatternOf } from './patterns.ts'
+import { recordPatternOf } from '../definition/pattern.ts'
+import { patternText } from './patterns.ts'
 
 /** Two indexes of the same records can have different namespaces, such as one customer and all of them. */
 export function collectionText(index: IndexDefinition): string {
@@ -23,30 +24,28 @@ export function pathText({ path }: IndexField): string {
   return path.map((name, at) => (name === null ? '[]' : `${at === 0 ? '' : '.'}${decodeText(name)}`)).join('')
 }
 
-export function plainValue(value: FieldValue): null | boolean | number | string {
-  return isBytes(value) ? decodeText(value) : value
-}
-
 /** A string has quotation marks, so that the type is visible. */
 export function valueText(value: FieldValue): string {
   return isBytes(value) ? JSON.stringify(decodeText(value)) : String(value)
 }
 
 /** For example `unique: room, cells[]; only if status is "held" or "confirmed"`. */
-export function definitionText({ fields, isUnique, conditions }: IndexDefinition): string {
-  const text = `${isUnique ? 'unique: ' : ''}${fields.map(fieldText).join(', ')}`
+export function definitionText({ fields, isUnique, conditions, excludesNested }: IndexDefinition): string {
+  const text = `${isUnique ? 'unique: ' : ''}${fields.map(fieldText).join(', ')}${excludesNested ? '; no nested keys' : ''}`
   const tests = conditions.map(({ field, values }) => `${fieldText(field)} is ${values.map(valueText).join(' or ')}`)
   return tests.length === 0 ? text : `${text}; only if ${tests.join(', and ')}`
 }
 
 function fieldText(field: IndexField): string {
   const notes = field.ignoresCase ? ['any case'] : []
+  if (field.isDate) notes.push('date')
   if (field.defaultValue !== null) notes.push(`default ${valueText(field.defaultValue)}`)
   return `${field.isDescending ? '-' : ''}${pathText(field)}${notes.length === 0 ? '' : ` (${notes.join(', ')})`}`
 }
 
 /** `totalKeys` is the result of `countBuildKeys`. Keys come and go during a build, so it is only an estimate. */
-export function stateText({ state, visitedKeys, hasFigures }: IndexStatus, totalKeys: number | null): string {
+export function stateText({ state, isGuard, visitedKeys, hasFigures }: IndexStatus, totalKeys: number | null): string {
+  if (isGuard && state === 'dropping') return 'guarding'
   if (state !== 'building' || !hasFigures) return state
   if (totalKeys === null) return `building, ${visitedKeys} keys done`
   return `building, ${Math.min(99, Math.floor((100 * visitedKeys) / Math.max(1, totalKeys)))}%`

@@ -1,16 +1,37 @@
 // What one client knows about the declaration of an index. Programs create a collection for each request and customer,
 // so this belongs to the client and the definition, and not to a collection.
+
 import { equalBytes } from '../../base/bytes.ts'
-import { StrettoError } from '../../base/errors.ts'
+import type { StrettoError } from '../../base/errors.ts'
 import { nowWithSleep } from '../../client/core/timer-wheel.ts'
+import { toBinaryString } from '../../client/encoding.ts'
+import type { CallOptions } from '../../client/options.ts'
+import { readPackedList } from '../../client/results.ts'
 import type { SessionClient } from '../../client/session-client.ts'
+import { sendStoreQuery } from '../../client/store-requests.ts'
+import { decodeNumberValue } from '../../client/write/result-decoders.ts'
 import { packIndexCommand, redeclareAfterMs, stepWorkDefault } from '../../protocol/kv/indexes/commands.ts'
+import { type IndexStatus, packIndexInspection, readIndexStatus } from '../../protocol/kv/indexes/inspection.ts'
 import type { ParsedIndex } from './parse-indexes.ts'
+import { delayError } from './version-errors.ts'
 
 /** For this long after a failure, calls get the same error, and send no further declaration. */
 export const retryAfterFailureMs = 250
 /** This is four times the indexes that a cluster can have. A forgotten index is only declared once more. */
 export const declarationsMax = 1_024
+
+/** A refused write waits at most this long for the advice in its error. */
+const adviceTimeoutMs = 1_000
+
+/** The answer to a declaration, and what the client has learned about that index since. */
+export interface Confirmation {
+  readonly clusterId: string | null
+  readonly id: number
+  /** The cluster refuses the duplicates of all records, including those that are older than the index. */
+  isEnforced: boolean
+  /** Until this time, writes wait for the build. It is null until the first one does. */
+  waitEndsAt: number | null
+}
 
 interface Failure {
   readonly error: StrettoError
@@ -30,13 +51,32 @@ export function declarationOf(session: SessionClient, { identity, definition }: 
   return declaration
 }
 
+/** Resolves with false if it is certain that no collection of the client has the index with this id. */
+export async function mayDeclareIndex(session: SessionClient, id: number): Promise<boolean> {
+  const declarations = declarationsByClient.get(session)
+  if (declarations === undefined) return false
+  for (const { confirmation } of declarations.values()) if (confirmation?.id === id) return true
+  // A rebuild changes the id, and a collection that has not been used has none yet.
+  const listed = await readStatuses(session, { timeout: adviceTimeoutMs }).catch(() => [])
+  const index = listed.find(each => each.id === id)
+  return index === undefined || declarations.has(toBinaryString(index.definition))
+}
+
+/** Returns the indexes that the user may see, in the order of their ids. */
+export async function readStatuses(session: SessionClient, options: CallOptions = {}): Promise<IndexStatus[]> {
+  return readPackedList(await sendStoreQuery(session, packIndexInspection({ op: 'indexes' }), options)).map(
+    readIndexStatus
+  )
+}
+
 /** Sends one declaration at a time, and remembers its outcome until the next one is due. */
 export class IndexDeclaration {
-  /** The cluster that has confirmed the index. Each confirmation is a new object. */
-  confirmation: { readonly clusterId: string | null } | null = null
+  /** It stays the same object for as long as the same cluster confirms the same id. */
+  confirmation: Confirmation | null = null
   readonly #session: SessionClient
   readonly #definition: Uint8Array
   #running: Promise<void> | null = null
+  #inspection: Promise<IndexStatus | null> | null = null
   #failure: Failure | null = null
   #dueAt = -Infinity
 
@@ -48,6 +88,10 @@ export class IndexDeclaration {
   /** The client of an embedded store can follow its node into a restored cluster, which may lack the index. */
   get isConfirmed(): boolean {
     return this.confirmation?.clusterId === this.#session.clusterId
+  }
+
+  get isEnforced(): boolean {
+    return this.isConfirmed && this.confirmation!.isEnforced
   }
 
   /** Declares the index in the background if that is due. */
@@ -65,17 +109,47 @@ export class IndexDeclaration {
     return null
   }
 
+  /**
+   * Asks for the state of the confirmed index, and notes whether it is enforced. Concurrent callers share one request.
+   * Resolves with null if the index is not listed.
+   */
+  inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
+    this.#inspection ??= this.#inspect(namespace).finally(() => (this.#inspection = null))
+    return this.#inspection
+  }
+
+  async #inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
+    const { confirmation } = this
+    const versions = (await readStatuses(this.#session)).filter(each => equalBytes(each.definition, this.#definition))
+    const newest = versions.at(-1)
+    if (newest !== undefined && newest.state !== 'dropping') {
+      // An invalid index still refuses the duplicates that it knows, and waiting would not improve it.
+      if (confirmation) confirmation.isEnforced = newest.state !== 'building' || versions.some(({ isGuard }) => isGuard)
+      return newest
+    }
+    // A dropped index gets a new id. If the id stays, the node has hidden the index, as those of 0.5.0 do from a user
+    // who may only write. That user could never write if it waited for the build.
+    await this.#declare(namespace)
+    if (this.#failure !== null) this.confirmation = null
+    else if (confirmation) confirmation.isEnforced = true
+    return null
+  }
+
   #declare(namespace: Uint8Array): Promise<void> {
     const definition = this.#definition
     this.#running ??= this.#session
       .sendDeclaration({
-        read: () => ({}),
+        read: decodeNumberValue,
         namespace: null,
         command: packIndexCommand({ op: 'declareIndex', definition, namespace, stepWork: stepWorkDefault }),
         contentBytes: definition.length + namespace.length
       })
       .then(
-        () => this.#finish(null, namespace),
+        ({ value: id }: { readonly value: number }) => {
+          if (!this.isConfirmed || this.confirmation!.id !== id)
+            this.confirmation = { clusterId: this.#session.clusterId, id, isEnforced: false, waitEndsAt: null }
+          this.#finish(null, namespace)
+        },
         (error: StrettoError) => this.#finish(error, namespace)
       )
     return this.#running
@@ -85,9 +159,8 @@ export class IndexDeclaration {
     this.#running = null
     this.#failure = error && { error: delayError(error) ?? error, namespace }
     this.#dueAt = this.#now + (error === null ? redeclareAfterMs : retryAfterFailureMs)
-    if (error === null) this.confirmation = { clusterId: this.#session.clusterId }
     // An index that exists is never refused for good, so this one has been dropped.
-    else if (!error.retryable) this.confirmation = null
+    if (error?.retryable === false) this.confirmation = null
   }
 
   get #now(): number {
@@ -99,27 +172,4 @@ export class IndexDeclaration {
 function concerns(failure: Failure, namespace: Uint8Array): boolean {
   const { code } = failure.error
   return code === 'PERMISSION_DENIED' ? equalBytes(failure.namespace, namespace) : code !== 'TIMED_OUT'
-}
-
-/** Returns an error that says what to do if the nodes are too old for indexes; null for any other cause. */
-export function upgradeError(cause: unknown): StrettoError | null {
-  if (!(cause instanceof StrettoError) || cause.code !== 'BAD_REQUEST') return null
-  if (!/(command|request) that this version does not know|supports only up to/.test(cause.message)) return null
-  const advice = 'upgrade stretto in one deploy, and add indexes in the next'
-  return new StrettoError('BAD_REQUEST', `indexes need stretto 0.5.0 on every node: ${advice} (${cause.message})`, {
-    cause
-  })
-}
-
-/** Returns a retryable error if the machine version cannot rise now, although no member is known to be too old. */
-function delayError(cause: StrettoError): StrettoError | null {
-  if (!cause.message.startsWith('the call needs machine version') || upgradeError(cause) !== null) return null
-  const advice = cause.message.includes('is unreachable')
-    ? '; start that member, remove it, or run `stretto upgrade --force`'
-    : ''
-  return new StrettoError('UNAVAILABLE', cause.message + advice, {
-    fate: 'not-applied',
-    reason: 'machine-version',
-    cause
-  })
 }

@@ -1,6 +1,6 @@
 // Derives the fields that an index can have from the type of the records.
 
-/** A value that an index compares. A date stands for its JSON text. */
+/** A value that an index compares. A date stands for its JSON text, unless the field has `type: 'date'`. */
 export type PlainValue = string | number | boolean | Date | null
 
 /** The names that lead to a field, with any characters. An empty array stands for each element of an array. */
@@ -75,6 +75,11 @@ export type ValueAt<V, Steps> = unknown extends V
     : V extends PlainValue
       ? V
       : null
+
+/** The values that a query can give for a field. */
+export type QueryValueOf<V, Field> = Field extends { readonly type: 'date' }
+  ? Date | string | Extract<ValueAt<V, StepsOf<Field>>, null>
+  : ValueAt<V, StepsOf<Field>>
 
 /**
  * Whether the schema fills in the field, or an object around it, in a way that the default of an index can repeat. That

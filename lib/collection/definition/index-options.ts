@@ -6,6 +6,7 @@ import type {
   NameOf,
   PathOf,
   PlainValue,
+  QueryValueOf,
   StepsOf,
   ValueAt
 } from './field-types.ts'
@@ -18,6 +19,11 @@ export interface FieldOptions<Path extends string = string> {
   readonly descending?: boolean | undefined
   /** Ignores the case of the ASCII letters. */
   readonly ignoreCase?: boolean | undefined
+  /**
+   * `date` compares instants to the millisecond, in whichever zone they are written. A day alone is its midnight in
+   * UTC. The index refuses a write with any other value except null, including a number and a time without a zone.
+   */
+  readonly type?: 'date' | undefined
   /**
    * The value under which a record is found if its stored JSON lacks the field.
    * @defaultValue null
@@ -63,6 +69,12 @@ export interface CollectionOptions<Indexes = NamedIndexes, Unique = NamedIndexes
    * their indexes, but queries and uniqueness stay within each of them.
    */
   readonly pattern?: string | undefined
+  /**
+   * Whether keys with a further slash, such as `1/contacts/9`, are records. If false, indexes, ranges and watches leave
+   * them out, and calls refuse them.
+   * @defaultValue true, with a warning if the client opens another collection inside this one
+   */
+  readonly nested?: boolean | undefined
 }
 
 export type FieldsOf<Index> = Index extends { readonly fields: infer Fields } ? Fields : Index
@@ -86,10 +98,10 @@ type PathMistake<V, Each> = Each extends string | { readonly field: string }
   : never
 
 type FieldMistake<V, In, Each> = Each extends { readonly default: infer Value }
-  ? Value extends ValueAt<V, StepsOf<Each>> | null
+  ? Value extends QueryValueOf<V, Each> | null
     ? never
     : `the default of ${NameOf<StepsOf<Each>>} is not a value of that field`
-  : true extends HasDefault<V, In, StepsOf<Each>>
+  : true extends (Each extends { readonly type: 'date' } ? false : HasDefault<V, In, StepsOf<Each>>)
     ? `the schema has a default for ${NameOf<StepsOf<Each>>}, so the index needs it too: write { field, default }`
     : [ValueAt<V, StepsOf<Each>>] extends [null]
       ? `the records have no plain value at ${NameOf<StepsOf<Each>>}`

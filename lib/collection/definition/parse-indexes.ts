@@ -1,8 +1,10 @@
 // Turns the options of a collection into the definitions of its indexes.
+
 import { refuseInput } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { toBinaryString, utf8 } from '../../client/encoding.ts'
 import { checkList, rejectUnknownOptions } from '../../client/options.ts'
+import { versionOfDefinition } from '../../protocol/kv/indexes/commands.ts'
 import {
   type IndexCondition,
   type IndexField,
@@ -16,13 +18,22 @@ import { isPlainObject, propertiesOf, toFieldValue } from './plain-values.ts'
 export interface NamedField extends IndexField {
   /** Its name in queries and errors, such as `items.sku`. */
   readonly name: string
+  /** Its `path` as text. */
+  readonly steps: readonly (string | null)[]
+}
+
+interface NamedCondition extends IndexCondition {
+  readonly field: NamedField
 }
 
 export interface ParsedIndex {
   /** Its name under `by`, which only this program knows. */
   readonly name: string
   readonly fields: readonly NamedField[]
+  readonly conditions: readonly NamedCondition[]
   readonly isUnique: boolean
+  /** The machine version that it needs. */
+  readonly version: number
   readonly definition: Uint8Array
   /** The definition as a key for maps. */
   readonly identity: string
@@ -48,24 +59,27 @@ function parseIndex(name: string, given: unknown, isUnique: boolean, patterns: P
   const conditions = propertiesOf(only, 'only').map(parseCondition)
   const definition = packDefinition({ fields, isUnique, conditions, ...patterns })
   // What a node would refuse fails here, where the mistake is.
-  readDefinition(definition)
-  return { name, fields, isUnique, definition, identity: toBinaryString(definition) }
+  const version = versionOfDefinition(readDefinition(definition))
+  return { name, fields, conditions, isUnique, version, definition, identity: toBinaryString(definition) }
 }
 
 function parseField(given: unknown): NamedField {
   const options = isPlainObject(given) ? given : { field: given }
-  rejectUnknownOptions(options, ['field', 'descending', 'ignoreCase', 'default'])
-  const { field, descending = false, ignoreCase = false, default: defaultValue = null } = options
+  rejectUnknownOptions(options, ['field', 'descending', 'ignoreCase', 'type', 'default'])
+  const { field, type, descending = false, ignoreCase = false, default: defaultValue = null } = options
   if (typeof descending !== 'boolean' || typeof ignoreCase !== 'boolean')
     refuseInput('descending and ignoreCase must be true or false')
+  if (type !== undefined && type !== 'date') refuseInput("the only `type` of a field is 'date'")
   const hasMinus = typeof field === 'string' && field.startsWith('-')
   const steps = typeof field === 'string' ? splitPath(hasMinus ? field.slice(1) : field) : readSteps(field)
   const name = steps.filter(step => step !== null).join('.')
   return {
     name,
+    steps,
     path: steps.map(step => (step === null ? null : utf8.encode(step))),
     isDescending: hasMinus || descending,
     ignoresCase: ignoreCase,
+    isDate: type === 'date',
     defaultValue: toFieldValue(defaultValue, `the default of ${quote(name)}`)
   }
 }
@@ -87,7 +101,7 @@ function readSteps(path: unknown): (string | null)[] {
   return path.map(step => (typeof step === 'string' ? step : null))
 }
 
-function parseCondition([path, given]: [string, unknown]): IndexCondition {
+function parseCondition([path, given]: [string, unknown]): NamedCondition {
   const options = isPlainObject(given) ? given : { values: given }
   rejectUnknownOptions(options, ['values', 'ignoreCase', 'default'])
   const { values, ...others } = options

@@ -14,7 +14,7 @@ export function toFieldValue(value: unknown, subject: string): FieldValue {
 }
 
 /** Unlike `instanceof`, this also recognizes the dates of another realm. */
-function isDate(value: unknown): value is Date {
+export function isDate(value: unknown): value is Date {
   return Object.prototype.toString.call(value) === '[object Date]'
 }
 

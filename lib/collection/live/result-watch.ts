@@ -4,8 +4,8 @@ import type { StrettoError } from '../../base/errors.ts'
 import type { ReceivedChanges } from '../../client/watch/received-changes.ts'
 import type { Subscriber, Subscription } from '../../client/watch/subscription.ts'
 import { parseWatchOptions } from '../../client/watch/watch-options.ts'
-import type { CollectionScope } from '../definition/collection-scope.ts'
 import type { Answer } from '../query/send-query.ts'
+import type { CollectionScope } from '../scope/collection-scope.ts'
 
 export interface ResultListener {
   changed(changes: ReceivedChanges): void

@@ -11,9 +11,14 @@ import type { ParsedIndex } from '../definition/parse-indexes.ts'
 const scalarPattern = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false/g
 const scalarsByRecord = new WeakMap<Uint8Array, ReadonlySet<unknown> | null>()
 
-/** Returns the values that every matching record contains. A record can match null or a default by lacking a field. */
+/**
+ * Returns the values that every matching record contains. A record can match null or a default by lacking a field, and
+ * a date by another text.
+ */
 export function requiredScalars({ fields }: ParsedIndex, values: readonly FieldValue[]): unknown[] {
-  return values.map(fold).filter((value, at) => value !== null && value !== fold(fields[at]!.defaultValue))
+  return values
+    .map(fold)
+    .filter((value, at) => value !== null && !fields[at]!.isDate && value !== fold(fields[at]!.defaultValue))
 }
 
 export function mayMatch(record: Uint8Array, required: readonly unknown[]): boolean {

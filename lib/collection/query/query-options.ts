@@ -1,6 +1,6 @@
 // The options of queries, and the filters that the compiler allows for an index.
 import { type GetOptions, knownOptions, type PageOptions, type RangeOptions } from '../../client/options.ts'
-import type { NameOf, PlainValue, StepsOf, ValueAt } from '../definition/field-types.ts'
+import type { NameOf, PlainValue, QueryValueOf, StepsOf } from '../definition/field-types.ts'
 
 /** The bounds of a field. They compare values, whatever the direction of the field, and select only their own type. */
 export interface FieldBounds<Value = NonNullable<PlainValue>> {
@@ -53,7 +53,7 @@ export const readNames = knownOptions.getMany
 
 /** The intersection makes the compiler print the properties in its errors, and not the name of this type. */
 type Shown<T> = { [Name in keyof T]: T[Name] } & {}
-type Values<V, Field> = { readonly [Each in Field as NameOf<StepsOf<Each>>]: ValueAt<V, StepsOf<Each>> }
+type Values<V, Field> = { readonly [Each in Field as NameOf<StepsOf<Each>>]: QueryValueOf<V, Each> }
 /** The compiler prints this sentence for a field in the wrong place, where `never` would explain nothing. */
 type Without<Field> = {
   readonly [Each in Field as NameOf<
@@ -62,7 +62,7 @@ type Without<Field> = {
 }
 type Widened<Value> = Value extends string ? string : Value extends number ? number : NonNullable<Value>
 type BoundsOf<V, Field> = {
-  readonly [Name in NameOf<StepsOf<Field>>]?: FieldBounds<Widened<ValueAt<V, StepsOf<Field>>>>
+  readonly [Name in NameOf<StepsOf<Field>>]?: FieldBounds<Widened<QueryValueOf<V, Field>>>
 }
 type ArraySteps<Field> = StepsOf<Field> extends readonly (infer Step)[] ? Exclude<Step, string> : never
 
@@ -83,7 +83,7 @@ export type FilterOf<V, Fields, Given = never> = Fields extends readonly [infer 
 
 /** The values of all fields, which `get` needs. */
 export type UniqueValuesOf<V, Fields> = Fields extends readonly [unknown, ...unknown[]]
-  ? { readonly [Each in Fields[number] as NameOf<StepsOf<Each>>]: NonNullable<ValueAt<V, StepsOf<Each>>> }
+  ? { readonly [Each in Fields[number] as NameOf<StepsOf<Each>>]: NonNullable<QueryValueOf<V, Each>> }
   : UniqueValues
 
 export type UniqueValues = Readonly<Record<string, NonNullable<PlainValue>>>

@@ -3,11 +3,11 @@ import { refuseInput, withReason } from '../../base/errors.ts'
 import { quote } from '../../base/message-text.ts'
 import { parseCount, skipsUndecodable } from '../../client/options.ts'
 import { parseCursor } from '../../client/read/page.ts'
-import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
+import { checkValueOf, type FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import { boundRelations, checkBound, type IndexBound, type IndexQuery } from '../../protocol/kv/indexes/query.ts'
-import type { CollectionScope } from '../definition/collection-scope.ts'
-import type { ParsedIndex } from '../definition/parse-indexes.ts'
+import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'
 import { isPlainObject, propertiesOf, toFieldValue } from '../definition/plain-values.ts'
+import type { CollectionScope } from '../scope/collection-scope.ts'
 import type { IndexFilter, ListOptions, PagingOptions, UniqueValues } from './query-options.ts'
 
 /** An index of one collection. */
@@ -72,22 +72,26 @@ function parseWhere(index: ParsedIndex, where: unknown): IndexSelection['values'
     if (!index.fields.some(field => field.name === name))
       refuseInput(`${quote(name)} is not a field of ${describe(index)}`)
   }
-  return index.fields.slice(0, given.size).map(({ name }) => {
+  return index.fields.slice(0, given.size).map(field => {
+    const { name } = field
     if (!given.has(name)) refuseInput(`\`where\` cannot skip the field ${quote(name)} of ${describe(index)}`)
-    return withReason('bad-value', () => parseValue(name, given.get(name)))
+    return withReason('bad-value', () => parseValue(field, given.get(name)))
   })
 }
 
-function parseValue(name: string, value: unknown): FieldValue {
-  const subject = `the value of ${quote(name)}`
+function parseValue(field: NamedField, value: unknown): FieldValue {
+  const subject = `the value of ${quote(field.name)}`
   if (value === undefined) refuseInput(`${subject} is undefined`)
   if (isPlainObject(value)) refuseInput(`${subject} cannot be an object; ranges belong in \`bounds\` of a query`)
-  return toFieldValue(value, subject)
+  const parsed = toFieldValue(value, subject)
+  checkValueOf(field, parsed, subject)
+  return parsed
 }
 
 function parseBounds(index: ParsedIndex, position: number, bounds: unknown): IndexBound[] {
   return propertiesOf(bounds, 'bounds').flatMap(([name, relations]) => {
-    if (name !== index.fields[position]?.name)
+    const field = index.fields[position]
+    if (name !== field?.name)
       refuseInput(
         `\`bounds\` cannot name ${quote(name)}, but only the field after those of \`where\` in ${describe(index)}`
       )
@@ -95,16 +99,16 @@ function parseBounds(index: ParsedIndex, position: number, bounds: unknown): Ind
       const relation =
         boundRelations.find(each => each === given) ??
         refuseInput(`unknown bound ${quote(given)}; valid bounds: ${boundRelations.join(', ')}`)
-      return withReason('bad-value', () => parseBound(name, relation, value))
+      return withReason('bad-value', () => parseBound(field, relation, value))
     })
   })
 }
 
-function parseBound(name: string, relation: IndexBound['relation'], value: unknown): IndexBound {
-  const subject = `\`${relation}\` of ${quote(name)}`
+function parseBound(field: NamedField, relation: IndexBound['relation'], value: unknown): IndexBound {
+  const subject = `\`${relation}\` of ${quote(field.name)}`
   if (value === undefined) refuseInput(`${subject} is undefined; leave out a bound that does not apply`)
   const bound = { relation, value: toFieldValue(value, subject) }
-  checkBound(bound, name)
+  checkBound(bound, field)
   return bound
 }
 

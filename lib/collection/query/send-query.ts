@@ -14,7 +14,8 @@ import {
 } from '../../protocol/kv/indexes/query.ts'
 import { readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import { pack } from '../../protocol/msgpack.ts'
-import { declarationOf, upgradeError } from '../definition/declaration.ts'
+import { declarationOf } from '../definition/declaration.ts'
+import { upgradeError } from '../definition/version-errors.ts'
 import type { IndexReadOptions } from './query-options.ts'
 import type { IndexSelection, QueryTarget } from './selection.ts'
 import { backoffMs, pause, type WaitLimits, waitFor } from './wait.ts'
@@ -108,9 +109,11 @@ async function askUntilReady(target: QueryTarget, selection: IndexSelection, ter
         const text = `the index ${quote(index.name)} is complete only from revision ${answer.readyRevision} on`
         throw new StrettoError('COMPACTED', `${text}, so it cannot be read at revision ${terms.atRevision}`)
       }
-      if (answer.kind === 'building')
+      if (answer.kind === 'building') {
         progress = `is still being built, and has visited ${answer.visitedKeys} keys so far`
-      else {
+        // Somebody may have dropped the index and declared it again, so the next write has to ask.
+        if (confirmation !== null) confirmation.isEnforced = false
+      } else {
         progress = 'is not declared yet'
         // The answer says nothing about a declaration that was confirmed after the question.
         if (declaration.confirmation === confirmation) declaration.confirmation = null
@@ -129,7 +132,7 @@ async function askUntilReady(target: QueryTarget, selection: IndexSelection, ter
   }
 }
 
-async function ask({ scope }: QueryTarget, selection: IndexSelection, terms: QueryTerms): Promise<IndexAnswer> {
+async function ask({ scope, index }: QueryTarget, selection: IndexSelection, terms: QueryTerms): Promise<IndexAnswer> {
   const { session, namespace } = scope
   // This is not `refuseIfClosed`, which an embedded store counts as a new call of the application.
   if (session.isClosing) throw closedError()
@@ -138,6 +141,6 @@ async function ask({ scope }: QueryTarget, selection: IndexSelection, terms: Que
   try {
     return readIndexAnswer(await session.sendRead(read, terms, terms.signal))
   } catch (error) {
-    throw upgradeError(error) ?? error
+    throw upgradeError(error, index.version) ?? error
   }
 }

@@ -13,8 +13,8 @@ class Wait extends CallRequest {
   override readonly endsOnClose = true
   hasEnded = false
 
-  finish(): void {
-    this.succeed(undefined)
+  finish(result?: unknown): void {
+    this.succeed(result)
   }
 
   override end(): void {
@@ -32,15 +32,15 @@ class Wait extends CallRequest {
 }
 
 /** Waits for `work`, which can ask whether anybody still does. */
-export function waitFor(
+export function waitFor<T>(
   context: ClientContext,
   { deadline, signal }: WaitLimits,
-  work: (isWanted: () => boolean) => Promise<void>
-): Promise<void> {
+  work: (isWanted: () => boolean) => Promise<T>
+): Promise<T> {
   const wait = new Wait(context, deadline)
   const ended = wait.begin(signal)
   work(() => !wait.hasEnded).then(
-    () => wait.finish(),
+    result => wait.finish(result),
     (error: StrettoError) => wait.endWith(() => error)
   )
   return ended

@@ -65,7 +65,7 @@ export function IndexTable({ db, indexes, namespace, changed }: IndexTableProps)
                   <>
                     <Button
                       text="Rebuild"
-                      click={() => act(rebuildQuestion(index), () => requestRebuild(db, index.id))}
+                      click={() => act(rebuildQuestion(index), () => requestRebuild(db, index.id, index.isUnique))}
                     />{' '}
                     <Button
                       text="Drop"
@@ -109,7 +109,9 @@ function nameOf(index: ListedIndex): string {
 }
 
 function rebuildQuestion(index: ListedIndex): string {
-  const risk = index.isUnique ? ', and it can miss duplicates' : ''
+  const risk = index.isUnique
+    ? '. It keeps refusing duplicates, so the cluster can no longer return to stretto 0.5.0'
+    : ''
   return `Rebuild ${nameOf(index)}? Until the build ends, its queries wait${risk}.`
 }
 

@@ -126,7 +126,12 @@ export class VersionUpgrade {
     const obstacle =
       this.demand(version, `the call ${call}`, now) ?? (now - this.#demanded.at < patienceMs ? null : this.delay)
     if (obstacle === null) return needed
-    return new StrettoError('BAD_REQUEST', `the call needs machine version ${version}, but ${obstacle}`)
+    const { members } = this.#parts.raft.status.membership
+    const hasOlderMember = members.some(({ key }) => (this.highestVersionOf(key) ?? version) < version)
+    // Clients of 0.5.0 match this text.
+    return new StrettoError('BAD_REQUEST', `the call needs machine version ${version}, but ${obstacle}`, {
+      reason: hasOlderMember ? 'older-release' : 'machine-version'
+    })
   }
 
   /** Makes this leader raise the version. Returns why it cannot, or null if the rise has begun. */

@@ -284,9 +284,9 @@ export class Proposer {
     const fault = machine.check(request.proposal)
     if (fault !== null) {
       const answer = fault instanceof VersionNeeded ? upgrade?.onVersionNeeded(fault, now) : undefined
-      const { code, message, retryAfterMs = null } = answer ?? fault
+      const { code, message, reason, retryAfterMs = null } = answer ?? fault
       if (code !== 'UNAVAILABLE') counters.refusedInvalid++
-      request.done(refusal(code, 'not-applied', message, retryAfterMs))
+      request.done({ ...refusal(code, 'not-applied', message, retryAfterMs), ...(reason && { reason }) })
       return false
     }
     const commands = hasSpace ? null : commandsOf(request.proposal)

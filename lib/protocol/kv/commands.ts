@@ -86,7 +86,7 @@ export const mayRepeat = 2
 export const rangeFlag = { reverse: 1, keysOnly: 2, countOnly: 4 } as const
 
 /** The machine version that supports all commands above. */
-export const kvVersionMax = 5
+export const kvVersionMax = 6
 /** Later versions rise only on demand. Version 4 cannot, because it must be active before the first quota is set. */
 export const kvAutomaticVersionMax = 4
 /** For each machine version, the oldest release of which every build supports it. */
@@ -95,7 +95,8 @@ export const kvFirstReleases: Readonly<Record<number, string>> = {
   2: '0.1.0',
   3: '0.2.0',
   4: '0.4.0',
-  5: '0.5.0'
+  5: '0.5.0',
+  6: '0.6.0'
 }
 
 /** The largest value of a put in a transaction, from version 3 on. All other values are limited by `valueBytesMax`. */

@@ -138,6 +138,7 @@ export class OracleStore {
     this.quotas.countNext()
     this.#step(this.indexes.unfinished, keys)
     this.#deleteAll(keys, true)
+    this.indexes.dropIdleGuards()
   }
 
   /** A step shares the revision of the keys that expire with it. */

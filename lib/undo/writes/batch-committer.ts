@@ -138,7 +138,7 @@ function refusalOf(error: unknown): ClusterRefusal | null {
   if (!(error instanceof StrettoError)) return null
   const refusal = error.message.replace(/^not applied: /, '')
   const kind = indexRefusalOf(error)?.kind
-  if (kind === 'notUnique' || kind === 'oversized') return { reason: 'index', refusal }
+  if (kind !== undefined && kind !== 'tooManyEntries') return { reason: 'index', refusal }
   if (error.code === 'QUOTA_EXCEEDED') return { reason: 'quota', refusal }
   return error.code === 'TOO_LARGE' ? { reason: 'tooLarge', refusal } : null
 }

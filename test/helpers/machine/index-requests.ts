@@ -7,6 +7,7 @@ export type Scalar = null | boolean | number | string
 
 export interface IndexTerms {
   readonly unique?: boolean
+  readonly nested?: boolean
   readonly keys?: string
   readonly only?: Readonly<Record<string, readonly Scalar[]>>
   readonly defaults?: Readonly<Record<string, Scalar>>
@@ -14,16 +15,20 @@ export interface IndexTerms {
 
 export const fieldValue = (value: Scalar): FieldValue => (typeof value === 'string' ? Buffer.from(value) : value)
 
-/** A field is like `a.b` or `a.[].b`. A leading `-` sorts it from the highest value, and then `~` ignores its case. */
+/**
+ * A field is like `a.b` or `a.[].b`. A leading `-` sorts it from the highest value. After that, `~` ignores its case,
+ * and `@` makes it a date.
+ */
 export function definitionOf(pattern: string, fields: readonly string[], terms: IndexTerms = {}): Uint8Array {
   const { unique = false, keys = '', only = {}, defaults = {} } = terms
   const partsOf = (text: string): Uint8Array[] => text.split('*').map(part => Buffer.from(part, 'latin1'))
   const fieldOf = (text: string): IndexField => {
-    const name = text.replace(/^-?~?/, '')
+    const name = text.replace(/^-?[~@]?/, '')
     return {
       path: name.split('.').map(part => (part === '[]' ? null : Buffer.from(part))),
       isDescending: text.startsWith('-'),
       ignoresCase: text.includes('~'),
+      isDate: text.includes('@'),
       defaultValue: fieldValue(defaults[name] ?? null)
     }
   }
@@ -31,6 +36,7 @@ export function definitionOf(pattern: string, fields: readonly string[], terms: 
     namespacePattern: partsOf(pattern),
     keyPattern: partsOf(keys),
     fields: fields.map(fieldOf),
+    excludesNested: terms.nested === false,
     isUnique: unique,
     conditions: Object.entries(only).map(([name, values]) => ({ field: fieldOf(name), values: values.map(fieldValue) }))
   })

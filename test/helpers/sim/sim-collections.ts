@@ -22,6 +22,8 @@ export class SimCollections {
   /** A client that knows no index. */
   readonly other: Client
   readonly queries: IndexQuery[] = []
+  /** The warnings of the process during the test. */
+  readonly warnings: string[] = []
   declarations = 0
   /** While it is set, its result replaces the answers to the queries of `db`. */
   answerWith: ((answer: MsgpackValue) => Promise<MsgpackValue>) | null = null
@@ -54,8 +56,8 @@ export class SimCollections {
     return this.other.internals.session.sendWrite(storeCommand({ op: 'dropIndex', id, isForced: true }))
   }
 
-  rebuild(id: number): Promise<unknown> {
-    return this.other.internals.session.sendWrite(storeCommand({ op: 'rebuildIndex', id }))
+  rebuild(id: number, isGuarded = false): Promise<unknown> {
+    return this.other.internals.session.sendWrite(storeCommand({ op: 'rebuildIndex', id, isGuarded }))
   }
 
   async compact(): Promise<void> {
@@ -78,7 +80,9 @@ export function collectionTest(
 ): void {
   void parent.test(name, async t => {
     const sim = await new SimClients(1, 1).awaitBootstrap()
-    await sim.end(body(t, new SimCollections(sim)), 3_600_000)
+    const world = new SimCollections(sim)
+    t.capture(process, 'emitWarning', (text: string) => world.warnings.push(text))
+    await sim.end(body(t, world), 3_600_000)
   })
 }
 

@@ -112,10 +112,8 @@ export class Application {
   /** A transaction is serializable if its queries would have had the same results just before its commit. */
   #checkCommit(attempt: number, revision: number): void {
     const checker = new CallChecker(this.#context, 'root')
-    // A commit compares neither failed queries nor the records after a page.
-    const answers = this.#attempts[attempt]!.filter(([, result]) => typeof result !== 'string').map(
-      ([query, result]): Answered => [query.kind === 'page' ? { ...query, kind: 'list' } : query, result]
-    )
+    // A commit does not compare failed queries.
+    const answers = this.#attempts[attempt]!.filter(([, result]) => typeof result !== 'string')
     if (answers.every(answer => checker.isExact(answer, revision - 1))) this.#context.count('transaction commits')
     else this.#context.cluster.fail(checker.violation(answers, revision - 1, 'a committed transaction'))
   }

@@ -23,7 +23,8 @@ export async function changeIndex(context: RunContext, db: Client, random: Rando
   const name = pick(random, indexNames)
   const id = context.store.indexes.find(indexes[name].definition)?.id
   if (id === undefined) return await declareWithSmallSteps(db, random, name)
-  if (random.chance(0.4)) return await send(db, { op: 'rebuildIndex', id }).then(() => context.count('rebuild'))
+  if (random.chance(0.4))
+    return await send(db, { op: 'rebuildIndex', id, isGuarded: id % 4 !== 0 }).then(() => context.count('rebuild'))
   const dropped = send(db, { op: 'dropIndex', id, isForced: random.chance(0.9) }).then(() => context.count('drop'))
   // Otherwise the application declares it again.
   return await Promise.all([dropped, random.chance(0.6) ? declareWithSmallSteps(db, random, name) : null])

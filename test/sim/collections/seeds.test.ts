@@ -7,6 +7,8 @@ import { runCollectionSeed } from './workload.ts'
 const scale = Number(process.env['SIM_SCALE'] ?? 1)
 const firstSeed = process.env['SIM_SEED']
 t.setTimeout(600_000 + scale * 120_000)
+// The records have objects in indexed fields on purpose, of which each client warns.
+t.capture(process, 'emitWarning')
 
 /** Any three consecutive seeds reach these. */
 const commonFeatures = [

@@ -93,6 +93,32 @@ t.test('beside a member of 0.4.0, a collection fails without waiting, and other 
   t.match(await accounts.by.email.get({ email: 'x' }), { key: '1' }, 'the same collection works after the upgrade')
 })
 
+t.test('beside a member of 0.5.0, definitions keep their indexes, and only the new options are refused', async t => {
+  const released = await releasedProgram(releaseNamed('90e521a8'))
+  const cluster = await RealCluster.startInProcess(t, { size: 2, programs: { n2: [released.launcher] } })
+  const at = (id: string) => ['--endpoints', cluster.address(id), '--timeout', '30s']
+  for (const [round, leader] of ['n2', 'n1'].entries()) {
+    const db = cluster.client()
+    await db.cluster.transferLeader(leader)
+    const slots = createCollection(db, 'a/', 'json', { unique: { at: ['at'] } })
+    await slots.ready()
+    await slots.put('1', { at: '2030-01-07T10:00Z' })
+    await t.rejects(slots.put('2', { at: '2030-01-07T10:00Z' }), { message: /would have the same values/ })
+    t.match(
+      await released.runHere(['index', 'check', ...at(leader)]),
+      { code: 0 },
+      'it gets no finding that it cannot read'
+    )
+    const dated = createCollection(db, 'a/', 'json', { indexes: { at: [{ field: 'at', type: 'date' }] } })
+    const refusal = { reason: 'older-release', message: /need stretto 0.6.0 on every node/ }
+    await t.rejects(dated.ready(), refusal)
+    await t.rejects(dated.by.at.count(), refusal)
+    const rebuilt = await runCommand(['index', 'rebuild', `${round + 1}`, ...at(leader)])
+    t.match(rebuilt, { code: 0, err: /a member runs a release before 0.6.0, duplicates/ })
+    t.equal((await db.cluster.machineVersions()).inForce, 5)
+  }
+})
+
 t.test('without an index, 0.4.0 serves a cluster that was filled by an import, restored and recovered', async t => {
   const cluster = await RealCluster.startInProcess(t, { size: 1 })
   const [address, dataDir] = [cluster.address('n1'), cluster.dataDir('n1')]

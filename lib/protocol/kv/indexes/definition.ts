@@ -1,20 +1,26 @@
 // The definition of an index, which is also its identity. It is a msgpack array that clients and the machine share.
 //
-//   definition  [1, namespace pattern, key pattern, [field, ...], unique, [condition, ...]]
+//   definition  [1, namespace pattern, key pattern, [field, ...], unique, [condition, ...]]. From machine version 6 on,
+//               a seventh element `true` leaves out the keys that have a slash after the key pattern
 //   pattern     [bytes, ...]: literal parts, with any one segment between two of them. A segment ends before a slash,
 //               so each part after the first begins with one
 //   field       [[name | null, ...], flags, default]: null stands for each element of an array. Flag 1 sorts from the
-//               highest value, and flag 2 ignores the case of ASCII letters
+//               highest value, and flag 2 ignores the case of ASCII letters. From machine version 6 on, flag 4 compares
+//               strings as dates (`instant.ts`)
 //   condition   [field, [value, ...]]
 //   value       null, a boolean, a number, or a string as its UTF-8 bytes
+
 import { compareBytes, isBytes } from '../../../base/bytes.ts'
 import { refuseInput } from '../../../base/errors.ts'
 import { type MsgpackValue, pack, unpack } from '../../msgpack.ts'
 import { checkSize, malformedError, readList } from '../fields.ts'
+import { instantFormsText, parseInstant } from './instant.ts'
 
 const definitionFormat = 1
-const fieldFlag = { descending: 1, ignoreCase: 2 } as const
+const fieldFlag = { descending: 1, ignoreCase: 2, date: 4 } as const
 const slash = 0x2f
+/** Limits the work for a date in a query, whose fraction could otherwise have any length. */
+const dateBytesMax = 256
 
 export const indexFieldsMax = 8
 export const definitionBytesMax = 2_048
@@ -27,6 +33,8 @@ export interface IndexField {
   readonly path: readonly (Uint8Array | null)[]
   readonly isDescending: boolean
   readonly ignoresCase: boolean
+  /** Its values are the texts of dates, and are compared as instants. */
+  readonly isDate: boolean
   /** The value of a record that lacks the field. */
   readonly defaultValue: FieldValue
 }
@@ -42,6 +50,8 @@ export interface IndexDefinition {
   readonly namespacePattern: readonly Uint8Array[]
   /** Matches how the key of a record begins after its namespace. One empty part matches every key. */
   readonly keyPattern: readonly Uint8Array[]
+  /** If true, a key with a further slash after `keyPattern` is not a record. */
+  readonly excludesNested: boolean
   readonly fields: readonly IndexField[]
   readonly isUnique: boolean
   readonly conditions: readonly IndexCondition[]
@@ -51,11 +61,14 @@ export interface IndexDefinition {
 export function packDefinition(definition: IndexDefinition): Uint8Array {
   const { namespacePattern, keyPattern, fields, isUnique } = definition
   const conditions = asSortedSet(definition.conditions.map(each => [packField(each.field), asSortedSet(each.values)]))
-  return pack([definitionFormat, namespacePattern, keyPattern, fields.map(packField), isUnique, conditions])
+  const elements = [definitionFormat, namespacePattern, keyPattern, fields.map(packField), isUnique, conditions]
+  return pack(definition.excludesNested ? [...elements, true] : elements)
 }
 
-function packField({ path, isDescending, ignoresCase, defaultValue }: IndexField): MsgpackValue {
-  return [path, (isDescending ? fieldFlag.descending : 0) | (ignoresCase ? fieldFlag.ignoreCase : 0), defaultValue]
+function packField({ path, isDescending, ignoresCase, isDate, defaultValue }: IndexField): MsgpackValue {
+  const flags =
+    (isDescending ? fieldFlag.descending : 0) | (ignoresCase ? fieldFlag.ignoreCase : 0) | (isDate ? fieldFlag.date : 0)
+  return [path, flags, defaultValue]
 }
 
 function asSortedSet(values: readonly MsgpackValue[]): MsgpackValue[] {
@@ -66,11 +79,17 @@ function asSortedSet(values: readonly MsgpackValue[]): MsgpackValue[] {
 /** Decodes and validates a definition. Its parts are views into `bytes`. @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function readDefinition(bytes: Uint8Array): IndexDefinition {
   checkSize('definition of the index', bytes.length, definitionBytesMax)
-  const [format, namespacePattern, keyPattern, fields, isUnique, conditions] = readTuple(unpack(bytes), 6)
+  const elements = readList(unpack(bytes), unknownText)
+  const excludesNested = elements[6] === true
+  const [format, namespacePattern, keyPattern, fields, isUnique, conditions] = readTuple(
+    elements,
+    excludesNested ? 7 : 6
+  )
   if (format !== definitionFormat || typeof isUnique !== 'boolean') throw malformedError(unknownText)
   const definition = {
     namespacePattern: readPattern(namespacePattern),
     keyPattern: readPattern(keyPattern),
+    excludesNested,
     fields: readList(fields, unknownText).map(readField),
     isUnique,
     conditions: readList(conditions, unknownText).map(readCondition)
@@ -102,19 +121,31 @@ function readField(value: MsgpackValue): IndexField {
   const [names, flags, defaultValue] = readTuple(value, 3)
   const path = readList(names, unknownText)
   if (!isBytes(path[0]) || !path.every(name => name === null || isBytes(name))) throw malformedError(unknownText)
-  if (flags !== 0 && flags !== 1 && flags !== 2 && flags !== 3) throw malformedError(unknownText)
-  return {
+  if (typeof flags !== 'number' || flags !== (flags & 7)) throw malformedError(unknownText)
+  const field = {
     path,
     isDescending: (flags & fieldFlag.descending) !== 0,
     ignoresCase: (flags & fieldFlag.ignoreCase) !== 0,
+    isDate: (flags & fieldFlag.date) !== 0,
     defaultValue: readFieldValue(defaultValue)
   }
+  if (field.isDate && field.ignoresCase) refuseInput("`ignoreCase` cannot be combined with `type: 'date'`")
+  checkValueOf(field, field.defaultValue, 'the default of a date')
+  return field
+}
+
+/** `subject` names the value in a message. @throws StrettoError BAD_REQUEST if the field cannot have this value */
+export function checkValueOf({ isDate }: Pick<IndexField, 'isDate'>, value: FieldValue, subject: string): void {
+  if (!isDate || value === null) return
+  if (!isBytes(value) || value.length > dateBytesMax || parseInstant(String.fromCharCode(...value)) === null)
+    refuseInput(`${subject} must be ${instantFormsText}`)
 }
 
 function readCondition(value: MsgpackValue): IndexCondition {
   const [packedField, packedValues] = readTuple(value, 2)
   const field = readField(packedField!)
   const values = readList(packedValues, unknownText).map(readFieldValue)
+  if (field.isDate) throw malformedError(unknownText)
   if (field.path.includes(null)) refuseInput('the condition of an index cannot reach into an array')
   if (values.length === 0) refuseInput('the condition of an index needs at least one value')
   return { field, values }

@@ -1,7 +1,8 @@
 // The requests with which operators list and check indexes, as elements of a query (`../queries.ts`).
 //
-//   list    [11] -> [[definition, state, has figures, the numbers in the order of `statusNumbers`], ...]
-//   check   [12, id, position | null] -> [next position | null, keys checked, [[kind, key, ...], ...]]
+//   list    [11] -> [[definition, state, has figures, the numbers in the order of `statusNumbers`, is a guard], ...]
+//   check   [12, id, position | null, checks dates] -> [next position | null, keys checked, [finding, ...]]
+//   finding [kind, key, ...], or for a date [kind, key, name of the field]
 import { isBytes } from '../../../base/bytes.ts'
 import type { MsgpackValue } from '../../msgpack.ts'
 import { malformedError, readBytesOrNull, readKey, readList, readNumber } from '../fields.ts'
@@ -10,7 +11,7 @@ export const indexInspectionOp = { indexes: 11, indexCheck: 12 } as const
 
 /** An index is `invalid` once the only replica could not read a row that it needed. It then has to be built again. */
 const indexStates = ['building', 'ready', 'dropping', 'invalid'] as const
-const findingKinds = ['duplicate', 'oversized', 'missing', 'stale'] as const
+const findingKinds = ['duplicate', 'oversized', 'missing', 'stale', 'invalid-date', 'unsortable-time'] as const
 
 export type IndexState = (typeof indexStates)[number]
 
@@ -19,6 +20,8 @@ export interface IndexStatus {
   /** The result of `packDefinition`. */
   readonly definition: Uint8Array
   readonly state: IndexState
+  /** True for a dropped index that still refuses duplicates, until the one that replaces it is ready. */
+  readonly isGuard: boolean
   readonly declaredRevision: number
   /** False if the user may read only some namespaces. The numbers below describe all of them, and are then 0. */
   readonly hasFigures: boolean
@@ -50,18 +53,23 @@ export interface IndexCheckQuery {
   readonly id: number
   /** Where the previous answer has ended; null for the beginning. */
   readonly position: Uint8Array | null
+  /** Clients of 0.5.0 do not ask for the findings about dates, which they could not read. */
+  readonly checksDates?: boolean
 }
 
 export type IndexInspection = { readonly op: 'indexes' } | IndexCheckQuery
 
 /**
- * `duplicate` and `oversized` name records that the application has to change. `missing` and `stale` mean that the
- * index differs from its records, and has to be built again.
+ * `duplicate`, `oversized` and `invalid-date` name records that the application has to change. `unsortable-time` means
+ * that a field needs `type: 'date'`. `missing` and `stale` mean that the index differs from its records, and has to be
+ * built again.
  */
 export interface IndexFinding {
   readonly kind: (typeof findingKinds)[number]
   /** The whole keys of the records. Of many duplicates, only the first ones are named. */
   readonly keys: readonly Uint8Array[]
+  /** The name of the field, in a finding about a date. */
+  readonly field?: string
 }
 
 /** One part of a check, which visits first the records and then the keys of the index. */
@@ -74,14 +82,19 @@ export interface IndexCheckPage {
 
 export function packIndexInspection(request: IndexInspection): MsgpackValue {
   const op = indexInspectionOp[request.op]
-  return request.op === 'indexes' ? [op] : [op, request.id, request.position]
+  return request.op === 'indexes' ? [op] : [op, request.id, request.position, request.checksDates === true]
 }
 
 /** Returns null for any other request. @throws StrettoError BAD_REQUEST */
-export function readIndexInspection([op, id, position]: readonly MsgpackValue[]): IndexInspection | null {
+export function readIndexInspection([op, id, position, checksDates]: readonly MsgpackValue[]): IndexInspection | null {
   if (op === indexInspectionOp.indexes) return { op: 'indexes' }
   if (op !== indexInspectionOp.indexCheck) return null
-  return { op: 'indexCheck', id: readNumber(id, 'an id', 1), position: readBytesOrNull(position) }
+  return {
+    op: 'indexCheck',
+    id: readNumber(id, 'an id', 1),
+    position: readBytesOrNull(position),
+    checksDates: checksDates === true
+  }
 }
 
 export function withoutFigures(status: IndexStatus): IndexStatus {
@@ -102,7 +115,8 @@ export function packIndexStatus(status: IndexStatus): MsgpackValue {
     status.definition,
     indexStates.indexOf(status.state),
     status.hasFigures,
-    ...statusNumbers.map(name => status[name])
+    ...statusNumbers.map(name => status[name]),
+    status.isGuard
   ]
 }
 
@@ -117,13 +131,18 @@ export function readIndexStatus(value: MsgpackValue): IndexStatus {
   return {
     definition,
     state,
+    isGuard: rest[statusNumbers.length] === true,
     hasFigures: hasFigures === true,
     ...(numbers as Record<(typeof statusNumbers)[number], number>)
   }
 }
 
 export function packIndexCheckPage({ position, checkedKeys, findings }: IndexCheckPage): MsgpackValue {
-  return [position, checkedKeys, findings.map(({ kind, keys }) => [findingKinds.indexOf(kind), ...keys])]
+  return [position, checkedKeys, findings.map(packFinding)]
+}
+
+function packFinding({ kind, keys, field }: IndexFinding): MsgpackValue {
+  return [findingKinds.indexOf(kind), ...keys, ...(field === undefined ? [] : [field])]
 }
 
 /** @throws StrettoError BAD_REQUEST */
@@ -140,5 +159,6 @@ function readFinding(value: MsgpackValue): IndexFinding {
   const [packedKind, ...keys] = readList(value, malformedText)
   const kind = findingKinds[readNumber(packedKind, 'a kind of finding', 0)]
   if (kind === undefined) throw malformedError(malformedText)
-  return { kind, keys: keys.map(readKey) }
+  const [key, field] = keys
+  return typeof field === 'string' ? { kind, keys: [readKey(key)], field } : { kind, keys: keys.map(readKey) }
 }

@@ -13,7 +13,7 @@ import { isBytes } from '../../../base/bytes.ts'
 import { refuseInput } from '../../../base/errors.ts'
 import type { MsgpackValue } from '../../msgpack.ts'
 import { malformedError, readBounds, readBytesOrNull, readKey, readList, readNumber } from '../fields.ts'
-import { type FieldValue, readFieldValue } from './definition.ts'
+import { checkValueOf, type FieldValue, readFieldValue } from './definition.ts'
 
 export const indexQueryOp = 10
 /** In the order of their numbers, from 0. */
@@ -36,8 +36,15 @@ export interface IndexBound {
   readonly value: FieldValue
 }
 
-/** `name` is that of the field. @throws StrettoError BAD_REQUEST */
-export function checkBound({ relation, value }: IndexBound, name: string): void {
+/** @throws StrettoError BAD_REQUEST */
+export function checkBound(
+  { relation, value }: IndexBound,
+  field: { readonly name: string; readonly isDate: boolean }
+): void {
+  const { name } = field
+  if (field.isDate && relation === 'startsWith')
+    refuseInput(`'${name}' is a date, so use \`gte\` and \`lt\` instead of \`startsWith\``)
+  checkValueOf(field, value, `a bound of '${name}'`)
   if (value === null) refuseInput(`a bound of '${name}' cannot be null`)
   if (isBytes(value) && value.length >= longStringBytes)
     refuseInput(`a bound of '${name}' must be shorter than ${longStringBytes} bytes`)

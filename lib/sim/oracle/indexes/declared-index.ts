@@ -26,7 +26,7 @@ export class OracleIndex implements Declaration {
   readonly scan: IndexScan
   /** The keys of all records begin with this. */
   readonly prefix: string
-  state: 'building' | 'ready' | 'dropping' | 'gone' = 'building'
+  state: 'building' | 'ready' | 'guarding' | 'dropping' | 'gone' = 'building'
   usedAt: number
   visitedKeys = 0
   /** Infinity until the build has ended. */

@@ -1,6 +1,7 @@
 // The expected indexes: which exist, which one takes the next step, and which commands they refuse.
 //
 // The model has the limits of a record, but not those of a command or the number of indexes, which no run reaches.
+// No run has fields of dates or excludes nested keys either, because these only change which entries a record has.
 import { access } from '../../../protocol/kv/auth.ts'
 import { type IndexCommand, inUseMs } from '../../../protocol/kv/indexes/commands.ts'
 import { packDefinition, readDefinition } from '../../../protocol/kv/indexes/definition.ts'
@@ -59,8 +60,17 @@ export class OracleIndexes {
     if (index === undefined) throw new OracleRefusal('BAD_REQUEST')
     if (command.op === 'rebuildIndex') this.#add(index)
     else if (!command.isForced && time < index.usedAt + inUseMs) throw new OracleRefusal('CONDITION_FAILED')
-    index.drop()
+    const isGuarded = command.op === 'rebuildIndex' && command.isGuarded === true
+    if (isGuarded && index.state === 'ready' && index.scan.definition.isUnique) index.state = 'guarding'
+    else index.drop()
+    this.dropIdleGuards()
     return index
+  }
+
+  /** A guard lasts for as long as an index with its definition is being built. */
+  dropIdleGuards(): void {
+    for (const guard of this.#guards)
+      if (!this.all.some(({ state, identity }) => state === 'building' && identity === guard.identity)) guard.drop()
   }
 
   /** @param may - Whether the caller has this kind of access to all keys with a prefix. */
@@ -81,7 +91,7 @@ export class OracleIndexes {
     const written = writes.filter((write): write is ScannedRecord => write.value !== null)
     if (declared.some(index => written.some(record => index.formOf(record).oversizedKey !== null)))
       throw new OracleRefusal('TOO_LARGE')
-    for (const index of declared.filter(({ scan }) => scan.definition.isUnique)) {
+    for (const index of [...declared, ...this.#guards].filter(({ scan }) => scan.definition.isUnique)) {
       const untouched = index.records().filter(({ key }) => !writes.some(write => write.key === key))
       const held = [...untouched, ...written].flatMap(record => index.builtFormOf(record).uniqueTerms)
       for (const record of written) {
@@ -111,6 +121,10 @@ export class OracleIndexes {
       if (!observed.every(entry => later.includes(entry))) return false
     }
     return entriesAt(current).length === observed.length
+  }
+
+  get #guards(): OracleIndex[] {
+    return this.all.filter(({ state }) => state === 'guarding')
   }
 
   #withId(id: number): OracleIndex | undefined {

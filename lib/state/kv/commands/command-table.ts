@@ -58,7 +58,8 @@ import {
   readDeclareIndex,
   readDropIndex,
   readRebuildIndex,
-  rebuildIndex
+  rebuildIndex,
+  versionOfIndexCommand
 } from './indexes.ts'
 import { grant, renew, revoke } from './leases.ts'
 import { setQuota } from './quotas.ts'
@@ -225,7 +226,7 @@ function indexKind<C extends IndexCommand>(
   read: CommandKind<C>['read'],
   run: (command: C, staging: Staging) => MsgpackValue
 ): CommandKind<C> {
-  return { read, version: since(indexVersion), mayGrow: never, refusal: indexCommandRefusal, execute: staged(run) }
+  return { read, version: versionOfIndexCommand, mayGrow: never, refusal: indexCommandRefusal, execute: staged(run) }
 }
 
 function readTxn(fields: readonly MsgpackValue[], outer: TxnBudget | null): TxnCommand {

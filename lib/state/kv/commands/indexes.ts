@@ -1,4 +1,5 @@
 // Declares, drops and rebuilds indexes, and decides who may do so.
+
 import { isBytes } from '../../../base/bytes.ts'
 import { refuseInput } from '../../../base/errors.ts'
 import { checkLength } from '../../../protocol/kv/decode-commands.ts'
@@ -7,10 +8,14 @@ import {
   type DeclareIndexCommand,
   type DropIndexCommand,
   type IndexCommand,
+  indexOptionsVersion,
+  indexVersion,
   inUseMs,
   type RebuildIndexCommand,
-  stepWorkMax
+  stepWorkMax,
+  versionOfDefinition
 } from '../../../protocol/kv/indexes/commands.ts'
+import { readDefinition } from '../../../protocol/kv/indexes/definition.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { textRangeOfPrefix } from '../auth/key-ranges.ts'
@@ -48,8 +53,14 @@ export function readDropIndex(fields: Fields): DropIndexCommand {
 }
 
 export function readRebuildIndex(fields: Fields): RebuildIndexCommand {
-  checkLength(fields, 2)
-  return { op: 'rebuildIndex', id: readNumber(fields[1], 'an id', 1) }
+  const isGuarded = fields[2] === 1
+  checkLength(fields, isGuarded ? 3 : 2)
+  return { op: 'rebuildIndex', id: readNumber(fields[1], 'an id', 1), isGuarded }
+}
+
+export function versionOfIndexCommand(command: IndexCommand): number {
+  if (command.op === 'declareIndex') return versionOfDefinition(readDefinition(command.definition))
+  return command.op === 'rebuildIndex' && command.isGuarded === true ? indexOptionsVersion : indexVersion
 }
 
 /** An index affects every writer of its records, so a change needs the permission to index all of them. */
@@ -102,9 +113,9 @@ export function dropIndex({ id, isForced }: DropIndexCommand, staging: Staging):
   return []
 }
 
-export function rebuildIndex({ id }: RebuildIndexCommand, staging: Staging): MsgpackValue {
+export function rebuildIndex({ id, isGuarded }: RebuildIndexCommand, staging: Staging): MsgpackValue {
   const { indexes, revision } = staging.table
-  const successor = indexes.rebuild(existingIndex(id, staging), revision)
+  const successor = indexes.rebuild(existingIndex(id, staging), revision, isGuarded)
   staging.quotas.countAgain(successor.rule.recordPrefix)
   return [successor.id, true]
 }

@@ -85,6 +85,14 @@ export class DeclaredIndex {
     return [this.id, keyBytes(this.rule.identity), position, this.isDropped, this.isInvalid, ...numbers]
   }
 
+  /**
+   * A guard is a complete unique index that a rebuild has dropped, but whose deletion has not begun. It answers
+   * nothing, but follows all writes and refuses duplicates, until the index that replaces it is ready.
+   */
+  get isGuard(): boolean {
+    return this.isDropped && this.position === null
+  }
+
   get state(): IndexState {
     if (this.isInvalid) return 'invalid'
     if (this.isDropped) return 'dropping'
@@ -97,10 +105,10 @@ export class DeclaredIndex {
   }
 
   status(time: number): IndexStatus {
-    const { id, state, declaredRevision, visitedKeys, entries, bytes, duplicates, oversized } = this
+    const { id, state, isGuard, declaredRevision, visitedKeys, entries, bytes, duplicates, oversized } = this
     const sizes = { hasFigures: true, visitedKeys, entries, bytes, duplicates, oversized }
     const unusedMs = Math.max(0, Math.round(time - this.usedAt))
-    return { id, definition: keyBytes(this.rule.identity), state, declaredRevision, unusedMs, ...sizes }
+    return { id, definition: keyBytes(this.rule.identity), state, isGuard, declaredRevision, unusedMs, ...sizes }
   }
 
   /** Whether this current version of a record has got its entries. */

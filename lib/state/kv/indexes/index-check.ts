@@ -19,21 +19,23 @@ const pageWork = 2_048
 const namedDuplicatesMax = 100
 
 /** @throws StrettoError BAD_REQUEST, CORRUPT */
-export function checkIndex(table: StateTable, { id, position }: IndexCheckQuery): IndexCheckPage {
+export function checkIndex(table: StateTable, { id, position, checksDates = false }: IndexCheckQuery): IndexCheckPage {
   const index = table.indexes.withId(id) ?? refuseInput(`there is no index ${id}`)
   if (index.position !== null) refuseInput(`${index.label} cannot be checked before its build has ended`)
-  return new IndexCheck(table, index).page(position === null ? index.recordRange.from : keyText(position))
+  return new IndexCheck(table, index, checksDates).page(position === null ? index.recordRange.from : keyText(position))
 }
 
 class IndexCheck {
   readonly #table: StateTable
   readonly #index: DeclaredIndex
+  readonly #checksDates: boolean
   readonly #findings: IndexFinding[] = []
   #work = 0
 
-  constructor(table: StateTable, index: DeclaredIndex) {
+  constructor(table: StateTable, index: DeclaredIndex, checksDates: boolean) {
     this.#table = table
     this.#index = index
+    this.#checksDates = checksDates
   }
 
   page(from: string): IndexCheckPage {
@@ -60,6 +62,16 @@ class IndexCheck {
     if (this.#index.rule.namespaceOf(record.key) === null) return
     const expected = this.#index.hiddenKeysOf(record.key, this.#entriesOf(record))
     if (expected.some(key => this.#get(key) === null)) this.#report('missing', [record.key])
+    if (this.#checksDates) this.#checkDates(record)
+  }
+
+  #checkDates({ key, value }: Version): void {
+    const { rule } = this.#index
+    const record = new JsonDocument(keyText(value))
+    const invalid = rule.findInvalidDate(record)
+    if (invalid) this.#findings.push({ kind: 'invalid-date', keys: [keyBytes(key)], field: invalid.name })
+    const unsortable = rule.findUnsortableTime(record)
+    if (unsortable) this.#findings.push({ kind: 'unsortable-time', keys: [keyBytes(key)], field: unsortable.name })
   }
 
   #checkHiddenKey({ key, value }: Version): void {

@@ -2,6 +2,7 @@
 //
 // `entriesOf` is the one function that decides the content of an index. Writes, builds, queries, quotas and checks all
 // call it. Its results are stored, so a change to it, or to its limits, needs a new format of definitions.
+
 import { isBytes } from '../../../base/bytes.ts'
 import { keyBytesMax, reservedKeyPattern } from '../../../protocol/kv/fields.ts'
 import {
@@ -10,6 +11,7 @@ import {
   packDefinition,
   readDefinition
 } from '../../../protocol/kv/indexes/definition.ts'
+import { isUnsortableTime, parseInstant } from '../../../protocol/kv/indexes/instant.ts'
 import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import { hiddenHeaderBytes } from './hidden-keys.ts'
 import { absent, type JsonDocument, type JsonScalar } from './json-document.ts'
@@ -50,9 +52,11 @@ export class IndexRule {
   readonly namespacePrefix: string
   /** The keys of all records begin with this. */
   readonly recordPrefix: string
-  readonly #isUnique: boolean
+  readonly isUnique: boolean
   readonly #namespacePattern: readonly string[]
   readonly #keyPattern: readonly string[]
+  readonly #excludesNested: boolean
+  readonly #dateFields: readonly RuleField[]
   /** The path of the array; null if no field reaches into one. */
   readonly #arrayNames: readonly string[] | null
   readonly #conditions: readonly { readonly field: RuleField; readonly parts: ReadonlySet<string> }[]
@@ -63,9 +67,11 @@ export class IndexRule {
     const arrayPath = definition.fields.find(({ path }) => path.includes(null))?.path
     this.identity = keyText(packDefinition(definition))
     this.fields = definition.fields.map(toRuleField)
-    this.#isUnique = definition.isUnique
+    this.isUnique = definition.isUnique
     this.#namespacePattern = definition.namespacePattern.map(keyText)
     this.#keyPattern = definition.keyPattern.map(keyText)
+    this.#excludesNested = definition.excludesNested
+    this.#dateFields = this.fields.filter(({ isDate }) => isDate)
     this.namespacePrefix = this.#namespacePattern[0]!
     this.recordPrefix = this.namespacePrefix + (this.#namespacePattern.length === 1 ? this.#keyPattern[0]! : '')
     this.#arrayNames = arrayPath === undefined ? null : namesOf(arrayPath.slice(0, arrayPath.indexOf(null)))
@@ -97,7 +103,8 @@ export class IndexRule {
   /** Returns the namespace in which the key is a record, or null if it is not a record of this index. */
   namespaceOf(key: string): string | null {
     const namespace = this.leadingNamespace(key)
-    if (namespace === null || endOfPattern(this.#keyPattern, key, namespace.length) === null) return null
+    const end = namespace === null ? null : endOfPattern(this.#keyPattern, key, namespace.length)
+    if (end === null || (this.#excludesNested && key.includes('/', end))) return null
     return reservedKeyPattern.test(key) ? null : namespace
   }
 
@@ -108,25 +115,54 @@ export class IndexRule {
       const entryBytes = hiddenHeaderBytes + key.length - this.namespacePrefix.length + term.length
       if (!terms.has(term)) bytes += entryBytes
       // As in SQL, nulls are never duplicates.
-      terms.set(term, this.#isUnique && !hasNull)
+      terms.set(term, this.isUnique && !hasNull)
       return terms.size > recordEntriesMax || bytes > recordEntryBytesMax || entryBytes >= keyBytesMax
     })
     if (isOversized) return { ...noEntries, isOversized }
     // A unique index stores a second key beside each entry.
-    return { terms, bytes: this.#isUnique ? 2 * bytes : bytes, isOversized }
+    return { terms, bytes: this.isUnique ? 2 * bytes : bytes, isOversized }
   }
 
   /** Visits the terms of a record, without any limit, until `test` returns true. */
   someTerm(record: JsonDocument, test: (term: string, hasNull: boolean) => boolean): boolean {
-    const { root } = record
-    if (!this.#conditions.every(({ field, parts }) => parts.has(partOf(field, record, root)))) return false
-    const sharedParts = this.fields.map(field => (field.isInArray ? null : partOf(field, record, root)))
-    // A record without the array has one entry, like a record without any other field.
-    const elements = (this.#arrayNames && record.elements(record.find(root, this.#arrayNames))) ?? [absent]
+    const elements = this.#elementsOf(record)
+    if (elements.length === 0) return false
+    const sharedParts = this.fields.map(field => (field.isInArray ? null : partOf(field, record, record.root)))
     return elements.some(element => {
       const parts = this.fields.map((field, at) => sharedParts[at] ?? partOf(field, record, element))
       return test(parts.join(''), parts.some(isNullPart))
     })
+  }
+
+  /** Returns a field of dates in which the record has something other than a date or null. */
+  findInvalidDate(record: JsonDocument): RuleField | undefined {
+    return this.#dateFields.find(field =>
+      this.#positionsOf(field, record).some(at => {
+        const value = record.scalar(at)
+        return typeof value === 'string' ? parseInstant(value) === null : !record.isNull(at)
+      })
+    )
+  }
+
+  /** Returns a field that is compared as text, and in which the record has a time that does not sort as text. */
+  findUnsortableTime(record: JsonDocument): RuleField | undefined {
+    const isUnsortable = (at: number): boolean => isUnsortableTime(String(record.scalar(at)))
+    return this.fields.find(field => !field.isDate && this.#positionsOf(field, record).some(isUnsortable))
+  }
+
+  /** Returns where the values are that the entries of the record have in this field. */
+  #positionsOf({ isInArray, names }: RuleField, record: JsonDocument): number[] {
+    const elements = this.#elementsOf(record)
+    const starts = isInArray || elements.length === 0 ? elements : [record.root]
+    return starts.map(start => record.find(start, names)).filter(at => at !== absent)
+  }
+
+  /** Returns the element of the array for each term of the record. */
+  #elementsOf(record: JsonDocument): number[] {
+    const { root } = record
+    if (!this.#conditions.every(({ field, parts }) => parts.has(partOf(field, record, root)))) return []
+    // A record without the array has one entry, like a record without any other field.
+    return (this.#arrayNames && record.elements(record.find(root, this.#arrayNames))) ?? [absent]
   }
 }
 
@@ -144,13 +180,14 @@ export function toScalar(value: FieldValue): JsonScalar {
   return isBytes(value) ? keyText(value) : value
 }
 
-function toRuleField({ path, isDescending, ignoresCase, defaultValue }: IndexField): RuleField {
+function toRuleField({ path, isDescending, ignoresCase, isDate, defaultValue }: IndexField): RuleField {
   return {
     name: keyBytes(namesOf(path).join('.')).toString(),
     isInArray: path.includes(null),
     names: namesOf(path.slice(path.indexOf(null) + 1)),
     isDescending,
     ignoresCase,
+    isDate,
     defaultValue: toScalar(defaultValue)
   }
 }

@@ -45,6 +45,9 @@ export function stepIndex(
     index.visitedKeys += visitedKeys
     index.position = isLast ? null : position
     if (isLast && index.isDropped) table.indexes.remove(index)
-    else if (isLast) index.readyRevision = table.revision
+    else if (isLast) {
+      index.readyRevision = table.revision
+      table.indexes.dropGuardOf(index)
+    }
   })
 }

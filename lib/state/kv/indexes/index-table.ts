@@ -44,7 +44,7 @@ export class IndexTable {
   get unfinished(): DeclaredIndex | null {
     let next: DeclaredIndex | null = null
     for (const index of this.#all) {
-      if (index.state === 'dropping') return index
+      if (index.state === 'dropping' && !index.isGuard) return index
       if (index.state === 'building' && (next === null || index.visitedKeys < next.visitedKeys)) next = index
     }
     return next
@@ -98,20 +98,35 @@ export class IndexTable {
     this.#setAll([...this.#all, index])
   }
 
-  /** The index answers no query and gets no entry from now on, and steps delete its keys. */
+  /** The index answers no query and gets no entry from now on, and steps delete its keys. Its guard ends with it. */
   drop(index: DeclaredIndex): void {
-    Object.assign(index, { isDropped: true, isInvalid: false, position: index.hiddenRange.to, visitedKeys: 0 })
-    this.#setAll(this.#all)
-    this.onEnd?.()
+    this.#retire(index, index.hiddenRange.to)
+    this.dropGuardOf(index)
   }
 
-  /** Drops an index, and declares its definition again at the current `revision`. Returns the new index. */
-  rebuild(index: DeclaredIndex, revision: number): DeclaredIndex {
+  /** Begins to delete the guard that has refused duplicates for this index, if there is one. */
+  dropGuardOf({ rule }: DeclaredIndex): void {
+    const guard = this.#all.find(each => each.isGuard && each.rule.identity === rule.identity)
+    if (guard !== undefined) this.#retire(guard, guard.hiddenRange.to)
+  }
+
+  /**
+   * Drops an index, and declares its definition again at the current `revision`. Returns the new index. If the dropped
+   * one is still being built, its guard stays for the new one.
+   */
+  rebuild(index: DeclaredIndex, revision: number, isGuarded = false): DeclaredIndex {
     const { rule, stepWork, usedAt } = index
     const successor = this.create(rule, { stepWork, usedAt, declaredRevision: revision })
-    this.drop(index)
+    const becomesGuard = isGuarded && rule.isUnique && index.position === null
+    this.#retire(index, becomesGuard ? null : index.hiddenRange.to)
     this.add(successor)
     return successor
+  }
+
+  #retire(index: DeclaredIndex, position: string | null): void {
+    Object.assign(index, { isDropped: true, isInvalid: false, position, visitedKeys: 0 })
+    this.#setAll(this.#all)
+    this.onEnd?.()
   }
 
   /** Writes still change an invalid index, so that it keeps refusing the duplicates that it knows. */

@@ -2,7 +2,9 @@
 //
 // The old entries of a record follow from its old value, and the new ones from its new value. Only those that differ
 // are written. Nothing here changes the state, because a command whose read fails is executed again.
-import { notUnique, oversizedRecord, tooManyEntries } from '../../../protocol/kv/indexes/commands.ts'
+
+import { invalidDate, notUnique, oversizedRecord, tooManyEntries } from '../../../protocol/kv/indexes/commands.ts'
+import { instantFormsText } from '../../../protocol/kv/indexes/instant.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { CommandRefused, formatStoredKey } from '../commands/command-refused.ts'
 import type { SizeChange } from '../quotas/overdraft.ts'
@@ -68,16 +70,20 @@ export class IndexUpdate {
     const newRecord = value && new JsonDocument(keyText(value))
     for (const index of indexes) {
       const before = oldRecord === null ? noEntries : index.rule.entriesOf(key, oldRecord)
-      if (index.isDropped) {
+      if (index.isDropped && !index.isGuard) {
         // The steps of the drop would delete these keys at a later revision, which an erasure of the record may miss.
         for (const hiddenKey of index.hiddenKeysOf(key, before)) this.discard(index, this.#table.getReplaced(hiddenKey))
         continue
       }
       const after = newRecord === null ? noEntries : index.rule.entriesOf(key, newRecord)
       const stored = previous !== null && index.contains(previous) ? before : noEntries
+      this.#move(index, key, { stored, before, after })
+      // The index that replaces a guard checks the record, and only its entries count towards a quota.
+      if (index.isGuard) continue
       if (after.isOversized)
         this.refusal ??= new CommandRefused('TOO_LARGE', [oversizedRecord], `not applied: ${oversizedText(index, key)}`)
-      this.#move(index, key, { stored, before, after })
+      const invalid = newRecord && index.rule.findInvalidDate(newRecord)
+      if (invalid) this.refusal ??= invalidDateRefusal(index, key, invalid.name)
       this.writtenSizes.push({ key, before: stored.bytes, after: after.bytes })
     }
     if (value !== null && this.isFull) this.refusal ??= tooManyEntriesRefusal()
@@ -176,6 +182,12 @@ export function tooManyEntriesRefusal(): CommandRefused {
     [tooManyEntries],
     `not applied: it would change more than ${limits}; change fewer records at once`
   )
+}
+
+/** As null, the value would escape both uniqueness and all bounds. */
+function invalidDateRefusal(index: DeclaredIndex, key: string, field: string): CommandRefused {
+  const text = `not applied: '${field}' of ${formatStoredKey(key)} is not a date for ${index.label}: write ${instantFormsText}`
+  return new CommandRefused('BAD_REQUEST', [invalidDate, field], text)
 }
 
 /** The writer may have no permission to read the other record, so the refusal does not name it. */

@@ -57,6 +57,11 @@ export class JsonDocument {
     return positions
   }
 
+  /** Unlike `scalar`, this distinguishes null from objects and arrays. */
+  isNull(at: number): boolean {
+    return this.#text[at] === 'n'
+  }
+
   scalar(at: number): JsonScalar {
     const text = this.#text
     if (text.charCodeAt(at) === code.quote) return decodeString(text, at, endOfString(text, at))

@@ -1,6 +1,8 @@
 // Turns the values, bounds and cursor of a query into a range of positions. A position is the term of an entry,
 // followed by the key of its record without the namespace.
+
 import { refuseInput } from '../../../base/errors.ts'
+import { checkValueOf } from '../../../protocol/kv/indexes/definition.ts'
 import { checkBound, type IndexBound, type IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { DeclaredIndex } from './declared-index.ts'
@@ -16,6 +18,7 @@ export function rangeOfQuery({ rule: { fields }, cursorPrefix }: DeclaredIndex, 
   // Otherwise a record would be found once for each of its elements.
   const open = fields.slice(values.length).find(({ isInArray }) => isInArray)
   if (open !== undefined) refuseInput(`the query needs one value for '${open.name}', because that field is in an array`)
+  for (const [at, value] of values.entries()) checkValueOf(fields[at]!, value, `the value of '${fields[at]!.name}'`)
   const prefix = values.map((value, at) => encodePart(toScalar(value), fields[at]!)).join('')
   let range = prefix === '' ? { from: '', to: afterAllTerms } : boundedRangeOf(prefix)
   for (const bound of bounds) range = narrowed(range, rangeOfBound(prefix, bound, fields[values.length]!))
@@ -27,7 +30,7 @@ export function rangeOfQuery({ rule: { fields }, cursorPrefix }: DeclaredIndex, 
 function rangeOfBound(prefix: string, bound: IndexBound, field: RuleField): BoundedRange {
   const { relation } = bound
   const value = toScalar(bound.value)
-  checkBound(bound, field.name)
+  checkBound(bound, field)
   if (relation === 'startsWith') return boundedRangeOf(prefix + encodePartPrefix(value as string, field))
   const part = encodePart(value, field)
   const equal = boundedRangeOf(prefix + part)

@@ -6,13 +6,16 @@
 //   string 04, its bytes with each 00 as 00 FF, then 00 01
 //   long string 04, its first 512 bytes in the same way, then 00 02 and the SHA-256 of the whole string
 //
+// A date is the number of its milliseconds, and any other value in the field of a date is null.
 // All bits of a descending part are inverted. Strings in this file have one character for each byte.
+
 import { createHash } from 'node:crypto'
 import type { IndexField } from '../../../protocol/kv/indexes/definition.ts'
+import { parseInstant } from '../../../protocol/kv/indexes/instant.ts'
 import { longStringBytes } from '../../../protocol/kv/indexes/query.ts'
 import type { JsonScalar } from './json-document.ts'
 
-export type FieldOrder = Pick<IndexField, 'isDescending' | 'ignoresCase'>
+export type FieldOrder = Pick<IndexField, 'isDescending' | 'ignoresCase' | 'isDate'>
 
 /** No term begins with this byte or a higher one. */
 export const afterAllTerms = '\xff'
@@ -23,6 +26,7 @@ const partBytes: Readonly<Record<number, number>> = { 1: 1, 2: 2, 3: 9 }
 const double = new DataView(new ArrayBuffer(8))
 
 export function encodePart(value: JsonScalar, order: FieldOrder): string {
+  if (order.isDate) return directed(fixedPart(typeof value === 'string' ? parseInstant(value) : null), order)
   return directed(typeof value === 'string' ? stringPart(folded(value, order)) : fixedPart(value), order)
 }
 

@@ -15,6 +15,7 @@ import { packQuotaState } from '../../../protocol/kv/quotas.ts'
 import { type MsgpackValue, pack } from '../../../protocol/msgpack.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import type { AuthTable, User, UserRole } from '../auth/auth-table.ts'
+import { textRangeOfPrefix } from '../auth/key-ranges.ts'
 import { guardQuery } from '../auth/read-guard.ts'
 import { indexingRefusal, maySeeUsage } from '../auth/refusals.ts'
 import { RevisionCursor } from '../history/revision-cursor.ts'
@@ -268,15 +269,20 @@ function answerAtOnce(
   }
 }
 
-/** A user sees the indexes that it may drop, and those of which it may read all records or a namespace. */
+/**
+ * A user sees the indexes that it may drop, and those of which it may read or write a namespace. A writer needs to know
+ * when a unique index is built.
+ */
 function listIndexes({ auth, indexes }: StateTable, { caller, time }: Asker): MsgpackValue {
   const rights = auth.rightsOf(caller, time)
   const maySee = (prefix: string): boolean =>
     !auth.enabled || maySeeUsage(rights, prefix) || indexingRefusal(rights, prefix) === null
-  const mayQuery = (namespace: string | null): boolean => namespace !== null && maySeeUsage(rights, namespace)
+  const mayUse = (namespace: string | null): boolean =>
+    namespace !== null && (maySeeUsage(rights, namespace) || rights.write.coversRange(textRangeOfPrefix(namespace)))
   return indexes.all.flatMap(index => {
     if (maySee(index.rule.recordPrefix)) return [packIndexStatus(index.status(time))]
-    const isShared = rights.read.starts.some(start => mayQuery(index.rule.namespaceNear(start)))
+    const starts = [index.rule.namespacePrefix, ...rights.read.starts, ...rights.write.starts]
+    const isShared = starts.some(start => mayUse(index.rule.namespaceNear(start)))
     return isShared ? [packIndexStatus(withoutFigures(index.status(time)))] : []
   })
 }

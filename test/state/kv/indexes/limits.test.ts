@@ -164,7 +164,8 @@ t.test('an invalid command never enters the log', async t => {
     ],
     [
       /does not know/,
-      changed(3, [[[a], 4, null]]),
+      changed(3, [[[a], 8, null]]),
+      of(['a'], { only: { '@b': [null] } }),
       changed(3, [[[a, 1], 0, null]]),
       of(['[]']),
       [22, byTag, a, 1, 0],

@@ -106,6 +106,7 @@ const other = fc.oneof(
   fc
     .integer({ min: 1, max: 8 })
     .chain(id => fc.constantFrom<Command>({ op: 'dropIndex', id, isForced: true }, { op: 'rebuildIndex', id })),
+  fc.integer({ min: 5, max: 7 }).map((id): Command => ({ op: 'rebuildIndex', id, isGuarded: true })),
   fc.constantFrom(...indexes).map(({ definition }) => declaration(definition, 't/1/', 20))
 )
 const round = fc.record({
@@ -166,10 +167,11 @@ async function write(harness: IndexHarness, changes: Changes): Promise<void> {
         after.some(other => other !== record && claimsOf(other).includes(claim))
     )
   )
-  const isReady = harness.state.machine.indexes.find(unique.definition)?.state === 'ready'
+  const table = harness.state.machine.indexes
+  const isEnforced = table.find(unique.definition)?.state === 'ready' || table.all.some(({ isGuard }) => isGuard)
   const commands = changes.map(([key, record]) => (record === null ? del(key) : putJson(key, record)))
   const [status] = await harness.run(commands.length === 1 ? commands[0]! : txn(commands))
-  if (isReady || !isDuplicate) assert.equal(status, isDuplicate ? 'BAD_REQUEST' : 'ok')
+  if (isEnforced || !isDuplicate) assert.equal(status, isDuplicate ? 'BAD_REQUEST' : 'ok')
   if (status !== 'ok') seen.duplicates++
 }
 

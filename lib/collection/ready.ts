@@ -1,0 +1,69 @@
+// `ready`: declares the indexes of a collection, and waits for their builds.
+import { hasCode, StrettoError } from '../base/errors.ts'
+import { quote } from '../base/message-text.ts'
+import { type CallOptions, knownOptions, rejectUnknownOptions } from '../client/options.ts'
+import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
+import { declarationOf } from './definition/declaration.ts'
+import type { ParsedIndex } from './definition/parse-indexes.ts'
+import { backoffMs, pause, type WaitLimits, waitFor } from './query/wait.ts'
+import type { CollectionScope } from './scope/collection-scope.ts'
+
+export async function awaitIndexes(scope: CollectionScope, options: CallOptions = {}): Promise<void> {
+  const { session } = scope
+  session.refuseIfClosed()
+  rejectUnknownOptions(options, knownOptions.call)
+  const deadline = options.timeout === undefined ? null : session.deadline(options)
+  // Without a timeout, a build may take any time, but the cluster has to keep answering.
+  const nextLimits = (): WaitLimits => ({ deadline: deadline ?? session.deadline({}), signal: options.signal })
+  scope.noteUse()
+  // An index that cannot be declared fails the call before any build has ended.
+  for (const index of scope.indexes)
+    await waitFor(session.context, nextLimits(), isWanted => scope.declare(index, isWanted))
+  for (const index of scope.indexes) {
+    let status: IndexStatus | null = null
+    try {
+      for (let pauses = 0; ; pauses++) {
+        status = await waitFor(session.context, nextLimits(), isWanted => readStatus(scope, index, isWanted))
+        if (status?.state === 'ready') break
+        if (status?.state === 'invalid')
+          throw new StrettoError(
+            'CONDITION_FAILED',
+            `the index ${quote(index.name)} is invalid: run \`stretto index rebuild ${status.id}\``
+          )
+        await pause(session.context, { deadline: deadline ?? Infinity, signal: options.signal }, backoffMs(pauses))
+      }
+    } catch (cause) {
+      if (status === null || !hasCode(cause, 'TIMED_OUT')) throw cause
+      const text = `the index ${quote(index.name)} is still being built: ${(cause as Error).message}`
+      throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied', cause })
+    }
+  }
+}
+
+/** Resolves with null if the caller no longer waits. */
+async function readStatus(
+  scope: CollectionScope,
+  index: ParsedIndex,
+  isWanted: () => boolean
+): Promise<IndexStatus | null> {
+  const declaration = declarationOf(scope.session, index)
+  while (isWanted()) {
+    // A long build must not make the index look unused.
+    scope.noteUse()
+    await scope.declare(index, isWanted)
+    if (!isWanted()) break
+    try {
+      const status = await declaration.inspect(scope.namespace.prefix)
+      if (status !== null) return status
+    } catch (error) {
+      if (hasCode(error, 'TIMED_OUT')) continue
+      throw error
+    }
+    if (declaration.isEnforced)
+      throw new StrettoError(
+        'PERMISSION_DENIED',
+        'with nodes of 0.5.0, `ready` needs the permission to read the collection'
+      )
+  }
+  return null
+}

@@ -1,0 +1,62 @@
+// Reads the fields of an index in parsed JSON, by the rules of the nodes. Only nodes decide what an index contains. The
+// client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values.
+import { isBytes } from '../../base/bytes.ts'
+import { decodeText } from '../../client/encoding.ts'
+import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
+import { parseInstant } from '../../protocol/kv/indexes/instant.ts'
+import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'
+
+type Steps = NamedField['steps']
+
+export function isJsonObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Follows a path, through this element of its array. Returns undefined if it leads to nothing. */
+export function storedAt(record: unknown, steps: Steps, element: number): unknown {
+  let value = record
+  for (const step of steps) {
+    if (step === null) value = Array.isArray(value) ? value[element] : undefined
+    else value = isJsonObject(value) && Object.hasOwn(value, step) ? value[step] : undefined
+  }
+  return value
+}
+
+/** Returns the length of the array on a path. Without an array, a record has one entry. */
+export function elementCount(record: unknown, steps: Steps): number {
+  const array = steps.includes(null) ? storedAt(record, steps.slice(0, steps.indexOf(null)), 0) : null
+  return Array.isArray(array) ? array.length : 1
+}
+
+/** Two values are equal in a field exactly if their results are identical. */
+export function comparable(value: unknown, { isDate, ignoresCase }: NamedField): unknown {
+  if (typeof value !== 'string') return isDate || typeof value === 'object' ? null : (value ?? null)
+  if (isDate) return parseInstant(value)
+  return ignoresCase ? value.replaceAll(/[A-Z]+/g, letters => letters.toLowerCase()) : value
+}
+
+/** Returns the comparable value that the index has for a field of a record. */
+export function indexedValue(record: unknown, field: NamedField, element = 0): unknown {
+  if (!isJsonObject(record)) return null
+  const value = storedAt(record, field.steps, element)
+  return comparable(value === undefined ? plainValue(field.defaultValue) : value, field)
+}
+
+export function meetsConditions(record: unknown, { conditions }: ParsedIndex): boolean {
+  return conditions.every(({ field, values }) =>
+    values.some(value => comparable(plainValue(value), field) === indexedValue(record, field))
+  )
+}
+
+/** Returns a text for each entry of the record that no other record may have. */
+export function uniqueValuesOf(record: unknown, index: ParsedIndex): string[] {
+  if (!meetsConditions(record, index)) return []
+  const length = elementCount(record, index.fields.find(({ steps }) => steps.includes(null))?.steps ?? [])
+  return Array.from({ length }, (_, element) => index.fields.map(field => indexedValue(record, field, element)))
+    .filter(values => !values.includes(null))
+    .map(values => JSON.stringify(values))
+}
+
+export function plainValue(value: FieldValue): null | boolean | number | string {
+  return isBytes(value) ? decodeText(value) : value
+}

@@ -1,0 +1,104 @@
+// The client, namespace and indexes of one collection. As the hook of that namespace, it declares the indexes.
+//
+// A program that names a unique index never stores a duplicate. Nodes refuse only the duplicates of records that the
+// build has reached, so until it has ended, this hook lets a write pass only if it provably keeps its unique values.
+import { hasCode, StrettoError } from '../../base/errors.ts'
+import { quote } from '../../base/message-text.ts'
+import { fromBinaryString, type Namespace, type NamespaceHook, toBinaryString } from '../../client/encoding.ts'
+import type { SessionClient } from '../../client/session-client.ts'
+import { declarationOf, mayDeclareIndex } from '../definition/declaration.ts'
+import type { ParsedIndex } from '../definition/parse-indexes.ts'
+import { matchesKey, type Patterns } from '../definition/pattern.ts'
+import { upgradeError } from '../definition/version-errors.ts'
+import { keepsUniqueValues } from './unique-proof.ts'
+import { type WrittenRecord, writtenRecordsOf } from './written-records.ts'
+
+/** A held write blocks all later ones of its client, so writes wait for each build only once, and at most this long. */
+export const buildWaitMs = 900
+const buildPollMs = 25
+
+/** Declares the indexes of a collection when it is used, and holds its writes until the unique ones can check them. */
+export class CollectionScope implements NamespaceHook {
+  readonly session: SessionClient
+  readonly namespace: Namespace
+  readonly indexes: readonly ParsedIndex[]
+  readonly #patterns: Patterns
+
+  constructor(session: SessionClient, namespace: Namespace, patterns: Patterns, indexes: readonly ParsedIndex[]) {
+    this.session = session
+    this.namespace = namespace
+    this.indexes = indexes
+    this.#patterns = patterns
+    // The program has named these indexes, even if it writes their records only through another namespace.
+    for (const index of indexes) declarationOf(session, index)
+    session.context.mayDeclareIndex ??= id => mayDeclareIndex(session, id)
+  }
+
+  noteUse(): void {
+    for (const index of this.indexes) declarationOf(this.session, index).refresh(this.namespace.prefix)
+  }
+
+  /** A build adds the record to any other index later, but it cannot take back a duplicate. */
+  beforeWrite(write: Parameters<NamespaceHook['beforeWrite']>[0]): Promise<unknown> | null {
+    const pending = this.indexes.filter(index => index.isUnique && !declarationOf(this.session, index).isEnforced)
+    if (pending.length === 0) return null
+    const prefix = toBinaryString(this.namespace.prefix)
+    const records = writtenRecordsOf(write.command).filter(
+      ({ key }) => key.startsWith(prefix) && matchesKey(this.#patterns, fromBinaryString(key.slice(prefix.length)))
+    )
+    return records.length === 0
+      ? null
+      : Promise.all(pending.map(index => this.#admit(index, records, () => !write.settled)))
+  }
+
+  /** Resolves once the records cannot become duplicates in this index, or their write is no longer wanted. */
+  async #admit(index: ParsedIndex, records: readonly WrittenRecord[], isWanted: () => boolean): Promise<void> {
+    const { session } = this
+    const { env } = session.context
+    const declaration = declarationOf(session, index)
+    let proofs: boolean[] | undefined
+    while (isWanted()) {
+      await this.declare(index, isWanted)
+      if (!isWanted()) return
+      let remainingMs = buildPollMs
+      try {
+        const status = await declaration.inspect(this.namespace.prefix)
+        if (declaration.isEnforced) return
+        const { confirmation } = declaration
+        if (status?.state === 'building' && confirmation !== null) {
+          proofs ??= await Promise.all(records.map(record => keepsUniqueValues(session, index, record)))
+          if (!proofs.includes(false)) return
+          confirmation.waitEndsAt ??= env.now() + buildWaitMs
+          remainingMs = confirmation.waitEndsAt - env.now()
+        }
+      } catch (error) {
+        // The write may have more time than these reads.
+        if (!hasCode(error, 'TIMED_OUT', 'OVERLOADED')) throw error
+      }
+      if (remainingMs <= 0) throw buildingError(index)
+      // Unlike the pause of a query, this one continues while the client closes, which waits for its writes.
+      await new Promise<void>(resolve => env.after(Math.min(buildPollMs, remainingMs), resolve))
+    }
+  }
+
+  /** Resolves once the index is declared, or no longer wanted. */
+  async declare(index: ParsedIndex, isWanted: () => boolean): Promise<void> {
+    const cause = await declarationOf(this.session, index).confirm(this.namespace.prefix, isWanted)
+    if (cause === null) return
+    // The fate and the operation id of the declaration are not those of the call.
+    const text = `the index ${quote(index.name)} cannot be declared: ${cause.message}`
+    throw (
+      upgradeError(cause, index.version) ??
+      new StrettoError(cause.code, text, { fate: 'not-applied', reason: cause.reason, cause })
+    )
+  }
+}
+
+function buildingError({ name }: ParsedIndex): StrettoError {
+  const text = `not applied: the unique index ${quote(name)} is still being built, so it cannot rule out a duplicate`
+  return new StrettoError('UNAVAILABLE', `${text}; try again later, or await \`ready()\` of the collection first`, {
+    fate: 'not-applied',
+    reason: 'index-building',
+    retryAfterMs: 1_000
+  })
+}

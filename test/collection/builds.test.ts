@@ -1,0 +1,140 @@
+// Writes and `ready` while a unique index is built, and the refusals of indexes that a program does not declare.
+import t from 'tap'
+import { storeCommand } from '../../lib/client/store-requests.ts'
+import { createCollection } from '../../lib/collection/collection.ts'
+import { buildWaitMs } from '../../lib/collection/scope/collection-scope.ts'
+import { type Client, cmp, op } from '../../lib/index.ts'
+import type { KvMachine } from '../../lib/state/kv/kv-machine.ts'
+import { declaration, definitionOf } from '../helpers/machine/index-requests.ts'
+import { collectionTest, errorOf, type SimCollections } from '../helpers/sim/sim-collections.ts'
+
+const accountsOf = (db: Client) =>
+  createCollection(db, 'r/', 'json', {
+    unique: { email: { fields: [{ field: 'email', ignoreCase: true }], only: { closed: null } } }
+  })
+const building = { code: 'UNAVAILABLE', reason: 'index-building', fate: 'not-applied', retryable: true }
+
+/** Each step adds one record, and the record `0` is the last. A further writer keeps the steps apart. */
+async function withSlowBuild(world: SimCollections, length: number, body: () => Promise<void>): Promise<void> {
+  const { other } = world
+  await Promise.all(Array.from({ length }, (_, n) => other.put(`r/${n}`, `{"email":"a${n}"}`)))
+  const definition = definitionOf('r/', ['~email'], { unique: true, only: { closed: [null] } })
+  await other.internals.session.sendWrite(storeCommand(declaration(definition, 'r/', 1)))
+  const ended = new AbortController()
+  const write = async (): Promise<void> => {
+    while (!ended.signal.aborted) await Promise.all([other.put('busy', ''), world.sleep(10)])
+  }
+  await Promise.all([write(), body().finally(() => ended.abort())])
+}
+
+collectionTest(t, 'during a build, only writes that provably keep their unique values pass', (t, world) =>
+  withSlowBuild(world, 250, async () => {
+    const { db, sim } = world
+    const accounts = accountsOf(db)
+    const begunAt = sim.now
+    const edit = (old: unknown) => ({ ...(old as object), edited: true })
+    await Promise.all([
+      ...Array.from({ length: 4 }, () => accounts.update('0', edit)),
+      db.transact(async tx => {
+        tx.in(accounts).put('1', { ...edit((await tx.in(accounts).get('1'))?.value), email: 'A1' })
+        tx.put('elsewhere', '{"email":"a0"}')
+      }),
+      accounts.put('closed', { email: 'a0', closed: true }),
+      accounts.put('anonymous', {}),
+      accounts.touch('2', { ttl: '1h' }),
+      accounts.increment('counter'),
+      accounts.delete('3')
+    ])
+    await t.rejects(accounts.put('0', { email: 'new' }, { ifRevision: 1 }), { code: 'CONDITION_FAILED' })
+    t.ok(sim.now - begunAt < buildWaitMs / 2, 'they do not wait')
+    const duplicate = { email: 'A0' }
+    const { modRevision } = (await accounts.get('0'))!
+    const waitedAt = sim.now
+    t.match(await errorOf(accounts.put('new', duplicate)), building)
+    const refused = [
+      accounts.put('new', duplicate, { ifAbsent: true }),
+      accounts.put('0', duplicate),
+      accounts.put('0', duplicate, { ifRevision: 1e9 }),
+      accounts.update('1', () => duplicate),
+      accounts.update('closed', () => duplicate),
+      accounts.sub('', 'utf8').append('new', JSON.stringify(duplicate)),
+      accounts.txn().if(cmp('0').modRevision.eq(modRevision)).else(op.put('0', duplicate)).commit(),
+      accounts.txn().if(cmp('0').modRevision.gt(1)).then(op.put('0', duplicate)).commit(),
+      accounts.txn().if(cmp('0').version.eq(1)).then(op.put('0', duplicate)).commit(),
+      accounts
+        .txn()
+        .if(cmp('1').value.eq({ email: 'a1' }))
+        .then(op.put('1', duplicate))
+        .commit()
+    ]
+    for (const error of await Promise.all(refused.map(errorOf))) t.match(error, building)
+    t.ok(sim.now - waitedAt < 1_100, 'only the first one waits')
+    await t.resolves(accounts.txn().if(cmp('0').value.eq(duplicate)).then(op.put('0', duplicate)).commit())
+    await t.resolves(world.other.put('r/other', '{"email":"other"}'))
+    await t.rejects(accounts.ready({ timeout: 50 }), { code: 'TIMED_OUT', message: /'email' is still being built/ })
+    await t.rejects(accounts.ready({ signal: AbortSignal.abort(new Error('enough')) }), /enough/)
+    await accounts.ready()
+    t.match(await errorOf(accounts.put('new', duplicate)), { reason: 'not-unique' })
+
+    await world.rebuild(1, true)
+    const started = accountsOf(sim.client().db)
+    t.match(await errorOf(started.put('new', duplicate)), { reason: 'not-unique' }, 'a guard checks a rebuild')
+    await t.resolves(started.put('new', { email: 'new' }))
+    const closed = errorOf(accounts.ready())
+    await db.close()
+    t.match(await closed, { message: /closed/ })
+  })
+)
+
+collectionTest(t, 'a short build fails no write', (t, world) =>
+  withSlowBuild(world, 40, async () => {
+    const errors = await Promise.all(['A0', 'new'].map(email => errorOf(accountsOf(world.db).put(email, { email }))))
+    t.strictSame(
+      errors.map(error => error?.reason),
+      ['not-unique', undefined]
+    )
+  })
+)
+
+collectionTest(t, '`ready` declares a dropped index again, and rejects for an invalid one', async (t, world) => {
+  const accounts = accountsOf(world.db)
+  await accounts.ready()
+  await world.drop(1)
+  await accounts.ready()
+  const { indexes } = world.sim.cluster.nodes[0]!.machine as unknown as KvMachine
+  indexes.markInvalid(indexes.withId(2)!)
+  await t.rejects(accounts.ready(), { code: 'CONDITION_FAILED', message: /stretto index rebuild 2/ })
+})
+
+collectionTest(
+  t,
+  'a refusal says how to drop the index exactly if the program does not declare it',
+  async (t, world) => {
+    const { db, other, sim } = world
+    const exact = createCollection(db, 'r/', 'json', { unique: { email: ['email'] } })
+    await exact.put('a', { email: 'ada' })
+    await accountsOf(sim.client().db).ready()
+    const dropped = async (write: Promise<unknown>) => {
+      const error = await errorOf(write)
+      t.match(error, { reason: 'not-unique', fields: ['email'], fate: 'not-applied', operationId: /-/ })
+      return /does not declare that index.*stretto index drop (\d+)/.exec(error!.message)?.[1]
+    }
+    const own = { email: 'ada', closed: true }
+    t.equal(await dropped(exact.put('b', own)), undefined)
+    t.equal(await dropped(exact.put(' index 7 (', { email: 'ADA' })), '2')
+    t.equal(await dropped(db.transact(tx => tx.in(exact).put('b', { email: 'ADA' }))), '2')
+    t.equal(await dropped(other.sub('r/', 'json').put('b', own)), '1')
+    t.equal(await dropped(other.sub('r/', 'bytes').put('b', Buffer.from(JSON.stringify(own)))), undefined)
+    await world.rebuild(1)
+    await world.sleep(1_000)
+    t.equal(await dropped(exact.put('b', own)), undefined, 'a rebuild has changed the id')
+    accountsOf(other)
+    t.equal(await dropped(other.put('r/b', '{"email":"ADA"}')), undefined, 'its collection has not been used')
+  }
+)
+
+collectionTest(t, 'a value that cannot be decoded is named with its whole key', async (t, { db }) => {
+  const key = 'k'.repeat(200)
+  await db.put(`r/${key}`, '{')
+  await t.rejects(accountsOf(db).get(key), { message: `the value of 'r/${key}' cannot be decoded` })
+})
