@@ -46,8 +46,9 @@ export function upgradeText(versions: MachineVersions): string {
   }
   const isOnDemand = automaticMax !== null && inForce >= automaticMax
   const needed = isOnDemand ? [...voters, ...learners] : voters
-  const waiting = needed.filter(({ max }) => max === null || max <= inForce).map(({ id }) => id)
-  if (waiting.length > 0 && waiting.length < needed.length)
+  // A leader of a release before 0.6.0 names no members, and waits for each absent one.
+  const waiting = versions.waitingFor ?? needed.filter(({ max }) => max === null || max <= inForce).map(({ id }) => id)
+  if (waiting.length > 0 && needed.some(({ max }) => max !== null && max > inForce))
     lines.push(`a higher version is waiting for ${waiting.join(', ')}`)
   if (waiting.length === 0 && isOnDemand)
     lines.push(`version ${inForce + 1} becomes active when a call needs it, or with --to ${inForce + 1}`)

@@ -138,6 +138,8 @@ export interface MachineVersions {
   readonly automaticMax?: number | null
   /** The oldest release to which the machine version lets the cluster return; null for your own state machine. */
   readonly oldestRelease?: string | null
+  /** The ids of the members that hold back the next version. Absent if the leader is older than 0.6.0. */
+  readonly waitingFor?: readonly string[]
 }
 
 /**
@@ -283,14 +285,18 @@ export function readJoinResult(value: MsgpackValue): JoinResult {
 }
 
 export function packVersions(versions: MachineVersions): MsgpackValue {
-  const { inForce, voters, learners, automaticMax = null, oldestRelease = null } = versions
+  const { inForce, voters, learners, automaticMax = null, oldestRelease = null, waitingFor = null } = versions
   const packed = (members: MachineVersions['voters']): MsgpackValue => members.map(({ id, max }) => [id, max])
-  return [inForce, packed(voters), ...(learners === undefined ? [] : [packed(learners), automaticMax, oldestRelease])]
+  return [
+    inForce,
+    packed(voters),
+    ...(learners === undefined ? [] : [packed(learners), automaticMax, oldestRelease, waitingFor])
+  ]
 }
 
 /** @throws StrettoError BAD_REQUEST */
 export function readVersions(value: MsgpackValue): MachineVersions {
-  const [inForce, voters, learners, automaticMax = null, oldestRelease] = listOf(value)
+  const [inForce, voters, learners, automaticMax = null, oldestRelease, waitingFor = null] = listOf(value)
   const read = (members: MsgpackValue | undefined): MachineVersions['voters'] =>
     listOf(members).map(member => {
       const [id, max = null] = listOf(member)
@@ -303,7 +309,8 @@ export function readVersions(value: MsgpackValue): MachineVersions {
       learners: read(learners),
       automaticMax: automaticMax === null ? null : countOf(automaticMax),
       oldestRelease: typeof oldestRelease === 'string' ? oldestRelease : null
-    })
+    }),
+    ...(waitingFor !== null && { waitingFor: listOf(waitingFor).map(id => readNodeId(id)) })
   }
 }
 

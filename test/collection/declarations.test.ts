@@ -202,12 +202,14 @@ void t.test('while a member is too old, a call fails at once, and the other writ
   t.ok(sim.now - begunAt < 100, `${sim.now - begunAt} ms of virtual time`)
 })
 
-void t.test('while a member is unreachable, each call fails at once and names it, until it is back', async t => {
+void t.test('while the release of an absent member is unknown, each call fails at once and names it', async t => {
   const sim = await new SimClients(1).awaitBootstrap()
   const { db } = sim.client()
   const sleep = (ms: number) => sim.end(new Promise<void>(resolve => sim.cluster.world.after(ms, null, resolve)))
-  await sim.end(db.cluster.transferLeader('n1'))
-  sim.cluster.nodes[2]!.crash('killed')
+  await sleep(1_000)
+  // The nodes that start again have had no handshake with the third one.
+  for (const node of sim.cluster.nodes) node.crash('killed')
+  for (const node of sim.cluster.nodes.slice(0, 2)) node.start()
   await sleep(5_000)
   await sim.end(db.put('a', ''))
   const accounts = accountsOf(db)

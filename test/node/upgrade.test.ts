@@ -229,3 +229,42 @@ t.test(
     t.same([upgrade.versionToName, lines], [2, []])
   }
 )
+
+t.test('an absent member counts with its last handshake, unless it is a learner of an ephemeral leader', async t => {
+  const [unknown, wasOld, isOld] = [/may run an older release/, /unreachable, and last supported/, /supports only/]
+  // Each handshake is given as the distance of its highest version from the needed one.
+  const histories = [
+    { handshakes: [], isConnected: false, obstacle: unknown },
+    { handshakes: [0], isConnected: false, obstacle: null },
+    { handshakes: [-1, 1], isConnected: false, obstacle: null },
+    { handshakes: [0, -1], isConnected: false, obstacle: wasOld },
+    { handshakes: [0, -1], isConnected: true, obstacle: isOld }
+  ]
+  const [voter, learner] = [3, 4]
+  for (const [version, member, isEphemeral] of [
+    [5, voter, false],
+    [6, voter, true],
+    [6, learner, false],
+    [5, learner, true]
+  ] as const) {
+    for (const { handshakes, isConnected, obstacle } of histories) {
+      const harness = new Harness(onDemand, undefined, isEphemeral)
+      const { upgrade, machine } = harness
+      Object.assign(machine, { version: version - 1, versionMax: version })
+      for (const distance of handshakes) upgrade.onPeerConnected(keyOf(member), [1, version + distance])
+      if (!isConnected) upgrade.onPeerDisconnected(keyOf(member))
+      for (const other of [2, 3, 4]) if (other !== member) upgrade.onPeerConnected(keyOf(other), [1, version])
+      const expected = isEphemeral && member === learner && !isConnected ? null : obstacle
+      t.match(upgrade.demand(version, 'a test', 0) ?? '', expected ?? /^$/)
+      t.strictSame([harness.ordered, upgrade.report.waitingFor], expected ? [null, [`n${member}`]] : [version, []])
+    }
+  }
+})
+
+t.test('a handshake before the admission of a member counts, and that of a node that has left is dropped', async t => {
+  const harness = new Harness(onDemand, undefined, false).offer([1, 2], [1, 2], [1, 2], [1, 2], [1, 2])
+  harness.upgrade.onPeerDisconnected(keyOf(5))
+  harness.offer([1, 2]).upgrade.onPeerDisconnected(keyOf(6))
+  harness.raft.status.membership = membershipOf([1, 2, 3], null, [5, 6])
+  t.strictSame(harness.upgrade.report.waitingFor, ['n5'])
+})

@@ -6,6 +6,8 @@
 //   version that only a quorum supports, too few nodes could continue after one of those fails.
 // - A higher version rises only when a call needs it or an operator asks for it, and only if the learners support it
 //   too. Otherwise that call fails immediately, because its retries would hold up the later writes of its client.
+//   An absent member counts with its last handshake, and holds the version back if this node has had none with it.
+//   An ephemeral leader ignores absent learners: each deploy leaves some behind, and they never return.
 // - An operator who cannot wait for a member can force the upgrade.
 //
 // Before the leader proposes a version, it announces it in the head of the continuous backup, so that an older release
@@ -15,7 +17,7 @@
 import { StrettoError } from '../../base/errors.ts'
 import type { PeerInfo } from '../../network/transport.ts'
 import type { MachineVersions } from '../../protocol/admin.ts'
-import { hasQuorum } from '../../raft/membership.ts'
+import { hasQuorum, isVoter } from '../../raft/membership.ts'
 import { type MemberKey, type Membership, nodeIdOf, type Term } from '../../raft/types.ts'
 import { type ReplicatedMachine, unsupportedVersionError } from '../../state/replicated-machine.ts'
 import type { Versioning } from '../../state/state-machine.ts'
@@ -49,6 +51,8 @@ export class VersionUpgrade {
   readonly #parts: VersionUpgradeParts
   /** Supported versions of the members that are connected. */
   readonly #peerVersions = new Map<MemberKey, Versions>()
+  /** The highest version in the last handshake of each member. Followers keep it too, because they may lead later. */
+  readonly #lastHighest = new Map<MemberKey, number>()
   /** The last version that this node has proposed as leader, and in which term. */
   #proposed: RequestedVersion = { term: 0, version: 0 }
   /** The version that an operator has forced, and in which term. */
@@ -65,6 +69,10 @@ export class VersionUpgrade {
 
   onPeerConnected(peer: MemberKey, versions: Versions): void {
     this.#peerVersions.set(peer, versions)
+    this.#lastHighest.set(peer, versions[1])
+    const members = new Set(this.#parts.raft.status.membership.members.map(({ key }) => key))
+    for (const key of this.#lastHighest.keys())
+      if (!members.has(key) && !this.#peerVersions.has(key)) this.#lastHighest.delete(key)
   }
 
   /** A peer may reconnect with another program. */
@@ -160,12 +168,19 @@ export class VersionUpgrade {
     const { raft, machine } = this.#parts
     const { voters, learners } = raft.status.membership
     const supportOf = (key: MemberKey) => ({ id: nodeIdOf(key), max: this.highestVersionOf(key) })
+    const next = this.inForce + 1
+    const isOnDemand = next > (machine.inner.automaticVersionMax ?? Infinity)
+    const holdsBack = (key: MemberKey): boolean =>
+      isOnDemand
+        ? this.#obstacleOf(key, next) !== null
+        : voters.includes(key) && (this.highestVersionOf(key) ?? 0) < next
     return {
       inForce: this.inForce,
       voters: voters.map(supportOf),
       learners: learners.map(supportOf),
       automaticMax: machine.inner.automaticVersionMax ?? null,
-      oldestRelease: machine.inner.firstReleases?.[this.versionToName] ?? null
+      oldestRelease: machine.inner.firstReleases?.[this.versionToName] ?? null,
+      waitingFor: [...voters, ...learners].filter(holdsBack).map(nodeIdOf)
     }
   }
 
@@ -242,12 +257,20 @@ export class VersionUpgrade {
 
   /** Names the members that are not known to support the version, with advice; null if all support it. */
   #whoLacks(version: number): string | null {
-    const faults = this.#parts.raft.status.membership.members.flatMap(({ key, id }) => {
-      const highest = this.highestVersionOf(key)
-      if (highest === null) return `${id} is unreachable, and may run an older release`
-      return highest < version ? `${id} supports only up to ${highest}` : []
-    })
+    const faults = this.#parts.raft.status.membership.members.flatMap(({ key }) => this.#obstacleOf(key, version) ?? [])
     return faults.length === 0 ? null : `${faults.join('; ')}: all members must run a release that supports it`
+  }
+
+  /** Why this member holds back a rise on demand; null if it does not. */
+  #obstacleOf(member: MemberKey, version: number): string | null {
+    const { raft, isEphemeral = false } = this.#parts
+    const id = nodeIdOf(member)
+    const highest = this.highestVersionOf(member)
+    if (highest !== null) return highest < version ? `${id} supports only up to ${highest}` : null
+    if (isEphemeral && !isVoter(raft.status.membership, member)) return null
+    const last = this.#lastHighest.get(member)
+    if (last === undefined) return `${id} is unreachable, and may run an older release`
+    return last < version ? `${id} is unreachable, and last supported only up to ${last}` : null
   }
 
   get #automaticMax(): number {

@@ -377,12 +377,10 @@ t.test('a higher machine version waits for all voters, or with force for a quoru
     { id: 'n2', max: 1 },
     { id: 'n3', max: null }
   ]
-  t.same(versions(false), { inForce: 1, voters: told, learners: [], automaticMax: null, oldestRelease: null })
-  t.same(
-    versions(true),
-    { inForce: 1, voters: told, learners: [], automaticMax: null, oldestRelease: null },
-    'one of three is no quorum'
-  )
+  const waitingFor = ['n2', 'n3']
+  const report = { inForce: 1, voters: told, learners: [], automaticMax: null, oldestRelease: null, waitingFor }
+  t.same(versions(false), report)
+  t.same(versions(true), report, 'one of three is no quorum')
   harness.offer(3, 2)
   harness.play.time.run(1_000)
   t.equal(versions(false).inForce, 1, 'one of them cannot run it')
