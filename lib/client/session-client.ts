@@ -36,6 +36,7 @@ import { type Range, type RangeSettings, RangeSlots, RangeStream, type RangeTrac
 import { type PendingRead, ReadQueue, type ReadRequirements } from './read/read-queue.ts'
 import type { WatchStream } from './watch/watch.ts'
 import { ClientWatches } from './watch/watches.ts'
+import type { WorkerControl } from './worker-control.ts'
 import { Contention } from './write/optimistic-retry.ts'
 import { OutcomeResolver } from './write/outcome-resolver.ts'
 import { PendingWrite, type WriteRequest } from './write/write-batch.ts'
@@ -215,6 +216,12 @@ export class SessionClient implements AsyncDisposable {
    * @internal
    */
   declare onWatch?: ((watch: Pick<WatchStream, 'isEnded' | 'fail'>) => void) | undefined
+
+  /**
+   * Set by an embedded store that may hand its backup over.
+   * @internal
+   */
+  declare workerControl?: WorkerControl | undefined
 
   /** Resolves once a node of the cluster has answered. */
   ready(options: CallOptions = {}): Promise<void> {

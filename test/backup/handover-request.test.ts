@@ -8,15 +8,23 @@ import { handoverName } from '../../lib/backup/objects/object-names.ts'
 import { usualPace } from '../../lib/backup/pace.ts'
 import { jsonBytes, jsonValue } from '../../lib/base/json-bytes.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
+import { kvVersionMax } from '../../lib/protocol/kv/commands.ts'
 import { MemoryBucket, s3Fault } from '../helpers/sim/object-store.ts'
 
 const cluster = 'a'.repeat(32)
 
-async function backupOfStoppedOwner(isClosed: boolean) {
+async function backupOfStoppedOwner(isClosed: boolean, machineVersion = 4) {
   const bucket = new MemoryBucket()
   const store = bucket.reader(realEnv())
   const generation = await claimGeneration(store, 1, { cluster, parent: null, revision: 0, time: 1, isEphemeral: true })
-  await writeBackupHead(store, generation, { nonce: 1, isClosed, revision: 0, promised: 0, restorable: null })
+  await writeBackupHead(store, generation, {
+    nonce: 1,
+    isClosed,
+    revision: 0,
+    promised: 0,
+    restorable: null,
+    machineVersion
+  })
   const ask = (instance: number, demand: Demand, ownCluster: string | null = null): Promise<boolean> =>
     requestHandover(store, {}, { instance, nonce: 7, demand }, () => ownCluster)
   const secondsUntilFree = async (instance: number | undefined): Promise<number> => {
@@ -66,7 +74,31 @@ t.test('requests keep the fields of release 0.4.0', async t => {
   const { bucket, store, ask } = await backupOfStoppedOwner(false)
   const released = { cluster, instance: 1, nonce: 7, hasVisitors: true }
   await ask(1, 'start')
-  t.strictSame(jsonValue(bucket.objects.get(handoverName)!), { ...released, isStarting: true })
+  t.strictSame(jsonValue(bucket.objects.get(handoverName)!), {
+    ...released,
+    isStarting: true,
+    machineVersionMax: kvVersionMax
+  })
   await store.put(handoverName, jsonBytes(released))
-  t.strictSame(await readHandoverRequest(store, cluster), { instance: 1, nonce: 7, demand: 'visitors' })
+  t.strictSame(await readHandoverRequest(store, cluster), {
+    instance: 1,
+    nonce: 7,
+    demand: 'visitors',
+    machineVersionMax: 4
+  })
+  await store.put(handoverName, jsonBytes({ ...released, isStarting: false }))
+  t.equal((await readHandoverRequest(store, cluster))?.machineVersionMax, 5, 'this is a request of 0.5.0')
+})
+
+t.test('the request of a release that cannot apply the backup keeps no other instance waiting', async t => {
+  for (const [version, fields, isReserved] of [
+    [4, {}, true],
+    [5, {}, false],
+    [5, { isStarting: false }, true],
+    [5, { isStarting: false, machineVersionMax: 4 }, false]
+  ] as const) {
+    const { store, ask, secondsUntilFree } = await backupOfStoppedOwner(true, version)
+    await store.put(handoverName, jsonBytes({ cluster, instance: 1, nonce: 7, hasVisitors: true, ...fields }))
+    t.strictSame([await secondsUntilFree(2), await ask(2, 'calls')], isReserved ? [12, false] : [0, true])
+  }
 })

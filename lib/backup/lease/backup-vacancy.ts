@@ -4,7 +4,7 @@ import { StrettoError } from '../../base/errors.ts'
 import { errorText } from '../../base/usage-error.ts'
 import { findGenerationOf, type Generation, hasLaterRecord, readLineageEnd } from '../objects/lineage.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
-import { isReservedForOther, readHandoverRequest } from './handover-request.ts'
+import { canApply, isReservedForOther, readHandoverRequest } from './handover-request.ts'
 import type { OwnerState, OwnerWatch } from './owner-watch.ts'
 
 export type Vacancy =
@@ -90,7 +90,8 @@ export class BackupVacancy {
     if (this.#instance === undefined) return false
     // A reservation only saves a restore, so an unreadable request must not keep the service down.
     const last = await readHandoverRequest(this.#store, cluster).catch(() => null)
-    return last !== null && isReservedForOther(last, this.#instance, this.#watch.isClosed, this.#watch.stoppedMs)
+    if (last === null || !canApply(last, this.#watch.neededVersion)) return false
+    return isReservedForOther(last, this.#instance, this.#watch.isClosed, this.#watch.stoppedMs)
   }
 
   async #readOwner(): Promise<Generation | undefined> {

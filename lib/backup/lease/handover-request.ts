@@ -4,7 +4,8 @@
 // backup as it would after any other stop. Other waiting instances read the object too, and let that instance go first.
 // No data depend on the object, so a corrupt one counts as absent.
 import { jsonBytes, jsonValue } from '../../base/json-bytes.ts'
-import { readBackupHead, readLineageEnd } from '../objects/lineage.ts'
+import { kvVersionMax } from '../../protocol/kv/commands.ts'
+import { neededVersion, readBackupHead, readLineageEnd } from '../objects/lineage.ts'
 import { handoverName } from '../objects/object-names.ts'
 import { intervals, usualPace } from '../pace.ts'
 import type { ObjectStore } from '../stores/object-store.ts'
@@ -30,6 +31,19 @@ export interface HandoverRequest {
    */
   readonly nonce: number
   readonly demand: Demand
+  /** The highest machine version that the release of the instance supports. */
+  readonly machineVersionMax: number
+}
+
+/** The requests of these releases name no version. Only those of 0.5.0 have the field `isStarting`. */
+const impliedVersionMax = { '0.4.0': 4, '0.5.0': 5 }
+
+/**
+ * Whether the asking instance can apply a backup of this machine version. Any other request has no effect. The instance
+ * checks that too, but release 0.4.0 does not, and the version may have risen since the request.
+ */
+export function canApply({ machineVersionMax }: HandoverRequest, machineVersion: number): boolean {
+  return machineVersion <= machineVersionMax
 }
 
 /**
@@ -43,7 +57,7 @@ export interface HandoverRequest {
 export async function requestHandover(
   store: ObjectStore,
   claimant: Claimant,
-  { instance, nonce, demand }: HandoverRequest,
+  { instance, nonce, demand }: Omit<HandoverRequest, 'machineVersionMax'>,
   ownCluster: () => string | null
 ): Promise<boolean> {
   const owner = (await readLineageEnd(store)).at(-1)
@@ -52,19 +66,22 @@ export async function requestHandover(
   if (head === null || claimRefusal(store.url, owner, head, claimant) !== null) return false
   // Background work must not take the reservation from an instance that somebody is waiting for.
   const last = demand === 'calls' ? await readHandoverRequest(store, owner.cluster) : null
-  if (last !== null && last.demand !== 'calls') return false
+  if (last !== null && last.demand !== 'calls' && canApply(last, neededVersion(owner, head))) return false
   // Release 0.4.0 knows only `hasVisitors`, and so grants a start when it has no visitors itself.
   const reasons = { hasVisitors: demand !== 'calls', isStarting: demand === 'start' }
-  await store.put(handoverName, jsonBytes({ cluster: owner.cluster, instance, nonce, ...reasons }))
+  const { machineVersionMax = kvVersionMax } = claimant
+  await store.put(handoverName, jsonBytes({ cluster: owner.cluster, instance, nonce, ...reasons, machineVersionMax }))
   return true
 }
 
 /** The last request to this cluster; null if there is none. */
 export async function readHandoverRequest(store: ObjectStore, cluster: string): Promise<HandoverRequest | null> {
   const bytes = await store.get(handoverName)
-  const { cluster: asked, instance, nonce, hasVisitors, isStarting } = fieldsOf(bytes)
+  const { cluster: asked, instance, nonce, hasVisitors, isStarting, machineVersionMax: named } = fieldsOf(bytes)
   if (asked !== cluster || typeof instance !== 'number' || typeof nonce !== 'number') return null
-  return { instance, nonce, demand: isStarting === true ? 'start' : hasVisitors === true ? 'visitors' : 'calls' }
+  const demand = isStarting === true ? 'start' : hasVisitors === true ? 'visitors' : 'calls'
+  const implied = impliedVersionMax[isStarting === undefined ? '0.4.0' : '0.5.0']
+  return { instance, nonce, demand, machineVersionMax: typeof named === 'number' ? named : implied }
 }
 
 /**

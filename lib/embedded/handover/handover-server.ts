@@ -5,8 +5,15 @@
 // A handover is an orderly stop of the node, so it is as safe as a stop by SIGTERM. The process keeps running, because
 // the platform may send visitors here again, as in a rollback. It starts a new node only when it needs the store, and
 // that node waits for the backup like that of a new instance.
+//
+//   waiting ──its node has a leader──► serving ──it grants a request──► draining
+//    │   ▲                                ▲                               │  │
+//    │   │ a node is needed               └─────a visitor has come────────┘  │ the jobs have ended
+//    ▼   │                                                                   │
+//   standing-aside ◄─────────────────────────────────────────────────────────┘
 import { EventEmitter } from 'node:events'
 import {
+  canApply,
   type Demand,
   type HandoverOptions,
   type HandoverRequest,
@@ -19,6 +26,7 @@ import type { ObjectStore } from '../../backup/stores/object-store.ts'
 import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import { sleep } from '../../base/process/sleep.ts'
+import type { WorkerControl } from '../../client/worker-control.ts'
 import type { ClientLink, ClientLinkHandler, ClientNet } from '../../network/net.ts'
 import type { NodeLog } from '../../node/run/log.ts'
 import type { NodeStatus, Readiness } from '../../node/status.ts'
@@ -27,6 +35,7 @@ import type { ServerEvents } from '../../server/server-events.ts'
 import { type ControlledServer, type LinkedServer, readinessOf } from '../controlled-server.ts'
 import { demandOf, expiredLoanReason, handsOver, type InstanceState, needsNode } from './handover-policy.ts'
 import { type OpenWatch, Visits } from './visits.ts'
+import { WorkerDrain } from './worker-drain.ts'
 
 interface HandoverServerParts {
   readonly env: Env
@@ -48,8 +57,27 @@ export interface HandoverClient {
   onCall: (() => void) | null
   /** Called with each new watch. */
   onWatch?: ((watch: OpenWatch) => void) | undefined
+  workerControl?: WorkerControl | undefined
   /** Called when the cluster has ended with all its writes in the backup, so the client may continue in the next. */
   leaveCluster(): void
+}
+
+/**
+ * - `waiting`: a node runs, and waits for the backup or restores it.
+ * - `serving`: the node owns the backup.
+ * - `draining`: it still serves, but the queue workers claim no more jobs.
+ * - `standing-aside`: the node stops or has stopped, and the next one does not exist yet.
+ */
+type Phase = 'waiting' | 'serving' | 'draining' | 'standing-aside'
+
+/** How far the program has come with its start, and whether it has asked for a loan of the backup on the way. */
+type Startup = 'starting' | 'borrowing' | 'started' | 'started-with-loan'
+
+const startupAfter: Record<Startup, Record<'listening' | 'borrowing', Startup>> = {
+  starting: { listening: 'started', borrowing: 'borrowing' },
+  borrowing: { listening: 'started-with-loan', borrowing: 'borrowing' },
+  started: { listening: 'started', borrowing: 'started-with-loan' },
+  'started-with-loan': { listening: 'started-with-loan', borrowing: 'started-with-loan' }
 }
 
 const readEveryMs = shortWaits(usualPace).handoverPollMs
@@ -75,19 +103,20 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   readonly #events = new EventEmitter()
   readonly #halt = new AbortController()
   readonly #visits: Visits
+  readonly #drain: WorkerDrain
   readonly #store: ObjectStore
   /** How often the backup was handed over to each instance. The keys come from `askerOf`. */
   readonly #handovers = new Map<string, number>()
   #node: LinkedServer
-  /** True from when a node begins to stop until the next one exists. */
-  #standsAside = false
+  #phase: Phase = 'waiting'
   /** Since when the node has served, or has been waiting for the backup. */
   #since: number
-  #serves = false
-  #hasListened = false
-  #hasBorrowed = false
-  /** The last handover was for the start of another instance. */
-  #hasLent = false
+  #startup: Startup = 'starting'
+  /** A loan is a handover for the start of another instance. */
+  #lastHandover: 'none' | 'loan' | 'transfer' = 'none'
+  /** The last instance that was refused for its release. It repeats its request, but the log names it only once. */
+  #refusedInstance: number | null = null
+  #lastNonce: number | null = null
   /** The last cluster that a node of this instance has entered. */
   #cluster: string | null = null
   #failure: Error | null = null
@@ -97,6 +126,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     const { env, open } = parts
     this.#parts = parts
     this.#visits = new Visits(env)
+    this.#drain = new WorkerDrain(env)
     this.#store = open(this.#halt.signal)
     this.#since = env.now()
     this.#node = this.#adopt(first)
@@ -128,6 +158,7 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     const { signal } = this.#halt
     client.onCall = () => this.#visits.noteCall()
     client.onWatch = watch => this.#visits.noteWatch(watch, this.#since)
+    client.workerControl = this.#drain
     this.#parts.watchVisitors(this.#visits, signal)
     this.#run(client).catch((error: Error) => {
       if (signal.aborted) return
@@ -143,18 +174,18 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   async awaitReturn(): Promise<void> {
     const { env } = this.#parts
     const isAwaited = (): boolean =>
-      this.#hasLent && !this.#serves && demandOf(this.#readState(), env.now()) === 'visitors'
+      this.#lastHandover === 'loan' && !this.#serves && demandOf(this.#readState(), env.now()) === 'visitors'
     for (const until = env.now() + returnMsMax; isAwaited() && env.now() < until; ) await sleep(env, lookMsMax)
   }
 
   status(): NodeStatus {
     const status = this.#node.server.status()
-    if (!this.#standsAside) return status
+    if (this.#phase !== 'standing-aside') return status
     return { ...status, ready: false, reasons: [this.#failure?.message ?? standAsideReason], phase: 'restarting' }
   }
 
   async askReadiness(): Promise<Readiness> {
-    return this.#standsAside ? this.status() : readinessOf(this.#node.server)
+    return this.#phase === 'standing-aside' ? this.status() : readinessOf(this.#node.server)
   }
 
   on<Name extends keyof ServerEvents>(event: Name, listener: ServerEvents[Name]): void {
@@ -168,12 +199,16 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   dialOwn(handler: ClientLinkHandler): ClientLink {
     // A call that times out reports why the last link has failed. A waiting node knows nothing of a loan.
     const expiry = this.#serves ? null : expiredLoanReason(this.#readState())
-    if (!this.#standsAside && expiry === null) return this.#node.links.dialOwn(handler)
+    if (this.#phase !== 'standing-aside' && expiry === null) return this.#node.links.dialOwn(handler)
     return failedLink(this.#parts.env, handler, { by: 'them', reason: expiry ?? standAsideReason })
   }
 
   dialNet(): ClientNet {
     return this.#node.links.dialNet()
+  }
+
+  get #serves(): boolean {
+    return this.#phase === 'serving' || this.#phase === 'draining'
   }
 
   #adopt(node: LinkedServer): LinkedServer {
@@ -184,9 +219,9 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     })
     server.on('ended', error => this.#end(error))
     server.on('leader', id => {
-      if (this.#standsAside) return
-      if (id !== null && !this.#serves) {
-        this.#serves = true
+      if (this.#phase === 'standing-aside') return
+      if (id !== null && this.#phase === 'waiting') {
+        this.#phase = 'serving'
         this.#since = this.#parts.env.now()
       }
       this.#events.emit('leader', id)
@@ -202,16 +237,16 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   #readState(): InstanceState {
     const { visitedAt, calledAt, isAnswering } = this.#visits
     // A program that closes its port at SIGTERM must not count as starting again.
-    this.#hasListened ||= this.#parts.listens()
+    if (!hasListened(this.#startup) && this.#parts.listens()) this.#startup = startupAfter[this.#startup].listening
     return {
       visitedAt,
       calledAt,
       isAnswering,
       since: this.#since,
-      hasListened: this.#hasListened,
-      hasLent: this.#hasLent,
-      hasBorrowed: this.#hasBorrowed,
-      hasHandedOver: this.#handovers.size > 0
+      hasListened: hasListened(this.#startup),
+      hasBorrowed: hasBorrowed(this.#startup),
+      hasLent: this.#lastHandover === 'loan',
+      hasHandedOver: this.#lastHandover !== 'none'
     }
   }
 
@@ -224,13 +259,13 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     for (;;) {
       await this.#askUntilServing()
       const request = await this.#awaitRequest()
-      this.#hasLent = request.demand === 'start'
-      const asker = askerOf(request)
-      const earlier = this.#handovers.get(asker) ?? 0
-      if (earlier === 0 && this.#handovers.size === instancesMax)
-        this.#handovers.delete(this.#handovers.keys().next().value!)
-      this.#handovers.set(asker, earlier + 1)
-      await this.#handOver(client)
+      try {
+        if (await this.#drainFor(request)) await this.#handOver(request, client)
+        else this.#phase = 'serving'
+      } finally {
+        // After a handover, the workers wait for the store like any other background work.
+        this.#drain.resume()
+      }
     }
   }
 
@@ -256,8 +291,8 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     const request = { instance: options.handoverInstance, nonce: env.random(0x1_0000_0000), demand }
     // An error is ignored here, because the node uses the same bucket and reports its problems.
     const isWritten = await requestHandover(this.#store, options, request, () => this.#cluster).catch(() => false)
-    if (!isWritten || demand !== 'start' || this.#hasBorrowed) return
-    this.#hasBorrowed = true
+    if (!isWritten || demand !== 'start' || hasBorrowed(this.#startup)) return
+    this.#startup = startupAfter[this.#startup].borrowing
     log.warn({ event: 'finding' }, listenAdvice)
   }
 
@@ -272,31 +307,72 @@ export class HandoverServer implements ControlledServer, OwnLinks {
 
   /** Resolves with a request that this instance grants. */
   async #awaitRequest(): Promise<HandoverRequest> {
-    const { env, options } = this.#parts
-    const { server } = this.#node
-    const { clusterId } = server.status()
-    for (let lastNonce: number | undefined; ; ) {
+    const { options } = this.#parts
+    const { clusterId } = this.#node.server.status()
+    for (;;) {
       await this.#pause(readEveryMs)
       const request = await readHandoverRequest(this.#store, clusterId).catch(() => null)
       // A waiting instance keeps writing new nonces, so a request with an unchanged nonce is outdated.
-      if (request === null || request.nonce === lastNonce || request.instance === options.handoverInstance) continue
-      lastNonce = request.nonce
-      const handovers = this.#handovers.get(askerOf(request)) ?? 0
-      if (!handsOver(this.#readState(), request.demand, handovers, env.now())) continue
-      // Only the sole member hands over, because other members would keep the cluster running and the backup open. It
-      // does so even if it is not ready: a leader whose uploads fail may still write its heartbeat, and would then keep
-      // every other instance from taking over.
-      const { role, members } = server.status()
-      this.#halt.signal.throwIfAborted()
-      if (role === 'leader' && members.length === 1) return request
+      if (request === null || request.nonce === this.#lastNonce || request.instance === options.handoverInstance)
+        continue
+      this.#lastNonce = request.nonce
+      if (this.#grants(request, this.#readState())) return request
     }
   }
 
-  async #handOver(client: HandoverClient): Promise<void> {
+  #grants(request: HandoverRequest, state: InstanceState): boolean {
+    const handovers = this.#handovers.get(askerOf(request)) ?? 0
+    if (!handsOver(state, request.demand, handovers, this.#parts.env.now())) return false
+    this.#halt.signal.throwIfAborted()
+    const { server } = this.#node
+    const { role, members, machineVersion } = server.status()
+    if (!canApply(request, machineVersion)) {
+      this.#reportRefusal(request, machineVersion)
+      return false
+    }
+    // Only the sole member hands over, because other members would keep the cluster running and the backup open. It
+    // does so even if it is not ready: a leader whose uploads fail may still write its heartbeat, and would then keep
+    // every other instance from taking over.
+    return role === 'leader' && members.length === 1
+  }
+
+  #reportRefusal({ instance, machineVersionMax }: HandoverRequest, machineVersion: number): void {
+    if (instance === this.#refusedInstance) return
+    this.#refusedInstance = instance
+    const cause = `it needs machine version ${machineVersion}, but the asking instance supports only up to ${machineVersionMax}`
+    const advice = 'stop that instance, and deploy the newer release again'
+    this.#parts.log.warn({ event: 'finding' }, `the backup is not handed over, because ${cause}: ${advice}`)
+  }
+
+  /**
+   * Ends the jobs of the queue workers, and returns whether the request is still granted. Meanwhile visitors may have
+   * returned, or a job may have raised the machine version.
+   */
+  async #drainFor(request: HandoverRequest): Promise<boolean> {
+    // The workers make calls in order to finish, which are no reason to keep the backup.
+    const { calledAt } = this.#visits
+    const isGranted = (): boolean => this.#grants(request, { ...this.#readState(), calledAt })
+    this.#phase = 'draining'
+    await this.#drain.pause()
+    if (!isGranted()) return false
+    await this.#drain.withdraw()
+    return isGranted()
+  }
+
+  #countHandover(request: HandoverRequest): void {
+    const asker = askerOf(request)
+    const earlier = this.#handovers.get(asker) ?? 0
+    if (earlier === 0 && this.#handovers.size === instancesMax)
+      this.#handovers.delete(this.#handovers.keys().next().value!)
+    this.#handovers.set(asker, earlier + 1)
+    this.#lastHandover = request.demand === 'start' ? 'loan' : 'transfer'
+  }
+
+  async #handOver(request: HandoverRequest, client: HandoverClient): Promise<void> {
     const { env, log } = this.#parts
+    this.#countHandover(request)
     log.info({ event: 'handover' }, 'this instance hands the backup over to one that needs it')
-    this.#standsAside = true
-    this.#serves = false
+    this.#phase = 'standing-aside'
     this.#since = env.now()
     this.#events.emit('leader', null)
     // The stop includes the last upload, which takes long if the bucket is slow.
@@ -308,10 +384,10 @@ export class HandoverServer implements ControlledServer, OwnLinks {
   /** Starts or stops the waiting node. One that has claimed the backup completes its restore, however long it takes. */
   async #adjustNode(isNeeded: boolean): Promise<void> {
     const { server } = this.#node
-    if (this.#standsAside) {
+    if (this.#phase === 'standing-aside') {
       if (isNeeded) await this.#startNode()
     } else if (!isNeeded && server.status().phase === 'discovering') {
-      this.#standsAside = true
+      this.#phase = 'standing-aside'
       await server.stop()
     }
   }
@@ -323,9 +399,17 @@ export class HandoverServer implements ControlledServer, OwnLinks {
     if (signal.aborted) await next.server.stop()
     signal.throwIfAborted()
     this.#node = this.#adopt(next)
-    this.#standsAside = false
+    this.#phase = 'waiting'
     await next.server.start()
   }
+}
+
+function hasListened(startup: Startup): boolean {
+  return startup === 'started' || startup === 'started-with-loan'
+}
+
+function hasBorrowed(startup: Startup): boolean {
+  return startup === 'borrowing' || startup === 'started-with-loan'
 }
 
 /**

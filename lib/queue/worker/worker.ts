@@ -2,10 +2,14 @@
 //
 // One lease, that of the registration, keeps all claims of the worker alive, however long its jobs take. A worker that
 // loses it registers again under a new name.
+//
+// An embedded store pauses its workers before it hands its backup over (`client/worker-control.ts`).
 
 import { hasHadAnswer } from '../../client/connection/seen-state.ts'
+import { addAbortListener, removeAbortListener } from '../../client/core/call.ts'
 import { letExpireSoon } from '../../client/lock/lease.ts'
 import { checkFunction, rejectUnknownOptions } from '../../client/options.ts'
+import type { PausableWorker } from '../../client/worker-control.ts'
 import { cancelKey, cancelPrefix } from '../format/queue-keys.ts'
 import { parseDelay, type WorkerStopOptions } from '../queue-options.ts'
 import { hasJob, type Registration } from '../store/job-table.ts'
@@ -36,7 +40,7 @@ const othersPollMs = 100
  * The implementation of `QueueWorker`. It owns the slots that the dispatcher fills with jobs.
  * @internal
  */
-export class RunningWorker implements QueueWorker {
+export class RunningWorker implements QueueWorker, PausableWorker {
   readonly #context: WorkerContext
   readonly #handler: JobHandler<unknown>
   readonly #slots: Slots
@@ -44,7 +48,10 @@ export class RunningWorker implements QueueWorker {
   /** The running jobs, each with its end. */
   readonly #runs = new Map<JobRun, Promise<void>>()
   readonly #stopping = new AbortController()
+  readonly #resumed: Wakeup
   readonly #ended: Promise<void>
+  /** The last call of `#serve`. No claim is under way once it has resolved. */
+  #served = Promise.resolve()
   #registration: Registration | null = null
   readonly #stem: string
   #registrations = 0
@@ -58,6 +65,7 @@ export class RunningWorker implements QueueWorker {
     this.#stem = newWorkerStem(context.jobs)
     this.#slots = new Slots(context.settings.concurrency)
     this.#dispatcher = new Dispatcher(context, this.#slots, this.#start)
+    this.#resumed = new Wakeup(context.jobs.env)
     this.#ended = this.#work()
   }
 
@@ -77,6 +85,27 @@ export class RunningWorker implements QueueWorker {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop()
+  }
+
+  async awaitJobs(): Promise<void> {
+    await this.#served
+    await Promise.all(this.#runs.values())
+  }
+
+  async withdraw(): Promise<void> {
+    const paused = this.#paused
+    for (const run of this.#runs.keys()) run.handBack()
+    await this.awaitJobs()
+    // If the pause has ended meanwhile, new claims may depend on the registration.
+    if (paused === this.#paused) await this.#unregister()
+  }
+
+  resume(): void {
+    this.#resumed.set()
+  }
+
+  get #paused(): AbortSignal | undefined {
+    return this.#context.jobs.session.workerControl?.paused
   }
 
   readonly #start: JobStarter = async (claim, terms, registration) => {
@@ -124,11 +153,12 @@ export class RunningWorker implements QueueWorker {
   /** Waits only for the claims that exist now: in a rolling deploy, the other workers go on. */
   async #awaitOthers(deadline: number): Promise<void> {
     const { jobs } = this.#context
-    // An instance that still waits for its cluster, or has handed the backup over, is not part of a working majority.
+    // An instance that still waits for its cluster, or hands the backup over, is not part of a working majority.
     // Its read would only time out, and the platform might kill the instance before that.
     if (!hasHadAnswer(jobs.session.context)) return
+    const signal = this.#paused
     const read = (): Promise<string[]> =>
-      claimKeys(jobs, { timeout: Math.max(1, Math.min(deadline - jobs.env.now(), jobs.session.timeoutMs)) })
+      claimKeys(jobs, { signal, timeout: Math.max(1, Math.min(deadline - jobs.env.now(), jobs.session.timeoutMs)) })
     try {
       for (let left = await read(); left.length > 0 && jobs.env.now() + othersPollMs < deadline; ) {
         await new Promise<void>(resolve => void jobs.env.after(othersPollMs, resolve))
@@ -143,16 +173,20 @@ export class RunningWorker implements QueueWorker {
 
   async #work(): Promise<void> {
     const { signal } = this.#stopping
-    while (!signal.aborted && !this.#context.jobs.session.isClosing) {
-      const registration = await this.#context.persist(() => this.#register(signal), signal)
-      if (registration === undefined) break
-      await this.#serve(registration)
+    const { session } = this.#context.jobs
+    session.workerControl?.workers.add(this)
+    while (!signal.aborted && !session.isClosing) {
+      this.#resumed.clear()
+      if (this.#paused?.aborted === true) await this.#resumed.wait(signal)
+      else if (this.#registration?.signal.aborted === false) await (this.#served = this.#serve(this.#registration))
+      else await this.#context.persist(() => this.#register(signal), signal)
     }
     await Promise.all(this.#runs.values())
     await this.#unregister()
+    session.workerControl?.workers.delete(this)
   }
 
-  async #register(signal: AbortSignal): Promise<Registration> {
+  async #register(signal: AbortSignal): Promise<void> {
     const { jobs, settings } = this.#context
     // The worker needs the time of the nodes from the start, because it may have to plan retries for a lost worker.
     await jobs.awaitClock({ signal })
@@ -162,22 +196,20 @@ export class RunningWorker implements QueueWorker {
     registration.signal.addEventListener('abort', () => {
       for (const run of this.#runs.keys()) if (run.registration === registration) run.warn()
     })
-    return registration
   }
 
-  /** Returns when the registration is lost or the worker stops. Its jobs may still be running. */
+  /** Returns when the registration is lost, or the worker stops or is paused. Its jobs may still be running. */
   async #serve(registration: Registration): Promise<void> {
-    const causes = [registration.signal, this.#stopping.signal]
+    const causes = [registration.signal, this.#stopping.signal, this.#paused].filter(cause => cause !== undefined)
     const ended = new AbortController()
     const end = (): void => ended.abort()
-    for (const cause of causes) cause.addEventListener('abort', end)
-    if (causes.some(({ aborted }) => aborted)) end()
+    for (const cause of causes) addAbortListener(cause, end)
     const { signal } = ended
     await Promise.all([
       this.#dispatcher.run(registration, signal),
       keepQueueUp(this.#context, registration.name, signal)
     ])
-    for (const cause of causes) cause.removeEventListener('abort', end)
+    for (const cause of causes) removeAbortListener(cause, end)
   }
 
   /** Ends the runs whose jobs are removed with `force`, until the registration ends. */

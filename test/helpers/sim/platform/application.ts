@@ -21,6 +21,7 @@ import { check } from '../../../../lib/sim/oracle/violation.ts'
 import { ProcessRun } from '../../../../lib/sim/world/scheduler.ts'
 import { SimServer, SimThread } from './embedded-node.ts'
 import { type BackupTerms, openBucket } from './instance-backup.ts'
+import { openShop, type Shop, type ShopRecord } from './shop.ts'
 
 /** Makes a write of an application, so that a test can record it. */
 export type RecordWrite = (db: Client, key: string, write: () => Promise<void>) => Promise<void>
@@ -35,6 +36,8 @@ export interface ApplicationParts {
   readonly lookUp: (env: Env) => () => Promise<readonly string[]>
   /** Null: the application makes calls only for its visitors. */
   readonly recordWrite: RecordWrite | null
+  /** Null: the program has neither a worker nor a collection. */
+  readonly shopRecord: ShopRecord | null
   /** How long the program awaits calls of the store before it listens; undefined if it listens first. */
   readonly startMs: number | undefined
   readonly log: (line: string) => void
@@ -63,6 +66,7 @@ export class Application {
   answers = 0
   handovers = 0
   listens = false
+  shop: Shop | null = null
   readonly #parts: ApplicationParts
   readonly #process: ProcessRun
   readonly #env: Env
@@ -108,6 +112,10 @@ export class Application {
     const { seenIndex = 0, seenRevision = 0 } =
       (this.#store?.db as StoreClient<string> | undefined)?.session.context ?? {}
     return seenIndex + seenRevision > 0
+  }
+
+  get pausesWorkers(): boolean {
+    return (this.#store!.db as StoreClient<string>).session.workerControl!.paused.aborted
   }
 
   /** The node of the machine is that of this process, and not of an earlier one. */
@@ -161,6 +169,7 @@ export class Application {
     if (store === null) return this.kill('killed')
     const stop = async (): Promise<void> => {
       await sleep(this.#env, 0)
+      if (this.shop !== null) await this.shop.stop()
       if (this.#handover !== null) await this.#handover.awaitReturn()
       for (let leftMs = 5_000; leftMs > 0 && this.#openVisits > 0; leftMs -= 50) await sleep(this.#env, 50)
       await store.stop()
@@ -231,7 +240,8 @@ export class Application {
 
   /** What the program does before it listens. A call that fails ends the process. */
   async #prepare(store: EmbeddedStore): Promise<EmbeddedStore> {
-    const { startMs } = this.#parts
+    const { startMs, shopRecord } = this.#parts
+    this.shop = shopRecord && openShop(store.db, this.#env, shopRecord)
     if (startMs !== undefined) {
       await store.db.put('start', 'begun')
       await sleep(this.#env, startMs)
@@ -267,7 +277,7 @@ export class Application {
     return new HandoverServer(
       {
         env,
-        log: { ...silentLog, info },
+        log: { ...silentLog, info, warn: (_, text) => log(text) },
         options,
         listens: () => this.listens,
         open: signal => openBucket(backup!, env, signal, node.host),

@@ -87,7 +87,8 @@ export class SimServer implements ControlledServer, OwnNode {
     const { role = 'follower', membership } = runtime?.node.raft.status ?? {}
     const members = membership?.members ?? []
     const clusterId = runtime?.metadataStore.metadata.clusterId ?? ''
-    const cluster = { clusterId, role, members, leader: this.#leader, silentVoters: [] }
+    const machineVersion = this.#node.replicated?.version ?? 0
+    const cluster = { clusterId, role, members, machineVersion, leader: this.#leader, silentVoters: [] }
     return { ...readiness, ...cluster, phase: supervisor?.phase.name } as unknown as NodeStatus
   }
 

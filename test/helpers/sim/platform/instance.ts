@@ -41,7 +41,7 @@ export interface Traits {
   readonly isEncrypted?: boolean
   readonly requirePreparedBackup?: boolean
   /** Absent: the node is the whole process, as with `stretto start`. */
-  readonly program?: Pick<ApplicationParts, 'recordWrite'> & { readonly log: (line: string) => void }
+  readonly program?: Pick<ApplicationParts, 'recordWrite' | 'shopRecord'> & { readonly log: (line: string) => void }
   /** Id -> address of the nodes in `--cluster`. Absent: the option names DNS. */
   readonly list?: ReadonlyMap<string, string>
 }
@@ -167,6 +167,7 @@ export class Instance {
           )
       },
       recordWrite: program.recordWrite,
+      shopRecord: program.shopRecord,
       startMs: this.release.startMs,
       log: line => program.log(`${node.id}: ${line}`)
     })

@@ -8,6 +8,7 @@ import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs, zoneName, zones } from './fleet.ts'
 import { type Defect, firstRelease, type Instance, type Release } from './instance.ts'
 import { Ledger } from './ledger.ts'
+import type { Shop, ShopRecord } from './shop.ts'
 import type { PlatformCase, Step } from './steps.ts'
 import { runStorm } from './storm.ts'
 import { runTraffic } from './traffic.ts'
@@ -100,6 +101,7 @@ class Platform {
       ledger = new Ledger(fleet.cluster)
       for (const step of this.#case.steps) {
         await this.#complete(this.#awaitWrite(ledger))
+        if (fleet.shopRecord !== null) await this.#complete(this.#newestShop.addMails(20))
         ledger.takeLongestGap()
         fleet.log(`step: ${JSON.stringify(step)}`)
         await this.#complete(this.#take(step, ledger).then(() => this.#settle()))
@@ -107,6 +109,7 @@ class Platform {
         const faults = await this.#complete(ledger.check())
         check(faults.length === 0, 'ID1', () => `acknowledged writes are lost: ${faults.join('; ')}`)
         const { ms, from } = ledger.takeLongestGap()
+        if (fleet.shopRecord !== null) await this.#complete(this.#checkShop(fleet.shopRecord))
         if (!orderlySteps.includes(step.kind)) continue
         orderlyGapMs = Math.max(orderlyGapMs, ms)
         const waitsForBucket = this.#size < 3 && fleet.bucket?.slowAt.some(at => at >= from && at < from + ms) === true
@@ -122,6 +125,16 @@ class Platform {
     }
     const { lines, restores, exits } = fleet
     return { violation, lines, writes: ledger?.writes ?? 0, orderlyGapMs, restores, exits }
+  }
+
+  get #newestShop(): Shop {
+    return this.#fleet.instances.at(-1)!.application!.shop!
+  }
+
+  async #checkShop(record: ShopRecord): Promise<void> {
+    await this.#newestShop.checkSignUp()
+    if (this.#case.steps.every(({ kind }) => orderlySteps.includes(kind))) record.checkNoRepeats()
+    record.hasIndex = true
   }
 
   async #begin(): Promise<void> {

@@ -90,6 +90,8 @@ export interface PlatformCase {
   readonly isEncrypted?: boolean
   /** The instances run the program of the recipes, instead of only a node. */
   readonly isEmbedded?: boolean
+  /** That program also has a worker and, if it starts after the first step, a unique index (`shop.ts`). */
+  readonly hasShop?: boolean
   /** The instances are those of `startStore`, and stand by beyond this many members. Absent: all of them join. */
   readonly membersMax?: number
   /** `--cluster` lists the first instances, and a new instance takes a listed address if one is free. */
@@ -125,7 +127,7 @@ export function drawTrafficCase(seed: number, stepCount: number): PlatformCase {
   const traffic = drawTraffic(random, stepCount)
   // Without `waitForBackup`, a crash may lose visits that were counted.
   const waitsForCopy = random.chance(0.8) || traffic.switches.some(({ kind }) => kind === 'crash')
-  return plainCase(seed, [], { ...recipe, waitsForCopy, traffic })
+  return plainCase(seed, [], { ...recipe, waitsForCopy, traffic, hasShop: random.chance(0.5) })
 }
 
 /** Most instances run the program of the recipes, with a backup whose key or credentials a deploy may get wrong. */
@@ -147,7 +149,8 @@ function withRecipe(drawn: PlatformCase): PlatformCase {
           stopsOld: random.chance(0.6)
         }
   const steps = drawn.steps.map(step => (random.chance(0.3) ? drawFault() : step))
-  return withLocationDefects({ ...drawn, isEmbedded: true, hasBackup: true, isEncrypted: true, steps })
+  const hasShop = isEphemeral && random.chance(0.5)
+  return withLocationDefects({ ...drawn, hasShop, isEmbedded: true, hasBackup: true, isEncrypted: true, steps })
 }
 
 export function drawStormCase(seed: number, stepCount = 3): PlatformCase {

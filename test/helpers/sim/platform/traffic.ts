@@ -8,6 +8,7 @@ import { check, Violation } from '../../../../lib/sim/oracle/violation.ts'
 import { Fleet, probeMs } from './fleet.ts'
 import { firstRelease, type Instance, type Release } from './instance.ts'
 import type { PlatformReport } from './platform.ts'
+import type { ShopRecord } from './shop.ts'
 import type { PlatformCase } from './steps.ts'
 import type { Traffic, TrafficSwitch } from './traffic-switches.ts'
 
@@ -16,6 +17,9 @@ const waitMsMax = 10_000
 const silenceMs = 12_000
 /** How much longer a visitor may wait if some requests to the bucket are slow. */
 const slowRequestsMs = 10_000
+/** How much longer a visitor may wait while a worker finishes its mail. */
+const mailMs = 2_000
+const disorderlySwitches: readonly TrafficSwitch['kind'][] = ['crash', 'failed-starts', 'lost-permission']
 /** Long enough for any visitor to be answered, or to give up. */
 const settleMs = 31_000
 /** An owner that has fallen silent is replaced within this time. */
@@ -73,12 +77,14 @@ class TrafficRun {
     await this.#send(owner, 5_000)
     for (const step of this.#traffic.switches) {
       fleet.log(`step: ${JSON.stringify(step)}`)
+      if (fleet.shopRecord !== null) await owner.application!.shop!.addMails(20)
       this.#beginChecks()
       owner = await this.#take(step, owner)
       await fleet.awaitTerminated()
       await this.#send(owner, 5_000)
       expect(fleet.exits === 0, 'an instance has exited by itself')
       expect(!this.#retired.some(each => each.hasRestored), 'a retired instance has taken the backup')
+      if (fleet.shopRecord !== null) await this.#checkShop(fleet.shopRecord, owner)
     }
     await fleet.pass(settleMs)
     const last = await owner.application!.visit()
@@ -88,6 +94,13 @@ class TrafficRun {
       'ID9',
       () => `${last - 1} visits are counted, after ${this.counted.size} answers and ${this.#failed} errors`
     )
+  }
+
+  async #checkShop(record: ShopRecord, owner: Instance): Promise<void> {
+    const { hasBucketFaults = false, switches } = this.#traffic
+    await owner.application!.shop!.checkSignUp()
+    if (!hasBucketFaults && !switches.some(({ kind }) => disorderlySwitches.includes(kind))) record.checkNoRepeats()
+    record.hasIndex = true
   }
 
   /** Resolves with the instance that serves afterwards. */
@@ -346,8 +359,12 @@ class TrafficRun {
     const failed = this.#failed - this.#before.failed
     const restores = this.#fleet.restores - this.#before.restores
     const slowMs = this.#traffic.hasBucketFaults === true ? slowRequestsMs : 0
+    const jobsMs = this.#fleet.shopRecord === null ? 0 : mailMs
     expect(failed === 0, `${failed} visitors have got an error`)
-    expect(this.#longestWaitMs <= msMax + slowMs, `a visitor has waited for ${Math.round(this.#longestWaitMs)} ms`)
+    expect(
+      this.#longestWaitMs <= msMax + slowMs + jobsMs,
+      `a visitor has waited for ${Math.round(this.#longestWaitMs)} ms`
+    )
     expect(restores <= restoresMax, `the step has taken ${restores} restores`)
   }
 
