@@ -111,7 +111,10 @@ for (const [release, fields, version, handovers] of [
       ask()
       await site.until('the worker is paused', () => owner.application!.pausesWorkers)
       await site.call(owner, db => db.cluster.activateVersion(version))
-      for (; nonce < 12; await site.fleet.pass(1_000)) ask()
+      for (let count = 0; count < 11; count++) {
+        ask()
+        await site.fleet.pass(1_000)
+      }
       const refusals = site.fleet.lines.filter(line => /not handed over.*version 5.*only up to 4/.test(line))
       t.strictSame([owner.application!.handovers, refusals.length], [handovers, 1 - handovers])
     }, oneContainer)

@@ -1,4 +1,5 @@
 // Each recipe of the last release gets the current one, as by `npm update`, and then goes back, under a mixed load.
+// A further deploy of the current release then adds the first index.
 import { ok } from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -9,7 +10,7 @@ import { type Instance, setUpRecipe } from '../../helpers/deploy/recipe-site.ts'
 import { until } from '../../helpers/time/awaited.ts'
 import { lastRelease, releasedProgram, repository } from './released-program.ts'
 
-const packages = { last: (await releasedProgram(lastRelease)).directory, current: repository }
+const packages = { last: (await releasedProgram(lastRelease)).directory, current: repository, indexed: repository }
 type Release = keyof typeof packages
 
 /** The program of the last release, with a shop in place of its counter, and a timeout for slow machines. */
@@ -25,6 +26,7 @@ function programOf(name: string): string {
 
 async function setUp(t: Test, name: string) {
   const site = await setUpRecipe(t, name)
+  t.match(await site.run('snapshot prepare'), { code: 0 })
   for (const [release, directory] of Object.entries(packages)) {
     const application = join(site.directory, release)
     mkdirSync(join(application, 'node_modules'), { recursive: true })
@@ -40,7 +42,11 @@ async function setUp(t: Test, name: string) {
   return {
     ...site,
     start: (release: Release, host: number, variables = {}) =>
-      site.start(`10-0-0-${host}`, variables, `${release}/app.mjs`),
+      site.start(
+        `10-0-0-${host}`,
+        { ...variables, ...(release === 'indexed' && { HAS_INDEX: '1' }) },
+        `${release}/app.mjs`
+      ),
     /** Sends orders to the instance until `step` has ended, and at least three. None may fail. */
     async underLoad(instance: Instance, step: Promise<unknown>): Promise<void> {
       const progress = { hasEnded: false }
@@ -48,6 +54,9 @@ async function setUp(t: Test, name: string) {
         for (let count = 0; count < 3 || !progress.hasEnded; count++) await order(instance)
       }
       await Promise.all([step.finally(() => (progress.hasEnded = true)), load()])
+    },
+    async checkIndex(instance: Instance): Promise<void> {
+      t.same([await instance.get('/sign-up'), await instance.get('/sign-up')], ['stored', 'not-unique'])
     },
     async checkTotals(instance: Instance): Promise<void> {
       const totals = async () => (await instance.get('/totals'))?.split(' ').map(Number) ?? []
@@ -57,7 +66,7 @@ async function setUp(t: Test, name: string) {
   }
 }
 
-const deploys = ['current', 'last'] as const
+const deploys = ['current', 'last', 'indexed'] as const
 
 t.test('three machines with disks', { skip: noContainers }, async t => {
   const site = await setUp(t, 'three-machines')
@@ -77,6 +86,9 @@ t.test('three machines with disks', { skip: noContainers }, async t => {
     }
     for (const instance of instances) await site.checkTotals(instance)
   }
+  t.equal(await instances[0]!.stop(), 0)
+  await site.checkIndex(instances[1]!)
+  await Promise.all(instances.map(each => each.stop('SIGKILL')))
 })
 
 t.test('containers without volumes', { skip: noContainers }, async t => {
@@ -98,9 +110,13 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
     list(hosts)
     await site.checkTotals(green[1]!)
   }
+  // The retired containers of both releases are still learners.
+  await site.checkIndex(blue[0]!)
   await Promise.all(blue.map(each => each.stop()))
   list([10])
-  await site.checkTotals(site.start('last', 10))
+  const restored = site.start('last', 10)
+  await site.checkTotals(restored)
+  await restored.stop('SIGKILL')
 })
 
 t.test('one container that scales to zero', { skip: noContainers }, async t => {
@@ -115,4 +131,17 @@ t.test('one container that scales to zero', { skip: noContainers }, async t => {
     await site.checkTotals(next)
     previous = next
   }
+  await site.checkIndex(previous!)
+
+  // Both instances run the current release here, because 0.5.0 does not let its jobs finish before a handover.
+  const [old, next] = [previous!, site.start('indexed', 9)]
+  t.equal(await old.get('/labels'), 'added')
+  await next.passes('/totals')
+  t.equal(await old.stop(), 0)
+  const labelsOf = ({ out }: Instance): string[] => out.match(/printed label \d+\./g) ?? []
+  await until('a label of the next instance', () => labelsOf(next).length > 0)
+  t.match(await next.get('/active-labels'), /^[01]$/, 'no job of the old instance is left to run again')
+  const labels = [old, next].flatMap(labelsOf)
+  t.same(labels, [...new Set(labels)], 'no job has run twice')
+  await next.stop('SIGKILL')
 })
