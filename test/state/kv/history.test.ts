@@ -190,7 +190,9 @@ function perform(story: HistoryHarness, act: Act): void {
 void t.test('every readable revision equals that of the model', async () => {
   fc.assert(
     fc.property(fc.array(actArbitrary, { minLength: 10, maxLength: 60 }), fc.nat(), (acts, seed) => {
-      const story = new HistoryHarness(seed, { largeValueBytes: 3, savedCopyBytesMin: 1 })
+      // The list of recent deletions has no run, a few, or all of them.
+      const deletions = { deletionsPerRun: 1 + (seed % 4), recentDeletionBytesMax: [0, 500, 1e6][seed % 3]! }
+      const story = new HistoryHarness(seed, { largeValueBytes: 3, savedCopyBytesMin: 1, ...deletions })
       for (const act of acts) perform(story, act)
       story.flush()
       story.settle()

@@ -11,7 +11,7 @@ export const history: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/state/kv/history/revision-cursor.ts',
+        file: 'lib/state/kv/history/recent-cursor.ts',
         find: 'if (current.modRevision <= this.#revision) return',
         replace: 'if (current.modRevision <= this.#revision + 1) return'
       }
@@ -24,9 +24,14 @@ export const history: readonly Mutant[] = [
     also: [],
     patches: [
       {
-        file: 'lib/state/kv/history/revision-cursor.ts',
+        file: 'lib/state/kv/history/history-cursor.ts',
         find: 'const later = revisionOfHistory(rowKey) > this.#revision',
         replace: 'const later = revisionOfHistory(rowKey) >= this.#revision'
+      },
+      {
+        file: 'lib/state/kv/history/recent-cursor.ts',
+        find: 'const from = historyKey(key, this.#revision + 1)',
+        replace: 'const from = historyKey(key, this.#revision)'
       }
     ],
     by: compactions

@@ -3,18 +3,29 @@ import { isBytes } from '../../../base/bytes.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { type MsgpackValue, unpack } from '../../../protocol/msgpack.ts'
+import type { CursorRange } from '../../../storage/rows/merging-cursor.ts'
 import {
   fieldsPerVersion,
   historyKey,
   historyRange,
   isNumbers,
+  type RowPair,
   type RowRange,
   verifyRow
 } from '../../../storage/rows/row-format.ts'
+import type { EntryCursor } from '../table/cursor.ts'
 import { Version } from '../table/version.ts'
 
 /** Length of the end of a history row key: the terminator of the user's key, and the revision. */
 const tailBytes = 10
+
+const noBytes = new Uint8Array(0)
+
+/** A cursor over the entries of a past revision, which does not load their values. */
+export interface PastCursor extends EntryCursor {
+  /** The current entry, which may lack its value; null if the key has not changed since, and so has its value. */
+  readonly past: Version | null
+}
 
 /** Six fields per version, as in the row. The index is replaced by the value if the log no longer holds it. */
 type HistoryFields = MsgpackValue[]
@@ -52,6 +63,23 @@ export function versionFrom(key: string, fields: HistoryFields, at: number): Ver
   return version
 }
 
+/**
+ * The version that a key had at a revision, from its first row that ends after it; null if the key did not exist.
+ * @throws StrettoError CORRUPT
+ */
+export function versionAt(key: string, [rowKey, row]: RowPair, revision: number): Version | null {
+  const fields = readHistory(rowKey, row)
+  const at = newestUpTo(fields, revision)
+  const version = at === -1 ? null : versionFrom(key, fields, at)
+  return version?.version === 0 ? null : version
+}
+
+/** Gives a version that lacks its value an empty one, for a reader of keys. It would look like a deletion otherwise. */
+export function withEmptyValue(version: Version): Version {
+  if (lacksValue(version)) version.setValue(noBytes, 0, 0)
+  return version
+}
+
 /** True if the value has to be loaded from the log. A deletion has none. */
 export function lacksValue(version: Version): boolean {
   return version.deleted ? version.version > 0 : !version.holdsValue
@@ -63,9 +91,9 @@ export function historyKeyText(rowKey: Uint8Array): string {
   return escaped.includes('\0') ? escaped.replaceAll('\0\xff', '\0') : escaped
 }
 
-/** The history rows of the keys from `from` up to but not including `to`; null for no end. */
-export function historyRowsBetween(from: string, to: string | null): RowRange {
-  return { from: historyKeyStart(from), to: to === null ? historyRange.to : historyKeyStart(to) }
+/** The history rows of the keys of a range. */
+export function historyRowsOf({ from, to }: CursorRange): RowRange {
+  return { from: historyKeyStart(keyText(from)), to: to === null ? historyRange.to : historyKeyStart(keyText(to)) }
 }
 
 /** The rows of versions that were replaced after `revision`; the first contains the version at `revision`. */
