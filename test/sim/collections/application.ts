@@ -59,7 +59,7 @@ export class Application {
     const atRevision = random.chance(0.3) ? Math.max(1, checker.firstRevision - random.below(60)) : undefined
     const index = openRecords(db, query.namespace).by[query.index]
     const options = { atRevision, ...(cursor !== undefined && { cursor }) }
-    if (context.store.indexes.unfinished !== undefined) context.count('query during a build or drop')
+    if (context.store.indexes.unfinished(false) !== undefined) context.count('query during a build or drop')
     const answer = query.kind === 'list' ? list(index, query, options) : ask(index, query, options)
     const result = await this.#settle(caller, answer).catch((error: unknown) =>
       checker.resultOfError(query, error, atRevision ?? Number.POSITIVE_INFINITY)

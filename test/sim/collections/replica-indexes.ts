@@ -20,7 +20,7 @@ const answerMsMax = 500
 export async function checkReplicaIndexes(context: RunContext, node: SimNode): Promise<boolean> {
   const { store, cluster } = context
   const { commit } = cluster.checks
-  if (node.node?.applied !== commit || store.indexes.unfinished !== undefined) return false
+  if (node.node?.applied !== commit || store.indexes.unfinished(false) !== undefined) return false
   const listed = ((await inspect(node, { op: 'indexes' })) as readonly MsgpackValue[]).map(readIndexStatus)
   if (cluster.checks.commit !== commit) return false
   const [found, expected] = [

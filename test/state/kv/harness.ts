@@ -55,6 +55,8 @@ export function promised<T>(call: (done: Done<T>) => void): Promise<T> {
 export interface RecordOptions {
   readonly skip?: readonly boolean[]
   readonly expiry?: boolean
+  /** The flags of an expiry record. */
+  readonly flags?: number
   /** The user that sends the commands. */
   readonly caller?: Caller
   /** Cluster time of the records, milliseconds. */
@@ -77,7 +79,7 @@ export class Records {
   /** One block of records; the commands are packed here, well-formed or not. */
   cut(records: readonly (readonly MsgpackValue[])[], options: RecordOptions = {}): CommandBatch[] {
     const proposals = records.map(commands => {
-      if (options.expiry === true) return encodeProposal(recordKind.expiry, new Uint8Array(0))
+      if (options.expiry === true) return encodeProposal(recordKind.expiry, new Uint8Array(0), options.flags)
       const packed = pack(commands)
       const proposal = new Uint8Array(commandHeaderBytes + packed.length)
       const head = { session: new Uint8Array(18), count: commands.length, serial: 1, floor: 0, notAfter: 0 }

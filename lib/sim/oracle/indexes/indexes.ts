@@ -36,9 +36,10 @@ export class OracleIndexes {
   }
 
   /** The index on which the next expiry record works. */
-  get unfinished(): OracleIndex | undefined {
+  unfinished(buildsFirst: boolean): OracleIndex | undefined {
     const builds = this.all.filter(({ state }) => state === 'building').sort((a, b) => a.visitedKeys - b.visitedKeys)
-    return this.all.find(({ state }) => state === 'dropping') ?? builds[0]
+    const drops = this.all.filter(({ state }) => state === 'dropping')
+    return (buildsFirst ? [...builds, ...drops] : [...drops, ...builds])[0]
   }
 
   find(definition: Uint8Array): OracleIndex | undefined {

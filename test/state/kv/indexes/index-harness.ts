@@ -97,8 +97,8 @@ export class IndexHarness {
     return commands.map((_, at) => each?.[at]?.status ?? 0).map(status => (status === 0 ? 'ok' : codeOfNumber(status)))
   }
 
-  async step(): Promise<void> {
-    await this.apply(this.records.cut([[]], { expiry: true, time: this.time })[0]!)
+  async step(flags = 0): Promise<void> {
+    await this.apply(this.records.cut([[]], { expiry: true, flags, time: this.time })[0]!)
   }
 
   /** Returns the number of expiry records that were due. */

@@ -11,16 +11,30 @@ const isObject = (value: unknown): value is object =>
 const isWellFormed = (text: string): boolean => !/\p{Cs}/u.test(text)
 
 function assertValue(document: JsonDocument, at: number, value: unknown): void {
-  const elements = document.elements(at)
-  assert.equal(elements?.length, Array.isArray(value) ? value.length : undefined)
+  const elements = document.distinctElements(at)
+  assert.equal(elements !== null, Array.isArray(value))
   assert.equal(document.find(at, ['no such name', 'a']), absent)
   if (typeof value !== 'string') assert.equal(document.scalar(at), typeof value === 'object' ? null : value)
   else if (isWellFormed(value)) assert.equal(document.scalar(at), asBytes(value))
-  for (const [number, element] of (elements ?? []).entries())
-    assertValue(document, element, (value as unknown[])[number])
+  if (Array.isArray(value)) assertElements(document, elements!, value)
   if (!isObject(value)) return assert.equal(document.find(at, ['']), absent)
   for (const [name, member] of Object.entries(value))
     if (isWellFormed(name)) assertValue(document, document.find(at, [asBytes(name)]), member)
+}
+
+/** The positions are in order, each of them has one of the values, and each value is at one of them. */
+function assertElements(document: JsonDocument, positions: readonly number[], values: readonly unknown[]): void {
+  const isAt = (at: number, value: unknown): boolean => {
+    try {
+      assertValue(document, at, value)
+      return true
+    } catch {
+      return false
+    }
+  }
+  assert(positions.length <= values.length && positions.every((at, number) => at > (positions[number - 1] ?? 0)))
+  assert(positions.every(at => values.some(value => isAt(at, value))))
+  assert(values.every(value => positions.some(at => isAt(at, value))))
 }
 
 /** Returns whether the text is a valid object. */

@@ -2,7 +2,9 @@
 import { t } from 'tap'
 import { StrettoError } from '../../../../lib/base/errors.ts'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
+import { readIndexCheckPage } from '../../../../lib/protocol/kv/indexes/inspection.ts'
 import { pack, unpack } from '../../../../lib/protocol/msgpack.ts'
+import { lowSpaceFlag } from '../../../../lib/protocol/record.ts'
 import { RowBatch } from '../../../../lib/storage/lsm/batch.ts'
 import { entryKey } from '../../../../lib/storage/rows/row-format.ts'
 import { declaration, definitionOf, indexQuery } from '../../../helpers/machine/index-requests.ts'
@@ -36,16 +38,29 @@ t.test('a build takes steps of the declared size, and queries say how far it is'
   t.match(await harness.answer(all), { count: 7 })
 })
 
-t.test('large records shorten a step, a small build overtakes a long one, and a drop goes first', async t => {
+t.test('large records shorten a step, and a small build overtakes a long one', async t => {
   const harness = await IndexHarness.create(t)
   await harness.run(...users(30), ...[1, 2, 3].map(at => put(`s/${at}`, 'x'.repeat(21_000))))
   await harness.run(declaration(byMail, 'r/', 90), declaration(definitionOf('s/', ['a']), 's/', 90))
   await harness.step()
   t.match(await harness.list(), [{ visitedKeys: 10 }, { visitedKeys: 2 }])
-  await harness.run(drop(1))
-  t.equal(harness.state.machine.backgroundWork, 'shrinks')
-  await harness.step()
-  t.match(await harness.list(), [{ state: 'dropping', visitedKeys: 10 }, { visitedKeys: 2 }])
+})
+
+t.test('from machine version 6 on a build goes before a drop, unless the disks are nearly full', async t => {
+  const harness = await IndexHarness.create(t)
+  const { machine } = harness.state
+  await harness.run(...users(30), declaration(byMail, 'r/', 90))
+  await harness.settle()
+  await harness.run(drop(1), declaration(definitionOf('r/', ['a']), 'r/', 90))
+  t.equal(machine.backgroundWork, 'shrinks')
+  const visitedAfterStep = async (version: number, flags = 0): Promise<number[]> => {
+    machine.version(version)
+    await harness.step(flags)
+    return (await harness.list()).map(({ visitedKeys }) => visitedKeys)
+  }
+  t.strictSame(await visitedAfterStep(5), [10, 10])
+  t.strictSame(await visitedAfterStep(6), [10, 20])
+  t.strictSame(await visitedAfterStep(6, lowSpaceFlag), [20, 20])
 })
 
 t.test('a definition is its identity, and each declaration counts as a use', async t => {
@@ -144,11 +159,14 @@ t.test('a check finds lost rows, writes continue without them, and a rebuild men
     ...users(500),
     ...['a', 'b', 'c'].map(mail => putJson(`r/${mail}`, { mail }))
   )
-  t.match((await harness.state.ask({ op: 'indexCheck', id: 1, position: null }))[1], [bytes('r/1205'), 205])
+  t.equal(
+    readIndexCheckPage((await harness.state.ask({ op: 'indexCheck', id: 1, position: null }))[1]).checkedKeys,
+    205
+  )
   const batch = new RowBatch()
   for (const key of ['r/a', hidden('e\x04b\0\x01b'), hidden('u\x04c\0\x01')]) batch.del(entryKey(key))
   await harness.restart(({ store }) => promised(done => store.write(batch, true, done)))
-  t.same(await harness.check(1), ['missing r/b', 'missing r/c', 'stale r/a', 'stale'])
+  t.same(await harness.check(1), ['missing r/b', 'missing r/c', 'stale', 'stale r/a'])
   await t.rejects(harness.answer(all), { code: 'CONDITION_FAILED', message: /stretto index rebuild 1/ })
   t.same(await harness.run(del('r/b'), del('r/c'), { op: 'rebuildIndex', id: 1 }), ['ok', 'ok', 'ok'])
   await harness.settle()

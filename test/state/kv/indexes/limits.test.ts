@@ -1,6 +1,7 @@
 // The limits of indexes, and requests that are not valid.
 import { t } from 'tap'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
+import { readIndexCheckPage } from '../../../../lib/protocol/kv/indexes/inspection.ts'
 import { type IndexQuery, packIndexQuery, readIndexQuery } from '../../../../lib/protocol/kv/indexes/query.ts'
 import { type MsgpackValue, pack, unpack } from '../../../../lib/protocol/msgpack.ts'
 import { declaration, definitionOf, indexQuery } from '../../../helpers/machine/index-requests.ts'
@@ -215,5 +216,7 @@ t.test('an invalid query is refused', async t => {
     t.throws(() => readIndexQuery(fields.toSpliced(at, 1, part)), { code: 'BAD_REQUEST' })
   await t.rejects(harness.check(3), /no index 3/)
   await t.rejects(harness.state.ask({ op: 'indexCheck', id: 1, position: bytes('a') }), /position/)
+  const { position } = readIndexCheckPage((await harness.state.ask({ op: 'indexCheck', id: 1, position: null }))[1])
+  await t.rejects(harness.state.ask({ op: 'indexCheck', id: 2, position }), /does not belong to this index/)
   await t.rejects(harness.state.ask({ op: 'indexes' }, { op: 'indexCheck', id: 1, position: null }), /only request/)
 })
