@@ -78,6 +78,28 @@ export class DeferredCallbacks {
   }
 }
 
+/** A read that needs no more than this ends without waiting for others. */
+const sliceMs = 0.25
+
+/**
+ * The one turn that all long reads share. A read runs in short slices: the first immediately, and the others in
+ * rotation with those of the other reads. So a write or a short read waits for one turn, however many long reads there
+ * are.
+ */
+export class SharedTurn {
+  readonly #env: Omit<Env, 'random'>
+
+  constructor(env: Env) {
+    const slices = new DeferredCallbacks(env)
+    this.#env = { now: () => env.now(), after: (ms, wake) => env.after(ms, wake), defer: slice => slices.call(slice) }
+  }
+
+  /** Works like `inTurns`. A step should ask whether its caller still waits. */
+  run(step: () => boolean, done: (error: StrettoError | null) => void, stepsPerLook = 1): void {
+    inTurns(this.#env, step, done, { turnMs: sliceMs, stepsPerLook })
+  }
+}
+
 function throwError(error: StrettoError | null): void {
   if (error !== null) throw error
 }

@@ -8,10 +8,10 @@
 // here can make a result stale.
 import type { Connection } from '../client/connection/connection.ts'
 import type { ClientContext, Request } from '../client/connection/requests.ts'
-import { mayRetry, ReadRoute, retryElsewhereAfterMs } from '../client/connection/retry-policy.ts'
+import { mayRetry, ReadRoute } from '../client/connection/retry-policy.ts'
 import { tickOf, WheelTimer } from '../client/core/timer-wheel.ts'
 import type { ClientParts } from '../client/session-client.ts'
-import type { Consistency, ErrorReply } from '../protocol/client.ts'
+import { type Consistency, type ErrorReply, retryElsewhereAfterMs } from '../protocol/client.ts'
 
 /** After the own node has failed a read, other nodes get the reads for this long, as it may be far behind. */
 const avoidedMs = 2_000

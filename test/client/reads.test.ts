@@ -70,15 +70,16 @@ void t.test('reads of one tick with the same requirements share a batch', async 
   t.equal(elsewhere![0]!.leastIndex, rig.cluster.store.index, 'a session read asks for all that this client has seen')
   t.same(
     questions!.map(({ body }) => decodeReadRequests(body).length),
-    [4, 3, 1]
+    [3, 3, 1, 1],
+    'the count has a batch of its own'
   )
   t.same(
     questions!.map(({ consistency }) => consistency),
-    ['linearizable', 'linearizable', 'stale']
+    ['linearizable', 'linearizable', 'stale', 'linearizable']
   )
   t.same(
     questions!.map(({ leastRevision }) => leastRevision),
-    [0, 0, 3]
+    [0, 0, 3, 0]
   )
   t.equal(questions![0]!.leastIndex, 0)
   await rig.settled(db.close())
@@ -270,12 +271,12 @@ void t.test('a read that waits for a slow one is sent when that one fails', asyn
     const leader = rig.node('n1')
     let refuse = (): void => {}
     leader.intercept = (frame, link) => {
-      if (frame[4] !== read || decodeReadRequests(readQueryFrame(frame).body)[0]!.op !== 'count') return false
+      if (frame[4] !== read || decodeReadRequests(readQueryFrame(frame).body).length === 1) return false
       refuse = () => link.refuse(frame, { code: 'BAD_REQUEST' })
       return true
     }
     const control = new AbortController()
-    const slow = rig.rejection(db.count({ prefix: 'k/', timeout: 200, signal: control.signal }))
+    const slow = rig.rejection(db.getMany(['a', 'b'], { timeout: 200, signal: control.signal }))
     rig.time.run(30)
     const next = db.get(keyOf(0))
     rig.time.run(30)

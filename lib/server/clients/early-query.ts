@@ -5,13 +5,14 @@
 import type { Done } from '../../base/env.ts'
 import type { Index } from '../../raft/types.ts'
 
-/** Answers one query from the current state. */
-export type RunQuery = (done: Done<Uint8Array>) => void
+/** Answers one query from the current state. The query may end early once `isOutdated` returns true. */
+export type RunQuery = (done: Done<Uint8Array>, isOutdated?: () => boolean) => void
 
 /** A query that has begun before the node knew how recent its answer has to be. */
 export class EarlyQuery {
   readonly #run: RunQuery
   readonly #applied: Index
+  #isOutdated = false
   #outcome: Parameters<Done<Uint8Array>> | null = null
   #onOutcome: Done<Uint8Array> | null = null
 
@@ -19,15 +20,19 @@ export class EarlyQuery {
   constructor(run: RunQuery, applied: Index) {
     this.#run = run
     this.#applied = applied
-    run((...outcome) => {
-      this.#outcome = outcome
-      this.#onOutcome?.(...outcome)
-    })
+    run(
+      (...outcome) => {
+        this.#outcome = outcome
+        this.#onOutcome?.(...outcome)
+      },
+      () => this.#isOutdated
+    )
   }
 
   /** Call it once, when the state has applied `readIndex`. It may call `done` synchronously. */
   answer(readIndex: Index, done: Done<Uint8Array>): void {
-    if (readIndex > this.#applied) this.#run(done)
+    this.#isOutdated = readIndex > this.#applied
+    if (this.#isOutdated) this.#run(done)
     else if (this.#outcome === null) this.#onOutcome = done
     else done(...this.#outcome)
   }

@@ -4,7 +4,7 @@ import { assert } from '../../../base/assert.ts'
 import { isBytes, readU16 } from '../../../base/bytes.ts'
 import type { Done, Env } from '../../../base/env.ts'
 import { asStrettoError, StrettoError } from '../../../base/errors.ts'
-import { inTurns } from '../../../base/in-turns.ts'
+import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../../protocol/record.ts'
@@ -23,6 +23,7 @@ const changeBytes = 64
 interface ChangeScanParts {
   readonly store: RowStore
   readonly env: Env
+  readonly readTurn: SharedTurn
   readonly table: StateTable
   readonly records: RecordReader
   readonly lookup: VersionLookup
@@ -166,7 +167,7 @@ export class ChangeScan implements ChangeCursor {
       this.#scanBlock(block)
       return true
     }
-    inTurns(this.#parts.env, scan, done)
+    this.#parts.readTurn.run(scan, done)
   }
 
   /** @throws StrettoError CORRUPT */

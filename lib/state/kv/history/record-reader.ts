@@ -1,8 +1,8 @@
 // Loads the values of past versions from the log, or from recorded effects where the commands do not contain them.
 import { isBytes, readU16 } from '../../../base/bytes.ts'
-import type { Done, Env } from '../../../base/env.ts'
+import type { Done } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
-import { inTurns } from '../../../base/in-turns.ts'
+import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import type { Command } from '../../../protocol/kv/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
@@ -30,7 +30,7 @@ const readAhead = { bytes: 65_536, versions: 8, records: 64 } as const
 /** The history's access to the records in the log. */
 export class RecordReader {
   readonly #store: RowStore
-  readonly #env: Env
+  readonly #readTurn: SharedTurn
   readonly #table: StateTable
   #log: LogReader | null = null
   /** Least recently used first. */
@@ -41,9 +41,9 @@ export class RecordReader {
   /** The last list of changes that was searched. */
   #searched: { readonly changes: EffectList; readonly byKey: ReadonlyMap<string, EffectList> } | null = null
 
-  constructor(store: RowStore, env: Env, table: StateTable) {
+  constructor(store: RowStore, readTurn: SharedTurn, table: StateTable) {
     this.#store = store
-    this.#env = env
+    this.#readTurn = readTurn
     this.#table = table
   }
 
@@ -114,7 +114,7 @@ export class RecordReader {
     }
     const run = (error: Error | null): void => {
       if (error !== null) return done(error)
-      inTurns(this.#env, load, error => {
+      this.#readTurn.run(load, error => {
         const index = unread
         unread = null
         if (error !== null || index === null) return done(error)

@@ -4,9 +4,9 @@
 // Writes may continue in the meantime. A past version does not change; a flush only moves it from memory to disk, in
 // one atomic step, and the lookup searches in that order. If compaction is faster, the version or its record is not
 // found: the caller detects that by checking the compaction revision afterwards.
-import type { Done, Env } from '../../../base/env.ts'
+import type { Done } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
-import { inTurns } from '../../../base/in-turns.ts'
+import type { SharedTurn } from '../../../base/in-turns.ts'
 import { fieldsPerVersion, revisionOfHistory } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import type { Memtable } from '../table/memtable.ts'
@@ -17,9 +17,11 @@ import { byLogPosition, type RecordReader } from './record-reader.ts'
 
 interface VersionLookupParts {
   readonly store: RowStore
-  readonly env: Env
+  readonly readTurn: SharedTurn
   readonly table: StateTable
   readonly records: RecordReader
+  /** Why the lookups have to end; null while they may continue. */
+  readonly ended?: () => Error | null
 }
 
 /** A key and a revision, which is at most the current one. */
@@ -46,6 +48,11 @@ export class VersionLookup {
 
   constructor(parts: VersionLookupParts) {
     this.#parts = parts
+  }
+
+  /** Returns lookups that fail as soon as `ended` gives a reason. */
+  until(ended: () => Error | null): VersionLookup {
+    return new VersionLookup({ ...this.#parts, ended })
   }
 
   /**
@@ -121,12 +128,24 @@ export class VersionLookup {
     const take = (version: Version, gone: boolean): boolean => {
       if (gone) elsewhere.push(version)
       else bytes += version.length
-      return bytes <= bytesMax
+      return bytes <= bytesMax && this.#ended() === null
     }
     this.#parts.records.loadValues(unloaded.toSorted(byLogPosition), take, error => {
-      if (error !== null || bytes > bytesMax) return done(error ?? answerTooLargeError(bytesMax))
+      const fault = this.#ended() ?? error
+      if (fault !== null || bytes > bytesMax) return done(fault ?? answerTooLargeError(bytesMax))
       this.#loadPreservedValues(elsewhere, bytes, bytesMax, done)
     })
+  }
+
+  #ended(): Error | null {
+    return this.#parts.ended?.() ?? null
+  }
+
+  #run(step: () => boolean, done: Done): void {
+    this.#parts.readTurn.run(
+      () => this.#ended() === null && step(),
+      error => done(this.#ended() ?? error)
+    )
   }
 
   /** Loads values of compacted records: they are in the row of the entry, or preserved in the history row. */
@@ -165,7 +184,7 @@ export class VersionLookup {
       if (bytes > bytesMax) throw answerTooLargeError(bytesMax)
       return true
     }
-    inTurns(this.#parts.env, read, error => {
+    this.#run(read, error => {
       if (error === null) this.#readHistory(queries, inHistory, results, done)
       else done(error)
     })
@@ -202,7 +221,7 @@ export class VersionLookup {
       next = this.#readKey(queries, sorted, next, results)
       return true
     }
-    inTurns(this.#parts.env, read, done)
+    this.#run(read, done)
   }
 
   /** Answers the queries of one key, from `from` on; gives the first of the next key. */
