@@ -30,14 +30,8 @@ import { parseSize } from '../lib/base/size-text.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import { refuseErrors, runGrowth } from './bench-growth.ts'
 import { readName, readNumber } from './bench-option-values.ts'
-import {
-  addQuietOptions,
-  type QuietOptions,
-  quietDefaults,
-  quietPeerNames,
-  runQuiet,
-  selectsQuiet
-} from './bench-quiet.ts'
+import { addQuietOptions, quietDefaults, quietPeerNames, quietWorkload } from './bench-quiet.ts'
+import { selectWorkload, type TestbedOptions } from './bench-testbed.ts'
 import { readEndpoints } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
 import { addLoginOptions, type LoginOptions, passLogin, readLogin } from './support/login-options.ts'
@@ -46,7 +40,7 @@ import { stopOnSignal } from './support/process-end.ts'
 import { createProgress } from './support/progress.ts'
 import { addTlsOptions, type TlsOptions, tlsEnvironment } from './support/tls-options.ts'
 
-interface BenchOptions extends TlsOptions, LoginOptions, QuietOptions {
+interface BenchOptions extends TlsOptions, LoginOptions, TestbedOptions {
   readonly endpoints?: string
   readonly inFlight?: string
   readonly connections?: string
@@ -134,7 +128,8 @@ function secureEndpoints(endpoints: readonly string[], options: BenchOptions): r
 }
 
 async function runBench(options: BenchOptions, command: Command): Promise<void> {
-  if (selectsQuiet(command)) return await runQuiet(options)
+  const onTestbed = selectWorkload(command, [quietWorkload])
+  if (onTestbed !== undefined) return await onTestbed.run(options)
   const { endpoints, json = false, html } = options
   // A cluster that the benchmark starts itself has no users.
   passLogin(endpoints === undefined ? {} : await readLogin(options))

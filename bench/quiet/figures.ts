@@ -1,15 +1,7 @@
 // Computes the figures of the workload `quiet` from its turns.
-import { rounded } from '../measure.ts'
+import { quantileOf, type Spread, spreadOf } from '../testbed/spread.ts'
 import { type CallName, callNames } from './applications/application.ts'
 import type { Turn } from './system.ts'
-
-/** A figure of each round, with their median and range. */
-export interface Spread {
-  readonly median: number
-  readonly min: number
-  readonly max: number
-  readonly rounds: readonly number[]
-}
 
 interface Cost {
   readonly system: string
@@ -48,8 +40,6 @@ export interface QuietFigures {
 }
 
 type CostName = 'cpuMs' | 'wakeUps'
-
-const digits = 3
 
 /** The turns are in the order of their rounds. */
 export function figuresOf(turns: readonly Turn[]): QuietFigures {
@@ -120,17 +110,4 @@ function ratiosOf(own: CallFigures, other: CallFigures): CallRatios {
     cpu: divide('cpuMs'),
     wakeUps: divide('wakeUps')
   }
-}
-
-function spreadOf(figures: readonly number[]): Spread {
-  const rounds = figures.map(figure => rounded(figure, digits))
-  return { median: quantileOf(rounds, 0.5), min: Math.min(...rounds), max: Math.max(...rounds), rounds }
-}
-
-/** Interpolates between neighbours, so that the median of an even number of rounds favours neither system. */
-function quantileOf(figures: readonly number[], share: number): number {
-  const sorted = figures.toSorted((a, b) => a - b)
-  const place = share * (sorted.length - 1)
-  const [below, above] = [sorted[Math.floor(place)]!, sorted[Math.ceil(place)]!]
-  return rounded(below + (above - below) * (place % 1), digits)
 }

@@ -1,5 +1,8 @@
 // The process of one instance of the quiet application: it makes the calls that the benchmark orders, and times them.
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { EtcdSettings } from '../testbed/stores/etcd.ts'
+import type { PostgresSettings } from '../testbed/stores/postgres.ts'
+import type { StrettoSettings } from '../testbed/stores/stretto.ts'
 import {
   type Application,
   afterBid,
@@ -12,9 +15,9 @@ import {
   newSession,
   pageSize
 } from './applications/application.ts'
-import { type EtcdSettings, openEtcd } from './applications/etcd.ts'
-import { openPostgres, type PostgresSettings } from './applications/postgres.ts'
-import { openStretto, type StrettoSettings } from './applications/stretto.ts'
+import { openEtcd } from './applications/etcd.ts'
+import { openPostgres } from './applications/postgres.ts'
+import { openStretto } from './applications/stretto.ts'
 
 export type InstanceSettings = StrettoSettings | PostgresSettings | EtcdSettings
 

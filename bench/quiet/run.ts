@@ -2,12 +2,13 @@
 // turns, so that a change in the speed of the machine affects them alike.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { rounded } from '../measure.ts'
+import type { StoreStarter } from '../testbed/stores/store.ts'
+import type { ShowProgress, Testbed } from '../testbed/testbed.ts'
+import { Zones } from '../testbed/zones.ts'
 import type { CallName } from './applications/application.ts'
 import { figuresOf, type QuietFigures } from './figures.ts'
-import type { StoreStarter } from './stores/store.ts'
+import type { InstanceSettings } from './instance.ts'
 import { System, type Turn } from './system.ts'
-import type { Testbed } from './testbed.ts'
-import { Zones } from './zones.ts'
 
 export interface QuietSettings {
   readonly calls: readonly CallName[]
@@ -34,9 +35,9 @@ const baselineMsMax = 2_000
 
 export async function measureQuiet(
   testbed: Testbed,
-  starters: ReadonlyMap<string, StoreStarter>,
+  starters: ReadonlyMap<string, StoreStarter<InstanceSettings>>,
   settings: QuietSettings,
-  progress: (done: number, total: number, what: string) => void
+  progress: ShowProgress
 ): Promise<QuietReport> {
   const steps = starters.size + settings.rounds
   const zones = new Zones(testbed, settings.delayMs)

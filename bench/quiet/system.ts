@@ -1,12 +1,12 @@
 // One system of the workload `quiet`, which is a store with three instances of the application, and its turns.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { activityBetween, threadActivitiesOf } from '../host.ts'
+import { RemoteObject } from '../testbed/remote-object.ts'
+import type { StartedStore } from '../testbed/stores/store.ts'
+import type { Testbed } from '../testbed/testbed.ts'
 import type { CallName } from './applications/application.ts'
 import { findFault } from './audit.ts'
-import type { Instance, PacedCall } from './instance.ts'
-import { RemoteObject } from './remote-object.ts'
-import type { StartedStore } from './stores/store.ts'
-import type { Testbed } from './testbed.ts'
+import type { Instance, InstanceSettings, PacedCall } from './instance.ts'
 
 /** What one system has done in one period. CPU time and wake-ups are those of all its processes. */
 export interface Turn {
@@ -25,13 +25,13 @@ const marginMs = 25
 
 export class System {
   readonly name: string
-  readonly store: StartedStore
+  readonly store: StartedStore<InstanceSettings>
   readonly #instances: readonly RemoteObject<Instance>[]
 
-  constructor(name: string, store: StartedStore, testbed: Testbed) {
+  constructor(name: string, store: StartedStore<InstanceSettings>, testbed: Testbed) {
     this.name = name
     this.store = store
-    this.#instances = store.instances.map(() => new RemoteObject(`an instance of ${name}`, testbed.fork('instance')))
+    this.#instances = store.instances.map(() => new RemoteObject(`an instance of ${name}`, testbed.fork('quiet')))
   }
 
   async open(): Promise<void> {

@@ -1,11 +1,7 @@
 // Presents the report of the workload `quiet` as sentences and tables.
-import type { QuietFigures, Spread } from './figures.ts'
+import { cellOf, type Table } from '../testbed/table.ts'
+import type { QuietFigures } from './figures.ts'
 import type { QuietReport } from './run.ts'
-
-interface Table {
-  readonly head: readonly string[]
-  readonly rows: readonly string[][]
-}
 
 export function remarksOf({ settings, roundTripMs, systems }: QuietReport): string[] {
   return [
@@ -35,11 +31,4 @@ export function tablesOf({ calls, idle, baseline, ratios }: QuietFigures): Table
       )
     }
   ].filter(({ rows }) => rows.length > 0)
-}
-
-function cellOf(value: string | number | Spread | null): string {
-  if (value === null) return '-'
-  if (typeof value === 'string') return value
-  if (typeof value === 'number') return value.toFixed(value < 10 ? 2 : 1)
-  return `${cellOf(value.median)} (${cellOf(value.min)} to ${cellOf(value.max)})`
 }

@@ -5,12 +5,12 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { reportsThreads } from '../../bench/host.ts'
 import type { QuietReport } from '../../bench/quiet/run.ts'
-import { etcdStarter } from '../../bench/quiet/stores/etcd.ts'
-import { postgresStarter } from '../../bench/quiet/stores/postgres.ts'
+import { etcdStarter } from '../../bench/testbed/stores/etcd.ts'
+import { postgresStarter } from '../../bench/testbed/stores/postgres.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 
-const starters = { postgres: () => postgresStarter({ prepares: false }), etcd: etcdStarter }
+const starters = { postgres: () => postgresStarter('', { prepares: false }), etcd: etcdStarter }
 const peers = Object.entries(starters).flatMap(([name, find]) => {
   try {
     find()
@@ -42,7 +42,7 @@ t.test('each system makes all calls and passes the final check', { skip: !report
     ['get', 'put', 'transact', 'page'].flatMap(call => names.map(name => [call, name, 6]))
   )
   t.same(
-    readdirSync(directory).filter(name => name.startsWith('stretto-quiet-')),
+    readdirSync(directory).filter(name => name.startsWith('stretto-testbed-')),
     [],
     'the data is removed'
   )

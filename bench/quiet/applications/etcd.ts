@@ -1,12 +1,8 @@
 // The quiet application with etcd, through the package `etcd3`. etcd has no indexes, so the application keeps one.
 import type * as Etcd from 'etcd3'
+import { findClient, loadPackage } from '../../testbed/packages.ts'
+import type { EtcdSettings } from '../../testbed/stores/etcd.ts'
 import { type Application, inBatches, type Lot, priceMax } from './application.ts'
-import { findClient, loadPackage } from './packages.ts'
-
-export interface EtcdSettings {
-  readonly kind: 'etcd'
-  readonly port: number
-}
 
 /** The default limit of etcd for one transaction. */
 const operationsMax = 128

@@ -1,19 +1,7 @@
 // The quiet application with PostgreSQL, through a pool of the package `pg`.
 import type * as Pg from 'pg'
+import { openPool, type PostgresSettings } from '../../testbed/stores/postgres.ts'
 import type { Application, Lot } from './application.ts'
-import { findClient, loadPackage } from './packages.ts'
-
-export interface PostgresSettings {
-  readonly kind: 'postgres'
-  readonly port: number
-  readonly password: string
-  readonly isBesidePrimary: boolean
-  /** Gives the statements names, so that the server parses each of them once for a connection. */
-  readonly prepares: boolean
-}
-
-/** The user, and also the database. */
-export const postgresUser = 'postgres'
 
 export const postgresSchema = `
   create table lots (id text primary key, price int not null, doc jsonb not null);
@@ -29,13 +17,9 @@ const statements = {
   page: 'select doc from lots order by price desc, id limit $1'
 }
 
-export function openPostgres({ port, password, isBesidePrimary, prepares }: PostgresSettings): Application {
-  const { Pool } = loadPackage(findClient('pg')) as typeof Pg
-  const login = { user: postgresUser, database: postgresUser, password }
-  // The connections stay open while other stores have their turns.
-  const pool = new Pool({ host: '127.0.0.1', port, ...login, idleTimeoutMillis: 0 })
-  // The pool replaces an idle connection that has failed. If the server has ended, the next call reports it.
-  pool.on('error', () => {})
+export function openPostgres(settings: PostgresSettings): Application {
+  const { isBesidePrimary, prepares } = settings
+  const pool = openPool(settings)
   const run = async (on: Pg.Pool | Pg.PoolClient, name: keyof typeof statements, ...values: unknown[]) => {
     const { rows } = await on.query<{ doc: Lot }>({ text: statements[name], values, ...(prepares && { name }) })
     return rows.map(({ doc }) => doc)

@@ -1,20 +1,10 @@
 // The quiet application with an embedded node of stretto, and its lots in a collection.
-import type * as Collections from '../../../lib/collection/collection.ts'
-import type * as Embedded from '../../../lib/embedded/embed.ts'
+
+import { embedStore, type StrettoSettings } from '../../testbed/stores/stretto.ts'
 import type { Application, Lot, Session } from './application.ts'
-import { type Build, loadPackage } from './packages.ts'
 
-export interface StrettoSettings {
-  readonly kind: 'stretto'
-  readonly build: Build
-  readonly options: Embedded.StoreOptions
-}
-
-export async function openStretto({ build, options }: StrettoSettings): Promise<Application> {
-  const { startStore } = loadPackage(build.node) as typeof Embedded
-  const { createCollection } = loadPackage(build.collection) as typeof Collections
-  const store = await startStore({ ...options, timeout: '60s' })
-  await store.ready({ timeout: '60s' })
+export async function openStretto(settings: StrettoSettings): Promise<Application> {
+  const { store, createCollection } = await embedStore(settings)
   const lots = createCollection<Lot>(store.db, 'lots/', 'json', { indexes: { price: ['-price'] } })
   const byPrice = lots.by['price']!
   const sessions = store.db.sub<Session>('sessions/', 'json')

@@ -185,7 +185,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   // Counts refusals as errors of its result.
   bench: null,
   'bench-load': null,
-  'bench-quiet-process': null,
+  'bench-testbed-process': null,
   'bench-ceiling': null,
   'check-history': null,
   sim: null,

@@ -1,4 +1,4 @@
-// The network of the workload `quiet`: three zones on this machine, with or without a delay between them.
+// The network of the testbed: three zones on this machine, with or without a delay between them.
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,8 +1,8 @@
 // Finds the packages that the instances load at run time: the clients of the peers, and a build of stretto.
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { launcherFile } from '../../../bin/launcher.ts'
-import { UsageError } from '../../../lib/base/usage-error.ts'
+import { launcherFile } from '../../bin/launcher.ts'
+import { UsageError } from '../../lib/base/usage-error.ts'
 
 /** Loads a file that a function of this module has found. */
 export const loadPackage = createRequire(launcherFile)

@@ -1,4 +1,4 @@
-// Owns the processes and directories of one run of the workload `quiet`, and removes them at its end.
+// Owns the processes and directories of a workload that runs instances of an application, and removes them at its end.
 import { type ChildProcess, fork, type SpawnOptions, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -7,6 +7,12 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { launcherFile } from '../../bin/launcher.ts'
 import type { PeerCommand } from '../peers/kinds.ts'
 import { hasEnded, killAll } from '../processes.ts'
+
+/** A process runs the proxy between zones, or an instance of the application of the workload with this name. */
+export type ProcessRole = 'proxy' | 'quiet'
+
+/** Reports how many of the steps of a run are done, and names the next one. */
+export type ShowProgress = (done: number, total: number, what: string) => void
 
 const startMsMax = 60_000
 const pollMs = 100
@@ -21,14 +27,14 @@ export class Testbed {
 
   newDirectory(): string {
     this.#checkRunning()
-    this.#directories.push(mkdtempSync(join(tmpdir(), 'stretto-quiet-')))
+    this.#directories.push(mkdtempSync(join(tmpdir(), 'stretto-testbed-')))
     return this.#directories.at(-1)!
   }
 
   /** The process inherits the options of Node, such as `--cpu-prof`. */
-  fork(role: 'instance' | 'proxy'): ChildProcess {
+  fork(role: ProcessRole): ChildProcess {
     this.#checkRunning()
-    const child = fork(launcherFile, ['bench-quiet-process', role], {
+    const child = fork(launcherFile, ['bench-testbed-process', role], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       env: neutralEnvironment()
     })

@@ -1,13 +1,18 @@
-// Starts three members of etcd for the workload `quiet`. Each instance calls the member in its own zone.
+// Starts three members of etcd. Each instance calls the member in its own zone.
 import { etcdCommand, findProgram } from '../../peers/kinds.ts'
-import { findClient } from '../applications/packages.ts'
+import { findClient } from '../packages.ts'
 import { zoneCount } from '../zones.ts'
 import type { StoreStarter } from './store.ts'
+
+export interface EtcdSettings {
+  readonly kind: 'etcd'
+  readonly port: number
+}
 
 const healthMsMax = 2_000
 
 /** @throws UsageError if etcd or its client is not installed */
-export function etcdStarter(): StoreStarter {
+export function etcdStarter(): StoreStarter<EtcdSettings> {
   const file = findProgram('etcd', 'install etcd 3.4 or later, and add it to PATH')
   findClient('etcd3')
   return async (testbed, zones) => {

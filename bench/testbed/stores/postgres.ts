@@ -1,19 +1,34 @@
-// Starts PostgreSQL for the workload `quiet`: a primary in the first zone, and a synchronous standby in each other one.
+// Starts PostgreSQL: a primary in the first zone, and a synchronous standby in each other one.
 import { randomUUID } from 'node:crypto'
 import { chownSync, existsSync, readdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type * as Pg from 'pg'
 import { findProgram } from '../../peers/kinds.ts'
-import { findClient } from '../applications/packages.ts'
-import { postgresSchema, postgresUser } from '../applications/postgres.ts'
+import { findClient, loadPackage } from '../packages.ts'
 import type { ProgramOptions, Testbed } from '../testbed.ts'
 import { zoneCount } from '../zones.ts'
 import type { StoreStarter } from './store.ts'
 
+export interface PostgresSettings {
+  readonly kind: 'postgres'
+  readonly port: number
+  readonly password: string
+  readonly isBesidePrimary: boolean
+  /** Gives the statements names, so that the server parses each of them once for a connection. */
+  readonly prepares: boolean
+}
+
+/** The user, and also the database. */
+const postgresUser = 'postgres'
+
 /** PostgreSQL refuses to run as root, so root runs it as `nobody`. */
 const nobody = { uid: 65_534, gid: 65_534 }
 
-/** @throws UsageError if PostgreSQL or its client is not installed */
-export function postgresStarter({ prepares }: { readonly prepares: boolean }): StoreStarter {
+/** `schema` creates the tables. @throws UsageError if PostgreSQL or its client is not installed */
+export function postgresStarter(
+  schema: string,
+  { prepares }: { readonly prepares: boolean }
+): StoreStarter<PostgresSettings> {
   const server = findProgram('postgres', 'install PostgreSQL, and add its programs to PATH', debianDirectories())
   findClient('pg')
   return async (testbed, zones) => {
@@ -25,7 +40,7 @@ export function postgresStarter({ prepares }: { readonly prepares: boolean }): S
       const { local } = (await zones.newPorts(1))[0]!
       serverPids.push(await cluster.startStandby(zone, local, primary.remote))
     }
-    await cluster.query(primary.local, postgresSchema)
+    await cluster.query(primary.local, schema)
     return {
       description: `${await cluster.version()}, with two standbys, through pg ${prepares ? 'with' : 'without'} prepared statements`,
       serverPids,
@@ -38,6 +53,17 @@ export function postgresStarter({ prepares }: { readonly prepares: boolean }): S
       }))
     }
   }
+}
+
+/** Connects an instance to the primary, with the default of `pg`: up to ten connections. */
+export function openPool({ port, password }: PostgresSettings): Pg.Pool {
+  const { Pool } = loadPackage(findClient('pg')) as typeof Pg
+  const login = { user: postgresUser, database: postgresUser, password }
+  // The connections stay open while other stores have their turns.
+  const pool = new Pool({ host: '127.0.0.1', port, ...login, idleTimeoutMillis: 0 })
+  // The pool replaces an idle connection that has failed. If the server has ended, the next call reports it.
+  pool.on('error', () => {})
+  return pool
 }
 
 /** Debian keeps the servers out of PATH, in a directory for each version. The newest comes first. */
