@@ -1,6 +1,7 @@
 // `stretto index ...`: lists, queries, checks, drops and rebuilds the indexes of collections.
 
 import type { Command } from 'commander'
+import { equalBytes } from '../lib/base/bytes.ts'
 import { StrettoError } from '../lib/base/errors.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
 import type { Client } from '../lib/client/kv-client.ts'
@@ -64,10 +65,10 @@ const actions: Actions<IndexOptions> = {
     takes: 'ID',
     summary: 'delete an index; its records stay',
     prepare: ([text], options) => {
-      const id = parseWholeNumber('the id', text!, 1)
+      const given = parseWholeNumber('the id', text!, 1)
       return async db => {
-        const found = await findIndex(db, id)
-        if (found.state === 'dropping') refuseUnlessReady(found)
+        const found = await findDroppable(db, given)
+        const { id } = found
         await requestDrop(db, id, options.force === true).catch((error: unknown) => {
           if (!(error instanceof StrettoError && error.code === 'CONDITION_FAILED')) throw error
           throw new CommandError(exitCode.conditionFailed, `${error.message}: add --force to drop it anyway`)
@@ -120,6 +121,15 @@ export function index(command: Command): void {
     })
   }
   addActions(command, actions, 'list')
+}
+
+/** During a rebuild, a refused write names the guard, which ends with the index that replaces it. */
+async function findDroppable(db: AdminStore, id: number): Promise<ListedIndex> {
+  const named = await findIndex(db, id)
+  const versions = named.isGuard ? await listIndexes(db) : []
+  const found = versions.findLast(({ definition }) => equalBytes(definition, named.definition)) ?? named
+  if (found.state === 'dropping') refuseUnlessReady(found)
+  return found
 }
 
 async function rebuildUnique(db: Client<Uint8Array>, id: number, isForced: boolean): Promise<number> {

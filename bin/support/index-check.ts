@@ -2,6 +2,7 @@
 
 import { quote } from '../../lib/base/message-text.ts'
 import { type AdminStore, type ListedIndex, readCheckPages } from '../../lib/collection/admin/index-admin.ts'
+import { zonelessTimeText } from '../../lib/collection/admin/index-text.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import type { IndexFinding } from '../../lib/protocol/kv/indexes/inspection.ts'
 import { instantFormsText } from '../../lib/protocol/kv/indexes/instant.ts'
@@ -10,7 +11,9 @@ import { CommandError, exitCode } from './exit-code.ts'
 import { refuseUnlessReady } from './index-list.ts'
 import { formatKey, outputDrained, outputOf, printJson, printLine, printValue } from './print.ts'
 
-const explanations: Readonly<Record<IndexFinding['kind'], string>> = {
+type Problem = IndexFinding & { readonly kind: Exclude<IndexFinding['kind'], 'zoneless-time'> }
+
+const explanations: Readonly<Record<Problem['kind'], string>> = {
   duplicate: 'these records are duplicates',
   oversized: 'this record is oversized',
   missing: 'an entry of this record is missing',
@@ -32,12 +35,18 @@ export async function checkIndexes(
   for (const { id } of indexes.filter(({ state }) => state === 'ready')) {
     let problems = 0
     let checkedKeys = 0
+    const notedFields = new Set<string>()
     for await (const part of readCheckPages(db, id)) {
       checkedKeys = part.checkedKeys
-      problems += part.findings.length
       for (const finding of part.findings) {
-        printFinding(id, finding, options)
-        advice.add(adviceFor(id, finding))
+        if (isProblem(finding)) {
+          problems++
+          printFinding(id, finding, options)
+          advice.add(adviceFor(id, finding))
+        } else if (!notedFields.has(finding.field!)) {
+          notedFields.add(finding.field!)
+          process.stderr.write(`${formatKey(finding.keys[0]!)}: ${zonelessTimeText(id, finding.field!)}\n`)
+        }
       }
       await outputDrained()
     }
@@ -52,7 +61,11 @@ export async function checkIndexes(
   if (worst !== undefined) refuseUnlessReady(worst)
 }
 
-function adviceFor(id: number, { kind, field = '' }: IndexFinding): string {
+function isProblem(finding: IndexFinding): finding is Problem {
+  return finding.kind !== 'zoneless-time'
+}
+
+function adviceFor(id: number, { kind, field = '' }: Problem): string {
   if (kind === 'invalid-date') return `change ${quote(field)} of these records to ${instantFormsText}`
   if (kind === 'unsortable-time')
     return `give the field ${quote(field)} type: 'date' in the application, and then drop index ${id}`
@@ -65,7 +78,7 @@ function problemsText(count: number): string {
   return count === 1 ? '1 problem' : `${count || 'no'} problems`
 }
 
-function printFinding(id: number, { kind, keys, field }: IndexFinding, options: ClientOptions): void {
+function printFinding(id: number, { kind, keys, field }: Problem, options: ClientOptions): void {
   const output = outputOf(options)
   if (output === 'json') printJson({ id, kind, field, records: keys.map(key => jsonOfBytes('key', key)) })
   else if (output === 'value') for (const key of keys) printValue(key)

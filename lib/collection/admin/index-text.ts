@@ -1,6 +1,7 @@
 // Describes indexes for operators. The names of a program are not stored, so an index is known by its definition.
 import { isBytes } from '../../base/bytes.ts'
 import { formatDuration } from '../../base/duration-text.ts'
+import { quote } from '../../base/message-text.ts'
 import { decodeText } from '../../client/encoding.ts'
 import { redeclareAfterMs } from '../../protocol/kv/indexes/commands.ts'
 import type { FieldValue, IndexDefinition, IndexField } from '../../protocol/kv/indexes/definition.ts'
@@ -61,4 +62,11 @@ export function problemTexts({ state, duplicates, oversized }: IndexStatus): str
 /** A program reports its use only at intervals, so a shorter time would claim more than the cluster knows. */
 export function lastUseText({ unusedMs }: IndexStatus): string {
   return unusedMs < redeclareAfterMs ? `within ${redeclareAfterMs / 60_000}m` : `${formatDuration(unusedMs)} ago`
+}
+
+/** Such a time may be meant as the text on a clock, so it counts as no problem. */
+export function zonelessTimeText(id: number, field: string): string {
+  const remedy =
+    "if the application reads it as an instant, add the zone to such times, and give the field type: 'date'"
+  return `index ${id} compares ${quote(field)} as text, and this time has no zone, so queries can miss it: ${remedy}`
 }

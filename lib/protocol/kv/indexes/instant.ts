@@ -46,6 +46,11 @@ export function isUnsortableTime(text: string): boolean {
   return !sortablePattern.test(text) && parseInstant(text) !== null
 }
 
+/** Whether the text is a time that lacks only its zone, as PostgreSQL writes the type `timestamp`. */
+export function isZonelessTime(text: string): boolean {
+  return hasInstantForm(`${text}Z`)
+}
+
 /** Counts days from a fixed one in the Gregorian calendar. Month 13 is the January that follows. */
 function firstDayOf(year: number, month: number): number {
   const lastFebruary = month > 2 ? year : year - 1
