@@ -1,7 +1,7 @@
 // Reads the fields of an index in parsed JSON, by the rules of the nodes. Only nodes decide what an index contains. The
 // client uses this to warn of a record that it reads differently, and to prove that a write keeps its unique values.
 import { isBytes } from '../../base/bytes.ts'
-import { decodeText } from '../../client/encoding.ts'
+import { decodeText, json } from '../../client/encoding.ts'
 import type { FieldValue } from '../../protocol/kv/indexes/definition.ts'
 import { parseInstant } from '../../protocol/kv/indexes/instant.ts'
 import type { NamedField, ParsedIndex } from '../definition/parse-indexes.ts'
@@ -10,6 +10,15 @@ type Steps = NamedField['steps']
 
 export function isJsonObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+/** Returns null for invalid JSON, because all its fields are null. */
+export function parseRecord(value: Uint8Array): unknown {
+  try {
+    return json.decode(value)
+  } catch {
+    return null
+  }
 }
 
 /** Follows a path, through this element of its array. Returns undefined if it leads to nothing. */
@@ -55,6 +64,15 @@ export function uniqueValuesOf(record: unknown, index: ParsedIndex): string[] {
   return Array.from({ length }, (_, element) => index.fields.map(field => indexedValue(record, field, element)))
     .filter(values => !values.includes(null))
     .map(values => JSON.stringify(values))
+}
+
+/** Whether the nodes refuse the record once the index is declared, because a field of dates has another value. */
+export function hasInvalidDate(record: unknown, index: ParsedIndex): boolean {
+  const hasInvalid = (field: NamedField): boolean =>
+    Array.from({ length: elementCount(record, field.steps) }, (_, at) => storedAt(record, field.steps, at)).some(
+      value => value != null && comparable(value, field) === null
+    )
+  return meetsConditions(record, index) && index.fields.some(field => field.isDate && hasInvalid(field))
 }
 
 export function plainValue(value: FieldValue): null | boolean | number | string {

@@ -1,13 +1,13 @@
 // Proves that a write cannot store a duplicate, without the help of the unique index.
 import { isBytes } from '../../base/bytes.ts'
 import { hasCode } from '../../base/errors.ts'
-import { fromBinaryString, json } from '../../client/encoding.ts'
+import { fromBinaryString } from '../../client/encoding.ts'
 import type { SessionClient } from '../../client/session-client.ts'
 import { sendStoreQuery } from '../../client/store-requests.ts'
 import { packGet, readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'
-import { uniqueValuesOf } from '../records/field-values.ts'
+import { parseRecord, uniqueValuesOf } from '../records/field-values.ts'
 import type { WrittenRecord } from './written-records.ts'
 
 /** Resolves with true if the record gets no unique value that it does not have at the moment of the write. */
@@ -17,11 +17,11 @@ export async function keepsUniqueValues(
   { key, value, replaces }: WrittenRecord
 ): Promise<boolean> {
   if (!isBytes(value)) return value === 'number'
-  const wanted = uniqueValuesIn(value, index)
+  const wanted = uniqueValuesOf(parseRecord(value), index)
   if (wanted.length === 0) return true
   if (replaces === null || replaces === 0) return false
   const hasAll = (previous: Uint8Array): boolean => {
-    const held = new Set(uniqueValuesIn(previous, index))
+    const held = new Set(uniqueValuesOf(parseRecord(previous), index))
     return wanted.every(each => held.has(each))
   }
   if (isBytes(replaces)) return hasAll(replaces)
@@ -29,17 +29,6 @@ export async function keepsUniqueValues(
   if (current === null) return false
   // If the record has changed since, the condition fails, and the caller needs that answer in order to run again.
   return current.modRevision > replaces || (current.modRevision === replaces && hasAll(current.value!))
-}
-
-function uniqueValuesIn(value: Uint8Array, index: ParsedIndex): string[] {
-  let record: unknown
-  try {
-    record = json.decode(value)
-  } catch {
-    // All fields of invalid JSON are null.
-    return []
-  }
-  return uniqueValuesOf(record, index)
 }
 
 async function readIfPermitted(session: SessionClient, key: string): Promise<StoredEntry | null> {
