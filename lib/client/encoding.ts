@@ -280,8 +280,8 @@ export class Namespace {
   declare hooks?: readonly NamespaceHook[]
   /** Set by a collection that has only its direct keys. @internal */
   declare nestedRangeOf?: HiddenRangeOf | undefined
-  /** Lets a collection compare each value that it decodes with the stored JSON. @internal */
-  declare onDecode?: (stored: unknown, value: unknown, key: string) => void
+  /** Decodes in place of the codec, so that a collection can compare each value with the stored JSON. @internal */
+  declare decodeRecord?: ((bytes: Uint8Array, prefix: Uint8Array, key: string) => unknown) | undefined
 
   constructor(prefix: Uint8Array, codec: ValueCodec, isTyped = false) {
     this.prefix = prefix
@@ -293,6 +293,7 @@ export class Namespace {
   within(prefix: Key, codec = this.codec, isTyped = this.isTyped): Namespace {
     const inner = new Namespace(this.bound(prefix), codec, isTyped)
     if (this.hooks) inner.hooks = this.hooks
+    if (this.decodeRecord && codec === this.codec) inner.decodeRecord = this.decodeRecord
     // A longer prefix is the way to reach nested keys on purpose.
     if (this.nestedRangeOf && prefix.length === 0) inner.nestedRangeOf = this.nestedRangeOf
     return inner
@@ -361,11 +362,7 @@ export class Namespace {
    */
   decode(bytes: Uint8Array, key: string): unknown {
     try {
-      if (this.onDecode === undefined) return this.codec.decode(bytes)
-      const stored = json.decode(bytes)
-      const value = this.codec.fromJson ? this.codec.fromJson(stored) : stored
-      this.onDecode(stored, value, key)
-      return value
+      return this.decodeRecord ? this.decodeRecord(bytes, this.prefix, key) : this.codec.decode(bytes)
     } catch (cause) {
       throw new UndecodableValue(cause, decodeText(this.prefix) + key)
     }

@@ -17,14 +17,32 @@ const members = {
   plan,
   email: v.optional(v.pipe(v.string(), v.toLowerCase())),
   at: v.nullish(date),
+  day: v.optional(
+    v.pipe(
+      date,
+      v.transform(at => new Date(at.toISOString().slice(0, 10)))
+    )
+  ),
   size: v.optional(v.pipe(v.union([v.string(), v.number()]), v.transform(Number))),
   subscription: v.nullish(v.object({ plan })),
   items: v.optional(v.array(v.object({ plan })), [])
 }
 const Account = v.object(members)
+/** Changes its input, as Ajv, TypeBox and many a preprocessor do. */
+const InPlace = v.pipe(
+  v.unknown(),
+  v.transform(input => overwrite(input, v.parse(Account, input)))
+)
 /** Without their types, the compiler accepts the mistakes of which the client has to warn. */
-const schemas: v.GenericSchema[] = [Account, v.looseObject(members)]
+const schemas: v.GenericSchema[] = [Account, v.looseObject(members), InPlace]
 type Account = v.InferOutput<typeof Account>
+
+function overwrite(target: unknown, source: unknown): unknown {
+  if (typeof target !== 'object' || target === null || source instanceof Date) return source
+  const fields = target as Record<string, unknown>
+  for (const [name, value] of Object.entries(source as object)) fields[name] = overwrite(fields[name], value)
+  return target
+}
 
 const times = ['2030-01-07T00:00:00.000Z', '2030-01-07', '2030-01-06T19:00:00-05:00', '2030-01-07 01:00:00.0001+00']
 const planned = fc.record({ plan: fc.constantFrom('free', 'paid') }, { requiredKeys: [] })
@@ -33,6 +51,7 @@ const stored = fc.record(
     plan: fc.constantFrom('free', 'paid'),
     email: fc.constantFrom('a', 'A', 'b', 'B', 'c'),
     at: fc.constantFrom(...times, null),
+    day: fc.constantFrom(times[0], '2030-01-07T09:30:00.000Z'),
     size: fc.constantFrom(1, '1', 2),
     subscription: fc.option(planned),
     items: fc.array(planned, { maxLength: 2 })
@@ -57,6 +76,7 @@ const cases: readonly Case[] = [
   { field: { field: 'email', ignoreCase: true }, read: each => [each.email], needs: 'nothing' },
   { field: { field: 'at' }, read: each => [each.at], needs: 'rewrite' },
   { field: { field: 'at', type: 'date' }, read: each => [each.at], needs: 'nothing' },
+  { field: { field: 'day', type: 'date' }, read: each => [each.day], needs: 'rewrite' },
   { field: { field: 'size' }, read: each => [each.size], needs: 'rewrite' },
   { field: { field: 'subscription.plan' }, read: each => [each.subscription?.plan], needs: 'rewrite' },
   {
@@ -79,17 +99,19 @@ collectionTest(t, 'a query equals a scan through the schema, or a warning names 
   for (const { field, read, needs } of cases) {
     const name = field.field.replace('[]', '')
     const inputs = [
-      fc.constantFrom(...schemas),
+      fc.nat(schemas.length - 1),
       fc.boolean(),
       fc.array(fc.tuple(key, stored), { minLength: 1, maxLength: 6 })
     ] as const
     const property = fc.asyncProperty(...inputs, async (schema, nested, records) => {
       const prefix = `${runs++}/`
       const options: CollectionOptions = { nested, indexes: { x: [field] } }
-      const accounts = createCollection(db, prefix, schema, options)
+      const accounts = createCollection(db, prefix, schemas[schema]!, options)
       const equalsScan = async (): Promise<boolean> => {
         const all = await accounts.range().toArray()
-        const probes = name === 'at' ? times.map(time => new Date(time)) : ['free', 'paid', 'a', 'b', 'c', 1, 2]
+        const probes = ['at', 'day'].includes(name)
+          ? times.map(time => new Date(time))
+          : ['free', 'paid', 'a', 'b', 'c', 1, 2]
         const agrees = async (probe: NonNullable<PlainValue>): Promise<boolean> => {
           const scanned = all.filter(({ value }) =>
             read(value as Account).some(each => each?.valueOf() === probe.valueOf())
@@ -160,6 +182,11 @@ collectionTest(t, 'a warning names the remedy, once for all customers', async (t
   t.match(await warningFor({ fields: ['email'], only: { plan: 'free' } }, {}), /'plan' of/)
   t.match(await warningFor([{ field: 'subscription.plan', default: 'free' }], {}), /remove `default`/)
   t.match(await warningFor(['at'], { at: times[2] }), /type: 'date'/)
+  t.match(await warningFor(['at'], { at: '2030-01-07 09:30:00' }), /reads it: call `rewrite/, 'it has no zone')
+  t.match(await warningFor(['day'], { day: '2030-01-07T09:30:00.000Z' }), /reads it: call `rewrite/)
+  t.match(await warningFor([{ field: 'plan', default: 'paid' }], {}), /differs.*generates.*`default: null`/)
+  t.match(await warningFor(['subscription.plan'], { subscription: {} }, InPlace), /rewrite/)
+  t.match(await warningFor(['size', 'items[].plan'], { items: [{}] }, InPlace), /rewrite/)
   t.match(await warningFor(['unknown'], { unknown: 1 }), /add the field to the schema/)
   t.match(await warningFor(['point.0'], { point: [1] }, 'json'), /cannot name a position/)
   t.match(await warningFor(['name.length'], { name: 'a' }, 'json'), /or a length/)
@@ -171,4 +198,16 @@ collectionTest(t, 'a warning names the remedy, once for all customers', async (t
   t.match(warnings.pop(), /store a time with its zone/)
   await createCollection(db, '0/a/', schemas[0]!, { indexes: { x: ['plan'] } }).rewrite()
   t.strictSame(warnings, [], 'the remedy itself gives no warning')
+})
+
+collectionTest(t, 'a namespace inside a collection warns of its records, and of no other key', async (t, world) => {
+  const { db, warnings } = world
+  await Promise.all(['t/a/users/1', 't/a/notes/1'].map(key => db.put(key, '{}')))
+  const users = createCollection(db, 't/', schemas[0]!, { pattern: 't/*/users/', indexes: { plan: ['plan'] } })
+  await users.namespace('a/').get('notes/1')
+  t.equal((await users.sub('a/', 'utf8').get('users/1'))?.value, '{}')
+  await createCollection(users, 'a/users/', schemas[0]!).get('1')
+  t.strictSame(warnings, [])
+  await users.namespace('a/').get('users/1')
+  t.match(warnings, [/'plan' of 't.a.users.1'/])
 })

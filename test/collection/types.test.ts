@@ -30,7 +30,7 @@ const mistakes = [
   ],
   [
     "createCollection(db, 't/', Ticket, { unique: { x: [{ field: 'address.city' }] } })",
-    'the schema has a default for address.city'
+    'address.city, so the index needs it too: write { field, default }, with null for a generated value'
   ],
   [
     "createCollection(db, 't/', Ticket, { indexes: { x: [{ field: 'plan', default: 'gold' }] } })",

@@ -102,7 +102,7 @@ type FieldMistake<V, In, Each> = Each extends { readonly default: infer Value }
     ? never
     : `the default of ${NameOf<StepsOf<Each>>} is not a value of that field`
   : true extends (Each extends { readonly type: 'date' } ? false : HasDefault<V, In, StepsOf<Each>>)
-    ? `the schema has a default for ${NameOf<StepsOf<Each>>}, so the index needs it too: write { field, default }`
+    ? `the schema has a default for ${NameOf<StepsOf<Each>>}, so the index needs it too: write { field, default }, with null for a generated value`
     : [ValueAt<V, StepsOf<Each>>] extends [null]
       ? `the records have no plain value at ${NameOf<StepsOf<Each>>}`
       : never
