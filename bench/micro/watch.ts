@@ -35,7 +35,7 @@ const readHistory = (): never => {
 const hubParts: WatchHubParts = {
   env,
   table,
-  watchedKeys: request => ({ ...textRangeOf(request), keys: [], hides: () => false, guard: () => null }),
+  watchedKeys: request => ({ ...textRangeOf(request), keys: [], ranges: [], hides: () => false, guard: () => null }),
   scan: readHistory,
   changes: readHistory
 }

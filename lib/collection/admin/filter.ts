@@ -6,8 +6,9 @@ import { isBytes } from '../../base/bytes.ts'
 import { quote } from '../../base/message-text.ts'
 import { UsageError } from '../../base/usage-error.ts'
 import { encodeText } from '../../client/encoding.ts'
+import type { IndexBound } from '../../protocol/kv/indexes/bounds.ts'
 import type { FieldValue, IndexDefinition } from '../../protocol/kv/indexes/definition.ts'
-import type { IndexBound, IndexQuery } from '../../protocol/kv/indexes/query.ts'
+import type { IndexQuery } from '../../protocol/kv/indexes/query.ts'
 import { fieldName, valueText } from './index-text.ts'
 
 type Relation = IndexBound['relation']

@@ -1,7 +1,7 @@
 // What the table of a collection shows. It is a part of the address, so that links and the back button keep it.
 import { fromHex, toHex } from '../../base/bytes.ts'
 import type { TextFilter } from '../../collection/admin/filter.ts'
-import { boundRelations } from '../../protocol/kv/indexes/query.ts'
+import { boundRelations } from '../../protocol/kv/indexes/bounds.ts'
 import { displayKey, fromPath, toPath } from '../keys/key-path.ts'
 
 export interface TableSelection {

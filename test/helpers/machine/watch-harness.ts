@@ -199,7 +199,13 @@ export class WatchHarness {
       {
         env,
         table: this.table,
-        watchedKeys: request => ({ ...textRangeOf(request), keys: [], hides: () => false, guard: () => null }),
+        watchedKeys: request => ({
+          ...textRangeOf(request),
+          keys: [],
+          ranges: [],
+          hides: () => false,
+          guard: () => null
+        }),
         scan: asked => this.#scan(asked),
         changes: asked => this.#past(asked)
       },

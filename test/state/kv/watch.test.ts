@@ -500,13 +500,13 @@ t.test('the index finds the same watches for a key as a linear search', t => {
 })
 
 t.test('a search among 10,000 ranges compares few of them', t => {
-  const tree = new IntervalTree<KeyInterval>()
+  const tree = new IntervalTree<string>()
   // In order, the worst case for an unbalanced tree.
-  for (let at = 0; at < 10_000; at++) tree.add({ from: nameOf(at), to: nameOf(at + 2) })
+  for (let at = 0; at < 10_000; at++) tree.add({ from: nameOf(at), to: nameOf(at + 2) }, nameOf(at))
   let looks = 0
   const key = { [Symbol.toPrimitive]: () => (looks++, nameOf(5000)) } as unknown as string
   const found: string[] = []
-  tree.find(key, ({ from }) => found.push(from))
+  tree.find(key, from => found.push(from))
   t.same(found, [nameOf(4999), nameOf(5000)])
   t.ok(looks < 300, `${looks} looks`)
   t.end()

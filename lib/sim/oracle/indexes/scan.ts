@@ -3,8 +3,9 @@
 import { createHash } from 'node:crypto'
 import { isBytes } from '../../../base/bytes.ts'
 import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
+import type { IndexBound } from '../../../protocol/kv/indexes/bounds.ts'
 import type { FieldValue, IndexDefinition, IndexField } from '../../../protocol/kv/indexes/definition.ts'
-import type { IndexBound, IndexQuery } from '../../../protocol/kv/indexes/query.ts'
+import type { IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { latinTextOf } from '../../latin-text.ts'
 import type { OracleEntry } from '../history.ts'
 

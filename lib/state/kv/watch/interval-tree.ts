@@ -20,16 +20,16 @@ interface Branch<W> extends KeyInterval {
 }
 
 /** A lookup costs O(matches + log ranges): it skips subtrees that end before the key or begin after it. */
-export class IntervalTree<W extends KeyInterval> {
+export class IntervalTree<W> {
   readonly #random = new Random(0, 'spans')
   #root: Branch<W> | null = null
 
-  add(watch: W): void {
-    this.#root = this.#insert(this.#root, watch)
+  add(range: KeyInterval, watch: W): void {
+    this.#root = this.#insert(this.#root, range, watch)
   }
 
-  delete(watch: W): void {
-    this.#root = this.#remove(this.#root, watch)
+  delete(range: KeyInterval, watch: W): void {
+    this.#root = this.#remove(this.#root, range, watch)
   }
 
   /** Calls `each` once for each watch of the key. */
@@ -37,33 +37,32 @@ export class IntervalTree<W extends KeyInterval> {
     findIn(this.#root, key, each)
   }
 
-  #insert(branch: Branch<W> | null, watch: W): Branch<W> {
-    if (branch === null) return this.#leaf(watch)
-    const order = compare(watch, branch)
+  #insert(branch: Branch<W> | null, range: KeyInterval, watch: W): Branch<W> {
+    if (branch === null) return this.#leaf(range, watch)
+    const order = compare(range, branch)
     if (order === 0) {
       branch.watches.add(watch)
       return branch
     }
     if (order < 0) {
-      branch.left = this.#insert(branch.left, watch)
+      branch.left = this.#insert(branch.left, range, watch)
       if (branch.left.priority > branch.priority) return rotateRight(branch, branch.left)
     } else {
-      branch.right = this.#insert(branch.right, watch)
+      branch.right = this.#insert(branch.right, range, watch)
       if (branch.right.priority > branch.priority) return rotateLeft(branch, branch.right)
     }
     return measured(branch)
   }
 
-  #leaf(watch: W): Branch<W> {
-    const { from, to } = watch
+  #leaf({ from, to }: KeyInterval, watch: W): Branch<W> {
     return { from, to, watches: new Set([watch]), priority: this.#random.next(), left: null, right: null, end: to }
   }
 
-  #remove(branch: Branch<W> | null, watch: W): Branch<W> | null {
+  #remove(branch: Branch<W> | null, range: KeyInterval, watch: W): Branch<W> | null {
     if (branch === null) return null
-    const order = compare(watch, branch)
-    if (order < 0) branch.left = this.#remove(branch.left, watch)
-    else if (order > 0) branch.right = this.#remove(branch.right, watch)
+    const order = compare(range, branch)
+    if (order < 0) branch.left = this.#remove(branch.left, range, watch)
+    else if (order > 0) branch.right = this.#remove(branch.right, range, watch)
     else {
       branch.watches.delete(watch)
       if (branch.watches.size === 0) return joined(branch.left, branch.right)

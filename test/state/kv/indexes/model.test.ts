@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import type { Command } from '../../../../lib/protocol/kv/commands.ts'
-import { boundRelations, type IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
+import { boundRelations } from '../../../../lib/protocol/kv/indexes/bounds.ts'
+import { type IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
 import { unpack } from '../../../../lib/protocol/msgpack.ts'
 import {
   declaration,

@@ -150,7 +150,7 @@ t.test('an observation covers the entries up to the last one of its page', async
   t.same(await valuesOf(), [true, false, true, true], 'only unknown values are sent')
   t.same(await valuesOf({ atRevision: 3 }), [true, true])
 
-  const observed = { observation: page.observation, keys: [bytes('1'), bytes('3')] }
+  const observed = { observations: [page.observation], keys: [bytes('1'), bytes('3')] }
   const live = { ...rangeOf('r/'), after: page.revision, observed }
   for (const wrong of [{ initial: true }, { scan: { revision: 1, after: null } }])
     t.throws(() => watch(harness, { ...live, ...wrong }), /malformed/)

@@ -1,0 +1,106 @@
+// Walks over the matches of a search in order. It can pause after any entry.
+import type { DeclaredIndex } from '../indexes/declared-index.ts'
+import { packObservation } from '../indexes/observation.ts'
+import type { QueryRanges } from '../indexes/query-range.ts'
+import type { EntryStream, SplitPosition, StoredStream } from './entry-streams.ts'
+import type { RevisionReader, Steps } from './revision-reader.ts'
+
+/** What a walk needs of its search. */
+export interface MatchRules {
+  readonly reader: RevisionReader
+  readonly index: DeclaredIndex
+  readonly ranges: QueryRanges
+  /** True if each entry of the ranges is a match, whatever its record. */
+  readonly acceptsAll: boolean
+  /**
+   * Decides whether an entry of the merge is a match. Returns null if the filter may examine no further record.
+   * @throws StrettoError TOO_LARGE instead, unless the answer may end early
+   */
+  accepts(sortKey: string): Steps<boolean | null>
+  /** Returns the entry of a pending record that matches. */
+  pendingMatchAt(sortKey: string): SplitPosition | undefined
+}
+
+/** One walk over the matches of a search. After `advance` has passed a match, that is the current one. */
+export class Matches {
+  /** `cut` means that the filter has reached its limit, at an entry that it has not examined. */
+  state: 'open' | 'cut' | 'ended' = 'open'
+  /** The last entry that the search has accepted or rejected by its record. */
+  lastTested: string | null = null
+  readonly #search: MatchRules
+  readonly #stream: EntryStream
+  readonly #ranges: readonly StoredStream[]
+  #passed = 0
+  /** False once the ranges have been moved one by one, so that the merge has no current entry. */
+  #isOrdered = true
+
+  constructor(search: MatchRules, stream: EntryStream, ranges: readonly StoredStream[]) {
+    this.#search = search
+    this.#stream = stream
+    this.#ranges = ranges
+  }
+
+  get sortKey(): string {
+    return this.#stream.sortKey
+  }
+
+  /** The stored entry of a pending record can have the same sort key as its new one, but another head. */
+  get head(): string {
+    return (this.#search.pendingMatchAt(this.sortKey) ?? this.#stream).head
+  }
+
+  /** Passes up to `most` matches, or fewer if `visit` returns false. Returns their number. */
+  *advance(most: number, visit?: () => boolean): Steps<number> {
+    const search = this.#search
+    const { reader, acceptsAll } = search
+    const stream = this.#stream
+    let count = 0
+    while (count < most && this.state === 'open') {
+      if (reader.isPauseDue(1)) yield
+      const found = stream.step(null)
+      if (found === false) this.state = 'ended'
+      if (found !== true) continue
+      if (!acceptsAll) {
+        const isMatch = yield* search.accepts(stream.sortKey)
+        if (isMatch === null) this.state = 'cut'
+        else this.lastTested = stream.sortKey
+        if (isMatch !== true) continue
+      }
+      count++
+      if (visit?.() === false) break
+    }
+    this.#passed += count
+    return count
+  }
+
+  /** Returns the number of all matches up to `most`, including those that were passed. It ends the walk. */
+  *count(most: number): Steps<number> {
+    const { reader, acceptsAll, ranges } = this.#search
+    if (!acceptsAll || ranges.mayRepeat || this.#passed >= most) {
+      yield* this.advance(most - this.#passed)
+      return Math.min(most, this.#passed)
+    }
+    // Each entry is another match, so counting needs neither their order nor their keys.
+    this.#isOrdered = false
+    let count = this.#ranges.reduce((sum, range) => sum + range.count, 0)
+    for (const range of this.#ranges) {
+      while (count < most && range.state !== 'ended') {
+        if (reader.isPauseDue(1)) yield
+        if (range.step(null) === true) count++
+      }
+    }
+    return Math.min(most, count)
+  }
+
+  /**
+   * Describes the entries on which the walk has depended so far, with at least one observation. `end` is the last sort
+   * key that matters, by default the current one.
+   */
+  observations(end = this.state !== 'ended' && this.#isOrdered ? this.sortKey : null): Uint8Array[] {
+    const { index, reader } = this.#search
+    const covered = this.#ranges.map(range => range.covered(end))
+    return (covered.length === 0 ? [{ from: '', to: '', count: 0 }] : covered).map(({ from, to, count }) =>
+      packObservation({ id: index.id, revision: reader.revision, from, to, count })
+    )
+  }
+}
