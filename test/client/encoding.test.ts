@@ -8,6 +8,7 @@ import { binary, codecOf, decodeText, encodeKey, encodeText, Namespace, shownKey
 import { parseCount, parseMs } from '../../lib/client/options.ts'
 import { withKeyBytes } from '../../lib/client/results.ts'
 import { ClientSession, operationIdOf, parseOperationId } from '../../lib/client/write/write-batch.ts'
+import { anyCodePoint } from '../helpers/arbitrary-code-point.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
 const runs = { numRuns: Number(process.env['FC_RUNS'] ?? 500) }
@@ -25,7 +26,7 @@ function codeOf(act: () => unknown): string {
 
 void t.test('strings of any length and script are decoded unchanged', t => {
   fc.assert(
-    fc.property(fc.array(fc.string({ unit: 'binary', maxLength: 900 }), { maxLength: 8 }), texts => {
+    fc.property(fc.array(fc.string({ unit: anyCodePoint, maxLength: 900 }), { maxLength: 8 }), texts => {
       const all = texts.map(encodeText)
       return texts.every((text, at) => decodeText(all[at]!) === text && Buffer.from(text).equals(all[at]!))
     }),

@@ -14,6 +14,7 @@ import { type CommandContext, startNode } from '../../lib/embedded/embed.ts'
 import { commandOp } from '../../lib/protocol/kv/commands.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
 import { pack } from '../../lib/protocol/msgpack.ts'
+import { anyCodePoint } from '../helpers/arbitrary-code-point.ts'
 import { clientNet } from '../helpers/client/single-node-client.ts'
 
 const token = 'a-token-for-all-clients'
@@ -22,7 +23,7 @@ const key = Buffer.from('private/key')
 /** Random bytes rarely form a request or an answer of the key-value store, so some are built like one. */
 const arbitraryBytes = fc.oneof(
   fc.uint8Array({ minLength: 1, maxLength: 40 }),
-  fc.string({ unit: 'binary', minLength: 1 }).map(text => Buffer.from(JSON.stringify(text))),
+  fc.string({ unit: anyCodePoint, minLength: 1 }).map(text => Buffer.from(JSON.stringify(text))),
   fc.constantFrom([], ['refused'], [[commandOp.put, key, key]], [[queryOp.get, key]]).map(value => pack(value))
 )
 

@@ -6,6 +6,7 @@ import { isNativeAccelerationEnabled } from 'msgpackr'
 import t from 'tap'
 import { type MsgpackValue, msgpackDepthMax, pack, unpack } from '../../lib/protocol/msgpack.ts'
 import * as page from '../../lib/protocol/msgpack-portable.ts'
+import { anyCodePoint } from '../helpers/arbitrary-code-point.ts'
 import { compileProgram } from '../tools/runner/compile.ts'
 
 type Codec = Pick<typeof page, 'pack' | 'unpack'>
@@ -25,7 +26,7 @@ const number = fc.oneof(
 const text = fc
   .tuple(
     fc.constantFrom('', '\ufeff', '\ufeff\ufeff', '\ud800', '\udc00'),
-    fc.oneof(fc.string({ unit: 'binary', maxLength: 300 }), fc.string({ maxLength: 300 })),
+    fc.oneof(fc.string({ unit: anyCodePoint, maxLength: 300 }), fc.string({ maxLength: 300 })),
     fc.constantFrom('', 'x'.repeat(64), '\ufeff', '\ud800')
   )
   .map(parts => parts.join(''))

@@ -18,6 +18,7 @@ import {
 import { OracleRefusal } from '../../../lib/sim/oracle/transaction.ts'
 import type { Plain } from '../../state/kv/harness.ts'
 import { plainEntry } from '../../state/kv/model.ts'
+import { anyCodePoint } from '../arbitrary-code-point.ts'
 import type { End, ExpectedState, KvModelCluster } from './kv-model-cluster.ts'
 import { plainOf } from './kv-writes.ts'
 
@@ -26,7 +27,7 @@ const keys = ['t/a', 't/a\0', 't/ab', 't/b', 't/é', 't/\uffff', 't/\u{10000}'].
 const end = Buffer.from('t0')
 const key = fc.constantFrom(...keys)
 const value = fc
-  .oneof(fc.constantFrom('0', '7', '-3', '007', '', 'x'), fc.string({ unit: 'binary', maxLength: 8 }))
+  .oneof(fc.constantFrom('0', '7', '-3', '007', '', 'x'), fc.string({ unit: anyCodePoint, maxLength: 8 }))
   .map(each => Buffer.from(each))
 const range = fc.tuple(key, fc.constantFrom(...keys, end)).map(([one, other]) => {
   return Buffer.compare(one, other) < 0 ? { from: one, to: other } : { from: other, to: one }

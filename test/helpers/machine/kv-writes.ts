@@ -7,6 +7,7 @@ import type { Entry } from '../../../lib/client/results.ts'
 import { type DeleteCommand, type NumberCommand, type PutCommand } from '../../../lib/protocol/kv/commands.ts'
 import { type Plain, text } from '../../state/kv/harness.ts'
 import type { Said } from '../../state/kv/model.ts'
+import { anyCodePoint } from '../arbitrary-code-point.ts'
 import type { End, ExpectedState, KvModelCluster } from './kv-model-cluster.ts'
 
 /** The commands of machine version 1. */
@@ -19,7 +20,7 @@ const numbers = ['0', '7', '-3', '9007199254740991', '-9007199254740991', '90071
 /** Two of them do not fit one page of a range. */
 export const large = 'x'.repeat(200_000)
 const valueArbitrary = fc.oneof(
-  { weight: 5, arbitrary: fc.string({ unit: 'binary', maxLength: 20 }) },
+  { weight: 5, arbitrary: fc.string({ unit: anyCodePoint, maxLength: 20 }) },
   { weight: 5, arbitrary: fc.constantFrom(...numbers) },
   { weight: 1, arbitrary: fc.constant(large) }
 )

@@ -3,6 +3,7 @@ import fc from 'fast-check'
 import { type FaultClass, type FaultEvent, faultClasses, faultNames } from '../../../lib/sim/faults/schedule.ts'
 import { type Case, writesAnything } from '../../../lib/sim/shrink/case.ts'
 import { callKinds } from '../../../lib/sim/workload/kv.ts'
+import { anyCodePoint } from '../arbitrary-code-point.ts'
 
 /** Times and amounts are whole steps, so that shrinking ends early. */
 function fraction(min: number, max: number): fc.Arbitrary<number> {
@@ -49,7 +50,7 @@ export function anySchedule({
     .map(events => events.toSorted((a, b) => a.at - b.at))
 }
 
-const anyText = fc.string({ unit: 'binary', minLength: 1 })
+const anyText = fc.string({ unit: anyCodePoint, minLength: 1 })
 
 /** Any valid case, with and without its optional fields. */
 export const anyCase: fc.Arbitrary<Case> = fc

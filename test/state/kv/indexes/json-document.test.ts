@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { t } from 'tap'
 import { absent, JsonDocument } from '../../../../lib/state/kv/indexes/json-document.ts'
+import { anyCodePoint } from '../../../helpers/arbitrary-code-point.ts'
 
 const asBytes = (text: string): string => Buffer.from(text).toString('latin1')
 const isObject = (value: unknown): value is object =>
@@ -59,7 +60,7 @@ const character = fc.oneof(
     ),
     ' '
   ),
-  fc.string({ unit: 'binary', maxLength: 1 }).map(escaped)
+  fc.string({ unit: anyCodePoint, maxLength: 1 }).map(escaped)
 )
 const string = fc.array(character, { maxLength: 4 }).map(each => `"${each.join('')}"`)
 /** Some versions of `JSON.parse` get escaped names wrong, so these have a test of their own too. */
