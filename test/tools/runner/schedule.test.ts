@@ -56,11 +56,13 @@ t.test('a due job runs also after the limit, and a spare one only if it can end 
 })
 
 t.test('more jobs than CPUs run only beside jobs that wait', async t => {
-  const durations = durationsOf({ computes: [10, 6], waits: [10, 1], brief: [1, 0], nodes: [10, 19] })
+  const durations = durationsOf({ computes: [10, 9], pauses: [3, 2], waits: [10, 1], brief: [1, 0], nodes: [10, 19] })
   const begins = (...running: string[]): boolean =>
     new JobQueue({ due: ['next'], spare: [] }, durations, 2).take(running, 0) === 'next'
   t.ok(begins('nodes'))
   t.ok(begins('computes', 'waits', 'waits'))
+  t.ok(begins('computes', 'pauses'))
+  t.notOk(begins('computes', 'pauses', 'pauses'))
   t.notOk(begins('computes', 'computes'))
   t.notOk(begins('computes', 'unknown'))
   t.notOk(begins('brief', 'brief'))

@@ -5,6 +5,10 @@ import { type Duration, type Durations, durationOf } from './durations.ts'
 export const turns = 7
 /** Shorter jobs keep the order of their paths, because neighbours execute the same code, which V8 then has compiled. */
 const longSeconds = 5
+/** The recorded times of shorter jobs are too coarse to tell whether they wait. */
+const measurableSeconds = 2
+/** Another job begins while this part of a CPU is idle. Less would slow down the tests that run in real time. */
+const idleCpusMin = 0.25
 
 export interface PlanInput {
   readonly jobs: readonly string[]
@@ -75,16 +79,13 @@ export class JobQueue {
     return at < 0 ? undefined : this.#spare.splice(at, 1)[0]
   }
 
-  /** Each CPU gets a job. Many jobs mostly wait for timers, so another one begins while half a CPU is idle. */
+  /** Each CPU gets a job. Many jobs mostly wait for timers, so a further one may use the time that they leave. */
   #hasRoom(running: readonly string[]): boolean {
     const busyCpus = running.reduce((sum, job) => sum + cpusOf(durationOf(job, this.#durations)), 0)
-    return running.length < this.#cpus || (running.length < 2 * this.#cpus && busyCpus <= this.#cpus - 0.5)
+    return running.length < this.#cpus || (running.length < 2 * this.#cpus && busyCpus <= this.#cpus - idleCpusMin)
   }
 }
 
-/** A job that computes half of the time counts as a whole CPU: it may have waited for one when it was recorded. */
 function cpusOf({ seconds, cpuSeconds }: Duration): number {
-  if (seconds < longSeconds) return 1
-  const share = cpuSeconds / seconds
-  return share < 0.5 ? share : Math.max(1, share)
+  return seconds < measurableSeconds ? 1 : cpuSeconds / seconds
 }
