@@ -169,10 +169,7 @@ t.test('the removal', async t => {
   t.test('names an earlier object that is still there afterwards', async t => {
     for (const late of leftovers) {
       const { bucket, store } = copy()
-      store.remove = async name => {
-        if (name !== late) bucket.objects.delete(name)
-        return 'removed'
-      }
+      store.remove = async name => void (name === late || bucket.objects.delete(name))
       await t.rejects(removeRestorePoints(store, owner, applied), { message: late })
     }
   })

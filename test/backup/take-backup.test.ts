@@ -35,6 +35,7 @@ async function silentOwner(isEphemeral = true) {
     list: (prefix, range) => hooks.list().then(() => plain.list(prefix, range)),
     directories: prefix => plain.directories(prefix),
     remove: name => plain.remove(name),
+    keepsVersions: probe => plain.keepsVersions(probe),
     put: (name, bytes, isOnce) => hooks.write(name, isOnce).then(() => plain.put(name, bytes)),
     create: (name, bytes) => hooks.write(name).then(() => plain.create(name, bytes))
   }

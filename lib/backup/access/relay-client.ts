@@ -206,6 +206,8 @@ class RelayLink implements LinkHandler {
   /** The calls of the store reject as soon as `signal` aborts. */
   storeUntil(signal: AbortSignal): ObjectStore {
     const send = (call: Omit<RelayCall, 'number'>, body?: Uint8Array) => this.#send(call, body, signal)
+    const refuse = () =>
+      Promise.reject(new Error(`only a node that can use ${this.#url} by itself removes objects there`))
     return {
       url: this.#url,
       put: async (name, bytes, isOnce) => void (await send({ method: 'put', name, isOnce }, bytes)),
@@ -213,7 +215,8 @@ class RelayLink implements LinkHandler {
       get: name => send({ method: 'get', name }).then(([isFound, bytes]) => (isFound === true ? bytes : null)),
       list: async (name, range) => (await send({ method: 'list', name, ...range }))[0] as string[],
       directories: async name => (await send({ method: 'directories', name }))[0] as string[],
-      remove: () => Promise.reject(new Error(`only a node that can use ${this.#url} by itself removes objects there`))
+      remove: refuse,
+      keepsVersions: refuse
     }
   }
 

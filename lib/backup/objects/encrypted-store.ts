@@ -39,7 +39,8 @@ export function withEncryption(store: ObjectStore, keys: BackupKeys, fillRandom:
     },
     list: (prefix, range) => store.list(prefix, range),
     directories: prefix => store.directories(prefix),
-    remove: name => store.remove(name)
+    remove: name => store.remove(name),
+    keepsVersions: probe => store.keepsVersions(probe)
   }
 }
 

@@ -350,6 +350,7 @@ function withRetriedReads(parts: ColdStartParts): ObjectStore {
     directories: prefix => store.directories(prefix),
     put: (name, bytes, isOnce) => store.put(name, bytes, isOnce),
     create: (name, bytes) => store.create(name, bytes),
-    remove: name => store.remove(name)
+    remove: name => store.remove(name),
+    keepsVersions: probe => store.keepsVersions(probe)
   }
 }

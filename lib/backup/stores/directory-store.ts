@@ -5,7 +5,7 @@ import type { Env } from '../../base/env.ts'
 import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { makeDirectory, syncDirectory } from '../../storage/log/directory.ts'
-import { type ListRange, type ObjectStore, type Removal, unfinishedSuffix } from './object-store.ts'
+import { type ListRange, type ObjectStore, unfinishedSuffix } from './object-store.ts'
 
 /** A large directory is read in pieces of this many entries, so that it does not block the event loop. */
 const entriesPerRead = 1_024
@@ -70,7 +70,7 @@ export class DirectoryStore implements ObjectStore {
     return names.map(name => name.slice(prefix.length, -1))
   }
 
-  async remove(name: string): Promise<Removal> {
+  async remove(name: string): Promise<void> {
     const file = join(this.#directory, name)
     await rm(file, { force: true })
     // A directory disappears with its last object, as it does in a bucket.
@@ -78,10 +78,13 @@ export class DirectoryStore implements ObjectStore {
       try {
         await rmdir(directory)
       } catch {
-        break
+        return
       }
     }
-    return 'removed'
+  }
+
+  keepsVersions(): Promise<boolean> {
+    return Promise.resolve(false)
   }
 
   /** Lists the wanted names in one directory, in order. The names of subdirectories end with `/`. */

@@ -11,6 +11,7 @@ export function forwardingStore(url: string, forward: ForwardCall): ObjectStore 
     get: name => forward(store => store.get(name)),
     list: (prefix, range) => forward(store => store.list(prefix, range)),
     directories: prefix => forward(store => store.directories(prefix)),
-    remove: name => forward(store => store.remove(name))
+    remove: name => forward(store => store.remove(name)),
+    keepsVersions: probe => forward(store => store.keepsVersions(probe))
   }
 }

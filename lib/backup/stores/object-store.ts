@@ -12,9 +12,6 @@ export interface ListRange {
 /** The file of an unfinished upload has the name of its object, a hyphen, a random number and this suffix. */
 export const unfinishedSuffix = '.part'
 
-/** `hidden`: the store no longer lists the object, but has said that it keeps versions of removed objects. */
-export type Removal = 'removed' | 'hidden'
-
 /**
  * A call rejects if the store fails, and every call may be retried. A listing never silently leaves out names. Names
  * consist of letters, digits, `-`, `.` and `/`.
@@ -44,5 +41,7 @@ export interface ObjectStore {
    */
   directories(prefix: string): Promise<string[]>
   /** Does nothing if there is no such object. */
-  remove(name: string): Promise<Removal>
+  remove(name: string): Promise<void>
+  /** Whether the store says that it keeps versions of removed objects. It may create and remove `probe` to find out. */
+  keepsVersions(probe: string): Promise<boolean>
 }

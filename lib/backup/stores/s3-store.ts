@@ -6,11 +6,11 @@ import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText, systemErrorCode, UsageError } from '../../base/usage-error.ts'
 import { isUnknownIssuer } from '../../network/tls/fault-text.ts'
-import type { ListRange, ObjectStore, Removal } from './object-store.ts'
+import type { ListRange, ObjectStore } from './object-store.ts'
 
 export interface S3Request {
   readonly method: 'GET' | 'PUT' | 'DELETE'
-  /** The key of the object; empty for a listing. */
+  /** The key of the object; empty for a request about the bucket, such as a listing. */
   readonly key: string
   readonly query?: Readonly<Record<string, string>>
   readonly headers?: Readonly<Record<string, string>>
@@ -116,12 +116,27 @@ export class S3Store implements ObjectStore {
     return [...new Set(names.flatMap(name => /^[^/]+(?=\/)/.exec(name.slice(prefix.length)) ?? []))].toSorted()
   }
 
-  remove(name: string): Promise<Removal> {
+  async remove(name: string): Promise<void> {
+    await this.#delete(name)
+  }
+
+  /**
+   * Asks in two ways, because each can miss versions. The credentials may not permit reading the bucket's configuration,
+   * and MinIO's answer to a removal shows nothing while versioning is suspended.
+   */
+  async keepsVersions(probe: string): Promise<boolean> {
+    const configuration = await this.#request({ method: 'GET', key: '', query: { versioning: '' } }, answer =>
+      answer.status !== 200 && isTemporary(answer) ? undefined : answer
+    )
+    if (configuration.status === 200 && /^(?:Enabled|Suspended)$/.test(fieldOf(configuration.bytes, 'Status') ?? ''))
+      return true
+    await this.put(probe, Uint8Array.of(0))
+    return (await this.#delete(probe)).isVersioned === true
+  }
+
+  #delete(name: string): Promise<S3Answer> {
     const request = { method: 'DELETE', key: this.#parts.prefix + name } as const
-    return this.#request(request, ({ status, isVersioned = false }) => {
-      if (status >= 300 && status !== 404) return undefined
-      return isVersioned ? 'hidden' : 'removed'
-    })
+    return this.#request(request, answer => (answer.status < 300 || answer.status === 404 ? answer : undefined))
   }
 
   /** Builds a PUT with `Content-MD5`, because a bucket with Object Lock refuses an object without a checksum. */

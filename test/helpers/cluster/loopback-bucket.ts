@@ -24,7 +24,9 @@ export class LoopbackBucket extends MemoryBucket {
         key: decodeURIComponent(pathname.split('/').slice(2).join('/')),
         headers: incoming.headers as Record<string, string>,
         body: await buffer(incoming).catch(() => new Uint8Array()),
-        ...(searchParams.has('list-type') && { query: Object.fromEntries(searchParams) })
+        ...((searchParams.has('list-type') || searchParams.has('versioning')) && {
+          query: Object.fromEntries(searchParams)
+        })
       }
       bucket.requests.push(request)
       const answer: Answer = (await bucket.intercept(request)) ?? bucket.answer(request)
