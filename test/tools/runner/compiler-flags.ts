@@ -15,7 +15,8 @@ export const simulatorFlags = [
   '--max-inlined-bytecode-size-cumulative=300'
 ]
 
-const computing = /^test\/(sim|raft)\/|^test\/(client\/fencing|system\/guarantees\/interfaces)/
+/** Most tests of these directories run the simulator or the state machine, and not a real node. */
+const computing = /^test\/(sim|raft|client|queue|collection|state|undo)\/|^test\/system\/guarantees\/interfaces/
 
 export function compilerFlags(file: string): readonly string[] {
   return computing.test(file) ? simulatorFlags : usualFlags
