@@ -78,7 +78,7 @@ export function connectS3(endpoint: S3Endpoint, isoTime: () => string): SendS3Re
   }
 }
 
-/** A bucket with suspended versioning keeps its earlier versions. Amazon names the version `null`, but sets the marker. */
+/** With suspended versioning, the earlier versions stay. Amazon then names the version `null`, but sets the marker. */
 function showsVersioning(headers: Headers): boolean {
   return headers.get('x-amz-delete-marker') === 'true' || (headers.get('x-amz-version-id') ?? 'null') !== 'null'
 }

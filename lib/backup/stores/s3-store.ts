@@ -121,8 +121,8 @@ export class S3Store implements ObjectStore {
   }
 
   /**
-   * Asks in two ways, because each can miss versions. The credentials may not permit reading the bucket's configuration,
-   * and MinIO's answer to a removal shows nothing while versioning is suspended.
+   * Asks in two ways, because each can miss versions. The credentials may not permit reading the bucket's
+   * configuration, and MinIO's answer to a removal shows nothing while versioning is suspended.
    */
   async keepsVersions(probe: string): Promise<boolean> {
     const configuration = await this.#request({ method: 'GET', key: '', query: { versioning: '' } }, answer =>
