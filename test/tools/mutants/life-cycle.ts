@@ -26,7 +26,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'if (kind === question.release) return null'
       }
     ],
-    by: { scenario: 'rolling-update-keeps-majority' }
+    by: { scenario: 'blue-green-keeps-majority' }
   },
   {
     name: 'takes-silence-for-no-cluster',

@@ -66,6 +66,8 @@ export interface PlatformCase {
   readonly listsOnlyHealthy: boolean
   /** Every change reaches every node as late as DNS allows. */
   readonly hasSlowestDns?: boolean
+  /** Instances that stop together get SIGTERM in the same millisecond. Otherwise their signals are spread at random. */
+  readonly hasSimultaneousSignals?: boolean
   /** The chance that a new instance gets the address of one that is gone. */
   readonly reuseChance: number
   /**
