@@ -1,5 +1,8 @@
-// Reads the names and numbers in the options of `stretto bench`.
+// Reads the names, numbers and durations in the options of `stretto bench`.
+import { parseDuration } from '../lib/base/duration-text.ts'
 import { UsageError } from '../lib/base/usage-error.ts'
+
+const durationMsMin = 100
 
 /** @throws UsageError */
 export function readName<Name extends string>(option: string, text: string, names: readonly Name[]): Name {
@@ -13,4 +16,11 @@ export function readNumber(option: string, text: string, least: number): number 
   const number = Number(text)
   if (Number.isSafeInteger(number) && number >= least) return number
   throw new UsageError(`--${option} '${text}' is not a whole number of ${least} or more`)
+}
+
+/** The measured time of a run, in milliseconds. @throws UsageError */
+export function readDuration(text: string): number {
+  const ms = parseDuration(text)
+  if (ms >= durationMsMin) return ms
+  throw new UsageError(`--duration '${text}' is too short: use at least ${durationMsMin}ms`)
 }

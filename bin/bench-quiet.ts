@@ -1,5 +1,4 @@
 // `stretto bench --workloads quiet`: measures the calls of an application with few requests, beside other stores.
-import type { Command } from 'commander'
 import { reportsThreads } from '../bench/host.ts'
 import { callNames } from '../bench/quiet/applications/application.ts'
 import { postgresSchema } from '../bench/quiet/applications/postgres.ts'
@@ -35,22 +34,6 @@ const peerStarters = {
   etcd: etcdStarter
 }
 export const quietPeerNames = Object.keys(peerStarters)
-
-export function addQuietOptions(command: Command): void {
-  const { calls, rounds, warmUp } = quietDefaults
-  command
-    .option('--calls <list>', `in the workload quiet, the calls to measure (default: ${calls})`)
-    .option('--rounds <number>', `in the workload quiet, how often each call is measured (default: ${rounds})`)
-    .option(
-      '--delay <duration>',
-      'in the workload quiet, the delay each way between instances, in whole milliseconds (default: none)'
-    )
-    .option(
-      '--warm-up <number>',
-      `in the workload quiet, the calls of each kind that each instance makes first (default: ${warmUp})`
-    )
-    .option('--control <directory>', 'in the workload quiet, also measure the build of stretto in this directory')
-}
 
 async function runQuiet(options: TestbedOptions): Promise<void> {
   const settings = readSettings(options)

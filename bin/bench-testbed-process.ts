@@ -1,6 +1,7 @@
 // One process of the testbed of `stretto bench`: an instance of an application, or the proxy between zones.
 import { once } from 'node:events'
 import { Argument, type Command } from 'commander'
+import { Instance as ContentionInstance } from '../bench/contention/instance.ts'
 import { Instance as QuietInstance } from '../bench/quiet/instance.ts'
 import { DelayProxy } from '../bench/testbed/delay-proxy.ts'
 import { serveObject } from '../bench/testbed/remote-object.ts'
@@ -9,7 +10,8 @@ import { UsageError } from '../lib/base/usage-error.ts'
 
 const roles: Record<ProcessRole, () => void> = {
   proxy: () => serveObject(new DelayProxy()),
-  quiet: () => serveObject(new QuietInstance())
+  quiet: () => serveObject(new QuietInstance()),
+  contention: () => serveObject(new ContentionInstance())
 }
 
 export function benchTestbedProcess(command: Command): void {

@@ -25,6 +25,7 @@ export interface TestbedOptions {
   readonly workloads?: string
   readonly duration?: string
   readonly rate?: string
+  readonly inFlight?: string
   readonly peer?: string
   readonly thread: boolean
   readonly json?: boolean

@@ -28,9 +28,10 @@ import { type WorkloadName, workloadNames } from '../bench/workloads.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { parseSize } from '../lib/base/size-text.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
+import { contentionDefaults, contentionWorkload } from './bench-contention.ts'
 import { refuseErrors, runGrowth } from './bench-growth.ts'
-import { readName, readNumber } from './bench-option-values.ts'
-import { addQuietOptions, quietDefaults, quietPeerNames, quietWorkload } from './bench-quiet.ts'
+import { readDuration, readName, readNumber } from './bench-option-values.ts'
+import { quietDefaults, quietPeerNames, quietWorkload } from './bench-quiet.ts'
 import { selectWorkload, type TestbedOptions } from './bench-testbed.ts'
 import { readEndpoints } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
@@ -42,7 +43,6 @@ import { addTlsOptions, type TlsOptions, tlsEnvironment } from './support/tls-op
 
 interface BenchOptions extends TlsOptions, LoginOptions, TestbedOptions {
   readonly endpoints?: string
-  readonly inFlight?: string
   readonly connections?: string
   readonly watchers: string
   readonly latest?: boolean
@@ -67,7 +67,6 @@ const durationMs = 10_000
 const warmUpMs = 500
 /** At most as long as a run. */
 const trialMsMax = 5_000
-const durationMsMin = 100
 const keysMin = 1_000
 /** Kills in the workloads `gap` (the leader) and `restart` (all nodes). */
 const killsUsual = 5
@@ -80,14 +79,18 @@ export function bench(command: Command): void {
     )
     .option(
       '--duration <duration>',
-      `measured time of each run, for which the workload quiet assumes ${quietDefaults.duration} (default: 10s)`
+      `measured time of each run, for which quiet assumes ${quietDefaults.duration} and contention ${contentionDefaults.duration} (default: 10s)`
     )
     .option(
       '--workloads <list>',
       `workloads: ${workloadNames.join(', ')} (default: all except million, idle, pages and busy); ` +
-        `or quiet alone, an application with ${quietDefaults.rate} calls a second`
+        `or one of these alone: quiet, an application with ${quietDefaults.rate} calls a second; ` +
+        'contention, transactions that compete for the same records'
     )
-    .option('--in-flight <list>', 'numbers of concurrent operations (default: 1,16,64,256,1000)')
+    .option(
+      '--in-flight <list>',
+      'numbers of concurrent operations (default: 1,16,64,256,1000; in contention, it depends on the call)'
+    )
     .option('--connections <list>', 'numbers of connections (default: 1,16)')
     .option(
       '--rate <number>',
@@ -99,24 +102,44 @@ export function bench(command: Command): void {
       '--kills <number>',
       `number of kills in the workloads gap and restart (default: ${killsUsual}, with --quick 1)`
     )
-    .option('--no-thread', 'in the workloads pages, busy and quiet, run each node in the thread of its application')
+    .option(
+      '--no-thread',
+      'in the workloads pages, busy, quiet and contention, run each node in the thread of its application'
+    )
     .option('--keys <number>', 'number of keys', '10000')
     .option('--value-size <size>', 'size of each value', '256B')
     .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
     .option(
       '--peer <list>',
       `also measure these stores, alternating run by run: ${peerNames.join(', ')} (see bench/peers/README.md); ` +
-        `in the workload quiet: ${quietPeerNames.join(', ')}`
+        `in the workload quiet: ${quietPeerNames.join(', ')}; in contention: postgres`
     )
     .option('--grow <list>', `instead, measure how cost scales with: ${growthNames.join(', ')}; each run takes 2s`)
     .option('--fill-max <duration>', 'with --grow: skip data sets that would take longer to fill', '5m')
     .option('--quick', 'a selection of runs in less than 45 s')
     .option('--json', 'print one JSON object instead of a table')
     .option('--html <file>', 'also write an HTML report with plots to this file')
-  addQuietOptions(command)
+  addTestbedOptions(command)
   addTlsOptions(command)
   addLoginOptions(command)
   command.action(runBench)
+}
+
+function addTestbedOptions(command: Command): void {
+  const defaultsOf = (name: 'calls' | 'rounds'): string =>
+    `(default: ${quietDefaults[name]} in quiet, and ${contentionDefaults[name]} in contention)`
+  command
+    .option('--calls <list>', `the calls to measure ${defaultsOf('calls')}`)
+    .option('--rounds <number>', `how often each call is measured ${defaultsOf('rounds')}`)
+    .option(
+      '--delay <duration>',
+      'in quiet and contention, the delay each way between instances, in whole milliseconds (default: none)'
+    )
+    .option(
+      '--warm-up <number>',
+      `in quiet, the calls of each kind that each instance makes first (default: ${quietDefaults.warmUp})`
+    )
+    .option('--control <directory>', 'in quiet and contention, also measure the build of stretto in this directory')
 }
 
 /** With TLS options, endpoints without a scheme use TLS. The load generators read the options from the environment. */
@@ -128,7 +151,7 @@ function secureEndpoints(endpoints: readonly string[], options: BenchOptions): r
 }
 
 async function runBench(options: BenchOptions, command: Command): Promise<void> {
-  const onTestbed = selectWorkload(command, [quietWorkload])
+  const onTestbed = selectWorkload(command, [quietWorkload, contentionWorkload])
   if (onTestbed !== undefined) return await onTestbed.run(options)
   const { endpoints, json = false, html } = options
   // A cluster that the benchmark starts itself has no users.
@@ -191,9 +214,8 @@ function readSettings(options: BenchOptions): Settings {
     throw new UsageError('--in-flight and --rate cannot be used together')
   if (fullLog === true && options.endpoints !== undefined)
     throw new UsageError('--full-log would replace the history of a running cluster: remove it or --endpoints')
-  const each = parseDuration(duration) ?? (quick ? quickMs : durationMs)
-  if (each < durationMsMin)
-    throw new UsageError(`--duration '${duration}' is too short: use at least ${durationMsMin}ms`)
+  const usualMs = quick ? quickMs : durationMs
+  const each = duration === undefined ? usualMs : readDuration(duration)
   const store = { keys: readNumber('keys', options.keys, keysMin), valueBytes: parseSize(options.valueSize) }
   const names = workloads?.split(',').map(text => readName('workloads', text, workloadNames))
   checkScenarios(names ?? [], options)

@@ -1,5 +1,5 @@
 // Computes the figures of the workload `quiet` from its turns.
-import { quantileOf, type Spread, spreadOf } from '../testbed/spread.ts'
+import { quantileOf, ratioOf, type Spread, spreadOf } from '../testbed/spread.ts'
 import { type CallName, callNames } from './applications/application.ts'
 import type { Turn } from './system.ts'
 
@@ -99,7 +99,7 @@ function ratiosOf(own: CallFigures, other: CallFigures): CallRatios {
   const divide = (name: CostName | 'timeMs'): Spread | null => {
     // In short turns, the noise of the baseline can exceed the cost of the calls. A ratio then means nothing.
     if (own[name].min <= 0 || other[name].min <= 0) return null
-    return spreadOf(own[name].rounds.map((figure, round) => figure / other[name].rounds[round]!))
+    return ratioOf(own[name], other[name])
   }
   const { call, system } = own
   return {

@@ -16,6 +16,11 @@ export function spreadOf(figures: readonly number[]): Spread {
   return { median: quantileOf(rounds, 0.5), min: Math.min(...rounds), max: Math.max(...rounds), rounds }
 }
 
+/** Divides the figure of each round by the other one of the same round. */
+export function ratioOf(own: Spread, other: Spread): Spread {
+  return spreadOf(own.rounds.map((figure, round) => figure / other.rounds[round]!))
+}
+
 /** Interpolates between neighbours, so that the median of an even number of rounds favours neither system. */
 export function quantileOf(figures: readonly number[], share: number): number {
   const sorted = figures.toSorted((a, b) => a - b)

@@ -9,7 +9,7 @@ import type { PeerCommand } from '../peers/kinds.ts'
 import { hasEnded, killAll } from '../processes.ts'
 
 /** A process runs the proxy between zones, or an instance of the application of the workload with this name. */
-export type ProcessRole = 'proxy' | 'quiet'
+export type ProcessRole = 'proxy' | 'quiet' | 'contention'
 
 /** Reports how many of the steps of a run are done, and names the next one. */
 export type ShowProgress = (done: number, total: number, what: string) => void
