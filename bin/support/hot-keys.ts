@@ -2,7 +2,7 @@
 
 import { formatSize } from '../../lib/base/size-text.ts'
 import { errorText } from '../../lib/base/usage-error.ts'
-import type { HotKey, HotKeysReport } from '../../lib/server/clients/hot-keys.ts'
+import type { ContendedKey, HotKey, HotKeysReport } from '../../lib/server/clients/hot-keys.ts'
 import type { NodeHttp } from './node-http.ts'
 import { type Output, tableText } from './print.ts'
 
@@ -51,14 +51,18 @@ export async function formatHotKeys(nodes: readonly NodeHotKeys[], output: Outpu
   const keys = nodes.flatMap(({ id, hot }) =>
     (hot?.keys ?? []).map(key => [id, nameOf(key), key.readsPerSecond, key.writesPerSecond, key.watchers])
   )
+  const contended = nodes.flatMap(({ id, hot }) =>
+    (hot?.contended ?? []).map(key => [id, nameOf(key), key.conflictsPerSecond])
+  )
   const silent = nodes.filter(({ hot }) => hot === null).map(({ id, error }) => `${id}: ${error}`)
   return [
     await tableText(['node', 'client', 'address', 'operations/s', 'bytes/s'], clients),
     await tableText(['node', 'key', 'reads/s', 'writes/s', 'watchers'], keys),
+    ...(contended.length === 0 ? [] : [await tableText(['node', 'contended key', 'conflicts/s'], contended)]),
     ...silent
   ].join('\n')
 }
 
-function nameOf({ key, keyBase64, cut }: HotKey): string {
+function nameOf({ key, keyBase64, cut }: HotKey | ContendedKey): string {
   return `${key ?? `${keyBase64} (base64)`}${cut === true ? '...' : ''}`
 }

@@ -8,7 +8,8 @@ t.test('the busiest clients and keys of each node, and nodes without this inform
     keys: [
       { key: 'a\u001b', readsPerSecond: 3, writesPerSecond: 1, watchers: 7 },
       { keyBase64: '/wA=', cut: true, readsPerSecond: 0, writesPerSecond: 2, watchers: 0 }
-    ]
+    ],
+    contended: [{ key: 'stock', conflictsPerSecond: 40 }]
   } as const
   const nodes = [
     { id: 'n1', endpoint: '10.0.0.1:7001', hot, error: null },
@@ -18,6 +19,7 @@ t.test('the busiest clients and keys of each node, and nodes without this inform
   t.match(table, /│ n1 +│ ann +│ 10\.0\.0\.9 +│ 12\.5 +│ 4 KiB +│/)
   t.match(table, /│ n1 +│ a\\u001b +│ 3 +│ 1 +│ 7 +│/)
   t.match(table, /│ n1 +│ \/wA= \(base64\)\.\.\. +│ 0 +│ 2 +│ 0 +│/)
+  t.match(table, /│ n1 +│ stock +│ 40 +│/)
   t.match(table, /\nn2: no response in time$/)
   const lines = (await formatHotKeys(nodes, 'json')).split('\n').map(line => JSON.parse(line) as unknown)
   t.same(lines, [

@@ -93,10 +93,11 @@ t.test('the commit compares a key that it has read itself after an unused read',
     void tx.get('counter')
     tx.in({
       joinTransaction(attempt) {
-        attempt.finish = async () => {
+        const complete = async (): Promise<boolean> => {
           tx.put('counter', String(Number((await tx.get('counter'))?.value ?? 0) + 1))
           return true
         }
+        attempt.completions.push({ complete })
       }
     })
   })

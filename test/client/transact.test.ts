@@ -6,7 +6,7 @@ import type { Transaction } from '../../lib/client/client.ts'
 import { microtasks } from '../helpers/client/client-harness.ts'
 import { type SimClient, SimClients } from '../helpers/sim/sim-clients.ts'
 
-void t.test('many transactions and updates of one key take turns', async t => {
+void t.test('many transactions and updates of one key all end', async t => {
   const sim = await new SimClients(41).awaitBootstrap()
   const { db } = sim.client()
   await sim.end(db.ready())
@@ -185,7 +185,7 @@ void t.test('a change that waits for its turn ends when the client is closed', a
   }
   const calls = Promise.race([one.db.update('k', change), one.db.update('k', change)])
   calls.catch(() => {})
-  await sim.rest(1000)
+  await sim.rest(100)
   t.equal(runs, 3)
   await sim.end(one.db.close())
   t.match(await sim.rejection(calls), { code: 'STOPPED', fate: 'not-applied' })

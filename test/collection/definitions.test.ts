@@ -2,6 +2,7 @@
 import t from 'tap'
 
 import * as v from 'valibot'
+import { contentionOf } from '../../lib/client/contention/contention.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { collectionTest, errorOf, keysOf } from '../helpers/sim/sim-collections.ts'
 
@@ -124,7 +125,7 @@ collectionTest(t, 'rewrite loses no concurrent write, and reports a refusal', as
   const items = createCollection(db, 'r/', Raced, { unique: { twice: ['twice'] } })
   t.strictSame(await items.rewrite(), { checked: 2, rewritten: 1 })
   t.match(await plain.getMany(['a', 'b']), [{ value: { twice: 14 } }, null])
-  t.notOk(db.internals.session.contention.has('r/a'))
+  t.ok(contentionOf(db.internals.session).isIdle)
   await plain.put('c', { n: 7 })
   t.match(await errorOf(items.rewrite()), { reason: 'not-unique' })
 })

@@ -39,6 +39,7 @@ export function TrafficView({ session }: ViewProps) {
         <HotClients nodes={nodes} />
         <HotKeys nodes={nodes} />
       </section>
+      <ContendedKeys nodes={nodes} />
     </>
   )
 }
@@ -145,6 +146,27 @@ function HotKeys({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
         ))}
       </Table>
     </div>
+  )
+}
+
+/** The card appears only while transactions conflict. */
+function ContendedKeys({ nodes }: { readonly nodes: readonly NodeTraffic[] }) {
+  const keys = nodes.flatMap(({ id, hot }) => (hot.contended ?? []).map(each => ({ ...each, node: id })))
+  if (keys.length === 0) return null
+  keys.sort((a, b) => b.conflictsPerSecond - a.conflictsPerSecond)
+  return (
+    <section class="card">
+      <h2>Contended keys</h2>
+      <Table columns={['Key', 'Leader', 'Repeated runs of transactions']}>
+        {keys.slice(0, hotShown).map(({ key, keyBase64, node, conflictsPerSecond }) => (
+          <tr key={`${node} ${key ?? keyBase64}`}>
+            <td>{key === undefined ? keyBase64 : <a href={`#/keys/at/${toPath(key)}`}>{key}</a>}</td>
+            <td>{node}</td>
+            <td>{formatRate(conflictsPerSecond)}</td>
+          </tr>
+        ))}
+      </Table>
+    </section>
   )
 }
 

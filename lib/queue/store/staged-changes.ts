@@ -5,7 +5,7 @@ import { quote } from '../../base/message-text.ts'
 import { toBinaryString } from '../../client/encoding.ts'
 import type { CallOptions } from '../../client/options.ts'
 import type { Transaction } from '../../client/txn/optimistic-txn.ts'
-import type { TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
+import type { Completion, TransactionAttempt } from '../../client/txn/transaction-attempt.ts'
 import { Wakes } from '../format/group-tickets.ts'
 import { isIdFree, type Move, writeOperationsOf } from '../format/job-moves.ts'
 import { jobKey, replacementKey, statusKey } from '../format/queue-keys.ts'
@@ -19,30 +19,30 @@ type IdState = 'free' | 'taken' | 'retained'
 const changesByAttempt = new WeakMap<TransactionAttempt, Map<string, StagedChanges>>()
 
 /** The changes of one queue in one attempt of a transaction. */
-export class StagedChanges {
+export class StagedChanges implements Completion {
   readonly tx: Transaction<Uint8Array>
   readonly #jobs: JobTable
   readonly #attempt: TransactionAttempt
-  readonly #wakes = new Wakes()
+  #wakes = new Wakes()
   /** By the key of the record. */
-  readonly #idStates = new Map<string, IdState>()
+  #idStates = new Map<string, IdState>()
   /** The additions whose condition is left to the commit, by id. */
-  readonly #additions = new Map<string, Move>()
+  #additions = new Map<string, Move>()
   /** The steps of synchronous calls that need a read, by id. */
-  readonly #deferred = new Map<string, (() => Promise<unknown>)[]>()
+  #deferred = new Map<string, (() => Promise<unknown>)[]>()
   /**
    * The `JobTable.clockOrigin` with which the transaction has computed times, if the nodes had not reported their time
    * yet. If it turns out to be wrong, the transaction runs again.
    */
   #assumedOrigin: number | undefined
+  /** Returns to the state that the function has left, so that the completion can be repeated. */
+  #restore: (() => void) | undefined
 
   private constructor(jobs: JobTable, attempt: TransactionAttempt) {
     this.tx = jobs.store.joinTransaction(attempt)
     this.#jobs = jobs
     this.#attempt = attempt
-    // The transaction may change other queues too.
-    const { finish } = attempt
-    attempt.finish = async options => (await finish?.(options)) !== false && (await this.#finish(options))
+    attempt.completions.push(this)
   }
 
   /** @throws StrettoError BAD_REQUEST if the transaction belongs to another client */
@@ -109,8 +109,10 @@ export class StagedChanges {
     for (const step of steps) await step()
   }
 
-  async #finish(options: CallOptions): Promise<boolean> {
+  async complete(options: CallOptions): Promise<boolean> {
     const jobs = this.#jobs
+    this.#restore ??= this.#checkpoint()
+    this.#restore()
     if (this.#assumedOrigin !== undefined) {
       await jobs.awaitClock(options)
       if (jobs.shiftSince(this.#assumedOrigin) !== 0) return false
@@ -120,5 +122,15 @@ export class StagedChanges {
     for (const [group, step] of this.#wakes.steps(() => jobs.stamp()))
       this.#attempt.include(jobs.namespace, statusKey(group), step)
     return true
+  }
+
+  #checkpoint(): () => void {
+    const [wakes, idStates, additions, deferred] = [this.#wakes, this.#idStates, this.#additions, this.#deferred]
+    return () => {
+      this.#wakes = wakes.copy()
+      this.#idStates = new Map(idStates)
+      this.#additions = new Map(additions)
+      this.#deferred = new Map(deferred)
+    }
   }
 }

@@ -58,6 +58,7 @@ export async function crowdedMetrics(status: NodeStatus): Promise<string> {
     counters: () => [new Counters(), new SlowLog(() => {}).counters],
     requests: () => requests.series(),
     peers: () => Array.from({ length: 63 }, (_, at) => peerOf(at)),
+    contendedKeys: () => Array.from({ length: 10 }, (_, at) => [String(at).padEnd(128, '\xff'), 1] as const),
     quotas: () => Array.from({ length: 1_000 }, (_, at) => ({ ...usage, prefix: nameOf(at) })),
     indexes: () => indexes,
     queues: async () => queues,

@@ -10,6 +10,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'adapters/differential': 'keyv unstorage verrou',
   backup: 'newer-version prepared-location uploader',
   client: 'interleavings lock-holders seen-state transact-unawaited',
+  'client/contention': 'property',
   collection: 'declarations live queries scans transactions',
   embedded: 'embed',
   'embedded/thread': 'port-fetch',

@@ -1,0 +1,51 @@
+// Bugs in pipelined commits and reservations.
+import { type Mutant, type Patch, without } from './mutant.ts'
+
+const pipeline = 'lib/client/contention/pipeline.ts'
+
+function inContention(name: string, ...patches: readonly Patch[]): Mutant {
+  return { name, invariant: 'IK5', also: [], patches, by: { scenario: 'many-callers-compete' } }
+}
+
+export const contention: readonly Mutant[] = [
+  inContention(
+    'pipelined-run-may-read-outside-its-transaction',
+    without(pipeline, 'if (this.#fetches === 0 && this.#dueTick !== this.#session.tick) this.discard()'),
+    without(pipeline, 'if (this.#dueTick === tick && this.#fetches === 0) this.discard()')
+  ),
+  inContention(
+    'reservation-holds-back-plain-writes',
+    {
+      file: 'lib/server/reservations/reservations.ts',
+      find: '  writeEnded(): void {',
+      replace: '  get isHeld(): boolean { return !this.#table.isEmpty }\n  writeEnded(): void {'
+    },
+    {
+      file: 'lib/server/clients/client-connection.ts',
+      find: '    const { node } = runtime\n',
+      replace:
+        'const { node } = runtime\nif (this.#reservations.isHeld && frame[5] === 1) ' +
+        'return void this.#parts.env.after(5, () => this.#write(frame, now))\n'
+    },
+    {
+      file: 'lib/client/session-client.ts',
+      find: '?? this.#send(this.#writes, request, options, deadline)',
+      replace: '?? this.#send(options.commit ? this.#urgent : this.#writes, request, options, deadline)'
+    }
+  ),
+  inContention('pipelined-error-is-not-confirmed', {
+    file: 'lib/client/txn/run-attempts.ts',
+    find: 'return writes || unconfirmed !== null ?',
+    replace: 'return writes ?'
+  }),
+  inContention('pipelined-run-gets-a-false-revision', {
+    file: pipeline,
+    find: 'if (confirmed === undefined) throw this.discard()',
+    replace: 'if (confirmed === undefined) return 0'
+  }),
+  inContention('reservation-protects-nothing', {
+    file: 'lib/server/reservations/reservation-table.ts',
+    find: 'held.owner !== owner &&',
+    replace: 'false &&'
+  })
+]
