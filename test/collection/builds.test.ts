@@ -55,6 +55,7 @@ collectionTest(t, 'during a build, only writes that provably keep their unique v
       accounts.put('new', duplicate, { ifAbsent: true }),
       accounts.put('0', duplicate),
       accounts.put('0', duplicate, { ifRevision: 1e9 }),
+      accounts.put('absent', duplicate, { ifRevision: 1 }),
       accounts.update('1', () => duplicate),
       accounts.update('closed', () => duplicate),
       accounts.sub('', 'utf8').append('new', JSON.stringify(duplicate)),

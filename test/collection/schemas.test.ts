@@ -187,6 +187,12 @@ collectionTest(t, 'a warning names the remedy, once for all customers', async (t
   t.match(await warningFor([{ field: 'plan', default: 'paid' }], {}), /differs.*generates.*`default: null`/)
   t.match(await warningFor(['subscription.plan'], { subscription: {} }, InPlace), /rewrite/)
   t.match(await warningFor(['size', 'items[].plan'], { items: [{}] }, InPlace), /rewrite/)
+  const Repaired = v.fallback(v.strictObject({ plan: v.string() }), { plan: 'free' })
+  t.match(
+    await warningFor([{ field: 'plan', default: 'free' }], [], Repaired),
+    /rewrite/,
+    'only an object has defaults'
+  )
   t.match(await warningFor(['unknown'], { unknown: 1 }), /add the field to the schema/)
   t.match(await warningFor(['point.0'], { point: [1] }, 'json'), /cannot name a position/)
   t.match(await warningFor(['name.length'], { name: 'a' }, 'json'), /or a length/)
