@@ -2,6 +2,7 @@
 import { createReadStream } from 'node:fs'
 import type { Command } from 'commander'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
+import { readJsonLines } from '../lib/import/json-lines.ts'
 import { HistoryReader, MalformedHistory, type StoreOperation } from '../lib/sim/history/history-file.ts'
 import { type Counterexample, checkLinearizable, configurationsMaxDefault } from '../lib/sim/history/linearizable.ts'
 import type { ModelKey } from '../lib/sim/history/sequential-model.ts'
@@ -13,7 +14,6 @@ import {
 } from '../lib/sim/history/transaction-model.ts'
 import { parseWholeNumber } from './support/client-options.ts'
 import { CommandError, exitCode } from './support/exit-code.ts'
-import { readJsonLines } from './support/json-lines.ts'
 import { addOutputOption, type OfflineOptions } from './support/offline-options.ts'
 import { formatText, outputOf, printJson, printLine, printTable } from './support/print.ts'
 

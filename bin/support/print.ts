@@ -51,6 +51,32 @@ export function printLine(text: string): void {
   process.stdout.write(`${text}\n`)
 }
 
+/** Prints a line on standard error. It may name keys and fields, so its control characters are escaped. */
+export function printWarning(text: string): void {
+  process.stderr.write(`${formatText(text)}\n`)
+}
+
+/** The number of characters in one write. */
+const chunkCharacters = 65_536
+
+/** Joins many small texts into few writes to standard output. Call `flush` at the end. */
+export class ChunkedOutput {
+  #chunk = ''
+
+  /** Returns a promise if the caller has to wait for a slow reader. */
+  write(text: string): Promise<void> | undefined {
+    this.#chunk += text
+    if (this.#chunk.length < chunkCharacters) return undefined
+    this.flush()
+    return outputDrained()
+  }
+
+  flush(): void {
+    process.stdout.write(this.#chunk)
+    this.#chunk = ''
+  }
+}
+
 type Row = readonly (string | number)[]
 
 export async function printTable(head: readonly string[], rows: readonly Row[]): Promise<void> {

@@ -31,6 +31,8 @@ export class TextReader {
       }
       if (bytes[0] === 0x1f && bytes[1] === 0x8b)
         throw new SyntaxError('it is compressed: unpack it first, with gunzip')
+      if (String.fromCharCode(...bytes.subarray(0, 4)) === 'PK\u0003\u0004')
+        throw new SyntaxError('it is a ZIP archive or a workbook: unpack it, or save the sheet as CSV')
       this.#encoding = encodingOf(bytes)
       this.#decoder = new TextDecoder(this.#encoding, { fatal: true })
     }

@@ -6,6 +6,7 @@ import { formatSize } from '../base/size-text.ts'
 import { errorText } from '../base/usage-error.ts'
 import { type CheckedBackup, checkWholeBackup } from '../storage/backup/backup-check.ts'
 import { Fault } from './elements/components.tsx'
+import { saveFile } from './elements/save-file.ts'
 import type { ViewProps } from './session/session.ts'
 
 interface Task {
@@ -32,7 +33,7 @@ export function BackupView({ session }: ViewProps) {
     setTask({ file, state: 'loading' })
     const content = await session.backup()
     await check(file, content)
-    save(file, content)
+    saveFile(file, content)
   }
   const isBusy = task?.state === 'loading' || task?.state === 'checking'
   return (
@@ -117,12 +118,4 @@ function sourceOf(content: Blob) {
 /** Such as `stretto-2026-01-31T12-05.backup`. */
 function newName(): string {
   return `stretto-${new Date().toISOString().slice(0, 16).replace(':', '-')}.backup`
-}
-
-function save(file: string, content: Blob): void {
-  const link = document.createElement('a')
-  link.href = URL.createObjectURL(content)
-  link.download = file
-  link.click()
-  setTimeout(() => URL.revokeObjectURL(link.href), 60_000)
 }

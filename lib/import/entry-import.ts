@@ -35,6 +35,10 @@ interface ImportTerms {
   readonly errorAtLine: (error: StrettoError, line: number) => Error
 }
 
+/** Limits of a batch. While one is written, the next one is read. */
+export const importBatchEntriesMax = 2_000
+export const importBatchBytesMax = 4_194_304
+
 /** Pause before a write that was refused for overload, unless the refusal names one. */
 const retryMs = 100
 

@@ -105,6 +105,7 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await declareIndex(db, 't/*/tickets/', ['room', '-rank'])
   await page.evaluate("location.hash = '#/keys/in/t/acme/tickets/'")
   await page.click('Show as a table')
+  await page.shows('22 records')
   await page.click('Next page')
   await page.shows('title\troom\trank\n120\tticket 20')
   await page.evaluate("document.querySelector('[type=checkbox]').click()")
@@ -121,6 +122,13 @@ t.test('the console shows and changes the cluster, and asks for a login when the
   await page.click('Filter')
   await page.click('room = "1"')
   await page.shows('room\trank\ttitle\n121\t"1"\t21\tticket 21')
+  await page.evaluate(`window.saved = new Promise(resolve => {
+    const create = URL.createObjectURL
+    URL.createObjectURL = file => (resolve(file.text()), create(file))
+  }), null`)
+  await page.click('Download CSV')
+  const rows = Array.from({ length: 11 }, (_, at) => 21 - 2 * at).map(at => `${100 + at},ticket ${at},1,${at}\n`)
+  t.equal(await page.evaluate('saved'), `(key),title,room,rank\n${rows.join('')}`)
   await page.click('121')
   await page.shows('Created at')
   await page.evaluate('history.back(); window.confirm = () => true')

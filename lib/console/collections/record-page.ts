@@ -1,4 +1,4 @@
-// Reads one page of a collection, in the order of an index or of the keys.
+// Reads a page or all records of a collection, in the order of an index or of the keys.
 import { concatBytes } from '../../base/bytes.ts'
 import { encodeKey, endOfPrefix, toBinaryString } from '../../client/encoding.ts'
 import { type AdminQuery, findStringReading, queryIndex } from '../../collection/admin/admin-query.ts'
@@ -14,6 +14,7 @@ import type { TableSelection } from './selection.ts'
 const recordsPerPage = 20
 /** Records can lie between many other keys, and a page ends early after this many of them. */
 const visitedKeysMax = 10_000
+const recordsPerRequest = 1_000
 
 export interface RecordPage extends RecordTable {
   readonly keys: readonly Uint8Array[]
@@ -42,13 +43,9 @@ export async function readPageByIndex(
 }
 
 /** This order has all records, also those without an entry, and needs no build. Its cursor is a bound of the keys. */
-export async function readPageByKey(
-  db: AdminStore,
-  { index, namespace }: AdminQuery,
-  selection: TableSelection
-): Promise<RecordPage> {
+export async function readPageByKey(db: AdminStore, query: AdminQuery, selection: TableSelection): Promise<RecordPage> {
   const { reverse } = selection
-  const prefix = concatBytes([namespace, index.keyPattern[0]!])
+  const prefix = prefixOf(query)
   const rest = selection.cursor && { [reverse ? 'to' : 'from']: selection.cursor }
   const range = { from: prefix, to: endOfPrefix(prefix) ?? undefined, ...rest }
   const keys: Uint8Array[] = []
@@ -57,7 +54,7 @@ export async function readPageByKey(
   let visited = 0
   for await (const entry of db.range({ ...range, reverse, keysOnly: true })) {
     const key = encodeKey(storedKeyOf(entry))
-    const isRecord = matchesKey(index, key.subarray(namespace.length)) && !reservedKeyPattern.test(toBinaryString(key))
+    const isRecord = isRecordKey(query, key)
     if ((isRecord && keys.length === recordsPerPage) || visited++ === visitedKeysMax) {
       cursor = reverse ? previous : key
       break
@@ -68,4 +65,46 @@ export async function readPageByKey(
   const entries = await Promise.all(keys.map(key => db.get(key)))
   const values = entries.flatMap(entry => (entry === null ? [] : [entry.value]))
   return { ...recordTable(values, []), keys: keys.filter((_, at) => entries[at] !== null), cursor, stringReading: null }
+}
+
+/** The number of records in the result. A count visits every entry or key. */
+export async function countRecords(db: AdminStore, query: AdminQuery, { indexId }: TableSelection): Promise<number> {
+  if (indexId !== 0) return (await queryIndex(db, query, { countOnly: true })).count
+  let count = 0
+  for await (const entry of db.range({ prefix: prefixOf(query), keysOnly: true }))
+    if (isRecordKey(query, encodeKey(storedKeyOf(entry)))) count++
+  return count
+}
+
+/** Yields the records of all pages, at one revision. */
+export async function* readAllRecords(
+  db: AdminStore,
+  query: AdminQuery,
+  { indexId, reverse }: TableSelection
+): AsyncGenerator<{ readonly key: Uint8Array; readonly value: Uint8Array }> {
+  if (indexId === 0) {
+    for await (const entry of db.range({ prefix: prefixOf(query), reverse })) {
+      const key = encodeKey(storedKeyOf(entry))
+      if (isRecordKey(query, key)) yield { key, value: entry.value }
+    }
+    return
+  }
+  for (let position = {}; ; ) {
+    const { entries, cursor, revision } = await queryIndex(db, query, {
+      ...position,
+      reverse,
+      limit: recordsPerRequest
+    })
+    for (const { key, value } of entries.map(readEntry)) yield { key, value: value! }
+    if (cursor === null) return
+    position = { cursor, atRevision: revision }
+  }
+}
+
+function prefixOf({ index, namespace }: AdminQuery): Uint8Array {
+  return concatBytes([namespace, index.keyPattern[0]!])
+}
+
+function isRecordKey({ index, namespace }: AdminQuery, key: Uint8Array): boolean {
+  return matchesKey(index, key.subarray(namespace.length)) && !reservedKeyPattern.test(toBinaryString(key))
 }

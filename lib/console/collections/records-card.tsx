@@ -1,17 +1,18 @@
 // The records of a collection as a table, sorted and filtered by one of its indexes.
 import { encodeText, shownKey } from '../../client/encoding.ts'
-import { type AdminQuery, queryIndex } from '../../collection/admin/admin-query.ts'
+import type { AdminQuery } from '../../collection/admin/admin-query.ts'
 import { filterText } from '../../collection/admin/filter.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { definitionText, fieldName } from '../../collection/admin/index-text.ts'
 import { matchesExactly } from '../../collection/admin/patterns.ts'
 import { Button, Fault, Table } from '../elements/components.tsx'
-import { countText } from '../elements/format.ts'
+import { countText, visibleText } from '../elements/format.ts'
 import { usePolling } from '../elements/polling.ts'
 import { keyLabel, toPath } from '../keys/key-path.ts'
+import { CsvDownload } from './csv-download.tsx'
 import { FilterForm } from './filter-form.tsx'
 import { NamespaceChoice } from './namespace-choice.tsx'
-import { type RecordPage, readPageByIndex, readPageByKey } from './record-page.ts'
+import { countRecords, type RecordPage, readPageByIndex, readPageByKey } from './record-page.ts'
 import { addressOf, noFilter, type TableSelection } from './selection.ts'
 
 interface RecordsCardProps {
@@ -91,23 +92,22 @@ function Records({ db, query, selection }: RecordsProps) {
   const read = isByKey ? readPageByKey : readPageByIndex
   const { data: page, error } = usePolling(() => read(db, query, selection), 5_000, [addressOf(selection)])
   // A count visits every entry, so the page does not wait for it, and it is repeated less often.
-  const { data: counted } = usePolling(
-    async () => (isByKey ? null : queryIndex(db, query, { countOnly: true })),
-    60_000,
-    []
-  )
+  const { data: counted } = usePolling(() => countRecords(db, query, selection), 60_000, [])
   if (error !== null) return <Fault text={error} />
   if (page === null) return <p class="quiet">Loading …</p>
   const { keys, cursor, omitted, stringReading } = page
-  const count = selection.cursor === null && cursor === null ? keys.length : counted?.count
+  const count = selection.cursor === null && cursor === null ? keys.length : counted
   const condition = isByKey ? '' : filterText(query.index, query.filter)
   return (
     <>
-      <p class="quiet" role="status">
-        {count === undefined ? `${countText(keys.length, 'record')} on this page` : countText(count, 'record')}
-        {condition !== '' && ` with ${condition}`}
-        {omitted > 0 && `; open a record to see ${countText(omitted, 'further field')}`}
-      </p>
+      <div class="tools result">
+        <p class="quiet" role="status">
+          {count === null ? `${countText(keys.length, 'record')} on this page` : countText(count, 'record')}
+          {condition !== '' && ` with ${condition}`}
+          {omitted > 0 && `; open a record to see ${countText(omitted, 'further field')}`}
+        </p>
+        {keys.length > 0 && <CsvDownload db={db} query={query} selection={selection} />}
+      </div>
       {stringReading !== null && (
         <p class="warn">
           Some records match as strings:{' '}
@@ -143,11 +143,18 @@ function Rows({
               </a>
             </td>
             {columns.map((name, column) => (
-              <td key={name}>{rows[row]![column]}</td>
+              <Cell key={name} text={rows[row]![column]!} />
             ))}
           </tr>
         ))}
       </Table>
     </div>
   )
+}
+
+/** Numbers and dates stay in one line. */
+const unwrappedLengthMax = 24
+
+function Cell({ text }: { readonly text: string }) {
+  return <td>{text.length <= unwrappedLengthMax ? text : <span title={visibleText(text)}>{text}</span>}</td>
 }

@@ -1,0 +1,68 @@
+// Reads the rows of a table from JSON lines or from a JSON array.
+import { errorText } from '../../base/usage-error.ts'
+import { isFieldMap, parseWithWrittenNumbers } from '../../table/exact-json.ts'
+import { jsonSplitterFor } from '../json-lines.ts'
+import type { TextParser } from '../text-input.ts'
+import type { BadRow, Dialect, ParsedRow } from './row.ts'
+
+/** Without the format `csv`, COPY doubles each backslash of the JSON. */
+const copyAdvice = 'COPY has doubled its backslashes: use psql -At with a plain SELECT, or COPY with CSV HEADER'
+
+/** Parses each line or element as one object. */
+export class JsonRows implements TextParser<ParsedRow | BadRow> {
+  readonly dialect: Dialect
+  readonly #splitter: TextParser<string>
+  #line = 0
+  #hasSingleBackslash = false
+  /** The first line with what looks like a doubled escape, such as `\\n`. */
+  #doubledLine: number | null = null
+
+  constructor(beginning: string) {
+    this.dialect = { format: beginning.trimStart().startsWith('[') ? 'array' : 'lines' }
+    this.#splitter = jsonSplitterFor(beginning)
+  }
+
+  /** Doubled backslashes can be valid JSON, and then only the whole file gives a hint. */
+  get warnings(): readonly string[] {
+    if (this.#doubledLine === null || this.#hasSingleBackslash) return []
+    return [`line ${this.#doubledLine} has \\\\n, and no backslash of the file is single; perhaps ${copyAdvice}`]
+  }
+
+  parse(text: string, isLast: boolean): readonly (ParsedRow | BadRow)[] {
+    const rows: (ParsedRow | BadRow)[] = []
+    for (const part of this.#splitter.parse(text, isLast)) {
+      this.#line++
+      const json = part.trim()
+      if (json !== '') rows.push(this.#rowOf(json, this.#line))
+    }
+    return rows
+  }
+
+  #rowOf(json: string, line: number): ParsedRow | BadRow {
+    if (!this.#hasSingleBackslash && json.includes('\\')) {
+      this.#hasSingleBackslash = json.replaceAll('\\\\', '').includes('\\')
+      if (json.includes('\\\\n')) this.#doubledLine ??= line
+    }
+    try {
+      const { value, isCanonical } = parseWithWrittenNumbers(json)
+      if (!isFieldMap(value)) return { line, fault: 'it is not a JSON object' }
+      return { line, columns: Object.keys(value), cells: Object.values(value), json: isCanonical ? json : null }
+    } catch (error) {
+      return { line, fault: causeOf(json) ?? errorText(error) }
+    }
+  }
+}
+
+function causeOf(json: string): string | null {
+  if (json === '{') return 'it has only the start of an object: write each object in one line, as jq -c does'
+  return !isValid(json) && isValid(json.replaceAll('\\\\', '\\')) ? `it is not JSON, because ${copyAdvice}` : null
+}
+
+function isValid(json: string): boolean {
+  try {
+    JSON.parse(json)
+    return true
+  } catch {
+    return false
+  }
+}

@@ -1,0 +1,72 @@
+// What the import and the export of a table agree on: the types of columns, and how columns form a key.
+import { quote } from '../base/message-text.ts'
+import { formatText } from '../base/pasted-value.ts'
+import { UsageError } from '../base/usage-error.ts'
+import { WrittenNumber } from './exact-json.ts'
+
+/** `utc` is a date whose times are in UTC unless they name a zone. `[]` marks an array as PostgreSQL writes it. */
+export const typeNames = ['text', 'number', 'boolean', 'date', 'utc', 'json', 'text[]', 'number[]'] as const
+export type TypeName = (typeof typeNames)[number]
+
+export interface ColumnType {
+  readonly name: TypeName
+  /** An empty cell leaves the field out of its record. Otherwise the field is null. */
+  readonly isOptional: boolean
+}
+
+export type ColumnTypes = ReadonlyMap<string, ColumnType>
+
+/** The column for keys that no fields of the records form. It is not a field itself. */
+export const keyColumn = '(key)'
+
+/** Joins the columns of a key. */
+export const keySeparator = '/'
+
+/** Reads a list such as `id:number,bio:text?`. Any name can be written as a JSON string. @throws UsageError */
+export function parseTypes(text: string): ColumnTypes {
+  const item = /\s*(?:("(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-f]{4})*")|([^,]+)):\s*([\w[\]]+)(\??)\s*(?:,|$)/iy
+  const types = new Map<string, ColumnType>()
+  do {
+    const rest = text.slice(item.lastIndex)
+    const [, quoted, plain = '', type, mark] = item.exec(text) ?? []
+    const name = typeNames.find(each => each === type)
+    if (name === undefined) {
+      const wrong = quoteEscaped(rest.split(',', 1)[0]!)
+      throw new UsageError(`${wrong} in --types is not COLUMN:TYPE with one of ${typeNames.join(', ')}`)
+    }
+    const column = quoted === undefined ? plain.trim() : (JSON.parse(quoted) as string)
+    if (types.has(column)) throw new UsageError(`--types names ${quoteEscaped(column)} twice`)
+    types.set(column, { name, isOptional: mark === '?' })
+  } while (item.lastIndex < text.length)
+  return types
+}
+
+/** The list that `parseTypes` reads. */
+export function typesText(types: ColumnTypes): string {
+  const items = Array.from(types, ([column, { name, isOptional }]) => {
+    return `${isPlainName(column) ? column : JSON.stringify(column)}:${name}${isOptional ? '?' : ''}`
+  })
+  return items.join(',')
+}
+
+/** Whether the lists of `--key` and `--types` can have the name as it is. */
+export function isPlainName(column: string): boolean {
+  return /^[^,"]+$/.test(column) && column === formatText(column).trim()
+}
+
+/** The text of a value in a key; null if it cannot be a part of one. */
+export function keyPartOf(value: unknown): string | null {
+  if (typeof value === 'string') return value === '' ? null : value
+  if (value instanceof WrittenNumber) return value.exact === null ? null : String(value.exact)
+  return typeof value === 'number' || typeof value === 'boolean' ? String(value) : null
+}
+
+/** The prefix up to its last separator: `users/` for `users/1`. What follows belongs to the key of a row. */
+export function namespaceOfPrefix(prefix: string): string {
+  return prefix.replace(/[\p{L}\p{N}]+$/u, '')
+}
+
+/** Quotes a key, a name or a cell for a message, with its control characters escaped. */
+export function quoteEscaped(text: string): string {
+  return quote(formatText(text.slice(0, 1_000)))
+}

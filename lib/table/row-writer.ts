@@ -1,0 +1,180 @@
+// Writes records as a table: as CSV, or as one JSON object for each row.
+//
+// A writer sees the records twice, because the last one can still add a column or show that the keys need one. So a
+// record that fits no table is refused before anything is written. An import with the `importTerms` of a writer returns
+// the same keys and records, except where `warnings` says otherwise.
+import { UsageError } from '../base/usage-error.ts'
+import { isUnsortableTime } from '../protocol/kv/indexes/instant.ts'
+import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
+import { exactJsonText, WrittenNumber } from './exact-json.ts'
+import { KeyFields } from './key-fields.ts'
+import type { TableRecord } from './table-record.ts'
+
+export interface RowWriter {
+  /** Call it for each record before anything else. @throws UsageError */
+  survey(record: TableRecord): void
+  header(): string
+  row(record: TableRecord): string
+  importTerms(): { readonly key: readonly string[]; readonly types: ColumnTypes }
+  /** Says how the written table differs from the records. */
+  warnings(): readonly string[]
+}
+
+/** This is the limit of PostgreSQL. Records with more names are maps, whose table would be almost empty. */
+const columnsMax = 1_600
+
+/** Writes each record as it is stored, in one line. */
+export class JsonRowWriter implements RowWriter {
+  readonly #keyFields = new KeyFields()
+  /** An import asks for the type of a time that a client would write differently. `json` leaves it as it is. */
+  readonly #types = new Map<string, ColumnType>()
+
+  survey(record: TableRecord): void {
+    this.#keyFields.add(record)
+    for (const [name, value] of Object.entries(record.fields)) {
+      const text = typeof value === 'string' && this.#types.size < columnsMax ? value.trim() : ''
+      if (isUnsortableTime(text) || isUnsortableTime(`${text}Z`))
+        this.#types.set(name, { name: 'json', isOptional: false })
+    }
+  }
+
+  header(): string {
+    return ''
+  }
+
+  row({ key, json }: TableRecord): string {
+    // Valid JSON has line breaks only between its tokens.
+    const line = json.trim().replaceAll(/[\r\n]/g, '')
+    if (this.#keyFields.names !== null) return `${line}\n`
+    const members = line.slice(1).trimStart()
+    return `{"${keyColumn}":${JSON.stringify(key)}${members === '}' ? '' : ','}${members}\n`
+  }
+
+  importTerms(): ReturnType<RowWriter['importTerms']> {
+    return { key: this.#keyFields.names ?? [keyColumn], types: this.#types }
+  }
+
+  warnings(): readonly string[] {
+    return []
+  }
+}
+
+/** The characters with which OWASP's page on CSV injection lets a formula begin, also after white space. */
+const formulaPattern = /^(?:[\t\r\n]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])/
+/** Spreadsheets of some countries split at semicolons, and `\.` ends the data for PostgreSQL. */
+const needsQuotes = /[",;\t\r\n]|^\s|\s$|^$|^\\\.$/
+
+interface Column {
+  /** Null while all values are null. */
+  type: TypeName | null
+  records: number
+  hasNull: boolean
+}
+
+/** Writes CSV as PostgreSQL does: an empty cell is null, and `""` is the empty string. */
+export class CsvWriter implements RowWriter {
+  readonly #isExact: boolean
+  readonly #keyFields = new KeyFields()
+  readonly #keys: Column = { type: null, records: 0, hasNull: false }
+  readonly #fields = new Map<string, Column>()
+  #formulas = 0
+
+  /** @param isExact - Leaves out the apostrophe that keeps a spreadsheet from taking a text for a formula. */
+  constructor(isExact: boolean) {
+    this.#isExact = isExact
+  }
+
+  survey(record: TableRecord): void {
+    this.#keyFields.add(record)
+    addValue(this.#keys, record.key)
+    for (const [name, value] of Object.entries(record.fields)) {
+      if (!this.#fields.has(name)) this.#addColumn(name)
+      addValue(this.#fields.get(name)!, value)
+    }
+  }
+
+  header(): string {
+    // A file that begins with a bracket would be taken for JSON.
+    return `${Array.from(this.#columns(), ([name]) => this.#textCell(name, /^[[{]/.test(name))).join(',')}\n`
+  }
+
+  row({ key, fields }: TableRecord): string {
+    const cells = this.#columns().map(([name, { type }]) => {
+      const value = name === keyColumn ? key : Object.hasOwn(fields, name) ? fields[name] : null
+      if (value === null) return ''
+      if (typeof value !== 'string' || type === 'json') return cellOf(exactJsonText(value))
+      // Without quotation marks, a row could equal the header, which an import refuses.
+      return this.#textCell(value, value === name)
+    })
+    return `${cells.join(',')}\n`
+  }
+
+  importTerms(): ReturnType<RowWriter['importTerms']> {
+    const typeOf = (column: Column): ColumnType => ({
+      name: column.type ?? 'text',
+      isOptional: this.#isSparse(column)
+    })
+    const types = new Map(this.#columns().map(([name, column]) => [name, typeOf(column)]))
+    return { key: this.#keyFields.names ?? [keyColumn], types }
+  }
+
+  warnings(): readonly string[] {
+    const warnings = this.#columns()
+      .filter(([, column]) => column.hasNull && this.#isSparse(column))
+      .map(
+        ([name]) => `${quoteEscaped(name)} is null in some records and absent in others: only --format rows keeps that`
+      )
+    if (this.#formulas === 0) return warnings
+    const texts = this.#formulas === 1 ? '1 text has' : `${this.#formulas} texts have`
+    return [
+      ...warnings,
+      `${texts} a leading apostrophe, so that spreadsheets see no formula: for programs, add --exact`
+    ]
+  }
+
+  #addColumn(name: string): void {
+    if (this.#fields.size === columnsMax)
+      throw new UsageError(`the records have more than ${columnsMax} different fields, which is too many for CSV`)
+    if (!isWritable(name)) throw new UsageError(`CSV cannot represent the name of the field ${quoteEscaped(name)}`)
+    this.#fields.set(name, { type: null, records: 0, hasNull: false })
+  }
+
+  #columns(): readonly (readonly [string, Column])[] {
+    return this.#keyFields.names === null ? [[keyColumn, this.#keys], ...this.#fields] : [...this.#fields]
+  }
+
+  #isSparse({ records }: Column): boolean {
+    return records < this.#keys.records
+  }
+
+  #textCell(text: string, isQuoted: boolean): string {
+    if (this.#isExact || !formulaPattern.test(text)) return cellOf(text, isQuoted)
+    this.#formulas++
+    return cellOf(`'${text}`)
+  }
+}
+
+function cellOf(text: string, isQuoted = false): string {
+  return isQuoted || needsQuotes.test(text) ? `"${text.replaceAll('"', '""')}"` : text
+}
+
+/** A column with values of several types has JSON in each cell, so that `5` differs from `"5"`. */
+function addValue(column: Column, value: unknown): void {
+  column.records++
+  if (value === null) column.hasNull = true
+  else {
+    const type = typeOfValue(value)
+    column.type = column.type === null || column.type === type ? type : 'json'
+  }
+}
+
+function typeOfValue(value: unknown): TypeName {
+  if (typeof value === 'string') return isWritable(value) ? 'text' : 'json'
+  if (typeof value === 'number' || value instanceof WrittenNumber) return 'number'
+  return typeof value === 'boolean' ? 'boolean' : 'json'
+}
+
+/** A text file has neither zero bytes nor unpaired surrogates, so these need the escapes of JSON. */
+function isWritable(text: string): boolean {
+  return !text.includes('\0') && !/\p{Surrogate}/u.test(text)
+}
