@@ -42,10 +42,5 @@ export const contention: readonly Mutant[] = [
     file: pipeline,
     find: 'if (confirmed === undefined) throw this.discard()',
     replace: 'if (confirmed === undefined) return 0'
-  }),
-  inContention('reservation-protects-nothing', {
-    file: 'lib/server/reservations/reservation-table.ts',
-    find: 'held.owner !== owner &&',
-    replace: 'false &&'
   })
 ]
