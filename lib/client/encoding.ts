@@ -17,7 +17,13 @@ import { checkLeastSize, checkSize, keyBytesMax, valueBytesMax } from '../protoc
 import { keyAfter } from '../protocol/kv/watches.ts'
 import type { MsgpackValue } from '../protocol/msgpack.ts'
 import { checkJsonSize } from './json-size.ts'
-import { type HiddenRangeOf, isReservedRange, reservedRangeOf, splitAroundReserved } from './reserved-keys.ts'
+import {
+  type HiddenRangeOf,
+  isReservedRange,
+  type NestedRangeOf,
+  reservedRangeOf,
+  splitAroundReserved
+} from './reserved-keys.ts'
 
 /** Encodes and decodes values. `decode` gets the bytes in a buffer of their own, which it may keep. */
 export interface Codec<V> {
@@ -279,7 +285,7 @@ export class Namespace {
   /** @internal */
   declare hooks?: readonly NamespaceHook[]
   /** Set by a collection that has only its direct keys. @internal */
-  declare nestedRangeOf?: HiddenRangeOf | undefined
+  declare nestedRangeOf?: NestedRangeOf | undefined
   /** Decodes in place of the codec, so that a collection can compare each value with the stored JSON. @internal */
   declare decodeRecord?: ((bytes: Uint8Array, prefix: Uint8Array, key: string) => unknown) | undefined
 

@@ -3,7 +3,8 @@
 // They lie in the namespace that created them, as `<namespace>\0<kind>\0<name>\0<rest>`. Clients of all releases must
 // find a lock in the same place, so the keys cannot move out of the way. Typed namespaces leave them out instead:
 //
-// - Where the client receives the keys (ranges, counts, watches), it drops the reserved ones, at any depth.
+// - Where the client receives the keys (ranges, watches), it drops the reserved ones, at any depth. So does a node
+//   that counts keys.
 // - Where a node evaluates a range (deletions, comparisons), the client splits the range around the reserved keys of
 //   the namespace. It cannot know which namespaces are nested in the range, so their reserved keys stay in it.
 import { compareBytes, concatBytes } from '../base/bytes.ts'
@@ -17,6 +18,9 @@ export interface HiddenRange extends KeyRange {
 
 /** Returns the hidden range that contains a whole key, or null. A string has one character for each byte. */
 export type HiddenRangeOf = (key: string | Uint8Array) => HiddenRange | null
+
+/** Finds the keys below one record. A node that is to leave them out gets the pattern of the records. */
+export type NestedRangeOf = HiddenRangeOf & { readonly recordPattern: readonly Uint8Array[] }
 
 /** The prefix of the keys of a lock, semaphore, election or queue. @throws StrettoError BAD_REQUEST */
 export function reservedPrefix(kind: string, name: string): string {

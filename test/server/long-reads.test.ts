@@ -38,7 +38,7 @@ async function countsOf({ db }: SimCollections) {
   const orders = createCollection(db, 'orders/', 'json', { indexes: { day: ['day'] } })
   await orders.put('1', { day: 1 })
   await orders.by.day.count()
-  return [(options = {}) => db.count({ prefix: 'orders/', ...options }), (options = {}) => orders.by.day.count(options)]
+  return [(options = {}) => orders.count(options), (options = {}) => orders.by.day.count(options)]
 }
 
 collectionTest(t, 'gets are answered while counts of the same client run', async (t, world) => {

@@ -2,7 +2,7 @@
 import { isBytes } from '../../base/bytes.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { quote, shorten } from '../../base/message-text.ts'
-import { commandOp, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
+import { commandOp, targets, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
 import { quotaUnits } from '../../protocol/kv/quotas.ts'
@@ -106,8 +106,12 @@ function tooLargeText(fields: readonly MsgpackValue[]): string {
   if (op === commandOp.put || op === commandOp.delete) {
     return `the previous entries of ${shown(key)} and of keys written with it exceed ${touchedBytesMax} bytes`
   }
-  const hint = op === commandOp.deleteRange ? ': delete the range in pages, with `atomic: false` or --paged' : ''
-  return `it would read or change more than ${touchedKeysMax} keys or ${touchedBytesMax} bytes in one step${hint}`
+  const limits = `it would read or change more than ${touchedKeysMax} keys or ${touchedBytesMax} bytes in one step`
+  if (op === commandOp.deleteRange) return `${limits}: delete the range in pages, with \`atomic: false\` or --paged`
+  const compares = op === commandOp.txn ? (key as readonly (readonly MsgpackValue[])[]) : []
+  if (!compares.some(([target]) => target === targets.indexOf('observation') + 1)) return limits
+  const rule = `a transaction that writes can count or read at most ${touchedKeysMax} entries of indexes`
+  return `${limits}; ${rule}, so keep a larger count in a counter, with \`tx.increment\``
 }
 
 function quotaText(found: MsgpackValue | undefined): string {

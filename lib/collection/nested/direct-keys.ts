@@ -1,17 +1,18 @@
-// The keys of a collection with `nested: false`. Nodes leave nested keys out of its indexes, but know nothing of the
-// option in other calls. So the client drops them from what it reads, and deletes a range key by key.
+// The keys of a collection with `nested: false`. Nodes leave nested keys out of its indexes and counts, but know
+// nothing of the option in other calls. So the client drops them from what it reads, and deletes a range key by key.
 import { endOfPrefix, fromBinaryString, toBinaryString } from '../../client/encoding.ts'
-import type { HiddenRangeOf } from '../../client/reserved-keys.ts'
+import type { HiddenRangeOf, NestedRangeOf } from '../../client/reserved-keys.ts'
 import { restAfter } from '../definition/pattern.ts'
 
 /** Returns the function that finds the keys below one record, such as all that begin with `users/1/`. */
-export function nestedRangesOf(recordPattern: readonly Uint8Array[]): HiddenRangeOf {
+export function nestedRangesOf(recordPattern: readonly Uint8Array[]): NestedRangeOf {
   const parts = recordPattern.map(toBinaryString)
-  return key => {
+  const rangeOf: HiddenRangeOf = key => {
     const text = typeof key === 'string' ? key : toBinaryString(key)
     const rest = restAfter(parts, text)
     if (!rest?.includes('/')) return null
     const from = fromBinaryString(text.slice(0, text.length - rest.length + rest.indexOf('/') + 1))
     return { from, to: endOfPrefix(from)! }
   }
+  return Object.assign(rangeOf, { recordPattern })
 }

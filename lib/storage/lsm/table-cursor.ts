@@ -3,7 +3,7 @@ import { type RowBlock, rowAtOrAfter, rowStart } from './block.ts'
 import type { BlockCache } from './block-cache.ts'
 import { type TreeLimits, treeLimits } from './limits.ts'
 import type { RowSource } from './row.ts'
-import type { BlockMemory, BlockSpan, SortedTable } from './table.ts'
+import { type BlockMemory, type BlockSpan, ReusedMemory, type SortedTable } from './table.ts'
 
 export interface SortedTableRange {
   /** Null: from the first key on. */
@@ -23,6 +23,11 @@ export interface BlockReadOptions {
    * With null, each read gets new memory.
    */
   readonly memory?: BlockMemory | null
+  /**
+   * The reader is done with each row before it moves. Once its reads have reached their full size, they reuse one
+   * buffer instead of `memory`, so a long pass neither evicts the cache nor allocates memory.
+   */
+  readonly keepsNoRows?: boolean
   /** Skips the blocks whose read fails with such an error. Older rows with the same keys may appear in their place. */
   readonly passes?: ReadErrorTest
   /** Newer tables that are merged with this one. Large rows that they replace are left out, and are not even read. */
@@ -40,7 +45,8 @@ export class TableCursor implements RowSource {
   readonly #range: SortedTableRange
   readonly #reverse: boolean
   readonly #cache: BlockCache | null
-  readonly #memory: BlockMemory | null
+  #memory: BlockMemory | null
+  readonly #keepsNoRows: boolean
   readonly #passes: ReadErrorTest
   readonly #isReplaced: ((block: number) => boolean) | null
   /** The blocks of the range that have not been entered yet: from the first up to but not including the second. */
@@ -63,6 +69,7 @@ export class TableCursor implements RowSource {
     this.#readBytesMax = limits.readBytesMax
     this.#cache = cache
     this.#memory = memory
+    this.#keepsNoRows = options.keepsNoRows === true
     this.#table = table
     this.#range = range
     this.#reverse = reverse
@@ -127,7 +134,10 @@ export class TableCursor implements RowSource {
         ? this.#table.readBackwards(this.#firstBlock, number + 1, this.#readBytes, this.#memory)
         : this.#table.readForwards(number, this.#endBlock, this.#readBytes, this.#memory, this.#isReplaced)
       this.#span = span
-      this.#readBytes = Math.min(this.#readBytesMax, 2 * this.#readBytes)
+      if (this.#readBytes < this.#readBytesMax) {
+        this.#readBytes = Math.min(this.#readBytesMax, 2 * this.#readBytes)
+        if (this.#keepsNoRows && this.#readBytes === this.#readBytesMax) this.#memory = new ReusedMemory()
+      }
     }
     return span
   }
