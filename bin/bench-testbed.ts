@@ -21,6 +21,7 @@ export interface TestbedOptions {
   readonly rounds?: string
   readonly delay?: string
   readonly warmUp?: string
+  readonly records?: string
   readonly control?: string
   readonly workloads?: string
   readonly duration?: string
@@ -41,7 +42,7 @@ export interface TestbedWorkload {
 /** Every workload of the testbed supports these options. */
 const commonOptions = new Set(['workloads', 'peer', 'control', 'thread', 'json'])
 /** Only workloads of the testbed support these options. */
-const testbedOnlyOptions = new Set(['calls', 'rounds', 'delay', 'warmUp', 'control'])
+const testbedOnlyOptions = new Set(['calls', 'rounds', 'delay', 'warmUp', 'control', 'records'])
 
 /** Finds the workload that the command asks for. @throws UsageError for a flag that would have no effect */
 export function selectWorkload(command: Command, workloads: readonly TestbedWorkload[]): TestbedWorkload | undefined {
@@ -63,17 +64,27 @@ export function selectWorkload(command: Command, workloads: readonly TestbedWork
 
 /** The systems to measure by their names: this build, that of `--control`, and the peers. @throws UsageError */
 export function readStarters<Settings>(
-  { workloads, peer, control, thread }: TestbedOptions,
+  options: TestbedOptions,
   peerStarters: Readonly<Record<string, () => StoreStarter<Settings>>>
 ): Map<string, StoreStarter<Settings | StrettoSettings>> {
+  type Starter = StoreStarter<Settings | StrettoSettings>
+  return readSystems<Starter>(options, peerStarters, directory => strettoStarter(directory, options.thread))
+}
+
+/** Like `readStarters`, for a workload that starts the build in a directory in its own way. @throws UsageError */
+export function readSystems<Starter>(
+  { workloads, peer, control }: TestbedOptions,
+  peerStarters: Readonly<Record<string, () => Starter>>,
+  buildStarter: (directory: string) => Starter
+): Map<string, Starter> {
   const peers = (peer?.split(',') ?? []).map(text => readName('peer', text, Object.keys(peerStarters)))
-  const others = new Map<string, StoreStarter<Settings | StrettoSettings>>()
-  if (control !== undefined) others.set('control', strettoStarter(control, thread))
+  const others = new Map<string, Starter>()
+  if (control !== undefined) others.set('control', buildStarter(control))
   for (const name of peers) others.set(name, peerStarters[name]!())
   // The launcher runs the sources only if the build is missing or older.
   if (import.meta.url.endsWith('.ts'))
     throw new UsageError(`the workload ${workloads} needs a build of the current sources: run 'npm run build'`)
-  return new Map([['stretto', strettoStarter(fileURLToPath(rootDirectory), thread)], ...others])
+  return new Map([['stretto', buildStarter(fileURLToPath(rootDirectory))], ...others])
 }
 
 export interface Measurement<Report> {

@@ -28,6 +28,7 @@ import { type WorkloadName, workloadNames } from '../bench/workloads.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { parseSize } from '../lib/base/size-text.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
+import { addAtSizeOptions, atSizeWorkload } from './bench-at-size.ts'
 import { contentionDefaults, contentionWorkload } from './bench-contention.ts'
 import { refuseErrors, runGrowth } from './bench-growth.ts'
 import { readDuration, readName, readNumber } from './bench-option-values.ts'
@@ -85,7 +86,7 @@ export function bench(command: Command): void {
       '--workloads <list>',
       `workloads: ${workloadNames.join(', ')} (default: all except million, idle, pages and busy); ` +
         `or one of these alone: quiet, an application with ${quietDefaults.rate} calls a second; ` +
-        'contention, transactions that compete for the same records'
+        'contention, transactions that compete for the same records; at-size, a large collection'
     )
     .option(
       '--in-flight <list>',
@@ -120,6 +121,7 @@ export function bench(command: Command): void {
     .option('--json', 'print one JSON object instead of a table')
     .option('--html <file>', 'also write an HTML report with plots to this file')
   addTestbedOptions(command)
+  addAtSizeOptions(command)
   addTlsOptions(command)
   addLoginOptions(command)
   command.action(runBench)
@@ -151,7 +153,7 @@ function secureEndpoints(endpoints: readonly string[], options: BenchOptions): r
 }
 
 async function runBench(options: BenchOptions, command: Command): Promise<void> {
-  const onTestbed = selectWorkload(command, [quietWorkload, contentionWorkload])
+  const onTestbed = selectWorkload(command, [quietWorkload, contentionWorkload, atSizeWorkload])
   if (onTestbed !== undefined) return await onTestbed.run(options)
   const { endpoints, json = false, html } = options
   // A cluster that the benchmark starts itself has no users.

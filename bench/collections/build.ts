@@ -1,9 +1,9 @@
-// Measures how the build of a unique index delays other writes, and the memory of a node that catches up on it.
+// Measures the memory of a node that catches up on the build of a unique index.
 //
 //   npx tsx bench/collections/build.ts [records, default 1000000] [turns, default 3]
 //
-// Starts three nodes on loopback. In each turn a follower is stopped, another index is built while a client writes
-// other keys at a fixed rate, and the follower then replays the build from the log.
+// Starts three nodes on loopback. In each turn a follower is stopped, another index is built, and the follower then
+// replays the build from the log.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../lib/client/client.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
@@ -13,8 +13,6 @@ import { forEachId, printSpread, ticketOf } from './tickets.ts'
 
 const records = Number(process.argv[2] ?? 1_000_000)
 const turns = Number(process.argv[3] ?? 3)
-const writeEveryMs = 10
-const usualMs = 20_000
 
 const cluster = await TestCluster.begin()
 const db = connect(cluster.endpoints, { timeout: '1m' })
@@ -35,38 +33,21 @@ try {
 }
 
 async function measure(turn: number): Promise<Record<string, number>> {
-  // The nodes first finish the flushes and merges of earlier writes, which would raise the usual delay.
+  // The nodes first finish the flushes and merges of earlier writes, which would raise their memory.
   await sleep(10_000)
   const leader = (await cluster.status('n1')).leader!
   const away = [...cluster.nodes.keys()].find(id => id !== leader)!
   await cluster.killAndWait([away])
   const others = cluster.pids
-  const usual = await p99During(sleep(usualMs))
   const tickets = createCollection(db, 'tickets/', 'json', { unique: { email: [{ field: 'email', default: turn }] } })
-  const begun = performance.now()
   const built = tickets.by.email.get({ email: '' }, { timeout: '30m' })
-  const [during, othersBytes] = await Promise.all([p99During(built), peakBytesDuring(built, () => others)])
-  const seconds = (performance.now() - begun) / 1_000
+  const othersBytes = await peakBytesDuring(built, () => others)
   const caughtUp = cluster.startNode(away).then(() => cluster.awaitCaughtUp(away))
   const bytes = await peakBytesDuring(caughtUp, () => cluster.pids.filter(pid => !others.includes(pid)))
   return {
-    'seconds of the build': seconds,
-    'usual p99 in ms': usual,
-    'p99 during the build / usual': during / usual,
     'peak MiB of the other nodes': othersBytes / 1_048_576,
     'peak of the node that catches up / the others': bytes / othersBytes
   }
-}
-
-/** Writes do not wait for each other, so that a pause counts for every write that meets it. */
-async function p99During(work: Promise<unknown>): Promise<number> {
-  const writes: Promise<number>[] = []
-  const timer = setInterval(() => {
-    const begun = performance.now()
-    writes.push(db.put(`other/${writes.length % 1_000}`, 'x'.repeat(160)).then(() => performance.now() - begun))
-  }, writeEveryMs)
-  await work.finally(() => clearInterval(timer))
-  return (await Promise.all(writes)).toSorted((a, b) => a - b)[Math.floor(0.99 * writes.length)]!
 }
 
 async function peakBytesDuring(work: Promise<unknown>, pids: () => readonly number[]): Promise<number> {

@@ -19,7 +19,7 @@ export interface PostgresSettings {
 }
 
 /** The user, and also the database. */
-const postgresUser = 'postgres'
+export const postgresUser = 'postgres'
 
 /** PostgreSQL refuses to run as root, so root runs it as `nobody`. */
 const nobody = { uid: 65_534, gid: 65_534 }
@@ -29,10 +29,10 @@ export function postgresStarter(
   schema: string,
   { prepares }: { readonly prepares: boolean }
 ): StoreStarter<PostgresSettings> {
-  const server = findProgram('postgres', 'install PostgreSQL, and add its programs to PATH', debianDirectories())
+  const programs = findPostgres()
   findClient('pg')
   return async (testbed, zones) => {
-    const cluster = new PostgresCluster(testbed, dirname(realpathSync(server)))
+    const cluster = new PostgresCluster(testbed, programs)
     await cluster.initialize()
     const primary = (await zones.newPorts(1))[0]!
     const serverPids = [await cluster.startPrimary(primary.local)]
@@ -66,6 +66,12 @@ export function openPool({ port, password }: PostgresSettings): Pg.Pool {
   return pool
 }
 
+/** Returns the directory of PostgreSQL's programs. @throws UsageError if it is not installed */
+export function findPostgres(): string {
+  const server = findProgram('postgres', 'install PostgreSQL, and add its programs to PATH', debianDirectories())
+  return dirname(realpathSync(server))
+}
+
 /** Debian keeps the servers out of PATH, in a directory for each version. The newest comes first. */
 function debianDirectories(): string[] {
   const root = '/usr/lib/postgresql'
@@ -73,7 +79,8 @@ function debianDirectories(): string[] {
   return versions.toSorted((a, b) => Number(b) - Number(a)).map(version => join(root, version, 'bin'))
 }
 
-class PostgresCluster {
+/** A primary and its standbys, in the directories of a testbed. */
+export class PostgresCluster {
   /** Without a password, any user of this machine could run programs through the server. */
   readonly password = randomUUID()
   readonly #testbed: Testbed
@@ -102,9 +109,9 @@ class PostgresCluster {
   }
 
   /** A commit waits for either standby, so it is on two of three disks, as with Raft. */
-  startPrimary(port: number): Promise<number> {
+  startPrimary(port: number, { hasStandbys = true } = {}): Promise<number> {
     const isReady = async () => (await this.query(port, 'select 1')) === '1'
-    return this.#serve('primary', port, ['--synchronous_standby_names=ANY 1 (*)'], isReady)
+    return this.#serve('primary', port, hasStandbys ? ['--synchronous_standby_names=ANY 1 (*)'] : [], isReady)
   }
 
   /** Waits until the primary counts `number` standbys towards its quorum. */

@@ -1,0 +1,80 @@
+// The orders of the workload `at-size` in PostgreSQL, with typed columns and default settings, but no parallel workers.
+import type * as Pg from 'pg'
+import { freePorts } from '../../bin/support/local-cluster.ts'
+import { findClient, loadPackage } from '../testbed/packages.ts'
+import { findPostgres, PostgresCluster, postgresUser } from '../testbed/stores/postgres.ts'
+import { batchesOf } from './orders.ts'
+import { countedBefore, pageLength } from './queries.ts'
+import type { OrderStore, OrderStoreStarter } from './store.ts'
+
+const schema = `
+  create table orders (id text primary key, code text unique, status text, customer text, created bigint, total int,
+    city text, tags text[], items jsonb, note text);
+  create index on orders (status, created desc);
+  create index on orders (customer, created desc);
+  create table other (id int primary key, value text)`
+const upsert = `insert into other values ($1, repeat('x', 160)) on conflict (id) do update set value = excluded.value`
+const paid = `from orders where status = 'paid'`
+const newest = `order by created desc limit ${pageLength}`
+
+/** @throws UsageError if PostgreSQL or its client is not installed */
+export function postgresOrdersStarter(): OrderStoreStarter {
+  const programs = findPostgres()
+  const { Client, Pool } = loadPackage(findClient('pg')) as typeof Pg
+  return async (testbed, servers) => {
+    const cluster = new PostgresCluster(testbed, programs)
+    await cluster.initialize()
+    const [port, ...standbyPorts] = (await freePorts(servers)) as [number, ...number[]]
+    const serverPids = [await cluster.startPrimary(port, { hasStandbys: servers > 1 })]
+    for (const [at, each] of standbyPorts.entries()) serverPids.push(await cluster.startStandby(at + 1, each, port))
+    const options = '-c max_parallel_workers_per_gather=0 -c max_parallel_maintenance_workers=0'
+    const login = { host: '127.0.0.1', port, user: postgresUser, password: cluster.password, options }
+    // The end of an idle connection would take its CPU time out of the measurement.
+    const [db, writers] = [new Client(login), new Pool({ ...login, idleTimeoutMillis: 0 })]
+    // An interruption stops the server first. A query reports its own error.
+    db.on('error', () => {})
+    writers.on('error', () => {})
+    await db.connect()
+    await db.query(schema)
+    return { description: await cluster.version(), serverPids, ...callsOf(db, writers) }
+  }
+}
+
+function callsOf(db: Pg.Client, writers: Pg.Pool): Omit<OrderStore, 'description' | 'serverPids'> {
+  const number = async (text: string, ...values: unknown[]): Promise<number> =>
+    Number((await db.query<[string]>({ text, values, rowMode: 'array' })).rows[0]![0])
+  const ids = async (text: string, ...values: unknown[]): Promise<string[]> =>
+    (await db.query<{ id: string }>(text, values)).rows.map(({ id }) => id)
+  const write = async (at: number): Promise<void> => void (await writers.query(upsert, [at % 100]))
+  return {
+    write,
+    async load(orders) {
+      const insert = 'insert into orders select * from json_populate_recordset(null::orders, $1)'
+      for (const batch of batchesOf(orders)) await db.query(insert, [JSON.stringify(batch)])
+      await db.query('vacuum analyze orders')
+      await db.query('checkpoint')
+    },
+    async prepareQueries() {},
+    build: async () => void (await db.query('create index concurrently on orders (status, total)')),
+    close: async () => void (await Promise.all([db.end(), writers.end()])),
+    queries: {
+      count: () => number(`select count(*) ${paid}`),
+      async 'count-past'() {
+        await db.query(`begin isolation level repeatable read; select * ${paid} order by created desc limit 1`)
+        await write(0)
+        const count = await number(`select count(*) ${paid}`)
+        await db.query('commit')
+        return count
+      },
+      'count-all': () => number('select count(*) from orders'),
+      async 'count-and-write'() {
+        await db.query('begin isolation level serializable')
+        const count = await number(`select count(*) ${paid} and created < $1`, countedBefore)
+        await db.query(upsert, [0])
+        await db.query('commit')
+        return count
+      },
+      page: async () => ({ ids: await ids(`select * ${paid} ${newest}`) })
+    }
+  }
+}

@@ -1,0 +1,91 @@
+// The orders of the workload `at-size` in a cluster of stretto, through the client of the same build.
+import { existsSync, realpathSync } from 'node:fs'
+import { join } from 'node:path'
+import { freePorts } from '../../bin/support/local-cluster.ts'
+import { UsageError } from '../../lib/base/usage-error.ts'
+import type * as ClientEntry from '../../lib/client/client.ts'
+import type * as CollectionEntry from '../../lib/collection/collection.ts'
+import type { NodeStatus } from '../../lib/node/status.ts'
+import { loadBuiltEntry } from '../built-entry.ts'
+import { findBuild } from '../testbed/packages.ts'
+import type { Testbed } from '../testbed/testbed.ts'
+import { batchesOf } from './orders.ts'
+import { countedBefore, type OrderPage, pageLength } from './queries.ts'
+import type { OrderStore, OrderStoreStarter } from './store.ts'
+
+const paid = { where: { status: 'paid' } }
+
+/** @throws UsageError if the directory has no build */
+export function strettoOrdersStarter(directory: string): OrderStoreStarter {
+  if (!existsSync(directory)) throw new UsageError(`the directory '${directory}' does not exist`)
+  const root = realpathSync(directory)
+  findBuild(root)
+  return async (testbed, servers) => {
+    const addresses = (await freePorts(servers)).map(port => `127.0.0.1:${port}`)
+    const serverPids = await Promise.all(addresses.map((_, at) => startNode(testbed, root, addresses, at)))
+    const db = (loadBuiltEntry(root, './client') as typeof ClientEntry).connect(addresses, { timeout: '1h' })
+    const calls = callsOf(db, loadBuiltEntry(root, './collection') as typeof CollectionEntry)
+    return { description: `the build in ${root}`, serverPids, ...calls }
+  }
+}
+
+function startNode(testbed: Testbed, root: string, addresses: readonly string[], number: number): Promise<number> {
+  const address = addresses[number]!
+  const cluster = addresses.map((each, at) => `n${at}=${each}`).join()
+  const flags = ['--id', `n${number}`, '--listen', address, '--cluster', cluster, '--data-dir', testbed.newDirectory()]
+  const args = [...process.execArgv, join(root, 'bin/stretto.js'), 'start', ...flags, '--ballast', '0']
+  const isReady = async () => ((await (await fetch(`http://${address}/status`)).json()) as NodeStatus).ready
+  // A node writes its profile only if it ends in order.
+  return testbed.startServer({ file: process.execPath, args }, isReady, { stopSignal: 'SIGTERM' })
+}
+
+function callsOf(
+  db: ClientEntry.Client,
+  { createCollection }: typeof CollectionEntry
+): Omit<OrderStore, 'description' | 'serverPids'> {
+  const orders = createCollection(db, 'orders/', 'json', {
+    indexes: { status: ['status', '-created'], customer: ['customer', '-created'] },
+    unique: { code: ['code'] }
+  })
+  const { status } = orders.by
+  const write = async (number: number): Promise<void> => void (await db.put(`other/${number % 100}`, 'x'.repeat(160)))
+  return {
+    write,
+    async load(all) {
+      for (const index of Object.values(orders.by)) await index.page({ limit: 1 })
+      for (const batch of batchesOf(all)) await Promise.all(batch.map(order => orders.put(order.id, order)))
+    },
+    async prepareQueries() {},
+    async build(number) {
+      const indexes = { total: ['status', { field: 'total', default: number }] } as const
+      await createCollection(db, 'orders/', 'json', { indexes }).by.total.page({ limit: 1 })
+    },
+    close: () => db.close(),
+    queries: {
+      count: () => status.count(paid),
+      async 'count-past'() {
+        const { revision } = await status.page({ ...paid, limit: 1 })
+        await write(0)
+        return await status.count({ ...paid, atRevision: revision })
+      },
+      'count-all': () => orders.count(),
+      'count-and-write': () =>
+        db.transact(async tx => {
+          const count = await tx.in(status).count({ ...paid, bounds: { created: { lt: countedBefore } } })
+          tx.put('other/0', String(count))
+          return count
+        }),
+      page: () => status.page({ ...paid, limit: pageLength }).then(toOrderPage)
+    }
+  }
+}
+
+function toOrderPage({
+  entries,
+  total
+}: {
+  readonly entries: readonly { key: string }[]
+  readonly total?: number
+}): OrderPage {
+  return { ids: entries.map(({ key }) => key), ...(total !== undefined && { total }) }
+}
