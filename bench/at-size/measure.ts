@@ -64,7 +64,7 @@ export async function measureQuery(
   return { 'CPU ms': (cpuUs + user + system) / 1_000 / answers.length }
 }
 
-/** The time of a build, and that of the writes beside it. They do not wait for each other, so a pause counts for each. */
+/** The time of a build and of the writes beside it. They do not wait for each other, so a pause counts for each. */
 export async function measureBuild(store: OrderStore, number: number, writesPerSecond: number): Promise<Sample> {
   const writes: Promise<number | Error>[] = []
   const write = (): void => {
