@@ -1,5 +1,4 @@
 // `stretto bench --workloads at-size`: measures the load, the queries and the builds of a large collection.
-import type { Command } from 'commander'
 import { postgresOrdersStarter } from '../bench/at-size/postgres.ts'
 import { type AtSizeReport, type AtSizeSettings, measureAtSize, rowNames } from '../bench/at-size/run.ts'
 import { strettoOrdersStarter } from '../bench/at-size/stretto.ts'
@@ -15,12 +14,8 @@ export const atSizeWorkload: TestbedWorkload = {
   run: runAtSize
 }
 
-const defaults = { records: '100000', calls: rowNames.join(), rounds: '5', rate: '10' }
+export const atSizeDefaults = { records: '100000', calls: rowNames.join(), rounds: '5', rate: '10' }
 const recordsMin = 100
-
-export function addAtSizeOptions(command: Command): void {
-  command.option('--records <number>', `in the workload at-size, the number of records (default: ${defaults.records})`)
-}
 
 async function runAtSize(options: TestbedOptions): Promise<void> {
   if (!options.thread) throw new UsageError('the workload at-size does not support --no-thread')
@@ -34,7 +29,7 @@ async function runAtSize(options: TestbedOptions): Promise<void> {
 }
 
 function readSettings(options: TestbedOptions): AtSizeSettings {
-  const { records, calls, rounds, rate } = { ...defaults, ...options }
+  const { records, calls, rounds, rate } = { ...atSizeDefaults, ...options }
   const chosen = calls.split(',').map(text => readName('calls', text, rowNames))
   return {
     records: readNumber('records', records, recordsMin),

@@ -28,7 +28,7 @@ import { type WorkloadName, workloadNames } from '../bench/workloads.ts'
 import { parseDuration } from '../lib/base/duration-text.ts'
 import { parseSize } from '../lib/base/size-text.ts'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
-import { addAtSizeOptions, atSizeWorkload } from './bench-at-size.ts'
+import { atSizeDefaults, atSizeWorkload } from './bench-at-size.ts'
 import { contentionDefaults, contentionWorkload } from './bench-contention.ts'
 import { refuseErrors, runGrowth } from './bench-growth.ts'
 import { readDuration, readName, readNumber } from './bench-option-values.ts'
@@ -121,7 +121,6 @@ export function bench(command: Command): void {
     .option('--json', 'print one JSON object instead of a table')
     .option('--html <file>', 'also write an HTML report with plots to this file')
   addTestbedOptions(command)
-  addAtSizeOptions(command)
   addTlsOptions(command)
   addLoginOptions(command)
   command.action(runBench)
@@ -129,7 +128,7 @@ export function bench(command: Command): void {
 
 function addTestbedOptions(command: Command): void {
   const defaultsOf = (name: 'calls' | 'rounds'): string =>
-    `(default: ${quietDefaults[name]} in quiet, and ${contentionDefaults[name]} in contention)`
+    `(default: ${quietDefaults[name]} in quiet, ${contentionDefaults[name]} in contention, and ${atSizeDefaults[name]} in at-size)`
   command
     .option('--calls <list>', `the calls to measure ${defaultsOf('calls')}`)
     .option('--rounds <number>', `how often each call is measured ${defaultsOf('rounds')}`)
@@ -141,7 +140,11 @@ function addTestbedOptions(command: Command): void {
       '--warm-up <number>',
       `in quiet, the calls of each kind that each instance makes first (default: ${quietDefaults.warmUp})`
     )
-    .option('--control <directory>', 'in quiet and contention, also measure the build of stretto in this directory')
+    .option(
+      '--control <directory>',
+      'in quiet, contention and at-size, also measure the build of stretto in this directory'
+    )
+    .option('--records <number>', `in at-size, the number of records (default: ${atSizeDefaults.records})`)
 }
 
 /** With TLS options, endpoints without a scheme use TLS. The load generators read the options from the environment. */

@@ -4,7 +4,7 @@ import { freePorts } from '../../bin/support/local-cluster.ts'
 import { findClient, loadPackage } from '../testbed/packages.ts'
 import { findPostgres, PostgresCluster, postgresUser } from '../testbed/stores/postgres.ts'
 import { batchesOf } from './orders.ts'
-import { countedBefore, pageLength } from './queries.ts'
+import { countedBefore, followedCustomers, type OrderPage, pageLength, pageOffset, searchedTags } from './queries.ts'
 import type { OrderStore, OrderStoreStarter } from './store.ts'
 
 const schema = `
@@ -45,6 +45,10 @@ function callsOf(db: Pg.Client, writers: Pg.Pool): Omit<OrderStore, 'description
     Number((await db.query<[string]>({ text, values, rowMode: 'array' })).rows[0]![0])
   const ids = async (text: string, ...values: unknown[]): Promise<string[]> =>
     (await db.query<{ id: string }>(text, values)).rows.map(({ id }) => id)
+  const withTotal = async (condition: string, values: readonly string[]): Promise<OrderPage> => ({
+    ids: await ids(`select * from orders where ${condition} ${newest}`, values),
+    total: await number(`select count(*) from orders where ${condition}`, values)
+  })
   const write = async (at: number): Promise<void> => void (await writers.query(upsert, [at % 100]))
   return {
     write,
@@ -54,7 +58,9 @@ function callsOf(db: Pg.Client, writers: Pg.Pool): Omit<OrderStore, 'description
       await db.query('vacuum analyze orders')
       await db.query('checkpoint')
     },
-    async prepareQueries() {},
+    async prepareQueries() {
+      await db.query('create index on orders using gin (tags); create index on orders (status, total); analyze orders')
+    },
     build: async () => void (await db.query('create index concurrently on orders (status, total)')),
     close: async () => void (await Promise.all([db.end(), writers.end()])),
     queries: {
@@ -74,7 +80,11 @@ function callsOf(db: Pg.Client, writers: Pg.Pool): Omit<OrderStore, 'description
         await db.query('commit')
         return count
       },
-      page: async () => ({ ids: await ids(`select * ${paid} ${newest}`) })
+      page: async () => ({ ids: await ids(`select * ${paid} ${newest}`) }),
+      feed: () => withTotal('customer = any($1)', followedCustomers),
+      offset: async () => ({ ids: await ids(`select * ${paid} ${newest} offset ${pageOffset}`) }),
+      search: () => withTotal('tags @> $1', searchedTags),
+      sum: () => number(`select sum(total) ${paid}`)
     }
   }
 }

@@ -10,7 +10,7 @@ import { loadBuiltEntry } from '../built-entry.ts'
 import { findBuild } from '../testbed/packages.ts'
 import type { Testbed } from '../testbed/testbed.ts'
 import { batchesOf } from './orders.ts'
-import { countedBefore, type OrderPage, pageLength } from './queries.ts'
+import { countedBefore, followedCustomers, type OrderPage, pageLength, pageOffset, searchedTags } from './queries.ts'
 import type { OrderStore, OrderStoreStarter } from './store.ts'
 
 const paid = { where: { status: 'paid' } }
@@ -41,13 +41,25 @@ function startNode(testbed: Testbed, root: string, addresses: readonly string[],
 
 function callsOf(
   db: ClientEntry.Client,
-  { createCollection }: typeof CollectionEntry
+  entry: typeof CollectionEntry
 ): Omit<OrderStore, 'description' | 'serverPids'> {
+  const { createCollection, oneOf, allOf } = entry
   const orders = createCollection(db, 'orders/', 'json', {
     indexes: { status: ['status', '-created'], customer: ['customer', '-created'] },
     unique: { code: ['code'] }
   })
-  const { status } = orders.by
+  const { status, customer } = orders.by
+  // A write would declare these indexes too, so the collection that has them is only read.
+  const { tag, total } = createCollection(db, 'orders/', 'json', {
+    indexes: { tag: ['tags[]', '-created'], total: ['status', 'total'] }
+  }).by
+  const firstPage = { limit: pageLength, total: true } as const
+  const lists = {
+    feed: () => customer.page({ where: { customer: oneOf(followedCustomers) }, ...firstPage }).then(toOrderPage),
+    offset: () => status.page({ ...paid, limit: pageLength, offset: pageOffset }).then(toOrderPage),
+    search: () => tag.page({ where: { tags: allOf(searchedTags) }, ...firstPage }).then(toOrderPage),
+    sum: () => total.sum('total', paid)
+  }
   const write = async (number: number): Promise<void> => void (await db.put(`other/${number % 100}`, 'x'.repeat(160)))
   return {
     write,
@@ -55,7 +67,10 @@ function callsOf(
       for (const index of Object.values(orders.by)) await index.page({ limit: 1 })
       for (const batch of batchesOf(all)) await Promise.all(batch.map(order => orders.put(order.id, order)))
     },
-    async prepareQueries() {},
+    async prepareQueries() {
+      await tag.page({ where: { tags: '' }, limit: 1 })
+      await total.page({ limit: 1 })
+    },
     async build(number) {
       const indexes = { total: ['status', { field: 'total', default: number }] } as const
       await createCollection(db, 'orders/', 'json', { indexes }).by.total.page({ limit: 1 })
@@ -75,7 +90,9 @@ function callsOf(
           tx.put('other/0', String(count))
           return count
         }),
-      page: () => status.page({ ...paid, limit: pageLength }).then(toOrderPage)
+      page: () => status.page({ ...paid, limit: pageLength }).then(toOrderPage),
+      // Builds before 0.6.0 do not have these queries.
+      ...('oneOf' in entry && lists)
     }
   }
 }

@@ -70,7 +70,7 @@ t.test('the final check finds lost and repeated transactions, and a wrong index'
 t.test('wrong options get one line before anything starts', async t => {
   const refusals = {
     'quiet,put': 'cannot run together with others',
-    'put --rounds 3': '--rounds needs --workloads quiet or contention',
+    'put --rounds 3': '--rounds needs --workloads quiet or contention or at-size',
     'quiet --keys 5000': 'does not support --keys',
     'quiet --calls scan': 'use get, put, transact, page',
     'quiet --peer nats': 'use postgres, postgres-prepared, etcd',

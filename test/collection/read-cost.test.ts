@@ -3,12 +3,13 @@
 // Work is counted as the rows and keys that the node visits, so the test needs no clock.
 import t from 'tap'
 import type { Client } from '../../lib/client/kv-client.ts'
-import { createCollection } from '../../lib/collection/collection.ts'
+import { allOf, createCollection, oneOf } from '../../lib/collection/collection.ts'
 import { DeletedKeys } from '../../lib/state/kv/history/recent-deletions.ts'
 import { RangeCursor } from '../../lib/storage/lsm/range-cursor.ts'
 import { MemtableKeys } from '../../lib/storage/rows/memtable-keys.ts'
 import { RowStore } from '../../lib/storage/rows/row-store.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
+import { collectionTest } from '../helpers/sim/sim-collections.ts'
 
 let visits = 0
 for (const [prototype, name] of [
@@ -48,7 +49,13 @@ function readsOf(db: Client, at: { readonly atRevision?: number }): Record<strin
     'index page': () => owner.page({ ...mine, limit: 5, ...at }),
     'index page in reverse': () => owner.page({ ...mine, limit: 5, reverse: true, ...at }),
     'index range': () => owner.range({ ...mine, ...at }).toArray(),
-    'index count': () => owner.count({ ...mine, ...at })
+    'index count': () => owner.count({ ...mine, ...at }),
+    'merged page with a total': () =>
+      owner.page({ where: { owner: oneOf(['me', 'nobody']) }, limit: 5, total: true, ...at }),
+    'page with an offset': () => owner.page({ ...mine, limit: 5, offset: 10, ...at }),
+    'filtered page': () => owner.page({ ...mine, filter: { code: 'me-3' }, limit: 5, ...at }),
+    sum: () => owner.sum('at', { ...mine, ...at }),
+    groups: () => owner.groups({ ...mine, limit: 5, ...at } as never)
   }
 }
 
@@ -125,5 +132,20 @@ void t.test('no read visits more with ten times the data or ten times the histor
   for (const [name, past] of small) {
     const now = small.get(name.replace('one revision ago', 'now'))!
     t.ok(past <= 2 * now, `${name}: ${past}, and ${now} now`)
+  }
+})
+
+collectionTest(t, 'a search of the past jumps over the entries of a common word', async (t, { db }) => {
+  const notes = createCollection(db, 'n/', 'json', { indexes: { word: ['words[]'] } })
+  const keys = Array.from({ length: 600 }, (_, n) => String(1_000 + n))
+  await Promise.all(keys.map((key, n) => notes.put(key, { words: n % 200 === 100 ? ['common', 'rare'] : ['common'] })))
+  const query = { where: { words: allOf(['common', 'rare']) }, limit: 10 }
+  const { entries, revision: atRevision } = await notes.by.word.page(query)
+  await Promise.all(keys.filter((_, n) => n % 3 === 0).map(key => notes.delete(key)))
+  for (const reverse of [false, true]) {
+    const before = visits
+    const past = await notes.by.word.page({ ...query, reverse, atRevision })
+    t.strictSame(past.entries, reverse ? entries.toReversed() : entries)
+    t.ok(entries.length === 3 && visits - before < keys.length / 2, `${visits - before} visits`)
   }
 })

@@ -68,11 +68,12 @@ export function writeRowKey(bytes: Buffer, at: number, key: Uint8Array, valueLen
 /** Below this length a loop is faster than a call of `Buffer.compare`. */
 const loopBytesMax = 64
 
-/** Compares the keys of two rows by their bytes: below 0, 0 or above 0. */
-export function compareKeys(a: Buffer, aRow: number, b: Buffer, bRow: number): number {
+/** Compares the keys of two rows by their bytes: below 0, 0 or above 0. Their first `shared` bytes are equal. */
+export function compareKeys(a: Buffer, aRow: number, b: Buffer, bRow: number, shared = 0): number {
   const aStart = aRow + rowHeaderBytes
   const bStart = bRow + rowHeaderBytes
-  return compareSlices(a, aStart, aStart + keyLengthAt(a, aRow), b, bStart, bStart + keyLengthAt(b, bRow))
+  const aEnd = aStart + keyLengthAt(a, aRow)
+  return compareSlices(a, aStart + shared, aEnd, b, bStart + shared, bStart + keyLengthAt(b, bRow))
 }
 
 export function compareToKey(bytes: Buffer, row: number, key: Buffer): number {
