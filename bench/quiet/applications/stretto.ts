@@ -4,7 +4,10 @@ import { embedStore, type StrettoSettings } from '../../testbed/stores/stretto.t
 import type { Application, Lot, Session } from './application.ts'
 
 export async function openStretto(settings: StrettoSettings): Promise<Application> {
-  const { store, createCollection } = await embedStore(settings)
+  const { store, createCollection } = await embedStore({
+    ...settings,
+    options: { ...settings.options, timeout: '60s' }
+  })
   const lots = createCollection<Lot>(store.db, 'lots/', 'json', { indexes: { price: ['-price'] } })
   const byPrice = lots.by['price']!
   const sessions = store.db.sub<Session>('sessions/', 'json')

@@ -37,7 +37,7 @@ export function strettoStarter(directory: string, thread: boolean): StoreStarter
 export async function embedStore({ build, options }: StrettoSettings) {
   const { startStore } = loadPackage(build.node) as typeof Embedded
   const { createCollection } = loadPackage(build.collection) as typeof Collections
-  const store = await startStore({ ...options, timeout: '60s' })
+  const store = await startStore(options)
   await store.ready({ timeout: '60s' })
   return { store, createCollection }
 }
