@@ -10,15 +10,18 @@ import {
   drawNamespace,
   drawQuery,
   drawRecord,
+  groupOptionsOf,
   listOptionsOf,
   openRecords,
   pick,
-  type Query
+  type Query,
+  selectionOf,
+  totalOptionOf
 } from './records.ts'
 
 /** Each attempt of a transaction writes its number here, so that the model recognizes its commit. */
 const attemptKey = 't/a/attempt'
-const queryKinds = ['page', 'page', 'list', 'count', 'get'] as const
+const queryKinds = ['page', 'page', 'page', 'list', 'count', 'get', 'sum', 'groups'] as const
 
 export interface Process {
   readonly caller: SimulatedCaller
@@ -47,10 +50,14 @@ export class Application {
     const namespace = drawNamespace(random, process.user)
     if (dice === 0) await openRecords(process.db, namespace).put(drawKey(random), drawRecord(random))
     else if (dice < 4) await process.db.transact(tx => this.#attempt(process, tx, namespace))
-    else await this.#query(process, drawQuery(random, pick(random, queryKinds), namespace))
+    else {
+      const query = drawQuery(random, pick(random, queryKinds), namespace)
+      // A stream has no total.
+      await this.#query(process, query.kind === 'list' ? { ...query, totalUpTo: 0 } : query)
+    }
   }
 
-  /** Follows the cursors of a page to the end. */
+  /** Follows the cursors of a page to the end, or turns back and follows them to the beginning. */
   async #query(process: Process, query: AskedQuery, cursor?: string): Promise<void> {
     const { caller, db, user } = process
     const context = this.#context
@@ -58,7 +65,7 @@ export class Application {
     const { random } = caller
     const atRevision = random.chance(0.3) ? Math.max(1, checker.firstRevision - random.below(60)) : undefined
     const index = openRecords(db, query.namespace).by[query.index]
-    const options = { atRevision, ...(cursor !== undefined && { cursor }) }
+    const options = { atRevision, ...(cursor !== undefined && { [query.upTo ? 'before' : 'cursor']: cursor }) }
     if (context.store.indexes.unfinished(false) !== undefined) context.count('query during a build or drop')
     const answer = query.kind === 'list' ? list(index, query, options) : ask(index, query, options)
     const result = await this.#settle(caller, answer).catch((error: unknown) =>
@@ -66,13 +73,21 @@ export class Application {
     )
     checker.checkResults([[query, result]], atRevision ?? checker.firstRevision, atRevision ?? context.store.revision)
     if (typeof result === 'string') return context.count(`query meets ${result}`)
-    if ((typeof result === 'number' ? result : result.entries.length) > 0) {
-      context.count(cursor === undefined ? query.kind : 'page after a cursor')
+    if ((typeof result === 'number' ? result : (result.sum ?? (result.groups ?? result.entries).length)) !== 0) {
+      context.count(cursor === undefined ? query.kind : `page ${query.upTo ? 'before' : 'after'} a cursor`)
+      for (const feature of featuresOf(query)) context.count(feature)
       if (atRevision !== undefined) context.count('query of the past')
     }
-    if (typeof result === 'number' || typeof result.cursor !== 'string') return
-    const after = checker.matches(query, result.revision!)[query.limit - 1]
-    await this.#query(process, { ...query, after }, result.cursor)
+    if (typeof result === 'number' || query.kind !== 'page') return
+    const { limit, offset, upTo } = query
+    const matches = checker.matches(query, result.revision!)
+    const following = { ...query, offset: 0, after: undefined, upTo: undefined }
+    if (upTo !== undefined) {
+      if (result.previous) await this.#query(process, { ...following, upTo: matches.at(-limit - 1) }, result.previous)
+    } else if (typeof result.cursor === 'string') {
+      const last = matches[offset + limit - 1]
+      await this.#query(process, { ...following, [random.chance(0.3) ? 'upTo' : 'after']: last }, result.cursor)
+    }
   }
 
   async #attempt({ caller, db, user }: Process, tx: Transaction<string>, namespace: string): Promise<void> {
@@ -89,7 +104,11 @@ export class Application {
         else tx.in(records).put(key, record)
         pending.set(namespace + key, record)
       }
-      const query = drawQuery(random, pick(random, ['page', 'count', 'count', 'get'] as const), namespace)
+      const query = drawQuery(
+        random,
+        pick(random, ['page', 'page', 'count', 'count', 'get', 'sum', 'groups'] as const),
+        namespace
+      )
       const result = await this.#settle(caller, ask(tx.in(records.by[query.index]), query, {})).catch(
         (error: unknown) => checker.resultOfError(query, error, checker.firstRevision)
       )
@@ -119,14 +138,24 @@ export class Application {
   }
 }
 
+function featuresOf({ kind, where, filter, offset, totalUpTo }: Query): string[] {
+  const operators = Object.values(where).flatMap(each =>
+    typeof each === 'object' && each ? (each.needsAll ? 'allOf' : 'oneOf') : []
+  )
+  const options = { filter: filter.length > 0, offset: offset > 0, total: kind === 'page' && totalUpTo > 0 }
+  return [...operators, ...Object.entries(options).flatMap(([name, isUsed]) => (isUsed ? name : []))]
+}
+
 async function ask(
-  index: Pick<UniqueIndex<unknown>, 'page' | 'count' | 'get'>,
+  index: Pick<UniqueIndex<unknown>, 'page' | 'count' | 'get' | 'sum' | 'groups'>,
   query: Query,
   options: IndexReadOptions
 ): Promise<Result> {
-  const { kind, where, bounds } = query
-  if (kind === 'page') return await index.page({ ...listOptionsOf(query), ...options })
-  if (kind === 'count') return await index.count({ where, bounds, ...options })
+  const { kind, where, offset } = query
+  if (kind === 'page') return await index.page({ ...listOptionsOf(query), ...totalOptionOf(query), offset, ...options })
+  if (kind === 'count') return await index.count({ ...selectionOf(query), ...options })
+  if (kind === 'sum') return { entries: [], sum: await index.sum('rank', { ...selectionOf(query), ...options }) }
+  if (kind === 'groups') return { entries: [], groups: await index.groups({ ...groupOptionsOf(query), ...options }) }
   const entry = await index.get(where as Record<string, string | number>, options)
   return { entries: entry === null ? [] : [entry] }
 }

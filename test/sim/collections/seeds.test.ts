@@ -20,7 +20,7 @@ const commonFeatures = [
   'query during a build or drop',
   'query fails with PERMISSION_DENIED',
   'transaction commits',
-  'live result changes',
+  'live list changes',
   'live query is current in the end',
   'call fails with not-unique',
   'step takes a revision',
@@ -31,6 +31,14 @@ const commonFeatures = [
 /** The faults of a day may prevent these. If a change of the code makes the fixed seed miss one, choose another. */
 const rarerFeatures = [
   'get',
+  'oneOf',
+  'filter',
+  'offset',
+  'total',
+  'sum',
+  'groups',
+  'page before a cursor',
+  'live groups changes',
   'query meets duplicates',
   'query meets oversized',
   'transaction conflicts',

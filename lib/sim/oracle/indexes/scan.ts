@@ -5,6 +5,7 @@ import { isBytes } from '../../../base/bytes.ts'
 import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
 import type { IndexBound } from '../../../protocol/kv/indexes/bounds.ts'
 import type { FieldValue, IndexDefinition, IndexField } from '../../../protocol/kv/indexes/definition.ts'
+import type { FieldChoice, RecordCondition } from '../../../protocol/kv/indexes/extension.ts'
 import type { IndexQuery } from '../../../protocol/kv/indexes/query.ts'
 import { latinTextOf } from '../../latin-text.ts'
 import type { OracleEntry } from '../history.ts'
@@ -24,6 +25,10 @@ export interface ScanQuery extends Pick<IndexQuery, 'values' | 'bounds' | 'rever
   readonly namespace: string
   /** The last match of the previous page. */
   readonly after?: ScanMatch | undefined
+  /** The last match that the result may have. */
+  readonly upTo?: ScanMatch | undefined
+  readonly choices?: readonly FieldChoice[]
+  readonly conditions?: readonly RecordCondition[]
 }
 
 export const keptStringBytes = 512
@@ -64,31 +69,74 @@ export class IndexScan {
     return Array.from({ length }, (_, element) => fields.map(field => read(field, element)))
   }
 
-  /** Returns all matches in the order of the query. */
+  /** Returns all matches in the order of the query. A record has one for each distinct rest of its fitting tuples. */
   find<R extends ScannedRecord>(records: readonly R[], query: ScanQuery): ScanMatch<R>[] {
-    const { namespace, values, bounds, reverse, after } = query
+    const { namespace, values, bounds, reverse, after, upTo, choices = [], conditions = [] } = query
     const { fields } = this.definition
+    const wanted = values.map((value, at) => {
+      const { values: given = [value], needsAll = false } = choices.find(each => each.fieldNumber === at) ?? {}
+      return { scalars: given.map(each => comparable(each, fields[at]!)), needsAll }
+    })
     const fits = (tuple: Tuple): boolean =>
-      values.every((value, at) => comparable(value, fields[at]!) === tuple[at]) &&
+      wanted.every(({ scalars }, at) => scalars.includes(tuple[at]!)) &&
       bounds.every(bound => isWithin(tuple[values.length]!, bound, fields[values.length]!))
-    const compare = (a: ScanMatch, b: ScanMatch): number => (reverse ? this.#compare(b, a) : this.#compare(a, b))
+    const hasAll = (same: readonly ScanMatch[]): boolean =>
+      wanted.every(
+        ({ scalars, needsAll }, at) => !needsAll || scalars.every(each => same.some(({ tuple }) => tuple[at] === each))
+      )
+    const compare = (a: ScanMatch, b: ScanMatch): number => (reverse ? -1 : 1) * this.#compare(a, b, values.length)
     return records
-      .filter(({ key }) => this.namespaceOf(key) === namespace)
+      .filter(
+        ({ key, value }) => this.namespaceOf(key) === namespace && conditions.every(each => this.#holds(each, value))
+      )
       .flatMap(record => {
-        const tuple = this.tuplesOf(record.value).find(fits)
-        return tuple === undefined ? [] : [{ record, tuple }]
+        const fitting = this.tuplesOf(record.value)
+          .filter(fits)
+          .map(tuple => ({ record, tuple }))
+        return fitting.filter(match => {
+          const same = fitting.filter(other => compare(match, other) === 0)
+          return same[0] === match && hasAll(same)
+        })
       })
-      .filter(match => after === undefined || compare(after, match) < 0)
+      .filter(
+        match => (after === undefined || compare(after, match) < 0) && (upTo === undefined || compare(match, upTo) <= 0)
+      )
       .sort(compare)
   }
 
-  #compare(a: ScanMatch, b: ScanMatch): number {
+  /** Returns a value of the field with this number as a tuple has it. */
+  scalarOf(value: FieldValue, fieldNumber: number): Scalar {
+    return comparable(value, this.definition.fields[fieldNumber]!)
+  }
+
+  /** A condition holds if an index of its field alone would find the record. */
+  #holds({ field, needsAll, values, bounds }: RecordCondition, value: string): boolean {
+    const found = new IndexScan({ ...this.definition, fields: [field], conditions: [] }).tuplesOf(value).flat()
+    if (values === null) return found.some(each => bounds.every(bound => isWithin(each, bound, field)))
+    const isFound = (each: FieldValue): boolean => found.includes(comparable(each, field))
+    return needsAll ? values.every(isFound) : values.some(isFound)
+  }
+
+  /** Compares the fields from the number `first` on, and then the keys. */
+  #compare(a: ScanMatch, b: ScanMatch, first: number): number {
     for (const [at, { isDescending }] of this.definition.fields.entries()) {
-      const order = compareScalars(a.tuple[at]!, b.tuple[at]!)
+      const order = at < first ? 0 : compareScalars(a.tuple[at]!, b.tuple[at]!)
       if (order !== 0) return isDescending ? -order : order
     }
     return compareScalars(a.record.key, b.record.key)
   }
+}
+
+/** Adds the numbers among the values as decimals, with enough places for any double, and rounds once. */
+export function exactSumOf(values: readonly Scalar[]): number {
+  const places = 400
+  let sum = 0n
+  for (const value of values) {
+    if (typeof value !== 'number') continue
+    const [, whole, fraction = '', exponent = '0'] = /^(-?\d+)(?:\.(\d+))?(?:e(.+))?$/.exec(String(value))!
+    sum += BigInt(whole + fraction.padEnd(places + Number(exponent), '0'))
+  }
+  return Number(`${sum}e-${places}`)
 }
 
 function sourceOf(pattern: readonly Uint8Array[]): string {
