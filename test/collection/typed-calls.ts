@@ -1,6 +1,6 @@
 // Calls that the compiler accepts. `types.test.ts` compiles this file with mistakes added, and nothing runs it.
 import * as v from 'valibot'
-import { type Collection, createCollection, jsonOf } from '../../lib/collection/collection.ts'
+import { allOf, type Collection, createCollection, jsonOf, oneOf, within } from '../../lib/collection/collection.ts'
 import type { Client, Store } from '../../lib/index.ts'
 
 declare const db: Client
@@ -60,6 +60,33 @@ await by.sku.count({
   where: { 'items.sku': 'a', 'billing.city': null, urgent: true, 'labels.colour': 'red', 'a.b': 1 }
 })
 
+declare const ids: string[]
+const { previous } = await by.status.page({
+  where: { status: oneOf(['open']) },
+  limit: 9,
+  offset: 9,
+  total: { upTo: 99 }
+})
+await by.tag.page({ where: { tags: allOf(ids) }, limit: 9, before: previous, partial: true })
+await by.status.count({
+  filter: {
+    id: oneOf(ids, { ignoreCase: true }),
+    priority: within({ gte: 1, lt: 2 }),
+    due: within({ gte: new Date() }, { type: 'date' }),
+    owner: within({ startsWith: 'a' }),
+    plan: oneOf(['paid'], { default: 'free' }),
+    'tags[]': allOf(['a', 'b']),
+    'items[].sku': 'a',
+    'billing.city': null,
+    'labels.colour': 'red'
+  }
+})
+export const sum: number = await db.transact(tx => tx.in(by.status).sum('priority', { where: { status: 'open' } }))
+export const status: 'open' | 'closed' = (await by.status.groups({ sum: 'priority', limit: 1 }))[0]!.value
+export const priority: number = (await by.status.groups({ where: { status: 'open' }, limit: 1 }))[0]!.value
+export const tag: string = (await by.tag.liveGroups({ filter: { urgent: true }, limit: 1 }).next()).value!.groups[0]!
+  .value
+
 createCollection(db, 't/', Ticket, {})
 
 const untyped = createCollection(db, 'u/', 'json', { indexes: { x: { fields: ['a.b', '-c'], only: { d: [1] } } } })
@@ -95,7 +122,8 @@ createCollection(db, 'm/', Member, {
 /** It has ten billion paths of five steps. */
 interface Linked extends Record<`link${Digit}${Digit}`, Linked | string | null> {}
 type Digit = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9
-createCollection(db, 'l/', jsonOf<Linked>(), { indexes: { far: ['link00', '-link01.link02.link03'] } })
+const linked = createCollection(db, 'l/', jsonOf<Linked>(), { indexes: { far: ['link00', '-link01.link02.link03'] } })
+await linked.by.far.count({ filter: { link00: 'a', 'link01.link02.link03': 'a' } })
 createCollection(db, 'r/', jsonOf<Record<string, { n: number }>>(), {
   indexes: { x: { fields: ['a.n'], only: { 'b.n': 1 } } }
 })

@@ -58,6 +58,16 @@ const mistakes = [
     "createCollection(db, 't/', Ticket, { indexes: { x: { fields: ['id'], only: { 'billing.city': 1 } } } })",
     'a value that billing.city cannot have'
   ],
+  ["await by.status.count({ where: { status: oneOf(['opne']) } })", '"opne"'],
+  ["await by.status.count({ where: { status: allOf(['open']) } })", '"allOf"'],
+  ["await by.status.count({ filter: { stauts: 'open' } })", "'stauts' does not exist"],
+  ["await by.status.count({ filter: { tags: 'a' } })", "'tags' does not exist"],
+  ["await by.status.count({ filter: { 'items[].sku': 1 } })", 'is not assignable'],
+  ["await by.status.count({ filter: { plan: 'free' } })", 'the schema has a default for plan, so the filter'],
+  ["await by.status.count({ filter: { 'address.city': oneOf(['Bern']) } })", 'default'],
+  ["await by.status.sum('id')", '"priority"'],
+  ["await by.status.groups({ limit: 1, ordreBy: 'count' })", "'ordreBy' does not exist"],
+  ['by.status.live({ offset: 1 })', "'offset' does not exist"],
   ['await plain.by.id.get({ id: 1 })', "'number' is not assignable"],
   ["await plain.put('a', 1)", "'number' is not assignable"],
   ["await untyped.by.x.count({ where: { 'a.b': { gt: '' } } })", "'gt' does not exist"]

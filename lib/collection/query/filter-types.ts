@@ -131,28 +131,27 @@ type PathBelow<Path extends string, V> = unknown extends V
           : PathBelow<`${Path}[]`, Element>
         : `${Path}.${PathOf<V>}`
 
-type TypedCondition<
-  V,
-  In,
-  Path extends string,
-  Steps = StepsOf<Path>,
-  IsInArray = Path extends `${string}[]${string}` ? true : false
-> =
-  | (true extends HasDefault<V, In, Steps>
-      ?
-          | Operators<ValueAt<V, Steps>, IsInArray, { readonly default: ValueAt<V, Steps> }>
-          | `the schema has a default for ${Path}, so the filter needs it too: write oneOf([value], { default })`
-      : Condition<ValueAt<V, Steps>, IsInArray>)
-  | ([Extract<ValueAt<V, Steps>, string | Date>] extends [never]
-      ? never
-      : Operators<Date | string | null, IsInArray, { readonly type: 'date' }>)
+/** It is a conditional type, so that the compiler prints its alternatives in errors, and not its name. */
+type TypedCondition<V, In, Path, Value = ValueAt<V, StepsOf<Path>>> = Path extends string
+  ?
+      | (true extends HasDefault<V, In, StepsOf<Path>>
+          ?
+              | `the schema has a default for ${Path}, so the filter needs it too: write oneOf([value], { default })`
+              | Operators<Value, HasArray<Path>, { readonly default: Value }>
+          : Condition<Value, HasArray<Path>>)
+      | ([Extract<Value, string | Date>] extends [never]
+          ? never
+          : Operators<Date | string | null, HasArray<Path>, { readonly type: 'date' }>)
+  : never
+
+type HasArray<Path> = Path extends `${string}[]${string}` ? true : false
 
 /** The option `filter` for records of the type `V`, which a schema makes from `In`. */
 export type FilterOptionsOf<V, In> = unknown extends V
   ? FilterOptions
   : FilterOptions<{
-      // Only for a pattern does `Record` demand no property, so that `Partial` changes nothing.
-      readonly [Path in FilterPath<V>]?: Partial<Record<Path, true>> extends Record<Path, true>
+      // An unrelated object fits this record only if the path is a pattern, which demands no property.
+      readonly [Path in FilterPath<V>]?: { readonly '': true } extends Record<Path, true>
         ? Condition<PlainValue, true>
         : TypedCondition<V, In, Path>
     }>

@@ -4,8 +4,9 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { t } from 'tap'
-import { createCollection } from '../../../lib/collection/collection.ts'
+import { createCollection, oneOf } from '../../../lib/collection/collection.ts'
 import { retryAfterFailureMs } from '../../../lib/collection/definition/declaration.ts'
+import { connect } from '../../../lib/index.ts'
 import { compareSurvivors, recoverCluster } from '../../../lib/offline/recover.ts'
 import { account, checkedIndexes, declareIndex } from '../../helpers/cluster/indexed-accounts.ts'
 import { RealCluster, statusOnce } from '../../helpers/cluster/real-cluster.ts'
@@ -62,6 +63,32 @@ t.test('released clients keep an index right, see no entries, and do not retry a
     cluster.address('n1')
   ])
   t.match(listed, { code: 1, err: /an access that this version does not know/ }, '0.4.0 shows no wrong permission')
+})
+
+t.test('a node of 0.5.0 refuses a list, and applies a transaction that has read one elsewhere', async t => {
+  const { launcher } = await releasedProgram(releaseNamed('90e521a8'))
+  const cluster = await RealCluster.startInProcess(t, { size: 2, programs: { n2: [launcher] } })
+  const [current, older] = ['n1', 'n2'].map(id => {
+    const db = connect([cluster.address(id)], { timeout: '30s' })
+    t.teardown(() => db.close())
+    return createCollection(db, 'p/', 'json', { indexes: { author: ['author', 'at'] } })
+  })
+  await cluster.client().cluster.transferLeader('n1')
+  await current!.ready()
+  for (const at of [0, 1, 2]) await current!.put(String(at), { author: at % 2, at, likes: 0 })
+  const query = { where: { author: oneOf([0, 1]) }, filter: { likes: 1 }, limit: 2, total: true }
+  let runs = 0
+  await current!.transact(async tx => {
+    const { total } = await tx.in(current!.by.author).page(query)
+    if (runs++ === 0) await current!.put('1', { author: 1, at: 1, likes: 1 })
+    tx.put('total', { author: 2, at: total })
+  })
+  await cluster.client().cluster.transferLeader('n2')
+  const refusal = { code: 'BAD_REQUEST', reason: 'older-release', message: /0\.6\.0 on every node/ }
+  await t.rejects(older!.by.author.page(query), refusal)
+  await t.rejects(older!.by.author.sum('at'), refusal)
+  const { entries } = await older!.by.author.page({ where: { author: 2 }, limit: 1 })
+  t.strictSame([runs, entries[0]?.value], [2, { author: 2, at: 1 }])
 })
 
 t.test('beside a member of 0.4.0, a collection fails without waiting, and other calls go on', async t => {

@@ -92,6 +92,17 @@ t.test('the test of tests.md passes', async t => {
   t.match(await project.run('--test', project.write(name!, text!)), /pass 1\n.*fail 0\n/s)
 })
 
+t.test('the examples of lists.md form a program that prints the documented output', async t => {
+  const page = readFileSync(join(directory, 'lists.md'), 'utf8')
+  const blocks = [...page.matchAll(/^```(\w+)\n([\s\S]*?)^```/gm)]
+  const blocksOf = (language: string): string =>
+    blocks.map(([, each, text]) => (each === language ? text : '')).join('')
+  t.equal(
+    await project.run(project.write('lists.mjs', blocksOf('js').replace(cluster, `'127.0.0.1:${port}'`))),
+    blocksOf('text')
+  )
+})
+
 t.test('jobs of node-cron run once', async t => {
   const file = write('adapters.md jobs.mjs')
   const programs = [start(t, file), start(t, file)]

@@ -121,6 +121,9 @@ function resultOf({ result }: Shape, types: ExportedTypes): string {
 function shortened(type: string): string {
   return type
     .replace(/^(Op|Range|Txn|TxnResult|JsonClient|Store|Election|Collection|JobQueue|QueueGroup)<.*>$/, '$1')
+    .replace(/^(OneOf|AllOf|LiveQuery)<.*>$/, '$1')
+    .replace(/^Operator<.within.*>$/, 'Within')
+    .replace(/^GroupsOf<.*>$/, 'Group[]')
     .replaceAll(/<(V|ArrayBufferLike|string)>/g, '')
     .replaceAll(/, (void|any|undefined)(?=[,>])/g, '')
     .replaceAll('readonly ', '')
