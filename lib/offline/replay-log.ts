@@ -35,7 +35,7 @@ export async function replayLog(
     if (store.unflushedBytes > flushBytes) await flush()
   }
   const take: TakeBlocks = async blocks => {
-    for (let at = 0; at < blocks.length; at += applyBlocksMax) await apply(blocks.slice(at, at + applyBlocksMax))
+    for (const waiting = [...blocks]; waiting.length > 0; ) await apply(machine.takeBatch(waiting, applyBlocksMax))
   }
   try {
     await toPromise(done => machine.open(error => done(versionRefusal(machine) ?? error)))

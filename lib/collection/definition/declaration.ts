@@ -5,13 +5,11 @@ import { equalBytes } from '../../base/bytes.ts'
 import type { StrettoError } from '../../base/errors.ts'
 import { nowWithSleep } from '../../client/core/timer-wheel.ts'
 import { toBinaryString } from '../../client/encoding.ts'
-import type { CallOptions } from '../../client/options.ts'
-import { readPackedList } from '../../client/results.ts'
 import type { SessionClient } from '../../client/session-client.ts'
-import { sendStoreQuery } from '../../client/store-requests.ts'
+import { readIndexStatuses } from '../../client/store-requests.ts'
 import { decodeNumberValue } from '../../client/write/result-decoders.ts'
 import { packIndexCommand, redeclareAfterMs, stepWorkDefault } from '../../protocol/kv/indexes/commands.ts'
-import { type IndexStatus, packIndexInspection, readIndexStatus } from '../../protocol/kv/indexes/inspection.ts'
+import type { IndexStatus } from '../../protocol/kv/indexes/inspection.ts'
 import type { ParsedIndex } from './parse-indexes.ts'
 import { delayError } from './version-errors.ts'
 
@@ -57,16 +55,9 @@ export async function mayDeclareIndex(session: SessionClient, id: number): Promi
   if (declarations === undefined) return false
   for (const { confirmation } of declarations.values()) if (confirmation?.id === id) return true
   // A rebuild changes the id, and a collection that has not been used has none yet.
-  const listed = await readStatuses(session, { timeout: adviceTimeoutMs }).catch(() => [])
+  const listed = await readIndexStatuses(session, { timeout: adviceTimeoutMs }).catch(() => [])
   const index = listed.find(each => each.id === id)
   return index === undefined || declarations.has(toBinaryString(index.definition))
-}
-
-/** Returns the indexes that the user may see, in the order of their ids. */
-export async function readStatuses(session: SessionClient, options: CallOptions = {}): Promise<IndexStatus[]> {
-  return readPackedList(await sendStoreQuery(session, packIndexInspection({ op: 'indexes' }), options)).map(
-    readIndexStatus
-  )
 }
 
 /** Sends one declaration at a time, and remembers its outcome until the next one is due. */
@@ -120,7 +111,9 @@ export class IndexDeclaration {
 
   async #inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
     const { confirmation } = this
-    const versions = (await readStatuses(this.#session)).filter(each => equalBytes(each.definition, this.#definition))
+    const versions = (await readIndexStatuses(this.#session)).filter(each =>
+      equalBytes(each.definition, this.#definition)
+    )
     const newest = versions.at(-1)
     if (newest !== undefined && newest.state !== 'dropping') {
       // An invalid index still refuses the duplicates that it knows, and waiting would not improve it.

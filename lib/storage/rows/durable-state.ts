@@ -32,6 +32,8 @@ export interface MemtableRows {
   readonly batch: RowBatch
   /** Adds them to the batch, one or few in each step. */
   readonly rows: Iterator<FlushPause | undefined, void>
+  /** The memory that the memtable takes, if a single command can make that much more than its limit. */
+  readonly bytes?: number
   /** Read after the last row. */
   readonly header: StateHeader
 }
@@ -109,7 +111,7 @@ export class DurableState {
     assert(!this.#isFlushing, 'one flush at a time')
     this.#isFlushing = true
     const { store, env, changedBytes, memtableBytesMax, isOffline = false } = this.#parts
-    const { batch, rows } = memtable
+    const { batch, rows, bytes = 0 } = memtable
     const flushed = (error: Error | null): void => {
       this.#isFlushing = false
       if (error !== null) this.end(error)
@@ -136,7 +138,7 @@ export class DurableState {
       isStarved ||= now - lastTurn > restedMsMax
       lastTurn = now
       // Soon commands would have to wait for the end of the flush.
-      return isStarved || changedBytes() > memtableBytesMax / 2
+      return isStarved || changedBytes() > memtableBytesMax / 2 || bytes > memtableBytesMax
     }
     const addRows = (error: Error | null): void => {
       if (error !== null) return flushed(error)

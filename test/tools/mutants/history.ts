@@ -130,9 +130,8 @@ export const history: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/state/kv/table/flush.ts',
-        find: 'for (const { index, revisionBefore, each } of effects.values()) {',
-        replace: `for (const { index, revisionBefore, each } of effects.values()) {
-      if (each.some(effect => Array.isArray(effect))) continue`
+        find: 'yield* addEffectsRow(',
+        replace: 'if (!ofRecord.each.some(effect => Array.isArray(effect))) yield* addEffectsRow('
       }
     ],
     by: compactions

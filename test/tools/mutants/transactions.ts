@@ -24,20 +24,20 @@ export const transactions: readonly Mutant[] = [
     patches: [
       {
         file: 'lib/state/kv/commands/transaction.ts',
-        find: "operations.push(operation.op === 'txn' ? chooseOperations(operation, staging) : operation)",
+        find: "operations.push(operation.op === 'txn' ? yield* chooseOperations(operation, staging) : operation)",
         replace: 'operations.push(operation as TxnStep)'
       },
       {
         file: 'lib/state/kv/commands/command-table.ts',
-        find: 'function respond(step: TxnStep, staging: Staging): MsgpackValue {\n',
-        replace: `function respond(step: TxnStep, staging: Staging): MsgpackValue {
-  if ('compares' in step) return respond(chooseOperations(step as never, staging), staging)
+        find: 'for (const operation of operations) {\n',
+        replace: `for (const step of operations) {
+    const operation = 'compares' in step ? yield* chooseOperations(step as never, staging) : step
 `
       },
       {
         file: 'lib/state/kv/commands/transaction.ts',
-        find: 'unlessDeleted(staging.before(keyText(from)))',
-        replace: 'staging.entry(keyText(from))'
+        find: 'unlessDeleted(staging.before(keyText(compare.from)))',
+        replace: 'staging.entry(keyText(compare.from))'
       }
     ],
     by: delays

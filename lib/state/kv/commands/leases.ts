@@ -3,6 +3,7 @@
 import type { GrantCommand, RenewCommand, RevokeCommand } from '../../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { type EndingLease, expiredBytesMax, expiredKeysMax } from '../leases/lease-table.ts'
+import type { CommandSteps } from '../table/steps.ts'
 import { CommandRefused } from './command-refused.ts'
 import type { Staging } from './staging.ts'
 
@@ -30,21 +31,19 @@ export function renew({ leaseIds }: RenewCommand, staging: Staging): MsgpackValu
 }
 
 /** Deletes as many keys as one command may delete; expiry records delete the rest. */
-export function revoke({ leaseId }: RevokeCommand, staging: Staging): MsgpackValue {
+export function* revoke({ leaseId }: RevokeCommand, staging: Staging): CommandSteps<MsgpackValue> {
   const lease = staging.leases.find(leaseId)
   if (lease === undefined) throw new CommandRefused('LEASE_NOT_FOUND')
   const keys = lease.keysAfter(null, expiredKeysMax, expiredBytesMax)
-  endLeases([{ lease, keys }], staging)
+  yield* endLeases([{ lease, keys }], staging)
   return [staging.changes.size]
 }
 
-/** The answer is empty: no client waits for it. */
-export function expire(staging: Staging): MsgpackValue {
-  endLeases(staging.leases.due(), staging)
-  return []
+export function expire(staging: Staging): CommandSteps {
+  return endLeases(staging.leases.due(), staging)
 }
 
-function endLeases(endings: readonly EndingLease[], staging: Staging): void {
+function* endLeases(endings: readonly EndingLease[], staging: Staging): CommandSteps {
   let bytesLeft = staging.version < 3 ? Number.POSITIVE_INFINITY : deletedBytesAim
   for (const { lease, keys } of endings) {
     if (bytesLeft <= 0) break
@@ -54,7 +53,8 @@ function endLeases(endings: readonly EndingLease[], staging: Staging): void {
       if (staging.indexUpdate?.isFull === true) return
       const entry = staging.leased(key, lease.id)
       bytesLeft -= entry.length
-      staging.delete(key, entry)
+      yield* staging.delete(key, entry)
+      yield staging.takeWork()
     }
   }
 }

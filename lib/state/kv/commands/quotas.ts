@@ -4,6 +4,7 @@ import { keyBytes, keyText } from '../../../protocol/kv/key-text.ts'
 import type { QuotaCommand } from '../../../protocol/kv/quotas.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { isWithinQuota, type KeyCount, type Quota } from '../quotas/quota-table.ts'
+import type { CommandSteps } from '../table/steps.ts'
 import type { Version } from '../table/version.ts'
 import { CommandRefused } from './command-refused.ts'
 import type { Staging } from './staging.ts'
@@ -16,7 +17,7 @@ const countedBytesMax = 1_048_576
 /** The keys of all locks, semaphores and elections are before this one. */
 const queuesEnd = '\x01'
 
-export function setQuota({ prefix, bytesMax, keysMax }: QuotaCommand, staging: Staging): MsgpackValue {
+export function* setQuota({ prefix, bytesMax, keysMax }: QuotaCommand, staging: Staging): CommandSteps<MsgpackValue> {
   const { quotas } = staging
   const text = keyText(prefix)
   if (bytesMax === null && keysMax === null) {
@@ -27,7 +28,7 @@ export function setQuota({ prefix, bytesMax, keysMax }: QuotaCommand, staging: S
     throw new CommandRefused('TOO_LARGE', [`there are ${quotasMax} quotas: delete one that is no longer needed`])
   }
   const uncounted = quotas.uncounted ?? (quotas.has(text) ? null : { prefix: text, uncountedFrom: '' })
-  const counted = uncounted === null ? null : countKeys(uncounted, staging)
+  const counted = uncounted === null ? null : yield* countKeys(uncounted, staging)
   quotas.set(text, bytesMax, keysMax, staging.version)
   if (counted !== null) quotas.addCounted(counted, staging.version)
   return []
@@ -37,11 +38,11 @@ export function setQuota({ prefix, bytesMax, keysMax }: QuotaCommand, staging: S
  * Counts the next keys of the first quota that needs it. Call it after all other reads of the command: one that fails
  * is repeated with the whole command, and the keys would be counted twice.
  */
-export function countForQuota(staging: Staging): void {
+export function* countForQuota(staging: Staging): CommandSteps {
   const { quotas } = staging
   if (quotas.uncounted === null) return
   try {
-    quotas.addCounted(countKeys(quotas.uncounted, staging), staging.version)
+    quotas.addCounted(yield* countKeys(quotas.uncounted, staging), staging.version)
   } catch (error) {
     if (!staging.deletesLostRows) throw error
     // The only copy is corrupt: the quota counts what can be read, up to here.
@@ -53,7 +54,10 @@ export function countForQuota(staging: Staging): void {
  * Visits the keys of all locks, semaphores and elections, which may count by their name, and then
  * those with the prefix.
  */
-function countKeys({ prefix, uncountedFrom }: Pick<Quota, 'prefix' | 'uncountedFrom'>, staging: Staging): KeyCount {
+function* countKeys(
+  { prefix, uncountedFrom }: Pick<Quota, 'prefix' | 'uncountedFrom'>,
+  staging: Staging
+): CommandSteps<KeyCount> {
   const from = uncountedFrom!
   const visited = { bytes: 0, keys: 0 }
   let bytes = 0
@@ -74,8 +78,8 @@ function countKeys({ prefix, uncountedFrom }: Pick<Quota, 'prefix' | 'uncountedF
     }
     return true
   }
-  if (from < queuesEnd) staging.rangeBefore({ from: keyBytes(from), to: keyBytes(queuesEnd) }, {}, visit)
+  if (from < queuesEnd) yield* staging.rangeBefore({ from: keyBytes(from), to: keyBytes(queuesEnd) }, {}, visit)
   const rest = [from, prefix, queuesEnd].reduce((a, b) => (a > b ? a : b))
-  if (next === null) staging.rangeBefore({ from: keyBytes(rest), to: null }, {}, visit)
+  if (next === null) yield* staging.rangeBefore({ from: keyBytes(rest), to: null }, {}, visit)
   return { bytes, keys, next }
 }

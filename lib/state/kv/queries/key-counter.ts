@@ -1,10 +1,10 @@
 // Counts the keys of a range, except for those that a typed namespace does not show.
 import { reservedKeyPattern } from '../../../protocol/kv/fields.ts'
+import { endOfPattern } from '../../../protocol/kv/indexes/definition.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { KeyExclusion } from '../../../protocol/kv/queries.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
-import { endOfPattern } from '../indexes/index-rule.ts'
 import type { EntryPage } from '../table/cursor.ts'
 import type { Version } from '../table/version.ts'
 

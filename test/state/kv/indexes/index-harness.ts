@@ -18,6 +18,7 @@ import {
 } from '../../../../lib/protocol/kv/indexes/query.ts'
 import type { MsgpackValue } from '../../../../lib/protocol/msgpack.ts'
 import type { Block } from '../../../../lib/raft/types.ts'
+import type { KvOptions } from '../../../../lib/state/kv/kv-machine.ts'
 import type { CommandBatch } from '../../../../lib/state/state-machine.ts'
 import { bytes, Harness, plain, Records, temporaryDirectory, text } from '../harness.ts'
 
@@ -47,16 +48,18 @@ export class IndexHarness {
   time = 1_000
   readonly #directory = temporaryDirectory()
   readonly #log: Block[] = []
+  #options: KvOptions | undefined
 
-  static async create(t?: Test): Promise<IndexHarness> {
+  static async create(t?: Test, options?: KvOptions): Promise<IndexHarness> {
     const harness = new IndexHarness()
+    harness.#options = options
     await harness.#open()
     t?.teardown(() => harness.close())
     return harness
   }
 
   async #open(): Promise<void> {
-    this.state = await new Harness(join(this.#directory.path, 'state')).open()
+    this.state = await new Harness(join(this.#directory.path, 'state'), this.#options).open()
     this.state.machine.attachLog({
       base: 0,
       endBefore: () => 0,
@@ -73,6 +76,11 @@ export class IndexHarness {
   async restart(change?: (state: Harness) => Promise<void>): Promise<void> {
     await this.state.flush(this.records.last)
     await change?.(this.state)
+    await this.crash()
+  }
+
+  /** Opens the state again as the last flush has left it. */
+  async crash(): Promise<void> {
     await this.state.close()
     await this.#open()
   }
