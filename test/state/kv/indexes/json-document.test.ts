@@ -96,6 +96,11 @@ t.test('it accepts a changed text exactly if that is still a valid object', asyn
   )
 })
 
+t.test('a long string ends at its quote, and may not contain a control character', async t => {
+  const withEnd = (end: string): boolean => assertAgrees(`{"a":"${'x é'.repeat(10)}${end}","b":1}`)
+  t.strictSame(['', '\\"y', '\\\\', '\x1f', '"', '\\x'].map(withEnd), [true, true, true, false, false, false])
+})
+
 t.test('escaped names, lone surrogates and deep values', async t => {
   const deep = '['.repeat(200_000) + ']'.repeat(200_000)
   const document = new JsonDocument(String.raw`{"deep":${deep},"\u0061\n":{"\\":"\ud800\ud801x\udc00"}}`)
