@@ -22,6 +22,9 @@ export const keyColumn = '(key)'
 /** Joins the columns of a key. */
 export const keySeparator = '/'
 
+/** The characters with which OWASP's page on CSV injection lets a formula begin, also after white space. */
+export const formulaPattern = /^(?:[\t\r\n]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])/
+
 /** Reads a list such as `id:number,bio:text?`. Any name can be written as a JSON string. @throws UsageError */
 export function parseTypes(text: string): ColumnTypes {
   const item = /\s*(?:("(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-f]{4})*")|([^,]+)):\s*([\w[\]]+)(\??)\s*(?:,|$)/iy

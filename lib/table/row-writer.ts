@@ -5,7 +5,7 @@
 // the same keys and records, except where `warnings` says otherwise.
 import { UsageError } from '../base/usage-error.ts'
 import { isUnsortableTime } from '../protocol/kv/indexes/instant.ts'
-import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
+import { type ColumnType, type ColumnTypes, formulaPattern, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
 import { exactJsonText, WrittenNumber } from './exact-json.ts'
 import { KeyFields } from './key-fields.ts'
 import type { TableRecord } from './table-record.ts'
@@ -59,10 +59,11 @@ export class JsonRowWriter implements RowWriter {
   }
 }
 
-/** The characters with which OWASP's page on CSV injection lets a formula begin, also after white space. */
-const formulaPattern = /^(?:[\t\r\n]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])/
-/** Spreadsheets of some countries split at semicolons, and `\.` ends the data for PostgreSQL. */
-const needsQuotes = /[",;\t\r\n]|^\s|\s$|^$|^\\\.$/
+/**
+ * Spreadsheets of some countries split at semicolons, `\.` ends the data for PostgreSQL, and an import takes
+ * `(2 rows)` for the footer of psql.
+ */
+const needsQuotes = /[",;\t\r\n]|^\s|\s$|^$|^\\\.$|^\(\d+ rows?\)$/
 
 interface Column {
   /** Null while all values are null. */

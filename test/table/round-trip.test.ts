@@ -115,6 +115,11 @@ t.test('an export and an import return the same records', async t => {
   for (const seed of [1, ...dailySeeds(1)]) await t.resolves(fc.assert(property, { seed, numRuns: 200 }))
 })
 
+t.test('a row that looks like the footer of psql returns', async t => {
+  const records = new Map([['(2 rows)', { id: '(2 rows)' }]])
+  t.strictSame(await exportAndImport(new CsvWriter(true), records), records)
+})
+
 t.test('an export keeps all digits, and only texts get an apostrophe', async t => {
   const entries = [['-k', '{\n"n": -9007199254740993, "a": [1.50], "=b": " @x"}']] as const
   t.equal(write(new CsvWriter(false), entries), "(key),n,a,'=b\n'-k,-9007199254740993,[1.50],' @x\n")

@@ -88,7 +88,8 @@ function jsonOf(text: string): unknown {
 
 function arrayOf(text: string, hasNumbers: boolean): unknown {
   // The parser ignores what stands outside of the braces, and would read a JSON object as a list of its words.
-  const shape = text.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[^{},"\s]+/g, 'x')
+  // PostgreSQL quotes an item with white space of ASCII, but not one with other spaces.
+  const shape = text.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[^{}," \t-\r]+/g, 'x')
   if (!postgresArrayPattern.test(shape) || /[^{},x]|[x}][x{]|[{,],|,\}/.test(shape) || !isOneGroup(shape))
     refuse(text, 'is not an array as PostgreSQL writes it, such as {a,b}: for JSON, use the type json')
   return parsePostgresArray(text, item => (hasNumbers ? numberOf(item, '.') : item))

@@ -27,7 +27,12 @@ export function findHeader(beginning: string, keyColumns: readonly string[]): Cs
       if (record === undefined || record.hasBadQuotes) continue
       const names = record.cells.map((cell, at) => (record.isQuoted[at] ? cell : cell.trim() || null))
       if (keyColumns.every(column => names.includes(column)))
-        return { syntax, record, names: checkNames(names), title: beginning.slice(0, start) }
+        return {
+          syntax,
+          record,
+          title: checkTitle(beginning.slice(0, start), record, syntax),
+          names: checkNames(names)
+        }
       if (widest.length < 2 && names.length > widest.length) widest = names
     }
     start += line.length + 1
@@ -37,6 +42,16 @@ export function findHeader(beginning: string, keyColumns: readonly string[]): Cs
   const missing = keyColumns.find(column => !widest.includes(column))!
   const found = widest.flatMap(name => (name === null ? [] : quoteEscaped(name))).join(', ')
   throw new SyntaxError(`no header has the column ${quoteEscaped(missing)} of --key; the first row has ${found}`)
+}
+
+/** A row can have the name of a column as a cell. Taking it for the header would drop all rows above it. */
+function checkTitle(title: string, header: CsvRecord, syntax: CsvSyntax): string {
+  const filledIn = (record?: CsvRecord): number => record?.cells.filter(cell => cell.trim() !== '').length ?? 0
+  const lines = title.split(syntax.newline)
+  const at = lines.findIndex(line => filledIn(splitCsv(line, syntax)[0]) >= Math.max(2, filledIn(header)))
+  if (at === -1) return title
+  const fault = `line ${lines.length} has the columns of --key, but line ${at + 1} looks like the header`
+  throw new SyntaxError(`${fault}: correct --key, or remove the lines above the header`)
 }
 
 function checkNames(names: readonly (string | null)[]): readonly (string | null)[] {

@@ -15,7 +15,7 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
   #line = 0
   #hasSingleBackslash = false
   /** The first line with what looks like a doubled escape, such as `\\n`. */
-  #doubledLine: number | null = null
+  #doubled: { readonly line: number; readonly escape: string } | null = null
 
   constructor(beginning: string) {
     this.dialect = { format: beginning.trimStart().startsWith('[') ? 'array' : 'lines' }
@@ -24,8 +24,9 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
 
   /** Doubled backslashes can be valid JSON, and then only the whole file gives a hint. */
   get warnings(): readonly string[] {
-    if (this.#doubledLine === null || this.#hasSingleBackslash) return []
-    return [`line ${this.#doubledLine} has \\\\n, and no backslash of the file is single; perhaps ${copyAdvice}`]
+    if (this.#doubled === null || this.#hasSingleBackslash) return []
+    const { line, escape } = this.#doubled
+    return [`line ${line} has ${escape}, and no backslash of the file is single; perhaps ${copyAdvice}`]
   }
 
   parse(text: string, isLast: boolean): readonly (ParsedRow | BadRow)[] {
@@ -41,7 +42,8 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
   #rowOf(json: string, line: number): ParsedRow | BadRow {
     if (!this.#hasSingleBackslash && json.includes('\\')) {
       this.#hasSingleBackslash = json.replaceAll('\\\\', '').includes('\\')
-      if (json.includes('\\\\n')) this.#doubledLine ??= line
+      const [escape] = /\\\\(?:[nrt]|u00|\\\\)/.exec(json) ?? []
+      if (escape !== undefined) this.#doubled ??= { line, escape }
     }
     try {
       const { value, isCanonical } = parseWithWrittenNumbers(json)

@@ -30,12 +30,12 @@ const csvReadings: readonly Reading[] = [
   decimalComma,
   reading('boolean', /^(?:t|f|true|false)$/i),
   ...dateReadings,
-  reading('json', /^[[{]/),
+  reading('json', /^(?:[[{]|null$)/),
   reading('number[]', /^\{/),
   reading('text[]', /^\{/),
   // These numbers and dates cannot be converted without a loss or a guess.
-  { type: 'text', fits: cell => /^[+-]?\d+(?:[.,'\s]\d{3})*(?:[.,]\d+)?$/.test(cell) },
-  { type: 'text', fits: cell => /^\d{1,4}([./-])\d\d?\1\d{2,4}(?:,? \d\d?:\d\d.*)?$/.test(cell) }
+  { type: 'text', fits: cell => /^[+-]?(?:\d+(?:[.,'\s]\d{3})*(?:[.,]\d+)?(?:e[+-]\d+)?|NaN|Infinity)$/.test(cell) },
+  { type: 'text', fits: cell => /^(?:\d{1,4}([./-])\d\d?\1\d{2,4}(?:,? \d\d?:\d\d.*)?|-?infinity)$/.test(cell) }
 ]
 
 /** JSON has types of its own, except for dates. */
