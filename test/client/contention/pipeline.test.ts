@@ -2,7 +2,9 @@
 import { t } from 'tap'
 import type { StrettoError } from '../../../lib/base/errors.ts'
 import type { Client, Entry, Transaction } from '../../../lib/client/client.ts'
-import { Crowd, raise, upTo } from './crowd.ts'
+import { Pipeline } from '../../../lib/client/contention/pipeline.ts'
+import { createCollection } from '../../../lib/collection/collection.ts'
+import { Crowd, never, raise, upTo } from './crowd.ts'
 
 const plain = (db: Client): Promise<unknown> => db.transact(tx => raise(tx, 'key'))
 const valuesOf = (results: readonly PromiseSettledResult<unknown>[]): unknown[] =>
@@ -55,6 +57,51 @@ t.test('a run that needs more than values is repeated alone, and one that lacks 
   const crowd = await Crowd.start()
   const calls = upTo(3).map(() => later((tx, _, next) => tx.get(`row/${next}`)))
   t.strictSame(valuesOf(await crowd.pipeline('key', [...calls, plain])), [2, 3, 3, 4])
+})
+
+t.test('a discarded run reads on without an error, and sees the commits before it', async t => {
+  const crowd = await Crowd.start()
+  const seen: unknown[] = []
+  const reads = later(async tx => {
+    const [range, counter] = [tx.range({ prefix: 'counter' }), tx.get('counter')]
+    seen.push([(await range)[0]?.value, (await counter)?.value])
+  })
+  await crowd.pipeline('key', [later(tx => tx.increment('counter')), reads])
+  t.strictSame(seen, [
+    ['1', '1'],
+    ['1', '1']
+  ])
+})
+
+t.test('an entry can be changed in the function, and printed before its commit has ended', async t => {
+  const crowd = await Crowd.start()
+  let printed: Promise<string> | undefined
+  const prints = (db: Client) =>
+    db.transact(async tx => {
+      const entry = await tx.get('key')
+      if (entry !== null) Object.assign(entry, { version: 7 })
+      printed = crowd.sleep(0).then(() => JSON.stringify(entry))
+      tx.put('key', 'last')
+    })
+  await crowd.pipeline('key', [plain, prints])
+  t.match(JSON.parse(await printed!), { value: '1', modRevision: 0, version: 7 })
+})
+
+t.test('the records of a collection can have any key', async t => {
+  const crowd = await Crowd.start()
+  const users = createCollection(crowd.db(0), 'users/', 'json', { indexes: { likes: ['likes'] } })
+  await crowd.sim.end(users.ready())
+  const like = () => users.update('zoë', user => ({ likes: Number((user as { likes?: number })?.likes ?? 0) + 1 }))
+  const results = await crowd.sim.end(Promise.all(upTo(5).map(like)))
+  t.strictSame(results.at(-1)!.value, { likes: 5 })
+})
+
+t.test('if the keys of a pipeline cannot be read, its calls do not depend on the first one', async t => {
+  const crowd = await Crowd.start()
+  const { restore } = t.capture(Pipeline.prototype, 'fetch', () => Promise.reject(new Error('no answer')))
+  const hangs = (db: Client) => Promise.race([later(() => never)(db), crowd.sleep(1_000)])
+  t.strictSame(valuesOf(await crowd.pipeline('key', [hangs, plain, plain])), [undefined, 1, 2])
+  restore()
 })
 
 t.test('a first run that has waited, or is large, is not tried in a pipeline', async t => {

@@ -40,7 +40,7 @@ export const contention: readonly Mutant[] = [
   }),
   inContention('pipelined-run-gets-a-false-revision', {
     file: pipeline,
-    find: 'if (confirmed === undefined) throw this.discard()',
-    replace: 'if (confirmed === undefined) return 0'
+    find: 'confirmed !== undefined || this.#dueTick === null',
+    replace: 'true'
   })
 ]
