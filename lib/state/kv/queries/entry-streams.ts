@@ -6,6 +6,7 @@ import { Heap } from '../../../base/heap.ts'
 import type { RangeCursor } from '../../../storage/lsm/range-cursor.ts'
 import { userKeyAt } from '../../../storage/rows/row-format.ts'
 import type { BoundedRange } from '../indexes/hidden-keys.ts'
+import { decodeNumber, type FieldOrder } from '../indexes/term.ts'
 import type { EntryCursor, EntryPage } from '../table/cursor.ts'
 import type { Version } from '../table/version.ts'
 import { type RevisionReader, workPerSearch } from './revision-reader.ts'
@@ -58,6 +59,7 @@ export class StoredStream implements EntryStream, EntryPage {
   /** The last decoded sort key before the current one. */
   #passedKey: string | null = null
   #unwanted = 0
+  #numbers: NumberReader | undefined
 
   constructor(walk: Walk, head: string, positions: BoundedRange, cursor: EntryCursor) {
     this.head = head
@@ -70,6 +72,13 @@ export class StoredStream implements EntryStream, EntryPage {
   get sortKey(): string {
     if (this.#sortKey === null) this.#cursor.writeTo(this)
     return this.#sortKey!
+  }
+
+  /** Decodes a number of the current sort key without making a string. All calls must name the same part. */
+  numberAt(start: number, order: FieldOrder): number | null {
+    this.#numbers ??= new NumberReader(this.#sortKeyAt + start, order)
+    this.#cursor.writeTo(this.#numbers)
+    return this.#numbers.value
   }
 
   step(floor: string | null): boolean | undefined {
@@ -121,6 +130,27 @@ export class StoredStream implements EntryStream, EntryPage {
 
   addVersion({ key }: Version): boolean {
     this.#sortKey = key.slice(this.#sortKeyAt)
+    return true
+  }
+}
+
+class NumberReader implements EntryPage {
+  value: number | null = null
+  readonly #start: number
+  readonly #order: FieldOrder
+
+  constructor(start: number, order: FieldOrder) {
+    this.#start = start
+    this.#order = order
+  }
+
+  addRow({ bytes, keyAt }: RangeCursor): boolean {
+    this.value = decodeNumber(bytes, keyAt + userKeyAt + this.#start, this.#order)
+    return true
+  }
+
+  addVersion({ key }: Version): boolean {
+    this.value = decodeNumber(key, this.#start, this.#order)
     return true
   }
 }

@@ -46,11 +46,11 @@ export class PageSearch {
       yield* this.#add(matches.sortKey)
     const cursor = this.#cursorOf(matches)
     const observation = this.#observationOf(matches)
-    const page = { count: entries.length, entries, bytes: this.#bytes, cursor, previous, observation }
-    if (totalUpTo === 0) return { ...page, walks: [matches] }
     // Without cursors, the count continues where the page has ended.
-    const walks = query.cursor === null && before === null ? [matches] : [matches, search.open(ranges.whole, false)]
-    return { ...page, walks, total: yield* walks.at(-1)!.count(totalUpTo) }
+    const countsAnew = totalUpTo > 0 && (query.cursor !== null || before !== null)
+    const walks = countsAnew ? [matches, search.open(ranges.whole, false)] : [matches]
+    const total = totalUpTo > 0 ? yield* walks.at(-1)!.count(totalUpTo) : null
+    return { count: entries.length, entries, bytes: this.#bytes, cursor, previous, observation, walks, total }
   }
 
   /** Returns the cursor after the last skipped match. */
@@ -86,16 +86,16 @@ export class PageSearch {
   *#add(sortKey: string): Steps {
     const search = this.#search
     const key = search.keyOf(sortKey)
-    let value = search.pending.get(key)
+    const value = search.pending.get(key)
     if (value) {
       const numbers = { createRevision: 0, modRevision: 0, version: 0, leaseId: 0 }
       this.#entries.push(packEntry({ key: keyBytes(key), value, ...numbers }))
+      this.#bytes += key.length + value.length
     } else {
       const record = yield* search.readStored(key, { fillsCache: true })
       this.#entries.push(packVersion(record, keyBytes(key), this.#isKnown(sortKey, record)))
-      value = record.value
+      this.#bytes += key.length + record.length
     }
-    this.#bytes += key.length + value.length
     this.#first ??= sortKey
     this.#last = sortKey
   }

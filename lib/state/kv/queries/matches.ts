@@ -2,7 +2,8 @@
 import type { DeclaredIndex } from '../indexes/declared-index.ts'
 import { packObservation } from '../indexes/observation.ts'
 import type { QueryRanges } from '../indexes/query-range.ts'
-import type { EntryStream, SplitPosition, StoredStream } from './entry-streams.ts'
+import { decodeNumber, type FieldOrder } from '../indexes/term.ts'
+import { type EntryStream, type SplitPosition, StoredStream } from './entry-streams.ts'
 import type { RevisionReader, Steps } from './revision-reader.ts'
 
 /** What a walk needs of its search. */
@@ -47,6 +48,12 @@ export class Matches {
   /** The stored entry of a pending record can have the same sort key as its new one, but another head. */
   get head(): string {
     return (this.#search.pendingMatchAt(this.sortKey) ?? this.#stream).head
+  }
+
+  /** Decodes the part that begins at `start` of the current sort key, if that is a number. */
+  numberAt(start: number, order: FieldOrder): number | null {
+    const stream = this.#stream
+    return stream instanceof StoredStream ? stream.numberAt(start, order) : decodeNumber(stream.sortKey, start, order)
   }
 
   /** Passes up to `most` matches, or fewer if `visit` returns false. Returns their number. */
