@@ -13,7 +13,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'if (target === null || isStopping ||'
       }
     ],
-    by: { scenario: 'blue-green-keeps-majority' }
+    by: { scenario: 'deploys-keep-majority' }
   },
   {
     name: 'releases-a-voter-before-it-is-replaced',
@@ -26,7 +26,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'if (kind === question.release) return null'
       }
     ],
-    by: { scenario: 'blue-green-keeps-majority' }
+    by: { scenario: 'deploys-keep-majority' }
   },
   {
     name: 'takes-silence-for-no-cluster',
