@@ -91,7 +91,7 @@ t.test('the records of a collection can have any key', async t => {
   const crowd = await Crowd.start()
   const users = createCollection(crowd.db(0), 'users/', 'json', { indexes: { likes: ['likes'] } })
   await crowd.sim.end(users.ready())
-  const like = () => users.update('zoë', user => ({ likes: Number((user as { likes?: number })?.likes ?? 0) + 1 }))
+  const like = () => users.update('zoë', user => ({ likes: ((user as { likes?: number })?.likes ?? 0) + 1 }))
   const results = await crowd.sim.end(Promise.all(upTo(5).map(like)))
   t.strictSame(results.at(-1)!.value, { likes: 5 })
 })
