@@ -90,7 +90,7 @@ export function bench(command: Command): void {
     )
     .option(
       '--in-flight <list>',
-      'numbers of concurrent operations (default: 1,16,64,256,1000; in contention, it depends on the call)'
+      'numbers of concurrent operations, which contention chooses for each call (default: 1,16,64,256,1000)'
     )
     .option('--connections <list>', 'numbers of connections (default: 1,16)')
     .option(
