@@ -6,10 +6,10 @@ import { stateLimits } from '../../../lib/storage/rows/limits.ts'
 
 const key = fc.nat(9).map(String)
 
-void t.test('a reader gets each key that has lost its life of that revision once, in order', async () => {
+t.test('a reader gets each key that has lost its life of that revision once, in order', async t => {
   const range = fc.record({ from: key, to: fc.option(key), reverse: fc.boolean() })
   const changes = fc.array(fc.uniqueArray(key), { maxLength: 30 })
-  fc.assert(
+  const { failed, counterexample } = fc.check(
     fc.property(changes, range, fc.integer({ min: 1, max: 5 }), (revisions, range, deletionsPerRun) => {
       const list = new RecentDeletions({ ...stateLimits, deletionsPerRun }, 2_000)
       const created = new Map<string, number>()
@@ -42,4 +42,5 @@ void t.test('a reader gets each key that has lost its life of that revision once
     }),
     { numRuns: 500 }
   )
+  t.notOk(failed, 'the model agrees', { counterexample })
 })

@@ -37,6 +37,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'storage/log': 'corruption level-log',
   'storage/lsm': 'compaction purge',
   'system/guarantees': 'guarantees interfaces',
+  table: 'round-trip',
   undo: 'chains jobs numbers undo-writes'
 }).flatMap(([directory, names]) => names.split(' ').map(name => `test/${directory}/${name}.test.ts`))
 
