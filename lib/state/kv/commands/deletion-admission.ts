@@ -5,7 +5,7 @@
 // each restart. So it has to be refused before it enters the log.
 //
 // The definitions and sizes of the indexes show for nearly all records that they fit. For the others, the leader counts
-// the entries. If that takes more than one turn, the client is told to retry, and gets the result at its next attempt.
+// the entries. If that takes more than one turn, it asks the client to retry, and the next attempt gets the result.
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
