@@ -183,6 +183,26 @@ t.test('the replacement of a running job is taken back before and after it has t
   }
 })
 
+t.test('a removed replacement returns unless the later removal of the job that has run stays', async t => {
+  for (const hasEnded of [false, true]) {
+    for (const isChosen of [false, true]) {
+      const { sim, queue, mistake, work, drain, reasons } = await start()
+      await sim.end(queue.add('first', { id: 'a', remember: '1h' }))
+      const finish = await work()
+      await sim.end(queue.add('good', { id: 'a', replace: true }))
+      await sim.end(queue.pause())
+      const first = await mistake(() => queue.remove('a'))
+      if (hasEnded) await finish()
+      const { until } = await mistake(() => queue.remove('a', { force: true }))
+      const found = await reasons(isChosen ? { ...first, until } : first)
+      if (!hasEnded) await finish()
+      await sim.end(queue.resume())
+      const expected = isChosen ? [['ran'], ['first', 'good']] : [['removed'], ['first']]
+      t.strictSame([found, await drain()], expected, `ended: ${hasEnded}, chosen: ${isChosen}`)
+    }
+  }
+})
+
 t.test('a job whose retry a replacement has prevented is a difference, until it is added again', async t => {
   const { sim, undo, queue, mistake, reasons, get, drain } = await start()
   const fails = () => Promise.reject(new Error('no'))

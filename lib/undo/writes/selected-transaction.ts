@@ -57,7 +57,19 @@ export function selectJob(
   const before = jobBefore(changes)
   const job = jobAfter(changes)
   const hasWaitingJob = [before, job].some(each => each !== null && !isDeadJob(each))
-  if (!hasWaitingJob && !isUndo && (changes.claim !== undefined || concernsRanJob(changes))) return null
+  const isWhole = hasWaitingJob || isUndo || (concernsRanJob(changes) && repeatsRemoval(followed))
+  if (!isWhole && (changes.claim !== undefined || concernsRanJob(changes))) return null
   const after = job && (isStoredSchedule(job) ? 'schedule' : 'job')
-  return { ...followed, before, after, isWhole: hasWaitingJob || isUndo }
+  return { ...followed, before, after, isWhole }
+}
+
+/**
+ * The removal of a job that has run restores nothing. If it follows the removal of that job's replacement, it must
+ * still be taken back, because it would otherwise count as a later write that keeps the replacement from returning.
+ */
+function repeatsRemoval({
+  timeline: { removals },
+  write: { revision, replaced }
+}: FollowedWrite<JobTimeline>): boolean {
+  return removals.has(revision) && replaced !== null && removals.has(replaced.revision)
 }
