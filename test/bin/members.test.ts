@@ -1,10 +1,10 @@
 // The `members` commands without a cluster: invalid arguments, and the texts for members, changes and plans.
 import { t } from 'tap'
-import { changeText, memberRow, waitingText } from '../../bin/members.ts'
-import { planText } from '../../bin/plan.ts'
+import { changeText, memberRow, waitingText } from '../../bin/commands/members.ts'
+import { planText } from '../../bin/commands/plan.ts'
+import { upgradeText } from '../../bin/commands/upgrade.ts'
 import { runProgram } from '../../bin/program.ts'
 import { readChange } from '../../bin/support/member-change.ts'
-import { upgradeText } from '../../bin/upgrade.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
 
 async function fault(...args: string[]): Promise<string> {

@@ -1,6 +1,6 @@
 // What `stretto status` says of a node.
 import { t } from 'tap'
-import { stateText } from '../../bin/status.ts'
+import { stateText } from '../../bin/commands/status.ts'
 import type { NodeStatus } from '../../lib/node/status.ts'
 
 function textOf(status: Partial<NodeStatus>): string {

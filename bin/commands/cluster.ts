@@ -1,0 +1,226 @@
+// `stretto cluster`: runs a cluster on this machine until Ctrl-C; its data persist.
+import { join, resolve } from 'node:path'
+import type { Command } from 'commander'
+import { UsageError } from '../../lib/base/usage-error.ts'
+import { ownHosts, tlsFilesIn } from '../../lib/network/tls/files.ts'
+import { LineWriter } from '../../lib/server/line-writer.ts'
+import {
+  hasState,
+  isRemoved,
+  nodesOf,
+  readShape,
+  recordRemoved,
+  type ShapeOptions,
+  writeShape
+} from '../support/cluster-shape.ts'
+import { CommandError, exitCode } from '../support/exit-code.ts'
+import { isPortFree, LocalCluster } from '../support/local-cluster.ts'
+import { readableLine } from '../support/log-line.ts'
+import { runOffline } from '../support/offline-options.ts'
+import { styled } from '../support/print.ts'
+import { type EndSignal, stopOnSignal } from '../support/process-end.ts'
+
+interface ClusterOptions extends ShapeOptions {
+  readonly dataDir: string
+  readonly restart?: boolean
+  readonly etcdApi: boolean
+  readonly allowOrigin?: string
+}
+
+/** The name of the certificate for the commands that are run on this machine. */
+const clientName = 'client'
+const restartAfterMs = 1_000
+/** The colours for the names of the nodes. Green, yellow and red are reserved for status. */
+const colours = ['cyan', 'magenta', 'blue', 'cyanBright', 'magentaBright', 'blueBright'] as const
+
+export function cluster(command: Command): void {
+  command
+    .option('--nodes <n>', 'number of nodes (default: 3, or as in the data directory)')
+    .option('--base-port <port>', 'port of the first node (default: 7001, or as in the data directory)')
+    .option('--data-dir <dir>', 'data directory', 'stretto-data')
+    .option('--tls', 'encrypt all traffic, with certificates in the data directory (default: as in the data directory)')
+    .option('--no-tls', 'stop using TLS')
+    .option('--no-etcd-api', "do not serve etcd's API (gRPC) on the ports of the nodes")
+    .option('--allow-origin <origins>', 'origins whose web pages may access the nodes, comma-separated')
+    .option('--restart', 'restart a node when its process exits')
+    .action(runCluster)
+}
+
+async function runCluster(options: ClusterOptions): Promise<void> {
+  const dataDir = resolve(options.dataDir)
+  const shape = readShape(dataDir, options)
+  const nodes = nodesOf(shape)
+  for (const address of nodes.values()) await refuseTaken(Number(address.split(':')[1]))
+  writeShape(dataDir, shape)
+  const certificates = shape.tls === true ? join(dataDir, 'certs') : undefined
+  if (certificates !== undefined) await makeLocalCertificates(certificates, [...nodes.keys()])
+
+  // A terminal held by Ctrl-S must not keep this process from restarting or stopping a node.
+  const out = new LineWriter(1)
+  const running = new RunningCluster(dataDir, nodes, certificates, options, out)
+  const stopped = new Promise<EndSignal>(resolve => {
+    stopOnSignal(signal => {
+      out.write('stopping\n')
+      resolve(signal)
+    })
+  })
+  await Promise.race([running.start(), stopped])
+  const signal = await Promise.race([stopped, running.allGone])
+  await running.stop()
+  if (signal === null) throw new CommandError(exitCode.failed, 'all nodes have exited')
+}
+
+/** Prints the logs of the nodes and reports, or restarts, those that exit. */
+class RunningCluster {
+  readonly allGone: Promise<null>
+  readonly #nodes: ReadonlyMap<string, string>
+  readonly #dataDir: string
+  readonly #certificates: string | undefined
+  readonly #restart: boolean
+  readonly #cluster: LocalCluster
+  readonly #out: LineWriter
+  /** A new cluster needs every node to begin. */
+  readonly #isNew: boolean
+  /** Nodes that have been ready. */
+  readonly #started = new Set<string>()
+  #stopping = false
+  #members: number
+  /** Members whose processes run. */
+  #left: number
+  /** Exited nodes that are about to start again. */
+  #restarting = 0
+  #gone: () => void = () => {}
+
+  constructor(
+    dataDir: string,
+    nodes: ReadonlyMap<string, string>,
+    certificates: string | undefined,
+    { restart = false, etcdApi, allowOrigin }: ClusterOptions,
+    out: LineWriter
+  ) {
+    this.#nodes = nodes
+    this.#dataDir = dataDir
+    this.#certificates = certificates
+    this.#restart = restart
+    this.#out = out
+    this.#isNew = ![...nodes.keys()].some(id => hasState(dataDir, id))
+    this.#members = nodes.size
+    this.#left = nodes.size
+    this.allGone = new Promise(resolve => {
+      this.#gone = () => resolve(null)
+    })
+    this.#cluster = new LocalCluster({
+      dataDir,
+      nodes,
+      certificates,
+      etcdApi,
+      allowOrigin,
+      line: (id, text) => this.#print(id, readableLine(text)),
+      ended: (id, how, code) => this.#ended(id, how, code)
+    })
+  }
+
+  async start(): Promise<void> {
+    try {
+      await Promise.all([...this.#nodes.keys()].map(id => this.#startNode(id)))
+    } catch (error) {
+      await this.stop()
+      throw error
+    }
+    if (this.#stopping) return
+    const serving = new Map([...this.#nodes].filter(([id]) => this.#started.has(id)))
+    this.#out.write(`${welcome(serving, this.#members, this.#dataDir, this.#certificates)}\n`)
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping = true
+    await this.#cluster.stop()
+  }
+
+  async #startNode(id: string): Promise<void> {
+    try {
+      await this.#cluster.startNode(id)
+      this.#started.add(id)
+    } catch (error) {
+      // `ended` has reported it.
+      if (this.#isNew || !this.#hasMajority) throw error
+    }
+  }
+
+  get #hasMajority(): boolean {
+    return this.#left > this.#members / 2
+  }
+
+  #print(id: string, text: string): void {
+    const at = [...this.#nodes.keys()].indexOf(id)
+    this.#out.write(`${styled(colours[at % colours.length]!, id)} | ${text}\n`)
+  }
+
+  #ended(id: string, how: string, code: number | null): void {
+    const isStarted = this.#started.has(id)
+    if (this.#stopping || (this.#isNew && !isStarted)) return
+    const hasLeft = isRemoved(this.#dataDir, id)
+    this.#left--
+    if (hasLeft) {
+      this.#members--
+      recordRemoved(this.#dataDir)
+    }
+    const state = this.#hasMajority ? 'the cluster still has a majority' : 'no majority, writes are not possible'
+    const end = hasLeft ? 'was removed from the cluster' : how
+    this.#print(id, styled('bold', `${end}; ${this.#left} of ${this.#members} nodes are running: ${state}`))
+    // Whatever prevents a node's first start would prevent the next one.
+    // Nodes without their data would form a new cluster.
+    if (this.#restart && isStarted && !hasLeft && code !== exitCode.dataVanished) {
+      this.#restarting++
+      setTimeout(() => this.#startAgain(id), restartAfterMs)
+    } else if (this.#left === 0 && this.#restarting === 0) this.#gone()
+  }
+
+  #startAgain(id: string): void {
+    this.#restarting--
+    if (this.#stopping) return
+    this.#print(id, 'restarting')
+    this.#left++
+    this.#cluster.startNode(id).catch(() => {}) // `ended` reports the exit, and the node has printed the reason
+  }
+}
+
+async function refuseTaken(port: number): Promise<void> {
+  if (await isPortFree(port)) return
+  throw new UsageError(`port ${port} is in use by another process: stop it, or choose another --base-port`)
+}
+
+/** Creates the certificates that are missing, and replaces those that nodes would refuse, such as expired ones. */
+async function makeLocalCertificates(directory: string, ids: readonly string[]): Promise<void> {
+  const { makeCertificates } = await import('../../lib/network/tls/directory.ts')
+  const orders = { nodes: new Map(ids.map(id => [id, ownHosts])), clients: [clientName], days: 365 }
+  await runOffline(() => makeCertificates(directory, { ...orders, renew: 'if-needed' }))
+}
+
+function welcome(
+  nodes: ReadonlyMap<string, string>,
+  members: number,
+  dataDir: string,
+  certificates: string | undefined
+): string {
+  const endpoints = [...nodes.values()]
+  const usual = endpoints[0] === '127.0.0.1:7001'
+  const tls = certificates === undefined ? null : tlsFilesIn(certificates, clientName)
+  const where = usual ? '' : ` --endpoints ${endpoints.join(',')}`
+  const count = nodes.size === members ? `${members}` : `${nodes.size} of ${members}`
+  return `
+${styled('bold', `The cluster is ready: ${count} ${members === 1 ? 'node' : 'nodes'}.`)}
+
+  endpoints    ${endpoints.join(',')}
+  console      http${tls === null ? '' : 's'}://${endpoints[0]}/
+  data         ${dataDir}
+
+Try it in another terminal:
+${tls === null ? '' : `\n  export STRETTO_TLS_CA="${tls.ca}"\n  export STRETTO_TLS_CERT="${tls.cert}"\n  export STRETTO_TLS_KEY="${tls.key}"\n`}
+  npx stretto put greeting hello${where}
+  npx stretto get greeting${where}
+  npx stretto status${where}
+
+Ctrl-C stops the cluster. Its data persist until the next start.
+`
+}

@@ -1,0 +1,136 @@
+// `stretto status`: prints the status that each node reports.
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
+import { formatSize } from '../../lib/base/size-text.ts'
+import { StrettoError } from '../../lib/client/client.ts'
+import { isNearlyFull } from '../../lib/node/health/disk-space.ts'
+import { backupText, type NodeStatus, redundancyText } from '../../lib/node/status.ts'
+import { addClientOptions, type ClientOptions } from '../support/client-options.ts'
+import { CommandError, exitCode } from '../support/exit-code.ts'
+import { fetchHotKeys, formatHotKeys } from '../support/hot-keys.ts'
+import { readLogin } from '../support/login-options.ts'
+import { NodeHttp } from '../support/node-http.ts'
+import { gatherReports, type NodeStatusReport } from '../support/node-reports.ts'
+import { formatText, type Output, outputOf, printLine, tableText } from '../support/print.ts'
+
+interface StatusOptions extends ClientOptions {
+  readonly watch?: boolean
+  readonly hot?: boolean
+}
+
+const watchMs = 1_000
+
+export function status(command: Command): void {
+  command.option('--watch', 'refresh every second')
+  command.option('--hot', 'show the most active clients and the hottest keys of about the last minute')
+  addClientOptions(command)
+  command.action(runStatus)
+}
+
+async function runStatus(options: StatusOptions): Promise<void> {
+  const http = new NodeHttp(options, await readLogin(options))
+  const timeoutMs = parseDuration(options.timeout)
+  const output = outputOf(options)
+  const named = options.endpoints !== undefined
+  const show = async (reports: readonly NodeStatusReport[]): Promise<string> =>
+    options.hot ? hotOf(http, reports, timeoutMs, output) : textOf(reports, output)
+  while (options.watch) {
+    const text = await show(await gatherReports(http, timeoutMs, named))
+    if (process.stdout.isTTY && output === 'table') process.stdout.write('\u001b[H\u001b[2J')
+    printLine(text)
+    await sleep(watchMs)
+  }
+  const reports = await gatherReports(http, timeoutMs, named)
+  if (reports.every(report => report.status === null)) {
+    if (http.refusal !== null) throw http.refusal
+    const text = `no node responds at ${http.endpoints.join(', ')}: ${reports[0]!.error}`
+    throw new StrettoError('UNAVAILABLE', text, { fate: 'not-applied' })
+  }
+  printLine(await show(reports))
+  if (!reports.some(({ status }) => status?.ready)) {
+    const reasons = reports.flatMap(({ status }) => status?.reasons ?? [])
+    throw new CommandError(exitCode.unavailable, `no node is ready: ${[...new Set(reasons)].join('; ')}`)
+  }
+}
+
+async function hotOf(
+  http: NodeHttp,
+  reports: readonly NodeStatusReport[],
+  timeoutMs: number,
+  output: Output
+): Promise<string> {
+  const nodes = reports.map(async ({ endpoint, status, error }) => {
+    return status === null
+      ? { id: '?', endpoint, hot: null, error }
+      : fetchHotKeys(http, status.id, endpoint, timeoutMs)
+  })
+  return formatHotKeys(await Promise.all(nodes), output)
+}
+
+async function textOf(reports: readonly NodeStatusReport[], output: Output): Promise<string> {
+  if (output === 'json') {
+    return reports
+      .map(({ endpoint, status, error }) =>
+        JSON.stringify(status === null ? { endpoint, error } : { ...status, endpoint })
+      )
+      .join('\n')
+  }
+  if (output === 'value')
+    return reports.map(({ endpoint, status }) => `${endpoint} ${status?.role ?? 'unreachable'}`).join('\n')
+  const head = [
+    'node',
+    'address',
+    'role',
+    'leader',
+    'term',
+    'commit',
+    'applied',
+    'revision',
+    'log',
+    'memory',
+    'up',
+    'state'
+  ]
+  const text = await tableText(head, reports.map(rowOf), [
+    'memory',
+    'log',
+    'commit',
+    'up',
+    'term',
+    'applied',
+    'revision'
+  ])
+  const clusters = [...new Set(reports.flatMap(({ status }) => (status === null ? [] : [status.clusterId])))]
+  const insecure = reports.some(({ status }) => status?.insecure) ? '\ntraffic is not encrypted (--insecure)' : ''
+  const open = reports.flatMap(({ status }) => (status?.openToNetwork === true ? [formatText(status.id)] : []))
+  const openLine =
+    open.length === 0 ? '' : `\nopen to any machine that reaches it: ${open.join(', ')} (no --require-auth)`
+  const leader = reports.find(({ status }) => status?.role === 'leader')?.status
+  // Nodes of earlier releases do not report silent voters.
+  const voters =
+    leader?.silentVoters === undefined ? '' : `: ${redundancyText(leader.members, leader.silentVoters, leader)}`
+  const backup = (leader ?? reports.find(({ status }) => status !== null)?.status)?.backup
+  const backupLine = backup == null ? '' : `\nbackup: ${formatText(backupText(backup))}`
+  return `cluster ${clusters.map(id => id || 'not created yet').join(', ')}${voters}\n${text}${backupLine}${insecure}${openLine}`
+}
+
+/** Whether a node is ready or why not, and what is left of a disk that fills up. */
+export function stateText({ ready, reasons, space, freeBytes, otherClusters }: NodeStatus): string {
+  // Nodes of earlier releases do not look for other clusters.
+  const others = (otherClusters ?? []).map(
+    ({ clusterId, address }) => `; cluster ${clusterId} at ${address} has the same name`
+  )
+  const text = (ready ? 'ready' : reasons.join('; ') || 'not ready') + others.join('')
+  if (space !== 'low' && !isNearlyFull(space)) return text
+  const effect = space === 'low' ? '' : ', writes that need space are refused'
+  return `${text}; ${space === 'none' ? 'disk full' : 'disk space low'}: ${formatSize(freeBytes)} free${effect}`
+}
+
+function rowOf({ endpoint, status, error }: NodeStatusReport): (string | number)[] {
+  if (status === null) return ['?', endpoint, 'unreachable', '', '', '', '', '', '', '', '', error ?? '']
+  const { id, role, leader, term, commitIndex, appliedIndex, revision, logBytes, rssBytes, uptimeMs } = status
+  const size = [formatSize(logBytes), formatSize(rssBytes), formatDuration(uptimeMs)]
+  const state = stateText(status)
+  return [id, endpoint, role, leader ?? 'none', term, commitIndex, appliedIndex, revision, ...size, state]
+}

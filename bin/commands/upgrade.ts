@@ -1,0 +1,56 @@
+// `stretto upgrade`: shows the machine versions and the release to which the cluster can return, or raises the version.
+import type { Command } from 'commander'
+import { UsageError } from '../../lib/base/usage-error.ts'
+import type { MachineVersions } from '../../lib/client/client.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
+import { printResult } from '../support/print.ts'
+import { expectWrite } from '../support/process-end.ts'
+
+interface UpgradeOptions extends ClientOptions {
+  readonly force?: boolean
+  readonly to?: string
+}
+
+export function upgrade(command: Command): void {
+  command.option('--to <version>', 'activate this machine version, which all members must support')
+  command.option(
+    '--force',
+    'activate the highest version that a majority of voters supports, without waiting for the others'
+  )
+  addClientOptions(command)
+  command.action(runUpgrade)
+}
+
+async function runUpgrade(options: UpgradeOptions): Promise<void> {
+  const { force = false } = options
+  const to = parseWholeNumber('--to', options.to, 1)
+  if (force && to !== undefined) throw new UsageError('--force cannot be combined with --to')
+  if (force || to !== undefined) expectWrite()
+  await useClient(options, async ({ cluster }) => {
+    const raised = force ? cluster.forceUpgrade() : to === undefined ? null : cluster.activateVersion(to)
+    const versions = await (raised ?? cluster.machineVersions())
+    printResult(options, versions, versions.inForce, upgradeText(versions))
+  })
+}
+
+/** Formats the versions for a terminal. */
+export function upgradeText(versions: MachineVersions): string {
+  const { inForce, voters, learners = [], automaticMax = null, oldestRelease = null } = versions
+  const lines = [`machine version ${inForce} is active`]
+  if (oldestRelease !== null) lines.push(`the cluster can return to release ${oldestRelease} or any later one`)
+  for (const member of [...voters, ...learners]) {
+    const { id, max } = member
+    const work = voters.includes(member) ? 'votes and stores the log' : 'stores the log'
+    const behind = max !== null && max < inForce ? `, so it ${work} but serves no requests` : ''
+    lines.push(max === null ? `${id}  no contact` : `${id}  supports up to ${max}${behind}`)
+  }
+  const isOnDemand = automaticMax !== null && inForce >= automaticMax
+  const needed = isOnDemand ? [...voters, ...learners] : voters
+  // A leader of a release before 0.6.0 names no members, and waits for each absent one.
+  const waiting = versions.waitingFor ?? needed.filter(({ max }) => max === null || max <= inForce).map(({ id }) => id)
+  if (waiting.length > 0 && needed.some(({ max }) => max !== null && max > inForce))
+    lines.push(`a higher version is waiting for ${waiting.join(', ')}`)
+  if (waiting.length === 0 && isOnDemand)
+    lines.push(`version ${inForce + 1} becomes active when a call needs it, or with --to ${inForce + 1}`)
+  return lines.join('\n')
+}

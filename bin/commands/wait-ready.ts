@@ -1,0 +1,121 @@
+// `stretto wait-ready`: waits until a restarted node serves again and the cluster can do without the next one.
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
+import { toleratedFailures } from '../../lib/cluster/membership/change-plan.ts'
+import { differenceText, type NodeStatus } from '../../lib/node/status.ts'
+import { addClientOptions, type ClientOptions } from '../support/client-options.ts'
+import { CommandError, exitCode } from '../support/exit-code.ts'
+import { readLogin } from '../support/login-options.ts'
+import { NodeHttp } from '../support/node-http.ts'
+import { gatherReports, type NodeStatusReport } from '../support/node-reports.ts'
+import { outputOf, printJson, printLine } from '../support/print.ts'
+
+interface WaitReadyOptions extends ClientOptions {
+  readonly all?: boolean
+  readonly compare?: boolean
+}
+
+const pollMs = 250
+/** A node that takes longer to answer is not ready to replace another one. */
+const answerMsMax = 2_000
+
+export function waitReady(command: Command): void {
+  command.option('--all', 'wait for all members, not only for the nodes at --endpoints')
+  command.option(
+    '--compare',
+    'also wait until their states have been compared with the others (default: during an upgrade of the machine)'
+  )
+  addClientOptions(command, '60s')
+  command.addHelpText(
+    'after',
+    `
+Run this command after you restart a node, with that node in --endpoints. Restart the next node when it exits with code 0.`
+  )
+  command.action(runWaitReady)
+}
+
+async function runWaitReady(options: WaitReadyOptions): Promise<void> {
+  const http = new NodeHttp(options, await readLogin(options))
+  const deadline = performance.now() + parseDuration(options.timeout)
+  const named = options.endpoints !== undefined
+  for (let reported: string | null = null; ; ) {
+    const answerMs = Math.max(1, Math.min(answerMsMax, deadline - performance.now()))
+    const reports = await gatherReports(http, answerMs, named)
+    if (http.refusal !== null) throw http.refusal
+    const obstacle = obstacleIn(reports, options.all === true ? null : http.endpoints, options.compare === true)
+    if (obstacle === null) {
+      const voters = readyVoters(reports)
+      if (outputOf(options) === 'json') printJson({ ready: true, voters })
+      else printLine(`ready: the next node can be restarted, ${voters.length} voters serve`)
+      return
+    }
+    // A node that has had only the rest of the timeout to answer is not silent, so its earlier reason counts.
+    const wasCutShort = answerMs < answerMsMax && performance.now() + pollMs >= deadline
+    if (reported === null || !wasCutShort || reports.every(({ status }) => status !== null)) reported = obstacle
+    if (performance.now() + pollMs >= deadline) {
+      const text = `do not restart another node yet: after ${formatDuration(parseDuration(options.timeout))}, ${reported}`
+      throw new CommandError(exitCode.unavailable, text)
+    }
+    await sleep(pollMs)
+  }
+}
+
+/**
+ * Returns why no other node may be restarted yet, or null if one may. Enough voters must be ready that a majority
+ * remains without one of them, as far as their number allows, and no state may differ.
+ *
+ * `endpoints` are the nodes that must be ready; null means all members. With `compare`, they must also have passed a
+ * comparison of their state, as they must during an upgrade.
+ */
+export function obstacleIn(
+  reports: readonly NodeStatusReport[],
+  endpoints: readonly string[] | null,
+  compare = false
+): string | null {
+  const awaited = reports.filter(({ endpoint }) => endpoints === null || endpoints.includes(endpoint))
+  const missing = awaited.find(({ status }) => status?.ready !== true)
+  if (missing !== undefined) return notReadyText(missing)
+  const known = reports.find(({ status }) => status?.ready === true)?.status
+  if (known === null || known === undefined) return 'no node responds'
+  const differing = reports.find(({ status }) => status?.role === 'leader')?.status?.differing ?? []
+  if (differing.length > 0) return differenceText(differing)
+  // Nodes of earlier releases report no pending comparison.
+  const pending = awaited.find(
+    ({ status }) => status!.comparisonPending === true && (compare || isUpgrading(status!, reports))
+  )
+  if (pending !== undefined) return `the state of ${pending.status!.id} has not been compared with the others yet`
+  const voters = known.members.filter(({ role }) => role === 'voter').map(({ id }) => id)
+  const ready = new Set(readyVoters(reports))
+  const needed = voters.length - Math.max(0, toleratedFailures(voters.length) - 1)
+  if (voters.filter(id => ready.has(id)).length >= needed) return null
+  const down = voters.filter(id => !ready.has(id))
+  const other = reports.find(({ status }) => status !== null && down.includes(status.id))
+  const why = other === undefined ? `${down.join(', ')} cannot be reached` : notReadyText(other)
+  return `only ${voters.length - down.length} of ${voters.length} voters are ready: ${why}`
+}
+
+/**
+ * The node runs a newer machine than another member may, which is when a changed rule can give other results. The
+ * active version alone does not show that, because a version that rises on demand may stay unused for ever.
+ */
+function isUpgrading(
+  { machineVersion, machineVersionMax = 0 }: NodeStatus,
+  reports: readonly NodeStatusReport[]
+): boolean {
+  const mayBeOlder = ({ status }: NodeStatusReport): boolean => (status?.machineVersionMax ?? 0) < machineVersionMax
+  return machineVersionMax > machineVersion && reports.some(mayBeOlder)
+}
+
+function notReadyText({ endpoint, status, error }: NodeStatusReport): string {
+  if (status === null) return `${endpoint} does not respond: ${error}`
+  return `${status.id} at ${endpoint} is not ready: ${status.reasons.join('; ')}`
+}
+
+/** The ids of those voters that serve and have caught up. */
+function readyVoters(reports: readonly NodeStatusReport[]): string[] {
+  return reports.flatMap(({ status }) => {
+    const isVoter = status?.members.some(({ id, role }) => id === status.id && role === 'voter') === true
+    return status?.ready === true && isVoter ? [status.id] : []
+  })
+}
