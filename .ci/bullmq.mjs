@@ -1,10 +1,10 @@
-// The first program of docs/guides/bullmq.md with the installed package, and the packages that the guide names. With fewer jobs.
+// The first program of examples/bullmq/README.md with the installed package, and the packages that the guide names. With fewer jobs.
 import assert from 'node:assert/strict'
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { UserDirectory } from './user-directory.mjs'
 
-const [, packages, program] = /npm install (.*)\nnpx tsx (\S+)/.exec(readFileSync('docs/guides/bullmq.md', 'utf8'))
+const [, packages, program] = /npm install (.*)\nnpx tsx (\S+)/.exec(readFileSync('examples/bullmq/README.md', 'utf8'))
 const user = new UserDirectory(...packages.split(' '))
 user.write(program, readFileSync(join(user.path, program), 'utf8').replace('10_000', '1_000'))
 const printed = user.run('npx', ['tsx', program])

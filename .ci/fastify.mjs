@@ -1,4 +1,4 @@
-// The server with Fastify in docs/guides/adapters.md, started twice: sessions and limits hold on both.
+// The server with Fastify in docs/develop/adapters.md, started twice: sessions and limits hold on both.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freePort, UserDirectory } from './user-directory.mjs'
 
-const guide = readFileSync('docs/guides/adapters.md', 'utf8')
+const guide = readFileSync('docs/develop/adapters.md', 'utf8')
 const [, packages, text] = /^## Fastify[\s\S]*?npm install (.*)\n[\s\S]*?```js fastify\.mjs\n([\s\S]*?)```/m.exec(guide)
 const user = new UserDirectory(...packages.split(' '))
 const { startStore } = createRequire(join(user.path, 'main.js'))('stretto/node')

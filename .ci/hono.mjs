@@ -1,4 +1,4 @@
-// The program for Hono in docs/guides/embedded-store.md: it compiles without a cast, counts visits and stops.
+// The program for Hono in docs/develop/embedded-store.md: it compiles without a cast, counts visits and stops.
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { blockOf, withFreePort } from './manual.mjs'
@@ -8,7 +8,7 @@ import { startWebServer } from './web-server.mjs'
 
 useNewerNode()
 const user = new UserDirectory('hono@4', '@hono/node-server@2', '@types/node@24')
-user.write('hono.mts', withFreePort(blockOf('docs/guides/embedded-store.md', 'js hono.mjs')).replace('8080', 'Number(process.env.PORT)'))
+user.write('hono.mts', withFreePort(blockOf('docs/develop/embedded-store.md', 'js hono.mjs')).replace('8080', 'Number(process.env.PORT)'))
 user.run('node', [resolve('node_modules/typescript/bin/tsc'), '--strict', '--skipLibCheck', '--module', 'nodenext', '--types', 'node', 'hono.mts'])
 for (const visit of [1, 2]) {
   const server = await startWebServer(['hono.mjs'], user.path)

@@ -1,4 +1,4 @@
-// Compiles LevelDB with the commands that docs/reference/requirements.md gives for Alpine on arm64, and runs the README's
+// Compiles LevelDB with the commands that docs/operate/requirements.md gives for Alpine on arm64, and runs the README's
 // order.mjs with the result. This tries the commands of npm on the present platform, and not Alpine itself.
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { blockOf, orderOutput, orderProgram } from './manual.mjs'
 import { UserDirectory } from './user-directory.mjs'
 
 const user = new UserDirectory()
-user.run('bash', ['-euc', blockOf('docs/reference/requirements.md', 'apk add').replace(/^apk .*/, '')])
+user.run('bash', ['-euc', blockOf('docs/operate/requirements.md', 'apk add').replace(/^apk .*/, '')])
 const addon = join(user.path, 'node_modules/classic-level/build/Release/classic_level.node')
 assert(existsSync(addon), 'npm has not compiled LevelDB')
 const printsAddon = `console.log(process.report.getReport().sharedObjects.filter(file => file.includes('classic')).join())`

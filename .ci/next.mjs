@@ -1,4 +1,4 @@
-// The cache handler in Next.js, which comes from the registry: the application of docs/guides/next.md with a few pages,
+// The cache handler in Next.js, which comes from the registry: the application of docs/develop/next.md with a few pages,
 // built and started as the guide says. `NEXT=16.2` selects another release.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -194,7 +194,7 @@ async function tryInstances(kind, command, count) {
 }
 
 try {
-  const guide = readFileSync('docs/guides/next.md', 'utf8')
+  const guide = readFileSync('docs/develop/next.md', 'utf8')
   for (const [, name, text] of guide.matchAll(/^```js (\S+)\n([\s\S]*?)^```/gm)) {
     user.write(name, text.replace('export default {', `export default { output: 'standalone', cacheComponents: true, partialPrefetching: true, turbopack: { root: import.meta.dirname },`))
   }

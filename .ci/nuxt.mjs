@@ -1,4 +1,4 @@
-// The store of docs/guides/vite.md in a built application of Nuxt, and both ways in which docs/guides/adapters.md gives
+// The store of docs/develop/vite.md in a built application of Nuxt, and both ways in which docs/develop/adapters.md gives
 // the driver for unstorage to Nitro and Nuxt.
 import assert from 'node:assert/strict'
 import { existsSync, renameSync } from 'node:fs'
@@ -13,12 +13,12 @@ useNewerNode()
 process.env.NUXT_TELEMETRY_DISABLED = '1'
 const user = new UserDirectory('nuxt@4', 'nitropack@2')
 const address = `127.0.0.1:${await freePort()}`
-const [config, plugin] = ['defineNitroConfig', 'defineNitroPlugin'].map(name => blockOf('docs/guides/adapters.md', name).replace('127.0.0.1:7001', address))
+const [config, plugin] = ['defineNitroConfig', 'defineNitroPlugin'].map(name => blockOf('docs/develop/adapters.md', name).replace('127.0.0.1:7001', address))
 const storesItem = key => `export default defineEventHandler(() => useStorage('shared').setItem('${key}', 'stored').then(() => 'done'))`
 
 user.write('nuxt/nuxt.config.mjs', config.replace(/defineNitroConfig\((.*)\)/s, 'defineNuxtConfig({ nitro: $1 })'))
 user.write('nuxt/app/app.vue', '<template><p>a page</p></template>')
-user.write('nuxt/server/utils/store.js', blockOf('docs/guides/vite.md', 'openStore').replace('dataDir', `listen: '${address}', ballast: '0', thread: true, $&`))
+user.write('nuxt/server/utils/store.js', blockOf('docs/develop/vite.md', 'openStore').replace('dataDir', `listen: '${address}', ballast: '0', thread: true, $&`))
 user.write('nuxt/server/routes/visit.js', `export default defineEventHandler(async () => 'visit ' + (await (await openStore()).db.increment('visits')).value)`)
 user.write('nuxt/server/routes/item.js', storesItem('nuxt'))
 user.run(join(user.path, 'node_modules/.bin/nuxt'), ['build'], join(user.path, 'nuxt'))

@@ -1,4 +1,4 @@
-// The configuration for pm2 in docs/guides/embedded-store.md: its workers share a store, and restarts lose no write.
+// The configuration for pm2 in docs/develop/embedded-store.md: its workers share a store, and restarts lose no write.
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { blockOf } from './manual.mjs'
@@ -10,7 +10,7 @@ const user = new UserDirectory('pm2')
 Object.assign(process.env, { PM2_HOME: join(user.path, 'pm2'), PM2_DISCRETE_MODE: 'true', PM2_DISABLE_VERSION_CHECK: 'true' })
 const pm2 = (...args) => user.run('node_modules/.bin/pm2', args)
 const [storePort, port] = [await freePort(), await freePort()]
-user.write('ecosystem.config.cjs', blockOf('docs/guides/embedded-store.md', 'ecosystem.config.cjs').replace('7001', storePort).replace("'max'", '2'))
+user.write('ecosystem.config.cjs', blockOf('docs/develop/embedded-store.md', 'ecosystem.config.cjs').replace('7001', storePort).replace("'max'", '2'))
 user.write(
   'web.mjs',
   `import { createServer } from 'node:http'

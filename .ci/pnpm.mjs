@@ -1,4 +1,4 @@
-// Installs the package with the current pnpm and the command of docs/reference/requirements.md, and runs the README's
+// Installs the package with the current pnpm and the command of docs/operate/requirements.md, and runs the README's
 // order.mjs. pnpm hides the dependencies of stretto from the application, so a bundle has to find LevelDB elsewhere.
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
@@ -16,7 +16,7 @@ const project = join(user.path, 'project')
 const shell = command => user.run('bash', ['-euc', command], project)
 
 user.write('project/package.json', '{ "private": true }')
-shell(blockOf('docs/reference/requirements.md', 'pnpm add').replace('/path/to', '..'))
+shell(blockOf('docs/operate/requirements.md', 'pnpm add').replace('/path/to', '..'))
 // The next clone of the user's project needs no flags.
 shell('rm -r node_modules && pnpm install --frozen-lockfile')
 assert.match(shell('pnpm exec stretto --version'), /^\d+\.\d+\.\d+$/m)

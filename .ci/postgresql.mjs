@@ -37,7 +37,7 @@ try {
     for (const name of Object.keys(process.env)) if (name.startsWith('PG')) delete process.env[name]
     Object.assign(process.env, { PGHOST: directory, PGUSER: 'postgres', STRETTO_ENDPOINTS: address })
     user.run(process.execPath, [resolve('bin/stretto.js'), 'wait-ready'])
-    const guide = readFileSync('docs/guides/postgresql.md', 'utf8').replaceAll('127.0.0.1:7001', address)
+    const guide = readFileSync('docs/develop/postgresql.md', 'utf8').replaceAll('127.0.0.1:7001', address)
     console.log(user.run(process.execPath, [resolve('.ci/readme.mjs'), user.write('guide.md', guide)]))
   } finally {
     control('stop', '--mode', 'immediate')

@@ -1,4 +1,4 @@
-// The store of docs/guides/vite.md in a built application of React Router.
+// The store of docs/develop/vite.md in a built application of React Router.
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ useNewerNode()
 const user = new UserDirectory('react', 'react-dom', 'isbot', 'vite', 'react-router@8', ...['dev', 'node', 'serve'].map(name => `@react-router/${name}@8`))
 user.run('npm', ['pkg', 'set', 'type=module'])
 user.write('vite.config.js', `import { reactRouter } from '@react-router/dev/vite'; export default { plugins: [reactRouter()] }`)
-user.write('app/store.server.js', withFreePort(blockOf('docs/guides/vite.md', 'openStore'), 'thread: true'))
+user.write('app/store.server.js', withFreePort(blockOf('docs/develop/vite.md', 'openStore'), 'thread: true'))
 user.write('app/routes.js', 'export default []')
 user.write(
   'app/root.jsx',

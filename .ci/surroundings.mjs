@@ -1,4 +1,4 @@
-// The package where its users run it: in Bun, Deno, tsx, Yarn PnP and the test frameworks of docs/guides/tests.md, and
+// The package where its users run it: in Bun, Deno, tsx, Yarn PnP and the test frameworks of docs/develop/tests.md, and
 // with the oldest supported TypeScript. All come from the registry.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -83,7 +83,7 @@ for (const environment of ['node', 'jsdom', 'happy-dom']) {
   run('npx', ['vitest', 'run', 'store.spec.mjs'])
   console.log(`jest and vitest run a store and its client, with faked timers and the global objects of ${environment}`)
 }
-const guideTest = blockOf('docs/guides/tests.md', 'js store.test.mjs')
+const guideTest = blockOf('docs/develop/tests.md', 'js store.test.mjs')
 const compilers = {
   js: ['babel-jest', { plugins: ['@babel/plugin-transform-modules-commonjs'] }],
   // The test of the guide has no types.
@@ -109,7 +109,7 @@ yarn('install')
 if (yarn('node', 'use.mjs') !== '2000 1') throw new Error('a store does not work with Yarn PnP')
 assert.equal(yarn('node', write('pnp/order.mjs', orderProgram())), orderOutput.trim())
 console.log(`Yarn ${yarn('--version')} runs a store and its thread from archives`)
-const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/guides/first-steps.md', 'utf8'))
+const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/core/first-steps.md', 'utf8'))
 write('first.mts', `${program}\nimport 'stretto/node'`)
 run('npx', ['tsc', '--strict', '--noEmit', '--module', 'nodenext', '--target', 'es2022', 'first.mts'])
 console.log('TypeScript 5.0 compiles the program of first-steps.md')

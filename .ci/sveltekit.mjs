@@ -1,5 +1,5 @@
 // examples/auction with SvelteKit from the registry: its build, three instances, and `vite dev`. Also the lines for
-// better-auth in docs/guides/adapters.md, with the real library.
+// better-auth in docs/develop/adapters.md, with the real library.
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -93,7 +93,7 @@ console.log('vite dev recovers from an invalid option, and runs with a changed o
 
 const hooksFile = 'src/hooks.server.ts'
 const hooks = readFileSync(join(user.path, hooksFile), 'utf8')
-assert(readFileSync('docs/guides/vite.md', 'utf8').includes(hooks.slice(hooks.indexOf('import'))), 'the guide shows another worker')
+assert(readFileSync('docs/develop/vite.md', 'utf8').includes(hooks.slice(hooks.indexOf('import'))), 'the guide shows another worker')
 // This handler is still running when the module of the store is evaluated again.
 const slowHandler = `async ({ data }) => {
   console.log('letter to', data.to)
@@ -113,7 +113,7 @@ assert.equal(printed.match(/to dev2@/g).length, 1)
 dev.kill('SIGKILL')
 console.log('vite dev runs an edited handler, and completes a running job before it restarts the store')
 
-const [, storage] = /```js auth-storage\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/guides/adapters.md', 'utf8'))
+const [, storage] = /```js auth-storage\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/develop/adapters.md', 'utf8'))
 user.write('auth-storage.mjs', storage)
 const program = `import assert from 'node:assert/strict'
   import { betterAuth } from 'better-auth'

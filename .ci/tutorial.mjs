@@ -3,4 +3,4 @@ import { resolve } from 'node:path'
 import { UserDirectory } from './user-directory.mjs'
 
 const user = new UserDirectory()
-console.log(user.run(process.execPath, [resolve('.ci/readme.mjs'), resolve('docs/guides/tutorial.md')]))
+console.log(user.run(process.execPath, [resolve('.ci/readme.mjs'), resolve('docs/develop/tutorial.md')]))

@@ -4,7 +4,7 @@
 # empty cluster. To decide that yourself, add --wait-for-init to the args, and run kubectl exec deploy/stretto -- stretto init once.
 # The Deployment may be scaled down to one pod, or to none with --backup-to. Then also add --require-prepared-backup, and run
 # stretto snapshot prepare URL once, so that a mistyped URL cannot begin an empty cluster.
-# Clients need the label stretto-client: 'true', and the secret or a login: see docs/guides/security.md.
+# Clients need the label stretto-client: 'true', and the secret or a login: see docs/operate/security.md.
 # They use ws://stretto-client:7001. Set the image, and the namespace in --cluster and --allow-host.
 apiVersion: v1
 kind: Service
@@ -113,7 +113,7 @@ spec:
             # Once users are enabled, it needs one for queues and quotas: see docs/reference/metrics.md.
             - --open-metrics
             - --allow-host=stretto-client,stretto-client.default,stretto-client.default.svc,stretto-client.default.svc.cluster.local
-            # The network between the pods is trusted here. For TLS see docs/guides/tls.md. Without --insecure, the three probes
+            # The network between the pods is trusted here. For TLS see docs/operate/tls.md. Without --insecure, the three probes
             # need `scheme: HTTPS` beside their path.
             - --insecure
           env:

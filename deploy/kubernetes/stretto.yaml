@@ -1,7 +1,7 @@
 # Three nodes. First create the secret: kubectl create secret generic stretto-peer --from-literal=secret=$(openssl rand -hex 32)
-# Clients need the label stretto-client: 'true', and the secret or a login: see docs/guides/security.md.
+# Clients need the label stretto-client: 'true', and the secret or a login: see docs/operate/security.md.
 # They use ws://stretto-client:7001. Set the image, the namespace in the names of --advertise, --cluster and
-# --allow-host, and the size of the volumes. For more or fewer pods see "Scale on Kubernetes" in docs/guides/operating.md.
+# --allow-host, and the size of the volumes. For more or fewer pods see "Scale on Kubernetes" in docs/operate/operating.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -109,7 +109,7 @@ spec:
             # Once users are enabled, it needs one for queues and quotas: see docs/reference/metrics.md.
             - --open-metrics
             - --allow-host=stretto-client,stretto-client.default,stretto-client.default.svc,stretto-client.default.svc.cluster.local
-            # The network between the pods is trusted here. For TLS see docs/guides/tls.md. Without --insecure, the three probes
+            # The network between the pods is trusted here. For TLS see docs/operate/tls.md. Without --insecure, the three probes
             # need `scheme: HTTPS` beside their path.
             - --insecure
           env:

@@ -13,7 +13,7 @@ interface Settings {
 }
 
 const [file] = process.argv.slice(2)
-if (file === undefined) throw new Error('name a file with the settings of the node, see docs/guides/bullmq.md')
+if (file === undefined) throw new Error('name a file with the settings of the node, see examples/bullmq/README.md')
 const settings = JSON.parse(readFileSync(file, 'utf8')) as Settings
 const waiting = new Waiting()
 const node = await startNode({ ...settings.node, machine: new QueueMachine(key => waiting.added(key)) })

@@ -11,7 +11,7 @@ import { readU16, readU32, writeU16, writeU32 } from '../base/bytes.ts'
 import { clientFrameKind, malformed, startFrame, unpackedFrame } from './client.ts'
 import { pack } from './msgpack.ts'
 
-/** The stages of a write; docs/guides/slow-requests.md explains them. `forward` only if a follower forwarded it. */
+/** The stages of a write; docs/operate/slow-requests.md explains them. `forward` only if a follower forwarded it. */
 export const writeStages = ['queue', 'append', 'sync', 'replicate', 'commit', 'apply', 'reply', 'forward'] as const
 export const readStages = ['queue', 'confirm', 'apply', 'query', 'reply'] as const
 export type Stage = (typeof writeStages)[number] | (typeof readStages)[number]

@@ -8,7 +8,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter(name => name.endsWith('.md'))
   .map(name => join('docs', name))
-  .concat('README.md')
+  .concat('README.md', 'examples/bullmq/README.md')
 
 /** Only phrases that are wrong in every context belong here. */
 const replacements: readonly (readonly [wrong: RegExp, right: string])[] = [

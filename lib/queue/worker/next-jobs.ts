@@ -1,4 +1,4 @@
-// The rule for which jobs start next, as docs/guides/queues.md states it.
+// The rule for which jobs start next, as docs/develop/queues.md states it.
 //
 // The jobs without a group count as one group. The free slots of a worker are filled one by one, and each goes to the
 // first job of the group that has:

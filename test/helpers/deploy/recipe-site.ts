@@ -47,9 +47,9 @@ export class Instance {
   }
 }
 
-/** @param name - That of the recipe's page in `docs/guides/`. */
+/** @param name - That of the recipe's page in `docs/operate/`. */
 export async function setUpRecipe(t: Test, name: string) {
-  const page = readFileSync(join(root, `docs/guides/${name}.md`), 'utf8')
+  const page = readFileSync(join(root, `docs/operate/${name}.md`), 'utf8')
   const directory = t.testdir({
     'app.mjs': /```js app.mjs\n(.*?)```/s.exec(page)![1]!,
     hosts: '',

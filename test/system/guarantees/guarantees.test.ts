@@ -1,4 +1,4 @@
-// Each guarantee of docs/guides/guarantees.md, on one cluster of three processes that get killed.
+// Each guarantee of docs/core/guarantees.md, on one cluster of three processes that get killed.
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'

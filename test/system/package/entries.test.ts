@@ -64,7 +64,7 @@ t.test('strict TypeScript compiles without types of Node and without special set
      export const test = (): Promise<SimulateReport> => simulate({ seed: 1 })
      export const start = (id: string): Promise<EmbeddedStore> => startStore({ id, dataDir: id })`
   )
-  const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/guides/first-steps.md', 'utf8'))!
+  const [, program] = /```js first\.mjs\n([\s\S]*?)```/.exec(readFileSync('docs/core/first-steps.md', 'utf8'))!
   project.write('first.mts', program!)
   const typed = program!.replace('connect(', 'connect<{ name: string }>(').replace('entry?.value', 'entry?.value.name')
   project.write('typed.mts', typed)

@@ -1,7 +1,7 @@
 // Programs from the guides run in a fresh project and print the output that the guides show.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Test, t } from 'tap'
@@ -18,12 +18,16 @@ interface Program {
   readonly output: string | null
 }
 
-const directory = fileURLToPath(new URL('../../../docs/guides', import.meta.url))
+const directory = fileURLToPath(new URL('../../../docs', import.meta.url))
 const cluster = "'127.0.0.1:7001', '127.0.0.1:7002', '127.0.0.1:7003'"
+
+const pages = ['core', 'develop', 'operate'].flatMap(part =>
+  readdirSync(join(directory, part)).map(name => join(part, name))
+)
 
 /** The programs of all guides, such as `adapters.md cache.mjs`. */
 const programs = new Map<string, Program>(
-  readdirSync(directory).flatMap(page =>
+  pages.flatMap(page =>
     readFileSync(join(directory, page), 'utf8')
       .split(/^## /m)
       .flatMap(section => {
@@ -38,7 +42,7 @@ const programs = new Map<string, Program>(
         const blocks = section.matchAll(/^```js (\S+\.mjs)\n([\s\S]*?)^```\n(?:\n```text\n([\s\S]*?)^```)?/gm)
         return [...blocks].map(
           ([, file, text, output = null]) =>
-            [`${page} ${file}`, { packages, file: file!, text: text!, output } satisfies Program] as const
+            [`${basename(page)} ${file}`, { packages, file: file!, text: text!, output } satisfies Program] as const
         )
       })
   )
@@ -88,12 +92,12 @@ for (const [name, { packages, output }] of programs) {
 }
 
 t.test('the test of tests.md passes', async t => {
-  const [, name, text] = /```js (\S+)\n([\s\S]*?)```/.exec(readFileSync(join(directory, 'tests.md'), 'utf8'))!
+  const [, name, text] = /```js (\S+)\n([\s\S]*?)```/.exec(readFileSync(join(directory, 'develop/tests.md'), 'utf8'))!
   t.match(await project.run('--test', project.write(name!, text!)), /pass 1\n.*fail 0\n/s)
 })
 
 t.test('the examples of lists.md form a program that prints the documented output', async t => {
-  const page = readFileSync(join(directory, 'lists.md'), 'utf8')
+  const page = readFileSync(join(directory, 'develop/lists.md'), 'utf8')
   const blocks = [...page.matchAll(/^```(\w+)\n([\s\S]*?)^```/gm)]
   const blocksOf = (language: string): string =>
     blocks.map(([, each, text]) => (each === language ? text : '')).join('')

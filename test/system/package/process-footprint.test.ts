@@ -1,4 +1,4 @@
-// The library changes nothing in the process of an application, except what docs/guides/process.md lists.
+// The library changes nothing in the process of an application, except what docs/develop/process.md lists.
 import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { promisify } from 'node:util'
@@ -23,6 +23,6 @@ t.test('globals, prototypes, process, environment and shared packages', async t 
     waitingTimers: 0,
     isOutputKept: true
   })
-  const manual = readFileSync(new URL('../../../docs/guides/process.md', import.meta.url), 'utf8')
+  const manual = readFileSync(new URL('../../../docs/develop/process.md', import.meta.url), 'utf8')
   for (const name of ['stretto.startedNodes', 'http.server.response.finish']) t.match(manual, name)
 })
