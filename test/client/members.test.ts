@@ -132,6 +132,29 @@ t.test('a follower refuses, and the call goes to the leader', async t => {
   await rig.settled(db.close())
 })
 
+t.test('a refusal is certain although the leader is connected before the follower has answered', async t => {
+  const rig = new ClientHarness()
+  const refusal = { code: 'CONDITION_FAILED', text: 'no member n9' } as const
+  const asked = answering(rig.node('n1'), () => refusal)
+  let refuse = (): unknown => t.fail('the follower is asked first')
+  rig.node('n2').intercept = (frame, { link }) => {
+    if (frame[4] !== clientFrameKind.admin) return false
+    const { number } = readAdminFrame(frame)
+    refuse = () => link.send(writeErrorReply({ ...notLeader, number, fate: 'not-applied', retryAfterMs: null }))
+    return true
+  }
+  const db = rig.client({}, [rig.node('n2').address])
+  const call = db.cluster.removeMember('n9')
+  rig.time.run(200)
+  refuse()
+  t.match(await rig.rejection(call), { code: 'CONDITION_FAILED', fate: 'not-applied' })
+  t.strictSame(
+    asked.map(({ isRetry }) => isRetry),
+    [false]
+  )
+  await rig.settled(db.close())
+})
+
 t.test('a call reaches a leader that could not be dialled while the followers refused it', async t => {
   const rig = new ClientHarness()
   const leader = rig.node('n1')

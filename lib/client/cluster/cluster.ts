@@ -252,6 +252,15 @@ export class ClusterRequest extends CallRequest {
     return this.needsLeader ? null : super.fate
   }
 
+  /**
+   * A follower refuses a change immediately, so the request waits for that. If it left the follower as soon as the
+   * leader is connected, its outcome would be unknown in a healthy cluster.
+   */
+  override follow(): void {
+    const { nodeId, welcome } = this.connection!
+    if (this.needsLeader || welcome!.leader === null || welcome!.leader === nodeId) super.follow()
+  }
+
   protected override transmit(connection: Connection, now: number): void {
     const { number, outcomeUnknown: isRetry } = this
     const timeoutMs = remainingMs(this.deadline, now)
