@@ -6,7 +6,7 @@ import type { ClientTls } from '../network/tls/client-tls.ts'
 import type { Codec } from './encoding.ts'
 import { Client } from './kv-client.ts'
 import { MachineClient } from './machine-client.ts'
-import { type ClientOptions, rejectUnknownOptions } from './options.ts'
+import { type ClientOptions, knownOptions, rejectUnknownOptions } from './options.ts'
 import type { ClientPlace } from './session-client.ts'
 
 /** The network of a client with these endpoints. */
@@ -51,7 +51,7 @@ export type ConnectMachine = (endpoints: readonly string[], options?: MachineOpt
 /** For the nodes of `startNode`, in any other process or web page. */
 export function connectMachineOver(netOf: CreateNet): ConnectMachine {
   return (endpoints, options = {}) => {
-    rejectUnknownOptions(options, ['timeout', 'name', 'tls', 'token'])
+    rejectUnknownOptions(options, knownOptions.machineClient)
     const env = clientEnv()
     return new MachineClient({ env, net: netOf(env, options.tls, endpoints) }, endpoints, options)
   }

@@ -12,7 +12,7 @@ import { clientFrameKind, ignoredLoginFlag } from '../protocol/client.ts'
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
 import { readLoginFiles } from './node-login.ts'
 import { createClientNet, onLockout, thisProcess } from './node-net.ts'
-import type { ClientOptions } from './options.ts'
+import { type ClientOptions, nodeOnlyNames } from './options.ts'
 import { warnOfClientVariables } from './unread-variables.ts'
 
 /** How the clients of a program behave. */
@@ -50,15 +50,12 @@ export function connectMachineInNode(): ConnectMachine {
 
 type SecretOptions = Omit<ClientOptions, 'valueEncoding'>
 
-/** The client knows nothing of files and of the peer secret: they belong to its network. */
-const networkOptions = ['peerSecret', 'peerSecretFile', 'tokenFile', 'passwordFile'] as const
-
 /** Returns the function that creates the network, and the options that remain for the client. */
 function readSecrets<Options extends SecretOptions>(options: Options, conduct: ClientConduct) {
   const { verifiesNode, warn, warnsOfLockout = false, tlsTerms } = conduct
   // Options that are no object are left for the client to refuse.
   const [secret, renewing] = readLoginFiles(options ?? {}, warn)
-  const taken = networkOptions.filter(name => options?.[name] !== undefined).map(name => [name, undefined] as const)
+  const taken = nodeOnlyNames.filter(name => options?.[name] !== undefined).map(name => [name, undefined] as const)
   const plain: Options = taken.length === 0 ? options : { ...options, ...Object.fromEntries(taken), ...secret }
   const netOf = (env: Env, tls: ClientTls | undefined, endpoints: readonly string[]): ClientNet => {
     const secrets = readPeerSecretOption(options)

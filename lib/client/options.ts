@@ -64,8 +64,8 @@ export interface FencingOptions {
 /** Options of `commit` of a transaction. */
 export interface CommitOptions extends ChangeOptions, FencingOptions {}
 
-/** Options of `transact`. */
-export interface TransactOptions extends CallOptions, FencingOptions {}
+/** Options of `transact`. `notAfter` counts from the call, however often the function runs. */
+export interface TransactOptions extends WriteOptions, FencingOptions {}
 
 /** Options of `delete`. */
 export interface DeleteOptions extends ChangeOptions, FencingOptions {
@@ -228,8 +228,12 @@ const changeNames = [...callNames, 'notAfter', 'explain'] as const
 const readNames = [...callNames, 'consistency', 'minRevision', 'maxStaleness'] as const
 const boundNames = ['prefix', 'from', 'to'] as const
 
+/** `connect` of Node takes these out before it creates a client, because they belong to the network. */
+export const nodeOnlyNames = ['tokenFile', 'passwordFile', 'peerSecret', 'peerSecretFile'] as const
+
 export const knownOptions = {
-  client: ['valueEncoding', 'timeout', 'name', 'tls', 'user', 'password', 'token'],
+  client: ['valueEncoding', 'timeout', 'name', 'tls', 'user', 'password', 'token', ...nodeOnlyNames],
+  machineClient: ['timeout', 'name', 'tls', 'token', 'tokenFile', 'peerSecret', 'peerSecretFile'],
   call: callNames,
   addMember: [...callNames, 'learner'],
   replaceMember: [...callNames, 'address'],
@@ -248,8 +252,9 @@ export const knownOptions = {
   write: [...callNames, 'notAfter'],
   change: changeNames,
   commit: [...changeNames, 'fencing'],
-  transact: [...callNames, 'fencing'],
-  grant: [...callNames, 'notAfter', 'ttl'],
+  transact: [...callNames, 'notAfter', 'fencing'],
+  update: [...callNames, 'notAfter', 'fencing', 'ttl', 'lease', 'repair'],
+  writeWithTtl: [...callNames, 'notAfter', 'ttl'],
   leaseOf: [...readNames, 'keys'],
   leases: readNames,
   delete: [...changeNames, 'ifRevision', 'previous', 'fencing'],
@@ -291,11 +296,26 @@ function isSignal(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value
 }
 
+type NamesOf<Options> = Options extends unknown ? keyof Options & string : never
+
 /**
- * Rejects unknown options: a misspelt condition would otherwise be ignored.
+ * A list that names exactly the members of `Options`. The reference is generated from those types, so the compiler
+ * keeps the check, its message and the reference the same. Its error names the options that the list is missing.
+ */
+export type OptionList<Options, Name extends string> = readonly Name[] &
+  readonly NamesOf<Options>[] &
+  (NamesOf<Options> extends Name ? unknown : { readonly missing: Exclude<NamesOf<Options>, Name> })
+
+/**
+ * Rejects unknown options: a misspelt condition would otherwise be ignored. Pass the options as the caller gave them,
+ * because the message lists `names` as all valid ones.
  * @throws StrettoError BAD_REQUEST
  */
-export function rejectUnknownOptions(options: object, names: readonly string[]): void {
+export function rejectUnknownOptions<Options extends object, Name extends string>(
+  options: Options,
+  list: OptionList<Options, Name>
+): void {
+  const names: readonly string[] = list
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
     const example = names.includes('prefix') ? ", such as { prefix: 'config/' }" : ''
     refuseInput(`options must be an object${example}; valid options: ${names.join(', ')}`)

@@ -12,6 +12,7 @@ import type { Store } from '../client/store.ts'
 import { cmp } from '../client/txn/comparisons.ts'
 import { op } from '../client/txn/operations.ts'
 import type { TransactionAttempt } from '../client/txn/transaction-attempt.ts'
+import { NotAfter } from '../client/write/not-after.ts'
 import { checkSize } from '../protocol/kv/fields.ts'
 import { ticketKey } from './format/group-tickets.ts'
 import { addingMove, isIdFree, operationsOf } from './format/job-moves.ts'
@@ -185,7 +186,10 @@ export class JobQueue<V = unknown, In = V> {
     const mustWait = jobs.session.unsentCalls !== undefined || (dependsOnClock(options) && !jobs.clock.isKnown)
     if (!mustWait) return await this.#send(addition, options)
     const { data: encoded } = addition.job
-    return await jobs.sendWithClock(options, () => this.#send(this.#placed(encoded, options), options))
+    const notAfter = new NotAfter(jobs.env, options)
+    return await jobs.sendWithClock(options, () =>
+      this.#send(this.#placed(encoded, options), notAfter.shorten(options))
+    )
   }
 
   /**
@@ -472,7 +476,7 @@ export class JobQueue<V = unknown, In = V> {
   async #send({ id, job, time, stamp }: Addition, options: AddOptions & WriteOptions) {
     const { timeout, signal, notAfter } = options
     const jobs = this.#jobs
-    // A transaction with reads cannot have `notAfter`, so such a call only adds a schedule, and never updates it.
+    // Released programs rely on a call with `notAfter` to only add a schedule, and never to update it.
     if (job.everyMs && notAfter === undefined) {
       const declare = (staged: StagedJobs): Promise<Declaration> => staged.declare(id, job, time, stamp)
       return { id, added: (await StagedJobs.transact(jobs, declare, { timeout, signal })) === 'added' }

@@ -207,8 +207,18 @@ export interface WorkerSettings {
   readonly report: NonNullable<WorkerOptions['onError']>
 }
 
-export const addOptionNames = ['id', 'replace', 'delay', 'at', 'remember', 'priority', 'group', 'keepResult', 'every']
-export const scheduleOptionNames = ['every', 'cron', 'timeZone', 'delay', 'at', 'priority', 'group']
+export const addOptionNames = [
+  'id',
+  'replace',
+  'delay',
+  'at',
+  'remember',
+  'priority',
+  'group',
+  'keepResult',
+  'every'
+] as const
+export const scheduleOptionNames = ['every', 'cron', 'timeZone', 'delay', 'at', 'priority', 'group'] as const
 export const concurrencyMax = 1000
 const priorityMax = 100
 const groupLengthMax = 128
@@ -306,7 +316,7 @@ function checkReplace({ replace = false, id, every, notAfter }: AddOptions & Wri
   if (!replace) return
   if (id === undefined) refuseInput('`replace` requires `id`')
   if (every !== undefined) refuseInput('`replace` and `every` cannot be combined; `schedule` updates a schedule')
-  // The call is a transaction with reads, which cannot have `notAfter`.
+  // Replacements that wait for each other share one write, so none of them can have a limit of its own.
   if (notAfter !== undefined) refuseInput('`replace` and `notAfter` cannot be combined')
 }
 

@@ -1,5 +1,6 @@
 // The login of a client, from its options.
 import { refuseInput } from '../../base/errors.ts'
+import { nodeOnlyNames } from '../options.ts'
 
 /** Either a token, or a user and a password; all null for none. */
 interface Login {
@@ -8,10 +9,14 @@ interface Login {
   readonly token: string | null
 }
 
-type LoginOptions = { readonly [Name in keyof Login]?: string | undefined }
+type LoginOptions = { readonly [Name in keyof Login]?: string | undefined } & {
+  readonly [Name in (typeof nodeOnlyNames)[number]]?: unknown
+}
 
 /** @throws StrettoError BAD_REQUEST */
-export function loginOf({ user, password, token }: LoginOptions): Login {
+export function loginOf(options: LoginOptions): Login {
+  const { user, password, token } = options
+  for (const name of nodeOnlyNames) if (options[name] !== undefined) refuseInput(`${name} works only in Node`)
   if (token !== undefined && (user !== undefined || password !== undefined)) {
     refuseInput('a token cannot be combined with a user and a password')
   }

@@ -58,11 +58,10 @@ export interface AcquireSettings {
 }
 
 const ttlDefault = 10_000
-const names = ['ttl', 'wait', 'signal']
 
 /** @throws StrettoError BAD_REQUEST */
 export function parseAcquireOptions(options: AcquireOptions): AcquireSettings {
-  rejectUnknownOptions(options, names)
+  rejectUnknownOptions(options, ['ttl', 'wait', 'signal'])
   const { ttl = ttlDefault, wait, signal } = options
   const waitMs = wait === undefined ? Infinity : wait === 0 ? 0 : parseMs(wait, 'wait', Infinity)
   return { ttl, waitMs, signal }

@@ -88,7 +88,7 @@ export class Leases implements LeaseKeeper {
   /** Grants a lease and keeps it alive until it is revoked or the client is closed. */
   grant(options: GrantOptions): Promise<Lease> {
     return this.#client.attempt(async () => {
-      rejectUnknownOptions(options, knownOptions.grant)
+      rejectUnknownOptions(options, knownOptions.writeWithTtl)
       const sentAt = this.now()
       const deadline = this.#client.deadline(options)
       return this.keep(await this.grantUnrenewed(options), sentAt, deadline - this.#env.now())
@@ -116,7 +116,7 @@ export class Leases implements LeaseKeeper {
   /** Grants a lease that ends unless the caller renews it with `renew`. @internal */
   grantUnrenewed(options: GrantOptions): Promise<Granted> {
     return this.#client.attempt(() => {
-      rejectUnknownOptions(options, knownOptions.grant)
+      rejectUnknownOptions(options, knownOptions.writeWithTtl)
       return this.#write<Granted>({ op: 'grant', ttlMs: ttlOf(options.ttl) }, decodeGrant, options)
     })
   }

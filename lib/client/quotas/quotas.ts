@@ -27,8 +27,6 @@ export interface QuotaInfo {
   readonly counting: boolean
 }
 
-const limitNames = ['maxBytes', 'maxKeys']
-
 /** `db.quotas`: limits for the keys under a prefix. A write that would exceed a quota rejects with QUOTA_EXCEEDED. */
 export class Quotas {
   readonly #client: KvSessionClient
@@ -46,7 +44,7 @@ export class Quotas {
    */
   async set(prefix: Key, limits: QuotaLimits, options: CallOptions = {}): Promise<void> {
     await this.#client.attempt(() => {
-      rejectUnknownOptions(limits, limitNames)
+      rejectUnknownOptions(limits, ['maxBytes', 'maxKeys'])
       const { maxBytes, maxKeys } = limits
       if (maxBytes === undefined && maxKeys === undefined) refuseInput('a quota needs `maxBytes`, `maxKeys` or both')
       const bytesMax = maxBytes === undefined ? null : parseCount(maxBytes, 'maxBytes', 0)

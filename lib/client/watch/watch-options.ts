@@ -5,7 +5,7 @@ import { refuseInput, StrettoError } from '../../base/errors.ts'
 import type { ObservedResult } from '../../protocol/kv/watches.ts'
 import { changeKind, keyAfter, type EntryChange as WireChange } from '../../protocol/kv/watches.ts'
 import { type Bounds, type Key, type Namespace, UndecodableValue, undecodableError } from '../encoding.ts'
-import { type Duration, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
+import { type Duration, knownOptions, parseCount, parseMs, rejectUnknownOptions, skipsUndecodable } from '../options.ts'
 import type { HiddenRangeOf } from '../reserved-keys.ts'
 import { type Entry, toClientEntry, withoutValue } from '../results.ts'
 
@@ -112,8 +112,20 @@ export interface WatchSettings {
   readonly observed?: ObservedResult
 }
 
-const names =
-  'prefix from to key fromRevision clusterId initial previous latest filter progress lost undecodable signal'.split(' ')
+const names = [
+  ...knownOptions.bounds,
+  'key',
+  'fromRevision',
+  'clusterId',
+  'initial',
+  'previous',
+  'latest',
+  'filter',
+  'progress',
+  'lost',
+  'undecodable',
+  'signal'
+] as const
 
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function parseWatchOptions(options: WatchOptions, namespace: Namespace): WatchSettings {

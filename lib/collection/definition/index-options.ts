@@ -34,10 +34,14 @@ export interface FieldOptions<Path extends string = string> {
 type Field<Path extends string = string> = Path | `-${Path}` | FieldPath | FieldOptions<Path>
 
 /** The values of a field in `only`. */
-type Condition<Value = PlainValue> =
-  | Value
-  | readonly Value[]
-  | { readonly values: readonly Value[]; readonly default?: Value; readonly ignoreCase?: boolean }
+type Condition<Value = PlainValue> = Value | readonly Value[] | ConditionOptions<Value>
+
+/** A condition with options. */
+export type ConditionOptions<Value = PlainValue> = {
+  readonly values: readonly Value[]
+  readonly default?: Value
+  readonly ignoreCase?: boolean
+}
 
 /** An index with its options. */
 export interface IndexOptions<V = unknown> {
