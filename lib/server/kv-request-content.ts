@@ -5,7 +5,8 @@ import type { AuditedCommand, DescribeRequest, KeyVisitor, RequestContent } from
 import { clientFrameKind, queryHeaderBytes } from '../protocol/client.ts'
 import type { CommandResult } from '../protocol/command-result.ts'
 import { type AuthChange, isNotable } from '../protocol/kv/auth.ts'
-import { type Command, commandOp, operationOp, type TxnOperation } from '../protocol/kv/commands.ts'
+import { effectOfNumber, storesValue } from '../protocol/kv/command-effects.ts'
+import { type Command, commandOp, type TxnOperation } from '../protocol/kv/commands.ts'
 import { keyBytes } from '../protocol/kv/key-text.ts'
 import { queryOp } from '../protocol/kv/queries.ts'
 import { type MsgpackValue, unpack } from '../protocol/msgpack.ts'
@@ -100,17 +101,15 @@ function arrayLength(bytes: Uint8Array, at: number): number {
   return token === 0xdc ? readU16(bytes, at + 1) : 1
 }
 
-const { put, delete: remove, increment, min, max, append } = commandOp
-const keyedOps: ReadonlySet<unknown> = new Set([put, remove, increment, min, max, append])
-
 /** Visits the key of a command. Of a transaction, only the `then` branch counts. */
 function visitKeysOfCommand(command: MsgpackValue, visit: KeyVisitor): void {
   if (!isList(command)) return
   const [op, key, then] = command
-  if (op === commandOp.txn) for (const operation of isList(then) ? then : []) visitKeysOfCommand(operation, visit)
+  const effect = effectOfNumber(op)
+  if (effect === 'nested') for (const operation of isList(then) ? then : []) visitKeysOfCommand(operation, visit)
   if (!isBytes(key)) return
-  if (op === operationOp.get) visit('read', key)
-  else if (keyedOps.has(op)) visit('write', key)
+  if (effect === 'read') visit('read', key)
+  else if (effect === 'delete' || storesValue(effect)) visit('write', key)
 }
 
 /** A definition precedes the namespace, and the position of a check may contain the values of a record. */

@@ -2,6 +2,7 @@
 
 import { isBytes } from '../../base/bytes.ts'
 import { refuseInput, StrettoError } from '../../base/errors.ts'
+import { hasEffect } from '../../protocol/kv/command-effects.ts'
 import {
   type PackedComparison,
   type TxnCommand,
@@ -144,7 +145,7 @@ function spend({ compares, onTrue, onFalse }: TxnCommand, left: { steps: number;
   for (const { to, target } of compares) if (to !== undefined && target !== 'observation') left.ranges--
   for (const branch of [onTrue, onFalse]) {
     for (const operation of branch) {
-      if (operation.op === 'range' || operation.op === 'deleteRange') left.ranges--
+      if (hasEffect(operation, 'read-range') || hasEffect(operation, 'delete-range')) left.ranges--
       else if (operation.op === 'txn') spend(operation, left)
     }
   }

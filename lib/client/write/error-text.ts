@@ -2,6 +2,7 @@
 import { isBytes } from '../../base/bytes.ts'
 import type { ErrorCode } from '../../base/errors.ts'
 import { quote, shorten } from '../../base/message-text.ts'
+import { effectOfNumber } from '../../protocol/kv/command-effects.ts'
 import { commandOp, targets, touchedBytesMax, touchedKeysMax } from '../../protocol/kv/commands.ts'
 import { valueBytesMax } from '../../protocol/kv/fields.ts'
 import { readEntry } from '../../protocol/kv/queries.ts'
@@ -91,8 +92,8 @@ function leaseText(fields: readonly MsgpackValue[]): string {
 
 function badRequestText(fields: readonly MsgpackValue[]): string {
   const [op, key] = fields
-  const counts = op === commandOp.increment || op === commandOp.min || op === commandOp.max
-  if (!counts) return 'it changes a key more than once, changes a value that is not an integer, or is malformed'
+  if (effectOfNumber(op) !== 'compute-number')
+    return 'it changes a key more than once, changes a value that is not an integer, or is malformed'
   return notAnIntegerText(shown(key))
 }
 

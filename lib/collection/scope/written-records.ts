@@ -1,7 +1,8 @@
 // Finds the values that a packed command may store, and what its conditions say about the values that they replace.
 import { toBinaryString } from '../../client/encoding.ts'
 import { reservedRangeOf } from '../../client/reserved-keys.ts'
-import { commandOp, relations, targets } from '../../protocol/kv/commands.ts'
+import { effectOfNumber, storesValue } from '../../protocol/kv/command-effects.ts'
+import { relations, targets } from '../../protocol/kv/commands.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 
 /** The mod revision or the value that a key must have for a write to be applied. */
@@ -17,15 +18,14 @@ export interface WrittenRecord {
   readonly replaces: Precondition | null
 }
 
-const numberOps: readonly unknown[] = [commandOp.increment, commandOp.min, commandOp.max]
-
 /** Includes both branches of a transaction. The keys of locks and queues are never records. */
 export function writtenRecordsOf(
   command: MsgpackValue,
   known: ReadonlyMap<string, Precondition> = new Map()
 ): WrittenRecord[] {
   const [op, ...fields] = command as Fields
-  if (op === commandOp.txn) {
+  const effect = effectOfNumber(op)
+  if (effect === 'nested') {
     const [comparisons = [], onTrue = [], onFalse = []] = fields as readonly (readonly Fields[])[]
     const compared = comparisons.length === 0 ? known : new Map([...known, ...comparisons.flatMap(preconditionOf)])
     return [
@@ -33,12 +33,12 @@ export function writtenRecordsOf(
       ...onFalse.flatMap(each => writtenRecordsOf(each, known))
     ]
   }
-  if (op !== commandOp.put && op !== commandOp.append && !numberOps.includes(op)) return []
+  if (!storesValue(effect)) return []
   const [keyBytes, value, ifRevision] = fields as [Uint8Array, Uint8Array, (number | null)?]
   const key = toBinaryString(keyBytes)
   if (reservedRangeOf(key) !== null) return []
-  if (op === commandOp.put) return [{ key, value, replaces: ifRevision ?? known.get(key) ?? null }]
-  return [{ key, value: op === commandOp.append ? 'unknown' : 'number', replaces: null }]
+  if (effect === 'store') return [{ key, value, replaces: ifRevision ?? known.get(key) ?? null }]
+  return [{ key, value: effect === 'compute-number' ? 'number' : 'unknown', replaces: null }]
 }
 
 function preconditionOf([target, relation, key, to, operand]: Fields): [string, Precondition][] {

@@ -6,8 +6,10 @@
 // Keys are strings with one character for each byte. Only a node can tell which entries of an index a write changes.
 // So the entries that a query has observed are a range beyond all keys, and a commit that also writes a record of the
 // collection counts as a writer of that range. Thus "count, then insert" conflicts only with its like.
+
 import { isBytes } from '../../base/bytes.ts'
 import { unpack } from '../msgpack.ts'
+import { hasEffect } from './command-effects.ts'
 import type { PackedComparison, TxnOperation } from './commands.ts'
 
 /** This character sorts after every byte. */
@@ -77,8 +79,9 @@ export class Footprint {
   addWrites(operations: Iterable<TxnOperation>, textOf: TextOf): void {
     for (const each of operations) {
       if (each.op === 'txn') this.addWrites([...each.onTrue, ...each.onFalse], textOf)
-      else if (each.op === 'deleteRange') this.writes.addRange(textOf(each.from), each.to ? textOf(each.to) : beyond)
-      else if (each.op !== 'get' && each.op !== 'range') this.writes.keys.add(textOf(each.key))
+      else if (hasEffect(each, 'delete-range'))
+        this.writes.addRange(textOf(each.from), each.to ? textOf(each.to) : beyond)
+      else if (!hasEffect(each, 'read') && !hasEffect(each, 'read-range')) this.writes.keys.add(textOf(each.key))
     }
   }
 

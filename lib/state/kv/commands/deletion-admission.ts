@@ -6,17 +6,13 @@
 //
 // The definitions and sizes of the indexes show for nearly all records that they fit. For the others, the leader counts
 // the entries. If that takes more than one turn, it asks the client to retry, and the next attempt gets the result.
+
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
-import {
-  type Command,
-  type DeleteCommand,
-  type DeleteRangeCommand,
-  type TxnOperation,
-  touchedKeysMax
-} from '../../../protocol/kv/commands.ts'
+import { hasEffect, type WithEffect } from '../../../protocol/kv/command-effects.ts'
+import { type Command, type TxnOperation, touchedKeysMax } from '../../../protocol/kv/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import { textRangeOf } from '../auth/rights.ts'
@@ -40,7 +36,7 @@ const reservedHeapBytes = 30_000_000
 const countValidMs = 10_000
 const retryAfterMs = 10
 
-type Deletion = DeleteCommand | DeleteRangeCommand
+type Deletion = WithEffect<'delete' | 'delete-range'>
 
 interface AdmissionParts {
   readonly table: StateTable
@@ -180,7 +176,7 @@ class EntryCount {
 
 /** The comparisons of a transaction are not evaluated, so its branch with more deletions stands for both. */
 function deletionsOf(operation: Command | TxnOperation): Deletion[] {
-  if (operation.op === 'delete' || operation.op === 'deleteRange') return [operation]
+  if (hasEffect(operation, 'delete') || hasEffect(operation, 'delete-range')) return [operation]
   if (operation.op !== 'txn') return []
   const [onTrue, onFalse] = [operation.onTrue.flatMap(deletionsOf), operation.onFalse.flatMap(deletionsOf)]
   return onTrue.length >= onFalse.length ? onTrue : onFalse

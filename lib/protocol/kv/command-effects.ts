@@ -1,0 +1,75 @@
+// What each command and each operation of a transaction does to the keys that it names.
+//
+// Unique indexes, schemas, reservations and the guard for large deletions must each see every command of some kind.
+// They ask this table instead of listing commands, because a list that misses a new command fails silently, whereas the
+// compiler demands a row here.
+import { type Command, commandOp, operationOp, type TxnOperation } from './commands.ts'
+
+type Operation = Command | TxnOperation
+
+export type CommandEffect =
+  /** It stores the value that it carries. */
+  | 'store'
+  /** It stores an integer that the node computes. */
+  | 'compute-number'
+  /** It stores other bytes that the node computes. */
+  | 'compute-bytes'
+  | 'delete'
+  | 'delete-range'
+  | 'read'
+  | 'read-range'
+  /** It has the effects of its operations. */
+  | 'nested'
+  /** It names no key. It may still change some, as the end of a lease does. */
+  | 'none'
+
+const effects = {
+  put: 'store',
+  delete: 'delete',
+  deleteRange: 'delete-range',
+  increment: 'compute-number',
+  min: 'compute-number',
+  max: 'compute-number',
+  append: 'compute-bytes',
+  txn: 'nested',
+  get: 'read',
+  range: 'read-range',
+  compact: 'none',
+  grant: 'none',
+  renew: 'none',
+  revoke: 'none',
+  auth: 'none',
+  quota: 'none',
+  declareIndex: 'none',
+  dropIndex: 'none',
+  rebuildIndex: 'none'
+} as const satisfies Record<Operation['op'], CommandEffect>
+
+/** The operations among `Among` that have this effect. */
+export type WithEffect<Effect extends CommandEffect, Among extends Operation = Operation> = Among extends unknown
+  ? (typeof effects)[Among['op']] extends Effect
+    ? Among
+    : never
+  : never
+
+export function hasEffect<Among extends Operation, Effect extends CommandEffect>(
+  operation: Among,
+  effect: Effect
+): operation is WithEffect<Effect, Among> {
+  return effects[operation.op] === effect
+}
+
+const numbers: Readonly<Record<Operation['op'], number>> = { ...commandOp, ...operationOp }
+const effectByNumber = new Map<unknown, CommandEffect>(
+  Object.entries(effects).map(([op, effect]) => [numbers[op as Operation['op']], effect])
+)
+
+/** The effect of a packed command, by its first field. One of a newer release counts as `none`. */
+export function effectOfNumber(number: unknown): CommandEffect {
+  return effectByNumber.get(number) ?? 'none'
+}
+
+/** The packed command stores a value under the key in its second field. */
+export function storesValue(effect: CommandEffect): boolean {
+  return effect === 'store' || effect === 'compute-number' || effect === 'compute-bytes'
+}
