@@ -32,9 +32,13 @@ export interface WatchOptions extends Bounds {
   /**
    * Merges the changes that the application has not taken yet, so that it gets the last one of each key, in one batch
    * with the latest revision. A slow consumer then lags by only one batch, unless the waiting changes exceed 256 KiB.
+   * In a merged batch, `previous` is the entry before the last change of its key.
    */
   readonly latest?: boolean | undefined
-  /** After this time without a change, a `progress` batch reports the revision that the watch has reached. */
+  /**
+   * After this time without a change, a `progress` batch reports the revision that the watch has reached. The first one
+   * arrives at the start, and a time above 10 s counts as 10 s.
+   */
   readonly progress?: Duration | undefined
   /**
    * What to do if the requested changes are compacted. `reset` sends a `reset` batch, the current entries and a
