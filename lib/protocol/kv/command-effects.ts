@@ -7,7 +7,7 @@ import { type Command, commandOp, operationOp, type TxnOperation } from './comma
 
 type Operation = Command | TxnOperation
 
-export type CommandEffect =
+export type KeyEffect =
   /** It stores the value that it carries. */
   | 'store'
   /** It stores an integer that the node computes. */
@@ -43,16 +43,16 @@ const effects = {
   declareIndex: 'none',
   dropIndex: 'none',
   rebuildIndex: 'none'
-} as const satisfies Record<Operation['op'], CommandEffect>
+} as const satisfies Record<Operation['op'], KeyEffect>
 
 /** The operations among `Among` that have this effect. */
-export type WithEffect<Effect extends CommandEffect, Among extends Operation = Operation> = Among extends unknown
+export type WithEffect<Effect extends KeyEffect, Among extends Operation = Operation> = Among extends unknown
   ? (typeof effects)[Among['op']] extends Effect
     ? Among
     : never
   : never
 
-export function hasEffect<Among extends Operation, Effect extends CommandEffect>(
+export function hasEffect<Among extends Operation, Effect extends KeyEffect>(
   operation: Among,
   effect: Effect
 ): operation is WithEffect<Effect, Among> {
@@ -60,16 +60,16 @@ export function hasEffect<Among extends Operation, Effect extends CommandEffect>
 }
 
 const numbers: Readonly<Record<Operation['op'], number>> = { ...commandOp, ...operationOp }
-const effectByNumber = new Map<unknown, CommandEffect>(
+const effectByNumber = new Map<unknown, KeyEffect>(
   Object.entries(effects).map(([op, effect]) => [numbers[op as Operation['op']], effect])
 )
 
 /** The effect of a packed command, by its first field. One of a newer release counts as `none`. */
-export function effectOfNumber(number: unknown): CommandEffect {
+export function effectOfNumber(number: unknown): KeyEffect {
   return effectByNumber.get(number) ?? 'none'
 }
 
 /** The packed command stores a value under the key in its second field. */
-export function storesValue(effect: CommandEffect): boolean {
+export function storesValue(effect: KeyEffect): boolean {
   return effect === 'store' || effect === 'compute-number' || effect === 'compute-bytes'
 }
