@@ -1,4 +1,4 @@
-// Measures a cluster under overload, against the guarantees in docs/core/overload.md.
+// Measures a cluster under overload, against the goals in docs/core/errors.md.
 //
 //   npx tsx bench/overload.ts [scenario ...] [--span MS]
 //

@@ -1,7 +1,7 @@
 # Three nodes. First create the secret: kubectl create secret generic stretto-peer --from-literal=secret=$(openssl rand -hex 32)
 # Clients need the label stretto-client: 'true', and the secret or a login: see docs/operate/security.md.
 # They use ws://stretto-client:7001. Set the image, the namespace in the names of --advertise, --cluster and
-# --allow-host, and the size of the volumes. For more or fewer pods see "Scale on Kubernetes" in docs/operate/operating.md.
+# --allow-host, and the size of the volumes. For more or fewer pods see "Scale on Kubernetes" in docs/operate/platforms.md.
 apiVersion: v1
 kind: Service
 metadata:
