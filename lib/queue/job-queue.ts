@@ -1,7 +1,7 @@
 // The public interface of a job queue.
 //
 // A queue consists of ordinary keys, transactions, locks and watches, and its clients take all decisions.
-// docs/internals/queue.md explains the design, and lists the files in reading order.
+// docs/internals/queue.md explains the design, and says which files to read first.
 import { refuseInput } from '../base/errors.ts'
 import { quote } from '../base/message-text.ts'
 import type { Codec, Namespace } from '../client/encoding.ts'

@@ -162,7 +162,7 @@ function filesOf(directory: string, subdirectory: string, kind: RegExp): string[
 
 /**
  * Flips a bit in each 4 KiB of these files; how many. Of tables in values alone: LevelDB ends the process when it
- * merges tables whose keys are corrupt (docs/internals/recovery.md).
+ * merges tables whose keys are corrupt (docs/core/guarantees.md).
  */
 function flip(directory: string, subdirectory: string, kind: RegExp): number {
   let flips = 0

@@ -1,7 +1,7 @@
 // The files of a simulated LevelDB: sorted tables, a write-ahead file, and which of their data are durable. It follows
-// measurements of LevelDB (docs/internals/disk-format.md): a batch is there as a whole or not at all; a sync makes the
-// earlier batches of the same write-ahead file durable, but not those of the file before; a power failure loses any of
-// the others; opening makes everything durable that it finds.
+// measurements of LevelDB: a batch is there as a whole or not at all; a sync makes the earlier batches of the same
+// write-ahead file durable, but not those of the file before; a power failure loses any of the others; opening
+// makes everything durable that it finds.
 import sortedBTree from 'sorted-btree'
 import { compareText } from '../../storage/rows/memtable-keys.ts'
 
