@@ -43,6 +43,13 @@ export function cluster(command: Command): void {
     .option('--no-etcd-api', "do not serve etcd's API (gRPC) on the ports of the nodes")
     .option('--allow-origin <origins>', 'origins whose web pages may access the nodes, comma-separated')
     .option('--restart', 'restart a node when its process exits')
+    .addHelpText(
+      'after',
+      `
+The command skips the nodes that 'stretto members remove' has removed, and --nodes does not count them. If another node
+of an existing cluster does not start, it reports that and continues with the others, as long as they are a majority.
+--restart restarts only nodes that have been ready and whose data has not vanished.`
+    )
     .action(runCluster)
 }
 

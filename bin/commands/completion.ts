@@ -15,7 +15,7 @@ const shells = Object.keys(scripts)
 
 export function completion(command: Command): void {
   command
-    .addArgument(new Argument('<shell>').choices(shells))
+    .addArgument(new Argument('<shell>', 'the shell for which to print the script').choices(shells))
     .addHelpText(
       'after',
       `

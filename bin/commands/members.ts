@@ -22,7 +22,7 @@ export function members(command: Command): void {
     .argument('[address]', 'add: address of the new member, host:port')
   addChangeOptions(command)
   addClientOptions(command)
-  command.addHelpText('after', changesHelp)
+  command.addHelpText('after', `\n  list              list the members and their state (default)${changesHelp}`)
   command.action(runMembers)
 }
 

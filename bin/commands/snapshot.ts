@@ -48,7 +48,7 @@ const standardStream = '-'
 
 export function snapshot(command: Command): void {
   command
-    .addArgument(new Argument('<action>', 'what to do').choices(Object.keys(actions)))
+    .addArgument(new Argument('<action>', 'see below').choices(Object.keys(actions)))
     .argument('<place>', "the backup file, '-' for standard output or input, or the URL of --backup-to")
     .option('--endpoints <list>', `save: nodes to connect to, host:port,... (default: ${defaultEndpoints})`)
     .option('--timeout <duration>', 'save: longest time without data from a node', '60s')
@@ -65,6 +65,13 @@ export function snapshot(command: Command): void {
   command.addHelpText(
     'after',
     `
+  save FILE         download a full backup from a running cluster
+  verify FILE|URL   check a backup file or a continuous backup
+  restore FILE|URL  create the data directory of a new cluster from a backup
+  list URL          list the times and revisions to which a continuous backup can be restored
+  prepare URL       test a new location for a continuous backup, and mark it
+  reencrypt URL     encrypt the objects of a continuous backup again with the first key
+
 To restore a cluster of several nodes, run restore on each machine with the same file and --cluster, and its own --id.
 The new cluster gets a new cluster id, and its revisions start far above those of the old one.
 

@@ -17,9 +17,9 @@ const ttlDefault = '10s'
 
 export function addHoldingOptions(command: Command): void {
   command
-    .option('--ttl <duration>', 'how long the lock stays held after this process dies, at least 1s', ttlDefault)
-    .option('--wait <duration>', 'how long to wait while another process holds the lock (default: no limit)')
-    .option('--no-wait', 'exit with code 4 if another process holds the lock')
+    .option('--ttl <duration>', 'how long the lock or leadership outlasts this process, at least 1s', ttlDefault)
+    .option('--wait <duration>', 'how long to wait while another process holds the lock or leads (default: no limit)')
+    .option('--no-wait', 'exit with code 4 if another process holds the lock or leads')
   // Commander treats the two as one option and takes the last one.
   let given = 0
   for (const name of ['wait', 'no-wait']) {
