@@ -29,7 +29,7 @@ type Callback<T = void> = (error: unknown, result?: T) => void
 interface CookieFields {
   readonly expires?: string | null | false
   readonly originalMaxAge?: number | null | false
-  /** Set by @fastify/session for a cookie that was configured with a date. */
+  /** Set by `@fastify/session` for a cookie that was configured with a date. */
   readonly originalExpires?: string
 }
 
@@ -55,7 +55,7 @@ const graceShare = 0.1
 const maxAgeDriftMs = 10
 
 /**
- * A session store for express-session and @fastify/session.
+ * A session store for express-session and `@fastify/session`.
  *
  * @example
  * app.use(session({ store: new SessionStore(db), secret, resave: false, saveUninitialized: false }))
@@ -113,7 +113,7 @@ export class SessionStore extends SessionStoreBase {
   }
 
   /**
-   * Called by @fastify/session instead of `set` for a session that exists. It fails with the code `ENOENT` if the
+   * Called by `@fastify/session` instead of `set` for a session that exists. It fails with the code `ENOENT` if the
    * session is gone, or if another request has regenerated it.
    */
   compareAndSet(id: string, expectedGeneration: string, session: SessionData, callback?: Callback): void {

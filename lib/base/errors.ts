@@ -33,7 +33,7 @@ export type ErrorCode =
   | 'CORRUPT'
   | 'QUOTA_EXCEEDED'
 
-/** The codes in the order of their numbers on the wire and on disk. Add new ones at the end. 0 means "applied". */
+/** All error codes, in the order of their numbers on the wire and on disk. 0 means "applied". New ones come last. */
 export const errorCodes: readonly ErrorCode[] = [
   'NOT_LEADER',
   'OVERLOADED',
@@ -144,11 +144,17 @@ export function isError(value: unknown): value is Error {
  */
 export class StrettoError extends Error {
   override readonly name = 'StrettoError'
+  /** The kind of the error. It is stable, unlike the message. */
   readonly code: ErrorCode
+  /** Whether the operation may have been applied. */
   readonly fate: Fate
+  /** Whether the same call can succeed later. Check `fate` before you repeat a write. */
   readonly retryable: boolean
+  /** Identifies the write for `resolve`. */
   readonly operationId?: string
+  /** Milliseconds after which a retry may succeed. */
   readonly retryAfterMs?: number
+  /** The cause, where the code has several. */
   readonly reason?: ErrorReason
   /** With the reason `not-unique`: the fields of the index. With `invalid-date`: the field of the date. */
   declare readonly fields?: readonly string[]

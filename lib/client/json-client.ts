@@ -20,11 +20,26 @@ type EventIn<Input> = Input extends { readonly publish: (event: infer Event) => 
 
 /** The calls of the machine `M`: they take and return what its methods do. */
 export interface JsonClient<M extends TypedMachine> {
-  /** Executes a command exactly once on all nodes; resolves with its result. */
+  /**
+   * Executes a command exactly once on all nodes; resolves with its result.
+   *
+   * @example
+   * const result = await client.propose({ ship: 42 })
+   */
   propose(command: Parameters<M['apply']>[0], options?: ChangeOptions): Promise<ReturnType<M['apply']>>
-  /** The answer of the machine to a question. */
+  /**
+   * Asks the machine a question, which changes nothing.
+   *
+   * @example
+   * const total = await client.query('total')
+   */
   query(question: Parameters<M['query']>[0], options?: QueryOptions): Promise<ReturnType<M['query']>>
-  /** What the commands publish: in order, each event once. */
+  /**
+   * Iterates over the events that commands publish, in order and once each.
+   *
+   * @example
+   * for await (const { index, event } of client.events()) console.log(index, event)
+   */
   events(
     options?: EventsOptions
   ): AsyncIterableIterator<{ readonly index: number; readonly event: EventIn<Parameters<M['apply']>[number]> }>

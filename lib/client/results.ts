@@ -42,6 +42,7 @@ export interface Entry<V> extends WithTimings {
 
 /** The result of `put`. */
 export interface PutResult<V> extends WithTimings {
+  /** The revision of the store after the write. */
   readonly revision: number
   /** The previous entry, if requested; null if there was none. */
   readonly previous?: Entry<V> | null
@@ -53,11 +54,13 @@ export interface PutResult<V> extends WithTimings {
 
 /** The result of `delete`. */
 export interface DeleteResult<V> extends PutResult<V> {
+  /** 1, or 0 if the key did not exist. */
   readonly deleted: number
 }
 
 /** The result of `increment`, `min` and `max`. */
 export interface IncrementResult extends WithTimings {
+  /** The number that the key has after the call. */
   readonly value: number
   readonly revision: number
 }
@@ -95,7 +98,9 @@ export type ResolutionOf<Result> = 'not-applied' | 'expired' | { readonly applie
 
 /** The result of a write that `resolve` has found applied. */
 export interface AppliedResult<V> extends PutResult<V> {
+  /** For deletions: the number of deleted keys. */
   readonly deleted?: number
+  /** For counters: the number after the write. */
   readonly value?: number
   /** For transactions. Their responses are included only if this client sent the transaction. */
   readonly succeeded?: boolean

@@ -85,7 +85,12 @@ export class EmbeddedServer implements AsyncDisposable {
     return this.#server.address
   }
 
-  /** What `/status` reports: role, leader, members, and `reasons` while the node is not ready. */
+  /**
+   * What `/status` reports: role, leader, members, and `reasons` while the node is not ready.
+   *
+   * @example
+   * const { role, leader } = store.status()
+   */
   status(): NodeStatus {
     return this.#server.status()
   }
@@ -157,7 +162,7 @@ export class EmbeddedServer implements AsyncDisposable {
    * application's HTTP server, that server first completes its requests and is closed.
    *
    * @example
-   * process.once('SIGTERM', () => void store.stop())
+   * process.once('SIGTERM', () => void node.stop())
    */
   async stop(options: StopOptions = {}): Promise<void> {
     if (options.after !== undefined) await endServer(options.after)

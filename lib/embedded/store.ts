@@ -169,6 +169,13 @@ export class EmbeddedStore<V = string> extends EmbeddedServer {
     this.#handover = handover
   }
 
+  /**
+   * Closes `db`, transfers leadership, completes accepted requests and closes the node. If `after` is the application's
+   * HTTP server, that server first completes its requests and is closed.
+   *
+   * @example
+   * process.once('SIGTERM', () => void store.stop())
+   */
   override async stop(options: StopOptions = {}): Promise<void> {
     if (options.after !== undefined && this.#handover !== undefined) await this.#handover.awaitReturn()
     return super.stop(options)

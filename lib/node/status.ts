@@ -7,13 +7,16 @@ import type { NodeHealth } from './health/stall-detector.ts'
 
 export type StatusRole = 'leader' | 'follower' | 'candidate' | 'learner'
 
-/** Field names are stable: programs read them. More may be added. */
+/** The state of a node. The names of the fields are stable, because programs read them. More may be added. */
 export interface NodeStatus {
   /** Empty until the cluster is created; `incarnation` is empty until the node has one. */
   readonly clusterId: string
+  /** The id of this node. */
   readonly id: NodeId
   readonly incarnation: string
+  /** `leader`, `follower`, `candidate` or `learner`. */
   readonly role: StatusRole
+  /** The id of the leader; null if this node knows none. */
   readonly leader: NodeId | null
   readonly term: Term
   readonly firstIndex: number
@@ -27,6 +30,7 @@ export interface NodeStatus {
   readonly trusted: boolean
   /** True if the node can serve linearizable reads; otherwise `reasons` says why not. */
   readonly ready: boolean
+  /** Why the node is not ready. */
   readonly reasons: readonly string[]
   readonly members: readonly StatusMember[]
   /** Voters without a link to this node, and for how long, as far as it has run. */

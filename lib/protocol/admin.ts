@@ -103,10 +103,12 @@ export interface AdminFrame {
 /** A member as the leader sees it. */
 export interface MemberStatus {
   readonly id: string
+  /** Distinguishes this member from earlier ones with the same id. */
   readonly incarnation: string
   readonly address: string
   /** The role is `waiting` for a node that has asked to join and is not a member yet. */
   readonly role: 'voter' | 'learner' | 'waiting'
+  /** Whether this member is the leader. */
   readonly leader: boolean
   /** Time since the last contact with the leader; null if there was none. */
   readonly silentMs: number | null
@@ -142,19 +144,23 @@ export interface MachineVersions {
   readonly waitingFor?: readonly string[]
 }
 
-/**
- * The effect of a planned change: the voters by id, and how many failures the cluster tolerates, both with all voters
- * and with only those that are in contact with the leader.
- */
+/** The effect of a planned change. */
 export interface Plan {
+  /** The ids of the voters before the change. */
   readonly voters: readonly string[]
+  /** The ids of the voters after the change. */
   readonly votersAfter: readonly string[]
+  /** How many voters can fail before the change, if all of them run. */
   readonly tolerates: number
+  /** The value of `tolerates` after the change. */
   readonly toleratesAfter: number
+  /** How many more voters can fail before the change, counting only those in contact with the leader. */
   readonly toleratesNow: number
+  /** The value of `toleratesNow` after the change. */
   readonly toleratesNowAfter: number
   /** The reason why the change would be refused now, or null. */
   readonly refused: string | null
+  /** Warnings about the change, as text. */
   readonly risks: readonly string[]
 }
 

@@ -12,7 +12,7 @@ import type { RunOptions, RunReport } from './run.ts'
 import { type Case, caseFrom, caseLimits } from './shrink/case.ts'
 import type { KvWorkloadOptions } from './workload/kv.ts'
 
-/** Depths of earlier releases. */
+/** The values of the option `depth`, which has no effect. */
 export type Depth = 'shallow' | 'deep'
 
 export interface SimulateOptions {

@@ -54,6 +54,7 @@ export interface RunOptions {
   readonly signal?: AbortSignal | undefined
 }
 
+/** The result of the run with one seed, as `onSeed` gets it. */
 export interface RunReport {
   readonly seed: number
   /** Hash of all events, 8 hexadecimal digits: equal for equal code and options. */
@@ -66,7 +67,9 @@ export interface RunReport {
   readonly snapshots: number
   /** Number of faults of each class that took effect. */
   readonly faults: FaultCounts
+  /** The check that has failed; null if all have passed. */
   readonly violation: { readonly invariant: string; readonly message: string } | null
+  /** The faults of the run. */
   readonly schedule: readonly FaultEvent[]
 }
 

@@ -3,10 +3,12 @@ import type { FaultClass, FaultCounts, FaultEvent } from './faults/schedule.ts'
 import type { RunReport } from './run.ts'
 import type { Case } from './shrink/case.ts'
 
+/** A check that has failed, and the means to repeat its run. */
 export interface SimulateViolation {
   readonly seed: number
   /** Name of the failed check, or code of a built-in invariant (docs/internals/invariants.md). */
   readonly invariant: string
+  /** What the check has found. */
   readonly message: string
   /** The command or call that repeats the run. */
   readonly replay: string
@@ -18,6 +20,7 @@ export interface SimulateViolation {
   readonly case?: Case
 }
 
+/** The result of `simulate`. */
 export interface SimulateReport {
   /** Number of completed runs. */
   readonly seeds: number

@@ -23,7 +23,7 @@ import { createStorage } from 'unstorage'
 import { allOf, createCollection, jsonOf, oneOf, within } from './lib/collection/collection.ts'
 import { type ActiveJob, createQueue, type JobQueue, type QueueWorker } from './lib/queue/queue.ts'
 import { cmp, connect, connectMachine, jsonClient, op, StrettoError, tupleKey } from './lib/index.ts'
-import type { Client, Election, Lock, MachineConnection, Mirror, Store, Transaction } from './lib/index.ts'
+import type { Client, Election, JsonClient, Lease, Lock, MachineConnection, Mirror, Store, Transaction } from './lib/index.ts'
 import { RateLimitStore } from './lib/adapters/express-rate-limit/express-rate-limit.ts'
 import { SessionStore } from './lib/adapters/express-session.ts'
 import { KeyvStore } from './lib/adapters/keyv/keyv.ts'
@@ -40,7 +40,8 @@ interface Mail { readonly to: string }
 interface Orders extends JsonMachine {}
 declare const Orders: new () => Orders, Ledger: new (directory: string) => StateMachine
 declare const db: Client, tx: Transaction<string>, lock: Lock, election: Election<string>, config: Mirror<string>
-declare const error: StrettoError, id: number, orders: MachineConnection
+declare const error: StrettoError, id: number, orders: MachineConnection, client: JsonClient<Orders>, lease: Lease
+declare const listener: () => void
 declare const mails: JobQueue<Mail>, mail: Mail, job: ActiveJob<Mail>, jobId: string, worker: QueueWorker
 declare const sent: Store<boolean>, send: (mail: Mail) => Promise<void>
 declare const store: EmbeddedStore, node: EmbeddedNode, options: StoreOptions

@@ -39,10 +39,15 @@ export interface RequestLimit {
 
 /** The options of express-rate-limit that the store depends on. */
 export interface LimiterOptions {
+  /** The length of a window in milliseconds. */
   readonly windowMs: number
+  /** The number of requests that may pass in a window, or a function that returns it. */
   readonly limit?: unknown
+  /** Requests that fail do not count. */
   readonly skipFailedRequests?: boolean
+  /** Requests that succeed do not count. */
   readonly skipSuccessfulRequests?: boolean
+  /** The property of a request in which the limiter stores its state. */
   readonly requestPropertyName?: string
 }
 

@@ -41,7 +41,10 @@ export interface ComponentCache {
   updateTags(tags: readonly string[], durations?: RevalidationDurations): Promise<void>
 }
 
-/** Fits `cacheHandler`, of which Next.js makes an instance for each request, and as it is also `cacheHandlers`. */
+/**
+ * The value for both `cacheHandler` and `cacheHandlers` of Next.js. As `cacheHandler`, it is a class of which Next.js
+ * creates an instance for each request.
+ */
 export interface CacheHandler extends ComponentCache {
   new (context: object): ResponseCache
 }

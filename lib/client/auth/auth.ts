@@ -24,6 +24,7 @@ import { rawNamespace, sendStoreQuery, storeCommand } from '../store-requests.ts
 
 /** A key, or keys with a prefix or between two bounds. */
 export interface PermissionKeys extends Bounds {
+  /** A single key, instead of a range. */
   readonly key?: Key | undefined
 }
 

@@ -1,7 +1,10 @@
 // The async iterator of ranges and watches: `next` gives the items in order, then the error, then the end.
 import { addAbortListener, PendingCall, removeAbortListener } from './call.ts'
 
-/** An `AsyncIterableIterator` whose end has no value, in terms that TypeScript knows before 5.6. */
+/**
+ * A stream that `for await` reads. `break` and `await using` end it. It is an `AsyncIterableIterator` whose end has no
+ * value, in terms that TypeScript knows before 5.6.
+ */
 export interface AsyncItems<T> extends AsyncIterableIterator<T>, AsyncDisposable {
   /** The next item, once it has arrived; at the end, `done` is true. */
   next(...ignored: Parameters<AsyncIterator<T>['next']>): Promise<IteratorResult<T, undefined>>

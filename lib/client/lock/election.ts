@@ -14,6 +14,7 @@ import { byCreation } from './wait-queue.ts'
 export interface Leader<V> {
   /** The value passed to `campaign`. */
   readonly value: V
+  /** Later leaders have higher tokens. */
   readonly fencingToken: number
 }
 

@@ -20,7 +20,9 @@ export type LockKind = (typeof kinds)[number]
 export interface Holder extends Pick<ClientPlace, 'host' | 'pid'> {
   /** The `name` that its client was given in `connect`. */
   readonly client?: string
+  /** The lease with which the lock, permit or leadership ends. */
   readonly leaseId: number
+  /** Later holders have higher tokens. */
   readonly fencingToken: number
 }
 

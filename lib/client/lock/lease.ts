@@ -17,7 +17,12 @@ export interface Lease extends AsyncDisposable {
   readonly lost: AbortSignal
   /** The guaranteed remaining time in milliseconds; 0 once the lease is lost. */
   readonly remaining: number
-  /** Ends the lease and deletes its keys. Succeeds even if the lease ended before. */
+  /**
+   * Ends the lease and deletes its keys. Succeeds even if the lease ended before.
+   *
+   * @example
+   * await lease.revoke()
+   */
   revoke(options?: CallOptions): Promise<void>
   /**
    * Revokes the lease. If that fails, or takes longer than a second, the lease expires its ttl after the last renewal.

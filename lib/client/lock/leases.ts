@@ -52,6 +52,7 @@ export interface LeaseInfo {
   readonly ttl: number
   /** Milliseconds until it expires, by the node that answered; 0: it is about to. */
   readonly remaining: number
+  /** The number of keys that end with the lease. */
   readonly keyCount: number
 }
 
@@ -65,7 +66,7 @@ const retryMs = 50
 /** Timers stand still while the computer sleeps: after this time awake, the client notices which leases it lost. */
 const sleepCheckMs = 1000
 
-/** `db.leases`: all leases of the cluster, and the renewal of those of this client. */
+/** `db.leases`: all leases of the cluster, also those of other clients. */
 export class Leases implements LeaseKeeper {
   readonly #client: LeaseClient
   readonly #env: Env
@@ -85,7 +86,7 @@ export class Leases implements LeaseKeeper {
     this.#env = env
   }
 
-  /** Grants a lease and keeps it alive until it is revoked or the client is closed. */
+  /** Grants a lease and keeps it alive until it is revoked or the client is closed. @hidden */
   grant(options: GrantOptions): Promise<Lease> {
     return this.#client.attempt(async () => {
       rejectUnknownOptions(options, knownOptions.writeWithTtl)
@@ -213,7 +214,7 @@ export class Leases implements LeaseKeeper {
     }
   }
 
-  /** For the leases of this client: milliseconds that also pass while the computer sleeps. */
+  /** For the leases of this client: milliseconds that also pass while the computer sleeps. @hidden */
   now(): number {
     return nowWithSleep(this.#env)
   }
@@ -223,12 +224,12 @@ export class Leases implements LeaseKeeper {
     return [...this.#kept].some(({ id }) => id === leaseId)
   }
 
-  /** For the leases of this client: ends one whose time is over. */
+  /** For the leases of this client: ends one whose time is over. @hidden */
   expired(lease: AutoRenewedLease): void {
     this.#lose(lease, 'could not be renewed in time')
   }
 
-  /** For the leases of this client: ends the renewal, then the lease. */
+  /** For the leases of this client: ends the renewal, then the lease. @hidden */
   async revokeKept(lease: AutoRenewedLease, options: CallOptions): Promise<void> {
     this.#kept.delete(lease)
     lease.end('STOPPED', 'the lease was revoked')
@@ -239,7 +240,7 @@ export class Leases implements LeaseKeeper {
     }
   }
 
-  /** For the leases of this client: resolves with the revocation, or after a second. */
+  /** For the leases of this client: resolves with the revocation, or after a second. @hidden */
   endSoon(revocation: Promise<void>): Promise<void> {
     return letExpireSoon(revocation, this.#env)
   }
@@ -247,6 +248,7 @@ export class Leases implements LeaseKeeper {
   /**
    * Stops all renewals and revokes the leases of locks. The revocations follow the writes made under those locks, and
    * the client waits for them no longer than the leases last.
+   * @hidden
    */
   close(): void {
     this.#closed = true

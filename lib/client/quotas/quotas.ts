@@ -11,6 +11,7 @@ import { sendStoreQuery, storeCommand } from '../store-requests.ts'
 export interface QuotaLimits {
   /** The maximum total size of the keys and values. */
   readonly maxBytes?: number | undefined
+  /** The maximum number of keys. */
   readonly maxKeys?: number | undefined
 }
 
@@ -21,7 +22,9 @@ export interface QuotaInfo {
   /** Null for no limit. */
   readonly maxBytes: number | null
   readonly maxKeys: number | null
+  /** The total size of the keys and values under the prefix. */
   readonly bytes: number
+  /** The number of keys under the prefix. */
   readonly keys: number
   /** The keys that existed before the quota are still being counted; until then it refuses nothing. */
   readonly counting: boolean

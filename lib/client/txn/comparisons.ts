@@ -15,7 +15,7 @@ import { leaseIdOf } from '../request-options.ts'
 
 /** A comparison, created by `cmp`. `V` is the type of its value. */
 export class Comparison<V = unknown> {
-  /** Only carries the type. */
+  /** Only carries the type. @hidden */
   declare readonly named: V
   /** Called by the transaction. @throws StrettoError BAD_REQUEST, TOO_LARGE */
   readonly pack: (namespace: Namespace) => PackedComparison | PackedComparison[]
@@ -40,7 +40,7 @@ function isComparison(value: unknown): value is Comparison {
   return typeof (value as Partial<Comparison> | null | undefined)?.pack === 'function' && !('kind' in (value as object))
 }
 
-/** For an absent key, all numbers are 0. */
+/** Compares a number: equal, not equal, less than or greater than. For an absent key, all numbers are 0. */
 export interface NumberTest {
   eq(number: number): Comparison<never>
   ne(number: number): Comparison<never>
@@ -76,7 +76,9 @@ export interface RangeTests {
   absent(): Comparison<never>
 }
 
+/** The comparisons of a single key: the result of `cmp(key)`. */
 export interface KeyTests extends RangeTests {
+  /** Holds if the key exists. */
   exists(): Comparison<never>
 }
 

@@ -37,12 +37,21 @@ export type OpKind = keyof Responses<unknown>
 
 /** An operation of a transaction, created by `op`. `V` is the type of the value that it writes. */
 export class Op<Kind extends OpKind = OpKind, V = unknown> {
+  /** Selects the type of the response in `Responses`. */
   readonly kind: Kind
-  /** Only carries the type. */
+  /** Only carries the type. @hidden */
   declare readonly written: V
-  /** `depth`: how many levels of nested transactions it may contain. @throws StrettoError BAD_REQUEST, TOO_LARGE */
+  /**
+   * `depth`: how many levels of nested transactions it may contain.
+   * @throws StrettoError BAD_REQUEST, TOO_LARGE
+   * @hidden
+   */
   readonly pack: (namespace: Namespace, depth: number) => TxnOperation
-  /** Decodes the response. @throws StrettoError BAD_REQUEST, UndecodableValue */
+  /**
+   * Decodes the response.
+   * @throws StrettoError BAD_REQUEST, UndecodableValue
+   * @hidden
+   */
   readonly read: (answer: MsgpackValue, namespace: Namespace) => unknown
 
   constructor(kind: Kind, pack: Op['pack'], read: Op['read']) {
@@ -82,7 +91,12 @@ export interface OpTxn<V> {
  * const { responses } = await db.txn().then(op.put('a', '1'), op.get('b')).commit()
  */
 export const op = {
-  /** Stores a value. The response is `{ previous? }`. */
+  /**
+   * Stores a value. The response is `{ previous? }`.
+   *
+   * @example
+   * op.put('claims/42', 'worker-1', { ttl: '1m' })
+   */
   put<V>(key: Key, value: V, options: OpPutOptions = {}): Op<'put', V> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(options, knownOptions.opPut)
@@ -102,7 +116,12 @@ export const op = {
     })
   },
 
-  /** Deletes a key. The response is `{ deleted, previous? }`, with the number of deleted keys. */
+  /**
+   * Deletes a key. The response is `{ deleted, previous? }`, with the number of deleted keys.
+   *
+   * @example
+   * op.delete('a', { previous: true })
+   */
   delete(key: Key, options: Pick<OpPutOptions, 'previous'> = {}): Op<'delete', never> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(options, knownOptions.opDelete)
@@ -118,7 +137,12 @@ export const op = {
     })
   },
 
-  /** Deletes all keys of a range. The response is `{ deleted }`. */
+  /**
+   * Deletes all keys of a range. The response is `{ deleted }`.
+   *
+   * @example
+   * op.deleteRange({ prefix: 'tmp/' })
+   */
   deleteRange(bounds: NamedBounds): Op<'deleteRange', never> {
     const pack = (namespace: Namespace): TxnOperation =>
       overParts(namespace.split(namedRange(namespace, bounds)), part => ({ op: 'deleteRange', ...part }))
@@ -128,6 +152,9 @@ export const op = {
   /**
    * Adds `by` to an integer; an absent key counts as 0. With `ttl`, a key that the operation creates is deleted after
    * this time. The response is `{ value }`.
+   *
+   * @example
+   * op.add('stock', -1)
    */
   add(key: Key, by = 1, options: Pick<IncrementOptions, 'ttl'> = {}): Op<'number', never> {
     const pack = (namespace: Namespace): TxnOperation => {
@@ -138,13 +165,28 @@ export const op = {
     return new Op('number', pack, answer => ({ value: incrementedValue(answer, by) }))
   },
 
-  /** Stores `number` if the value is greater or the key is absent. The response is `{ value }`. */
+  /**
+   * Stores `number` if the value is greater or the key is absent. The response is `{ value }`.
+   *
+   * @example
+   * op.min('best/seconds', 42)
+   */
   min: (key: Key, number: number): Op<'number', never> => numeric('min', key, number),
 
-  /** Stores `number` if the value is less or the key is absent. The response is `{ value }`. */
+  /**
+   * Stores `number` if the value is less or the key is absent. The response is `{ value }`.
+   *
+   * @example
+   * op.max('high-score', 9000)
+   */
   max: (key: Key, number: number): Op<'number', never> => numeric('max', key, number),
 
-  /** Appends the encoded `value` to the stored one. The response is `{ length }`. */
+  /**
+   * Appends the encoded `value` to the stored one. The response is `{ length }`.
+   *
+   * @example
+   * op.append('log/today', 'started')
+   */
   append<V>(key: Key, value: V): Op<'append', V> {
     const pack = (namespace: Namespace): TxnOperation => ({
       op: 'append',
@@ -154,12 +196,22 @@ export const op = {
     return new Op('append', pack, answer => ({ length: numberOf(answer) }))
   },
 
-  /** Reads an entry, with the changes that operations before it have made. The response is the entry or null. */
+  /**
+   * Reads an entry, with the changes that operations before it have made. The response is the entry or null.
+   *
+   * @example
+   * op.get('a')
+   */
   get(key: Key): Op<'get', never> {
     return new Op('get', namespace => ({ op: 'get', key: namespace.toStoredKey(key) }), decodeEntryOrNull)
   },
 
-  /** Reads the entries of a range. The response is `{ entries, more }`; `more` is true if `limit` has left some out. */
+  /**
+   * Reads the entries of a range. The response is `{ entries, more }`; `more` is true if `limit` has left some out.
+   *
+   * @example
+   * op.getRange({ prefix: 'users/', limit: 20 })
+   */
   getRange<KeysOnly extends boolean = false>(
     options: OpRangeOptions & { readonly keysOnly?: KeysOnly | undefined }
   ): Op<KeysOnly extends true ? 'getKeys' : 'getRange', never> {
@@ -187,7 +239,12 @@ export const op = {
     })
   },
 
-  /** Counts the keys of a range. The response is the number. */
+  /**
+   * Counts the keys of a range. The response is the number.
+   *
+   * @example
+   * op.count({ prefix: 'users/' })
+   */
   count(bounds: Bounds = {}): Op<'count', never> {
     const pack = (namespace: Namespace): TxnOperation => {
       rejectUnknownOptions(bounds, knownOptions.bounds)
@@ -198,7 +255,12 @@ export const op = {
     return new Op('count', pack, sumOf)
   },
 
-  /** A nested transaction `{ if, then, else }`. The response is `{ succeeded, responses }` of the branch that ran. */
+  /**
+   * A nested transaction `{ if, then, else }`. The response is `{ succeeded, responses }` of the branch that ran.
+   *
+   * @example
+   * op.txn({ if: [cmp('a').absent()], then: [op.put('a', '1')], else: [op.get('a')] })
+   */
   txn<V>(inner: OpTxn<V>): Op<'txn', V> {
     const pack = (namespace: Namespace, depth: number): TxnOperation => {
       rejectUnknownOptions(inner, knownOptions.opTxn)

@@ -24,9 +24,19 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
   readonly size: number
   /** The error that stopped the mirror; null while it runs and after it was closed. */
   readonly failure: unknown
-  /** The entry in the copy; null if there is none. Each call returns the same object, so do not change its value. */
+  /**
+   * The entry in the copy; null if there is none. Each call returns the same object, so do not change its value.
+   *
+   * @example
+   * const theme = config.get('config/theme')?.value
+   */
   get(key: string): Entry<V> | null
-  /** The entries whose keys begin with `prefix`, in key order. The iterator is invalid once the copy has changed. */
+  /**
+   * The entries whose keys begin with `prefix`, in key order. The iterator is invalid once the copy has changed.
+   *
+   * @example
+   * for (const { key, value } of config.entries('config/mail/')) console.log(key, value)
+   */
   entries(prefix?: string): IterableIterator<Entry<V>>
   /**
    * Calls `listener` after each change of the copy. If `listener` throws or rejects, the mirror stops.
@@ -40,10 +50,20 @@ export interface Mirror<V> extends AsyncDisposable, Iterable<Entry<V>> {
    * called for each value that cannot be decoded, and immediately for those that the mirror has already found.
    */
   on(event: 'error', listener: MirrorErrorListener): this
-  /** Removes a listener of `on`. */
+  /**
+   * Removes a listener of `on`.
+   *
+   * @example
+   * config.off('change', listener)
+   */
   off(event: 'change', listener: MirrorListener<V>): this
   off(event: 'error', listener: MirrorErrorListener): this
-  /** Ends the mirror. The copy stays as it is. */
+  /**
+   * Ends the mirror. The copy stays as it is.
+   *
+   * @example
+   * await config.close()
+   */
   close(): Promise<void>
 }
 

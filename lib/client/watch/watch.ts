@@ -16,6 +16,10 @@ export interface Watch<V> extends AsyncItems<Batch<V>> {
    * Resolves with the revision at which the watch begins: it reports every later change. With `initial`, resolves when
    * the current entries have arrived. Writes of the same client that are called after `watch` need no `ready`. Rejects
    * if the watch ends before.
+   *
+   * @example
+   * const watch = db.watch({ prefix: 'config/' })
+   * const revision = await watch.ready()
    */
   ready(): Promise<number>
 }

@@ -9,6 +9,7 @@ export interface ClientTls {
   readonly ca?: string | Uint8Array | undefined
   /** The certificate of the client, whose common name is that of its user. */
   readonly cert?: string | Uint8Array | undefined
+  /** The private key of `cert`. */
   readonly key?: string | Uint8Array | undefined
   /** The name that the certificates of the nodes must have. Default: the host that is dialled. */
   readonly serverName?: string | undefined

@@ -12,7 +12,9 @@ export interface MachineView {
   readonly revision: number
   /** The active version on this node. `query` and `save` follow it. */
   readonly version?: number
+  /** Asks this machine a question. */
   readonly query: (question: Uint8Array) => Uint8Array
+  /** Returns the saved state of this machine. */
   readonly save: () => Uint8Array
 }
 
@@ -38,6 +40,7 @@ export interface ClusterSnapshot {
 /** Violated if it throws, or returns `false` or a string that explains the violation. Must not return a promise. */
 export type Invariant = (view: ClusterSnapshot) => string | boolean | void
 
+/** An invariant with the name under which a violation is reported. */
 export interface NamedInvariant {
   readonly name: string
   readonly check: Invariant

@@ -5,7 +5,7 @@ import type { SimCluster } from '../cluster.ts'
 import type { SimNode } from '../node/sim-node.ts'
 import { callMsMax, type SimulatedCaller } from '../workload/workload.ts'
 
-/** `stale`: the current state of any node. */
+/** How fresh the answer to a query in a simulation must be. */
 export type QueryConsistency = 'linearizable' | 'stale'
 
 /** The answer of a node, and what its machine got beside the query. */

@@ -16,6 +16,7 @@ import { MachineHistory } from './history.ts'
 import type { MachineRecorder } from './machine-recorder.ts'
 import { type NodeAnswer, type QueryConsistency, queryNode } from './query.ts'
 
+/** Options of `query` in a simulation. */
 export interface SimQueryOptions {
   /** `linearizable` (default) sees every write acknowledged before the call. `stale` returns the state of any node. */
   readonly consistency?: QueryConsistency

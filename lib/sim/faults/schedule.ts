@@ -121,7 +121,9 @@ export const faultClasses = {
   )
 } satisfies Record<string, FaultSpec>
 
+/** A kind of fault that the simulator can inject. */
 export type FaultClass = keyof typeof faultClasses
+/** All fault classes. */
 export const faultNames = Object.keys(faultClasses) as readonly FaultClass[]
 
 /** One fault. A schedule is a list of them. */
