@@ -1,55 +1,78 @@
-// The pages of docs/reference have the present texts of the source, and an example for each call of
-// the client that runs.
-import { readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+// The pages of docs/reference have the present texts of the source, leave out no export and no command, and have an
+// example for each call. The examples of the client also run.
 import { runInThisContext } from 'node:vm'
 import { t } from 'tap'
-import { knownOptions } from '../../lib/client/options.ts'
+import { SymbolFlags } from 'typescript/unstable/sync'
+import { commands } from '../../bin/commands.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { cmp, op } from '../../lib/index.ts'
-import { withReferences } from '../tools/reference/blocks.ts'
-import { ExportedTypes, root } from '../tools/reference/types.ts'
+import { readDocComment } from '../tools/reference/doc-comment.ts'
+import { headingText } from '../tools/reference/headings.ts'
+import { anchorOf } from '../tools/reference/markdown.ts'
+import { generateReference, readPages } from '../tools/reference/pages.ts'
+import { declarationOf, isMethod, PublicApi } from '../tools/reference/public-api.ts'
 
-const types = new ExportedTypes()
-t.teardown(() => types.close())
+const api = new PublicApi()
+t.teardown(() => api.close())
 
-const directory = join(root, 'docs/reference')
-const pages = new Map(readdirSync(directory).map(name => [name, readFileSync(join(directory, name), 'utf8')]))
+const current = readPages()
+const { pages, headings, explained } = await generateReference(current, api)
 
 t.test('the references are up to date', async t => {
-  for (const [name, page] of pages) {
-    const made = await withReferences(page, types)
-    t.equal(made, page, `${name}: run npm run reference`)
-    const tables = made.split('\n\n').filter(block => /^\|.* Meaning \|\n/.test(block))
-    t.notMatch(tables.join('\n'), /\| +\|$/m, `${name}: each name has a meaning`)
-  }
+  for (const [path, text] of pages) t.equal(text, current.get(path), `${path}: run npm run reference`)
 })
 
-t.test('each call of a client is in the reference, with an example', async t => {
-  const page = pages.get('client.md')!
-  let calls = 0
-  for (const name of ['Client', 'KvCluster', 'Auth', 'Quotas']) {
-    for (const { name: call, shape, example } of types.members(name)) {
-      if (shape === null) continue
-      calls++
-      t.ok(page.includes(`| \`${call}(${shape.parameters})\` |`), `${name}.${call} is there`)
-      t.match(example ?? '', /\bdb\./, `${name}.${call} has an example`)
-    }
-  }
-  t.ok(calls > 50)
+t.test('each export and each of its public members is in the reference', async t => {
+  const text = [...pages].flatMap(([path, page]) => (path.startsWith('api/') ? page : [])).join('\n')
+  const missing = api.exports.flatMap(({ name, symbol }) => {
+    const members = api.membersOf(api.typeOf(symbol))
+    const isAlias = (symbol.flags & SymbolFlags.TypeAlias) !== 0
+    const hasHeading = headings.some(heading => heading.symbol === symbol)
+    // The heading of an alias shows its whole declaration, and so its members.
+    const unexplained = isAlias && hasHeading ? [] : members.filter(member => !explained.has(declarationOf(member)))
+    // A type of options needs no heading, because the calls that name it list its members.
+    const needsHeading = (symbol.flags & SymbolFlags.Value) !== 0 && members.length === 0
+    const isNamed = needsHeading ? hasHeading : new RegExp(`\\b${name}\\b`).test(text)
+    return [...(isNamed ? [] : [name]), ...unexplained.map(member => `${name}.${member.name}`)]
+  })
+  t.strictSame([...new Set(missing)], [], 'add each to a page of docs/reference/api, or mark it as @hidden')
+  t.ok(api.exports.length > 200)
 })
 
-t.test('the documented options are those that the client accepts', async t => {
-  const calls = [types.function('connect'), ...types.members('Client')]
-  // Only `connect` of Node takes the secret, before the options are checked.
-  const accepted = {
-    connect: [...knownOptions.client, 'peerSecret', 'peerSecretFile', 'tokenFile', 'passwordFile'],
-    ...knownOptions
-  }
-  for (const name of ['connect', 'put', 'delete', 'get', 'getMany', 'range', 'count', 'deleteRange'] as const) {
-    const { options } = calls.find(call => call.name === name)!.shape!
-    t.strictSame(options.map(option => option.name).toSorted(), accepted[name].toSorted(), name)
-  }
+t.test('each call has a description and an example, each type a description, and each option a meaning', async t => {
+  const faults = headings.flatMap(({ title, symbol, isCall }) => {
+    const { text, examples } = readDocComment(symbol, api.checker)
+    return [
+      ...(text === '' ? [`${title} has no description`] : []),
+      ...(isCall && examples.length === 0 ? [`${title} has no example`] : [])
+    ]
+  })
+  const options = api.exports
+    .filter(({ name }) => name.endsWith('Options'))
+    .flatMap(({ name, symbol }) =>
+      api
+        .membersOf(api.typeOf(symbol))
+        .filter(option => readDocComment(option, api.checker).text === '')
+        .map(option => `${name}.${option.name} has no meaning`)
+    )
+  t.strictSame([...faults, ...options], [])
+})
+
+t.test('each call and type has an anchor of its own', async t => {
+  const addresses = headings.map(heading => `${heading.page}#${anchorOf(headingText(heading))}`)
+  const sections = [...pages].flatMap(([path, text]) =>
+    [...text.matchAll(/^##? (.+)$/gm)].map(([, title]) => `${path}#${anchorOf(title!)}`)
+  )
+  const taken = addresses.filter((address, at) => addresses.indexOf(address) !== at || sections.includes(address))
+  t.strictSame(taken, [])
+})
+
+t.test('each command is in the reference', async t => {
+  const found = [...pages.get('commands.md')!.matchAll(/^### `stretto (.+)`$/gm)].map(([, name]) => name)
+  t.strictSame(
+    found,
+    commands.filter(({ hidden }) => hidden !== true).map(({ name }) => name)
+  )
 })
 
 t.test('the examples run', async t => {
@@ -61,9 +84,11 @@ t.test('the examples run', async t => {
   await db.put('b', '1')
   const lease = await db.lease({ ttl: 10_000 })
   const scope = { cmp, op, db, id: lease.id }
-  for (const { name, shape, example = '' } of types.members('Client')) {
+  const calls = ['Client', 'op'].flatMap(name => api.membersOf(api.typeOf(api.find(name).symbol))).filter(isMethod)
+  for (const call of calls) {
     // `resolve` needs an error with an unknown outcome.
-    if (shape === null || name === 'close' || name === 'resolve') continue
+    if (call.name === 'close' || call.name === 'resolve') continue
+    const [example = ''] = readDocComment(call, api.checker).examples
     // The example of `watch` needs a change.
     await Promise.all([runExample(example, scope), db.put('config/theme', 'dark')])
     t.pass(example)

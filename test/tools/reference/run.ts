@@ -1,20 +1,18 @@
-// `npm run reference`: makes the tables of docs/reference again from the doc comments and options of the source.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+// `npm run reference`: generates the pages of docs/reference again from the source and from the help of the program.
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { withReferences } from './blocks.ts'
-import { ExportedTypes, root } from './types.ts'
+import { generateReference, readPages, referenceDirectory } from './pages.ts'
+import { PublicApi } from './public-api.ts'
 
-const directory = join(root, 'docs/reference')
-const types = new ExportedTypes()
+const api = new PublicApi()
 try {
-  for (const name of readdirSync(directory)) {
-    const path = join(directory, name)
-    const before = readFileSync(path, 'utf8')
-    const page = await withReferences(before, types)
-    if (page === before) continue
-    writeFileSync(path, page)
-    console.log(`docs/reference/${name}`)
+  const current = readPages()
+  const { pages } = await generateReference(current, api)
+  for (const [path, text] of pages) {
+    if (text === current.get(path)) continue
+    writeFileSync(join(referenceDirectory, path), text)
+    console.log(`docs/reference/${path}`)
   }
 } finally {
-  types.close()
+  api.close()
 }
