@@ -251,15 +251,30 @@ export const knownOptions = {
   opTxn: ['if', 'then', 'else'],
   write: [...callNames, 'notAfter'],
   change: changeNames,
+  increment: [...changeNames, 'ttl'],
   commit: [...changeNames, 'fencing'],
   transact: [...callNames, 'notAfter', 'fencing'],
   update: [...callNames, 'notAfter', 'fencing', 'ttl', 'lease', 'repair'],
   writeWithTtl: [...callNames, 'notAfter', 'ttl'],
   leaseOf: [...readNames, 'keys'],
-  leases: readNames,
+  read: readNames,
   delete: [...changeNames, 'ifRevision', 'previous', 'fencing'],
   put: [...changeNames, 'ifRevision', 'previous', 'fencing', 'ifAbsent', 'ttl', 'lease'],
   get: [...readNames, 'atRevision', 'explain'],
+  watch: [
+    ...boundNames,
+    'key',
+    'fromRevision',
+    'clusterId',
+    'initial',
+    'previous',
+    'latest',
+    'filter',
+    'progress',
+    'lost',
+    'undecodable',
+    'signal'
+  ],
   getMany: [...readNames, 'atRevision'],
   page: [...readNames, ...boundNames, 'atRevision', 'limit', 'reverse', 'keysOnly', 'undecodable', 'cursor'],
   count: [...readNames, ...boundNames, 'atRevision'],
@@ -296,6 +311,8 @@ function isSignal(value: unknown): boolean {
   return typeof value === 'object' && value !== null && 'aborted' in value && 'addEventListener' in value
 }
 
+const noNames: readonly string[] = []
+
 type NamesOf<Options> = Options extends unknown ? keyof Options & string : never
 
 /**
@@ -308,12 +325,14 @@ export type OptionList<Options, Name extends string> = readonly Name[] &
 
 /**
  * Rejects unknown options: a misspelt condition would otherwise be ignored. Pass the options as the caller gave them,
- * because the message lists `names` as all valid ones.
+ * because the message names `list` as all valid ones.
+ * @param tolerated - Undocumented options that programs may use, because releases have passed them on to another call.
  * @throws StrettoError BAD_REQUEST
  */
 export function rejectUnknownOptions<Options extends object, Name extends string>(
   options: Options,
-  list: OptionList<Options, Name>
+  list: OptionList<Options, Name>,
+  tolerated: readonly string[] = noNames
 ): void {
   const names: readonly string[] = list
   if (typeof options !== 'object' || options === null || Array.isArray(options)) {
@@ -323,7 +342,8 @@ export function rejectUnknownOptions<Options extends object, Name extends string
   for (const name in options) {
     const value = (options as Readonly<Record<string, unknown>>)[name]
     if (value === undefined) continue
-    if (!names.includes(name)) refuseInput(`unknown option ${quote(name)}; valid options: ${names.join(', ')}`)
+    if (!names.includes(name) && !tolerated.includes(name))
+      refuseInput(`unknown option ${quote(name)}; valid options: ${names.join(', ')}`)
     const kind = kinds.get(name)
     if (kind !== undefined && !kind.fits(value)) refuseInput(`${name} must be ${kind.name}`)
   }

@@ -1,7 +1,7 @@
 // Elections: candidates form a queue in the store. The first one leads, and all clients can observe it.
 
 import { endedByReturn } from '../core/queued-iterator.ts'
-import type { ReadOptions } from '../options.ts'
+import { knownOptions, type ReadOptions, rejectUnknownOptions } from '../options.ts'
 import type { Range } from '../read/range.ts'
 import type { Entry } from '../results.ts'
 import type { Watch } from '../watch/watch.ts'
@@ -72,6 +72,7 @@ export class Election<V, In = V> {
    * const address = (await election.leader())?.value
    */
   async leader(options: ReadOptions = {}): Promise<Leader<V> | null> {
+    rejectUnknownOptions(options, knownOptions.read, knownOptions.range)
     const known = this.#known
     const present = known === undefined ? null : await this.#candidates.get(known.key, options)
     if (present !== null && present.createRevision === known?.createRevision) return leaderOf(present)
@@ -93,7 +94,10 @@ export class Election<V, In = V> {
     } = {}
   ): AsyncGenerator<Leader<V> | null, void> {
     let watch: Watch<V> | undefined
-    const begin = (): Watch<V> => (watch = this.#candidates.watch({ ...options, prefix: '', initial: true }))
+    const begin = (): Watch<V> => {
+      rejectUnknownOptions(options, ['signal'], knownOptions.watch)
+      return (watch = this.#candidates.watch({ ...options, prefix: '', initial: true }))
+    }
     return endedByReturn(this.#leaders(begin), () => watch?.return?.())
   }
 

@@ -1,6 +1,6 @@
 // The handle of a held lock, semaphore permit or leadership, which a lease guards.
 import { ownCopy } from '../../base/bytes.ts'
-import type { CallOptions, Duration, FencingRef } from '../options.ts'
+import type { Duration, FencingRef, WriteOptions } from '../options.ts'
 import { parseMs, rejectUnknownOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
 import type { AutoRenewedLease } from './lease.ts'
@@ -31,7 +31,7 @@ export interface Held extends FencingRef, AsyncDisposable {
    * @example
    * await lock.release()
    */
-  release(options?: CallOptions): Promise<void>
+  release(options?: WriteOptions): Promise<void>
 }
 
 /** Options of locks, semaphores and elections. */
@@ -92,7 +92,7 @@ export class LeaseGuard implements Held {
     if (this.#lease.remaining === 0 || this.#ended.isAborted) throw this.signal.reason
   }
 
-  async release(options?: CallOptions): Promise<void> {
+  async release(options?: WriteOptions): Promise<void> {
     // The cluster deletes a lost lock automatically.
     if (this.#isLost) return this[Symbol.asyncDispose]()
     this.#end('it was released')

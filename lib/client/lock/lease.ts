@@ -1,7 +1,7 @@
 // A lease that this client renews, with a signal that aborts before the lease can expire.
 import type { Env } from '../../base/env.ts'
 import { type ErrorCode, StrettoError } from '../../base/errors.ts'
-import type { CallOptions } from '../options.ts'
+import type { WriteOptions } from '../options.ts'
 import { LazySignal } from './lazy-signal.ts'
 
 /** Granted by `db.lease`, and renewed by the client. Its keys are deleted when it ends. */
@@ -23,7 +23,7 @@ export interface Lease extends AsyncDisposable {
    * @example
    * await lease.revoke()
    */
-  revoke(options?: CallOptions): Promise<void>
+  revoke(options?: WriteOptions): Promise<void>
   /**
    * Revokes the lease. If that fails, or takes longer than a second, the lease expires its ttl after the last renewal.
    */
@@ -35,7 +35,7 @@ export interface LeaseKeeper {
   endSoon(revocation: Promise<void>): Promise<void>
   /** Milliseconds that also pass while the computer sleeps. */
   now(): number
-  revokeKept(lease: AutoRenewedLease, options: CallOptions): Promise<void>
+  revokeKept(lease: AutoRenewedLease, options: WriteOptions): Promise<void>
   /** The lease may have expired: it is no longer renewed, and ends. */
   expired(lease: AutoRenewedLease): void
 }
@@ -114,7 +114,7 @@ export class AutoRenewedLease implements Lease {
     if (this.#ended.isAborted) listener(this.#endText)
   }
 
-  revoke(options: CallOptions = {}): Promise<void> {
+  revoke(options: WriteOptions = {}): Promise<void> {
     return this.#keeper.revokeKept(this, options)
   }
 

@@ -198,7 +198,7 @@ export class Leases implements LeaseKeeper {
    * for await (const { id, remaining } of db.leases.list()) console.log(id, remaining)
    */
   async *list(options: ReadOptions = {}): AsyncGenerator<LeaseInfo, void> {
-    rejectUnknownOptions(options, knownOptions.leases)
+    rejectUnknownOptions(options, knownOptions.read)
     let afterId: LeaseId = 0
     for (;;) {
       const asked: LeaseId = afterId

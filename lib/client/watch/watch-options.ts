@@ -116,24 +116,9 @@ export interface WatchSettings {
   readonly observed?: ObservedResult
 }
 
-const names = [
-  ...knownOptions.bounds,
-  'key',
-  'fromRevision',
-  'clusterId',
-  'initial',
-  'previous',
-  'latest',
-  'filter',
-  'progress',
-  'lost',
-  'undecodable',
-  'signal'
-] as const
-
 /** @throws StrettoError BAD_REQUEST, TOO_LARGE */
 export function parseWatchOptions(options: WatchOptions, namespace: Namespace): WatchSettings {
-  rejectUnknownOptions(options, names)
+  rejectUnknownOptions(options, knownOptions.watch)
   const { fromRevision, clusterId = null, initial = false, previous = false, lost = 'reset', signal = null } = options
   const { latest = false, filter = ['put', 'delete'], progress } = options
   if (lost !== 'reset' && lost !== 'throw') refuseInput("lost must be 'reset' or 'throw'")

@@ -16,7 +16,7 @@ import {
 } from './signatures.ts'
 
 /** The names of the parameters that hold options. */
-const optionParameters = ['options', 'query']
+export const optionParameters = ['options', 'query']
 /** Nearly every call names these types, so the first page introduces them instead of a link in each section. */
 const basicTypes = ['Key', 'Duration']
 /** A call with more options than this only links to them if earlier calls of its page have explained them all. */
