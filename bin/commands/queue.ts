@@ -129,8 +129,8 @@ const actions: Actions<QueueOptions> = {
 export function queue(command: Command): void {
   command.option('--namespace <prefix>', 'the prefix of the namespace that contains the queue')
   command.option('--group <name>', `only this group, with ${groupActions.join(', ')}`)
-  command.option('--concurrency <number>', 'with limit: how many jobs of the group may be active')
-  command.option('--rate <starts/duration>', 'with limit: how many jobs of the group may start, such as 50/1s')
+  command.option('--concurrency <number>', 'limit: how many jobs of the group may be active')
+  command.option('--rate <starts/duration>', 'limit: how many jobs of the group may start, such as 50/1s')
   const checked = Object.entries(actions).map(([verb, action]): [string, Action<QueueOptions>] => [
     verb,
     { ...action, prepare: (names, options) => action.prepare(names, checkOptions(verb, options)) }

@@ -89,8 +89,8 @@ export function role(command: Command): void {
   command
     .option('--prefix', 'all keys that start with KEY')
     .option('--from-key', 'all keys from KEY on')
-    .option('--index', 'revoke-permission: the permission index for these keys')
-    .option('--admin', 'revoke-permission: administration')
+    .option('--index', 'revoke-permission: revoke the permission to declare indexes on these keys')
+    .option('--admin', 'revoke-permission: revoke the permission admin')
   addKeyOption(command)
   addActions(command, actions)
 }

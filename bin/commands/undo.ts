@@ -63,7 +63,7 @@ export function undo(command: Command): void {
     .option('--paged', 'with --writes: take back a very large transaction in several steps (default: keep it)')
     .option('--all-counters', 'with --writes: also set back counters whose ids may be in use (default: keep them)')
     .option('--from <url>', 'read the keys from this continuous backup (default: from the history of the cluster)')
-    .option('--ttl <duration>', 'ttl for keys whose original ttl is not in the history (default: skip them)')
+    .option('--ttl <duration>', 'time to live for keys whose own is not in the history (default: skip them)')
     .option('--all-jobs', 'also put back jobs that may have been completed since (default: skip them)')
     .option('--yes', 'write the keys (default: only show what would be written)')
   addBackupKeyOption(command)

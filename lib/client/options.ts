@@ -26,9 +26,13 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Options of every write. */
+/** Options of most writes. Changes of users, quotas and members take no `notAfter`, and of queues only `add` does. */
 export interface WriteOptions extends CallOptions {
-  /** The cluster does not apply the write later than this after the call. */
+  /**
+   * The cluster applies the write within this time after the call or never, not counting the time in which it has no
+   * leader. A write that comes too late rejects with TIMED_OUT. Retries of `transact` and `update` share the time.
+   * @defaultValue no limit, so a write that has timed out can still be applied
+   */
   readonly notAfter?: Duration | undefined
 }
 
@@ -108,7 +112,10 @@ export interface ReadOptions extends CallOptions {
 
 /** Options of `get` and `read`. */
 export interface GetOptions extends ReadOptions {
-  /** Reads the state at this revision. */
+  /**
+   * Reads the state at this revision. The call rejects with COMPACTED if the history no longer has it, and with
+   * FUTURE_REVISION if it does not exist yet.
+   */
   readonly atRevision?: number | undefined
   /** Adds `timings` to the entry, reading or range. If the key does not exist, only `read` returns them. */
   readonly explain?: boolean | undefined

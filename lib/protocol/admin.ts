@@ -133,7 +133,8 @@ export interface JoinResult {
 export interface MachineVersions {
   /** The active machine version: it determines how commands are executed. */
   readonly inForce: number
-  readonly voters: readonly { readonly id: string /** Null where it is not linked. */; readonly max: number | null }[]
+  /** The highest version that each voter supports; `max` is null if the leader has no connection to it. */
+  readonly voters: readonly { readonly id: string; readonly max: number | null }[]
   /** The versions of the learners. This field and the next two are absent if the leader is older than 0.5.0. */
   readonly learners?: MachineVersions['voters']
   /** Higher versions rise only when a call needs them, or by `activateVersion`; null if all rise automatically. */

@@ -89,9 +89,12 @@ export interface JobScheduleOptions extends Pick<AddOptions, 'priority' | 'group
   /**
    * Delays the first run of a new schedule. An existing schedule ignores it, unless `every` or `cron` changes too.
    */
-  readonly delay?: AddOptions['delay']
-  /** The earliest time of the first run. An existing schedule ignores it, unless `every` or `cron` changes too. */
-  readonly at?: AddOptions['at']
+  readonly delay?: Duration | undefined
+  /**
+   * The earliest time of the first run: a date, or Unix milliseconds. An existing schedule ignores it, unless `every`
+   * or `cron` changes too.
+   */
+  readonly at?: { getTime(): number } | number | undefined
 }
 
 /** Options of `remove`. */

@@ -91,7 +91,7 @@ export interface KeyTests extends RangeTests {
  */
 export function cmp(key: Key): KeyTests
 /**
- * Creates a comparison that must hold for every key of a range.
+ * For a range, the comparison must hold for every key in it.
  *
  * @param range - A `prefix`, or `from` (inclusive) and `to` (exclusive).
  * @example

@@ -6,7 +6,7 @@ import { limitsKey, schedulesGroup } from '../format/queue-keys.ts'
 import { findGroupTraces } from './group-traces.ts'
 import { groupOf, type JobScope, jobStates, positionsOf, readPauseState } from './job-listing.ts'
 
-/** The jobs of a group in each state, and what `pause` and `setLimits` have stored for it. */
+/** The numbers `waiting`, `delayed`, `active` and `dead` of a group, and what `pause` and `setLimits` have stored. */
 export interface GroupStats extends JobCounts {
   /** The name of the group. */
   readonly name: string

@@ -39,7 +39,7 @@ import { decodeReplacement } from '../format/replacements.ts'
 import type { JobPageOptions } from '../queue-options.ts'
 import type { JobTable } from './job-table.ts'
 
-/** The result of `stats`: the number of jobs in each state, and more for monitoring. */
+/** The result of `stats`. It has the numbers `waiting`, `delayed`, `active` and `dead`, and more for monitoring. */
 export interface QueueStats extends JobCounts {
   /** For how many milliseconds the oldest waiting job has been due; 0 if no job waits. */
   readonly oldestWaitingMs: number

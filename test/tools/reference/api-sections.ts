@@ -43,7 +43,8 @@ export class ApiSections {
     const isClass = (symbol.flags & SymbolFlags.Class) !== 0
     const signatures = this.#signaturesOf(symbol, isClass ? SignatureKind.Construct : SignatureKind.Call)
     const comment = readDocComment(symbol, checker)
-    const { description, errors } = splitErrors(comment)
+    const isAsync = signatureNodeOf(signatures[0]!).type?.getText().startsWith('Promise<') === true
+    const { description, errors } = splitErrors(comment, isAsync)
     this.explained.add(declarationOf(symbol))
     return paragraphs([
       `### ${headingText(heading)}`,

@@ -114,8 +114,11 @@ function optionItem(option: Option): string {
   return `${code(option.flags)}: ${sentence(describe(option))}`
 }
 
-function describe({ description, defaultValue }: Option): string {
-  return description + defaultNote(defaultValue)
+/** The help lists the choices of an option, which is needless here if the description names them all. */
+function describe({ description, defaultValue, argChoices = [] }: Option): string {
+  const isExplained = argChoices.every(choice => description.includes(choice))
+  const choices = isExplained ? '' : ` (${argChoices.map(code).join(' or ')})`
+  return description + choices + defaultNote(defaultValue)
 }
 
 function defaultNote(value: unknown): string {

@@ -31,14 +31,21 @@ export function readDocComment(symbol: TypeSymbol, checker: Checker): DocComment
   }
 }
 
-/** Separates the sentences that begin with "Rejects with" or "Throws", which the reference shows as errors. */
-export function splitErrors({ text, throws }: DocComment): { readonly description: string; readonly errors: string } {
+/**
+ * Separates the sentences that begin with "Rejects with" or "Throws", which the reference shows as errors.
+ * @param isAsync - The call returns a promise, so `@throws` names the errors with which that is rejected.
+ */
+export function splitErrors(
+  { text, throws }: DocComment,
+  isAsync: boolean
+): { readonly description: string; readonly errors: string } {
+  const tagged = isAsync ? throws.map(each => each.replace(/^Throws/, 'Rejects with')) : throws
   const sentences = text.split(/(?<=\.) (?=[A-Z`])/)
   const isError = (sentence: string, at: number): boolean =>
     at > 0 && /^(Rejects (with|like|if)|Throws) /.test(sentence)
   return {
     description: sentences.filter((sentence, at) => !isError(sentence, at)).join(' '),
-    errors: [...sentences.filter(isError), ...throws].join(' ')
+    errors: [...sentences.filter(isError), ...tagged].join(' ')
   }
 }
 
