@@ -1,7 +1,11 @@
 // `undo --writes` with jobs that were added, moved, replaced or removed.
 import { t } from 'tap'
 import { type ActiveJob, createQueue } from '../../lib/queue/queue.ts'
+import type { UndoReport } from '../../lib/undo/writes/undo-report.ts'
+import { isDifference } from '../../lib/undo/writes/undo-rule.ts'
 import { startUndoTest } from './simulated-undo.ts'
+
+const differencesOf = ({ kept, untouchedJobs }: UndoReport) => [...kept, ...untouchedJobs.filter(isDifference)]
 
 async function start() {
   const test = await startUndoTest()
@@ -175,7 +179,8 @@ t.test('the replacement of a running job is taken back before and after it has t
         kind === 'removed' ? queue.remove('a') : queue.add('bad', { id: 'a', replace: true })
       )
       if (hasEnded) await finish()
-      t.match(await undo.run(terms), { undone: 1, unfinished: { length: 0 } })
+      const report = await undo.run(terms)
+      t.same([report.undone, differencesOf(report)], [1, []])
       if (!hasEnded) await finish()
       await sim.end(queue.resume())
       t.same(await drain(), kind === 'added' ? ['first'] : ['first', 'good'], `${kind}, ended: ${hasEnded}`)
@@ -225,8 +230,8 @@ t.test('a job whose retry a replacement has prevented is a difference, until it 
     proceed!()
     await sim.end(worker.stop({ timeout: 300 }))
     if (id === 'is followed by a run') await drain()
-    const { unfinished } = await undo.run({ ...terms, after: terms.until - 1, isPreview: true })
-    t.same(unfinished, [], 'the first replacement would have had the same effect')
+    const preview = await undo.run({ ...terms, after: terms.until - 1, isPreview: true })
+    t.same(differencesOf(preview), [], 'the first replacement would have had the same effect')
     const expected = [id === 'completes' ? 'ran' : 'displaced']
     t.same([await reasons(terms), await reasons(terms), await get(id)], [expected, expected, null], id)
     if (id === 'is followed by a run') continue
@@ -273,7 +278,9 @@ t.test('a later change of a job is a difference until that job is removed', asyn
   const { sim, undo, queue, mistake } = await start()
   const terms = await mistake(() => queue.add('bad', { id: 'a' }))
   await sim.end(queue.add('later', { id: 'a', replace: true }))
-  t.match(await undo.run(terms), { untouchedJobs: [{ reason: 'changed' }], unfinished: { length: 1 } })
+  t.match(differencesOf(await undo.run(terms)), { length: 1, 0: { reason: 'changed' } })
   await sim.end(queue.remove('a'))
-  t.match(await undo.run(terms), { untouchedJobs: [{ reason: 'removed' }], unfinished: { length: 0 } })
+  const report = await undo.run(terms)
+  t.match(report.untouchedJobs, [{ reason: 'removed' }])
+  t.same(differencesOf(report), [])
 })

@@ -2,6 +2,7 @@
 import { t } from 'tap'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { op } from '../../lib/client/client.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { receiptKey } from '../../lib/undo/writes/receipt.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'
 import { startUndoTest } from './simulated-undo.ts'
@@ -47,6 +48,32 @@ t.test('a unique index keeps a transaction with all its keys, but not for a valu
   t.match(await undo.run({ prefix: 'k/', after, until: after + 3, namedKeys }), { undone: 2, kept })
   t.same((await values()).join().match(/\d/g), ['3', '2', '1', '4'])
   t.match(await sim.end(db.get('moves')), { value: '1' })
+})
+
+t.test('a wrong job does not return with a removal that an index has refused at first', async t => {
+  const { sim, db, undo, commit, revision, values } = await startUndoTest()
+  const queue = createQueue<string>(db, 'mail')
+  await sim.end(db.cluster.activateVersion(5))
+  await sim.end(declareIndex(db, 'k/', ['seat'], { unique: true }))
+  const after = await commit(op.put('k/a', '{"seat":1}'))
+  await commit(op.put('k/a', '{"seat":2}'))
+  await sim.end(queue.add('bad', { id: 'a' }))
+  await sim.end(
+    db.transact(async tx => {
+      await tx.in(queue).remove('a')
+      tx.delete('k/a')
+    })
+  )
+  const until = await revision()
+  await commit(op.put('k/b', '{"seat":2}'))
+  const ran: string[] = []
+  queue.work(({ data }) => void ran.push(data))
+  // A worker could start a job that returns only between two commits.
+  const afterCommit = async () => t.equal(await queue.get('a'), null)
+  const report = await undo.run({ prefix: '', after, until }, { afterCommit })
+  await sim.rest(500)
+  t.same([report.undone, report.returnedJobs, report.untouchedJobs, ran], [3, [], [], []])
+  t.same(await values(), ['{"seat":1}', '{"seat":2}'])
 })
 
 t.test('a lost answer takes nothing back twice, and an interrupted run leaves no receipt', async t => {

@@ -44,10 +44,13 @@ export class UndoReport {
     return [...this.decisions.values()].flatMap(decision => (decision.kind === 'kept' ? decision.kept : []))
   }
 
-  /** The transactions that make the result differ from the rule, newest first. */
-  get unfinished(): SelectedTransaction[] {
-    return [...this.decisions].flatMap(([transaction, decision]) =>
-      decision.kind === 'kept' || decision.untouchedJobs.some(isDifference) ? transaction : []
+  /**
+   * The transactions to decide again after a refusal, newest first. A job that is no difference can become one, because
+   * it returns when the refused transaction that has removed it is taken back after all.
+   */
+  get reconsidered(): SelectedTransaction[] {
+    return [...this.decisions].flatMap(([transaction, { kind }]) =>
+      kind === 'kept' || transaction.jobs.length > 0 ? transaction : []
     )
   }
 

@@ -64,8 +64,8 @@ export class UndoRun {
     await this.#undoInBatches(this.#collector.selected.toReversed(), this.#terms.progress)
     for (let commits = -1; commits < this.#commits && report.kept.some(({ refusal }) => refusal !== undefined); ) {
       commits = this.#commits
-      await this.#undoTogether(report.unfinished)
-      await this.#undoInBatches(report.unfinished)
+      await this.#undoTogether(report.reconsidered)
+      await this.#undoInBatches(report.reconsidered)
     }
     await this.#committer.finish()
     return report
@@ -133,12 +133,14 @@ export class UndoRun {
     const possible = [...decisions].flatMap(([transaction, decision]) =>
       decision.kind === 'undone' ? { transaction, ...decision } : []
     )
-    const groups = await orderForUniqueIndexes(this.#db, possible, ({ restored }) =>
-      restored
+    const groups = await orderForUniqueIndexes(this.#db, possible, ({ restored, jobs }) => [
+      ...restored
         // Subtractions have no order, so a total ties no transactions together.
         .filter(({ treatment, difference }) => treatment === undefined || difference === null)
-        .map(({ timeline }) => ({ key: timeline.key, value: batch.restored.get(timeline)!.previous?.value ?? null }))
-    )
+        .map(({ timeline }) => ({ key: timeline.key, value: batch.restored.get(timeline)!.previous?.value ?? null })),
+      // The writes of one job go together, because a worker could start it between two commits.
+      ...jobs.map(({ timeline }) => ({ key: timeline.key, value: null }))
+    ])
     for (const group of groups) {
       const members = group.map(({ transaction }) => transaction).toSorted((a, b) => b.revision - a.revision)
       for (let isOutdated = true; isOutdated; ) {
