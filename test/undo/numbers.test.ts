@@ -71,6 +71,25 @@ t.test('a counter stays while the job of its own transaction runs or waits for a
   }
 })
 
+t.test('a counter stays if an older job becomes due after the span, since a replacement looks the same', async t => {
+  for (const isReplaced of [false, true]) {
+    const { sim, db, undo, commit, revision } = await startUndoTest()
+    const queue = createQueue<number>(db, 'billing')
+    const options = { id: 'a', group: 'g', replace: true }
+    await sim.end(queue.group('g').pause())
+    await sim.end(queue.add(0, { ...options, delay: 100 }))
+    const until = await commit(op.add('k/ids'))
+    await sim.rest(200)
+    if (isReplaced) await sim.end(queue.add(1, options))
+    else queue.work(() => {})
+    await sim.rest(500)
+    const terms = { prefix: 'k/', after: until - 1, isPreview: true }
+    t.match(await undo.run({ ...terms, until }), { undone: 0, kept: [{ reason: 'counterInUse' }] })
+    // Within the span, the earlier record tells them apart.
+    t.match(await undo.run({ ...terms, until: await revision() }), { undone: isReplaced ? 0 : 1 })
+  }
+})
+
 t.test('a conflict names a record before a number', async t => {
   const { undo, commit } = await startUndoTest()
   for (const value of ['bad', 'later']) await commit(op.add('k/a'), op.put('k/b', value))

@@ -7,8 +7,12 @@ import { checkUndoProperty } from './undo-property.ts'
 t.test('the keys are as in a replay without the chosen transactions, or the report names the difference', async t => {
   const outcomes = new Set<string>()
   // The fixed seeds make sure that the common outcomes occur.
-  for (const seed of [1, 4, 7, ...dailySeeds(3)]) for (const each of await checkReplayProperty(seed)) outcomes.add(each)
-  for (const each of ['conflict', 'counterInUse', 'subtracted', 'returned', 'ran', 'changed'])
+  const common = [1, 4, 7]
+  // These have a promotion that keeps a counter, a refused removal of a job, and the removal of a job that has run.
+  const rare = [62_709, 62_499, 63_042]
+  for (const seed of [...common, ...rare, ...dailySeeds(3)])
+    for (const each of await checkReplayProperty(seed)) outcomes.add(each)
+  for (const each of ['conflict', 'counterInUse', 'subtracted', 'returned', 'ran', 'changed', 'removedWithRun'])
     t.ok(outcomes.has(each), each)
 })
 

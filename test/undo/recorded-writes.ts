@@ -1,9 +1,11 @@
 // Records every write of the booking service as its users see it, and replays the record without some of the writes.
 //
 // A job that is waiting or delayed counts as the key `job/<id>`, with its unique data as the value. So a claim is a
-// deletion, and a promotion is no write. None of this uses the code of the undo.
+// deletion, and a promotion is no write. The removal of a job that has run is a write without a value before or after,
+// because it would also have removed a replacement. None of this uses the code of the undo.
 import { equal, ok } from 'node:assert/strict'
 import type { Client } from '../../lib/client/client.ts'
+import type { Change } from '../../lib/client/watch/watch-options.ts'
 import { decodeJob } from '../../lib/queue/format/job-record.ts'
 import { idOfPosition, isClaimKey, isReplacementKey } from '../../lib/queue/format/queue-keys.ts'
 import { bookingIn, counterKey, totalKey } from './booking-service.ts'
@@ -16,10 +18,14 @@ export interface RecordedWrite {
   readonly by: 'application' | 'worker' | 'undo'
 }
 
+/** A worker has made a delayed job due, which stores its record again. */
+export type RecordedPromotion = Pick<RecordedWrite, 'revision' | 'key'>
+
 export const queuePrefix = 'shop/\0jobqueue\0reminders\0'
 
 export class RecordedWrites {
   readonly writes: RecordedWrite[] = []
+  readonly promotions: RecordedPromotion[] = []
   state = new Map<string, string>()
   revision = 1
   readonly #stored = new Map<string, string>()
@@ -35,15 +41,17 @@ export class RecordedWrites {
       progress: 50
     })) {
       const entries = changes.map(({ entry }) => entry)
+      const removedRuns = this.#removedRuns(changes)
       for (const { key, value } of entries)
         assign(this.#stored, key, value === null ? undefined : Buffer.from(value).toString())
       const isUndo = entries.some(({ key }) => key.includes('stretto-undo'))
       const isClaim = entries.some(({ key, value }) => value !== null && isClaimKey(key.slice(queuePrefix.length)))
       const state = visibleState(this.#stored)
-      for (const key of new Set([...state.keys(), ...this.state.keys()])) {
+      for (const key of new Set([...state.keys(), ...this.state.keys(), ...removedRuns])) {
         const [before, after] = [this.state.get(key), state.get(key)]
-        if (before !== after || entries.some(entry => entry.key === key))
+        if (before !== after || removedRuns.includes(key) || entries.some(entry => entry.key === key))
           this.writes.push({ revision, key, before, after, by: isUndo ? 'undo' : isClaim ? 'worker' : 'application' })
+        else if (!isUndo && endsDelay(key, changes)) this.promotions.push({ revision, key })
       }
       checkBookings(state)
       this.state = state
@@ -64,6 +72,29 @@ export class RecordedWrites {
       )
     return state
   }
+
+  /** Unlike a completion, the removal of a running job notifies its worker. A completed job has an empty record. */
+  #removedRuns(changes: readonly Change<Uint8Array>[]): string[] {
+    return changes.flatMap(change => {
+      const name = change.entry.key.slice(queuePrefix.length)
+      if (change.type === 'put') return name.startsWith('cancel/') ? `job/${name.split('/').at(-1)}` : []
+      const isCompleted = name.startsWith('job/') && this.#stored.get(change.entry.key) === ''
+      return isCompleted && change.cause !== 'expired' ? name : []
+    })
+  }
+}
+
+export function removesOnlyRun({ key, before, after }: RecordedWrite): boolean {
+  return key.startsWith('job/') && before === undefined && after === undefined
+}
+
+function endsDelay(job: string, changes: readonly Change<Uint8Array>[]): boolean {
+  return changes.some(
+    ({ type, entry: { key } }) =>
+      type === 'delete' &&
+      key.startsWith(`${queuePrefix}due+`) &&
+      job === `job/${idOfPosition(key.slice(queuePrefix.length))}`
+  )
 }
 
 function visibleState(stored: ReadonlyMap<string, string>): Map<string, string> {

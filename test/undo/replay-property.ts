@@ -10,7 +10,7 @@ import type { KeptTransaction } from '../../lib/undo/writes/undo-rule.ts'
 import { declareIndex } from '../helpers/client/declare-index.ts'
 import { SimClients } from '../helpers/sim/sim-clients.ts'
 import { BookingService, bookingIn, counterKey, totalKey } from './booking-service.ts'
-import { queuePrefix, type RecordedWrite, RecordedWrites } from './recorded-writes.ts'
+import { queuePrefix, type RecordedWrite, RecordedWrites, removesOnlyRun } from './recorded-writes.ts'
 import { type SimulatedTerms, SimulatedUndo, summaryOf } from './simulated-undo.ts'
 
 const subtractTotal: NamedKey = { key: totalKey, isPrefix: false, treatment: 'subtract' }
@@ -106,8 +106,9 @@ class ReplayTrial {
       else if (key.startsWith('job/') && later.length > 0) {
         const named = report.untouchedJobs.find(job => job.key === queuePrefix + key)
         ok(named !== undefined, `${key} of revision ${revision} stays without a word`)
-        if (later.every(({ by }) => by !== 'worker') && later.at(-1)!.after !== undefined)
-          equal(named.reason, 'changed')
+        const isChanged = later.every(({ by }) => by !== 'worker') && later.at(-1)!.after !== undefined
+        if (isChanged && !removesOnlyRun(write)) equal(named.reason, 'changed')
+        if (later.every(removesOnlyRun)) this.outcomes.add('removedWithRun')
       } else {
         ok(later.length === 0 || (key === totalKey && namedKeys.includes(subtractTotal)), `${key} has a later write`)
         if (later.length > 0) this.outcomes.add('subtracted')
@@ -116,7 +117,8 @@ class ReplayTrial {
     }
   }
 
-  #hasCause({ revision, reason, key }: KeptTransaction, { namedKeys = [] }: SimulatedTerms): boolean {
+  #hasCause({ revision, reason, key, changedAt }: KeptTransaction, terms: SimulatedTerms): boolean {
+    const { namedKeys = [] } = terms
     const { writes, state } = this.#record
     const own = writes.filter(write => write.revision === revision)
     if (reason === 'index') {
@@ -126,11 +128,23 @@ class ReplayTrial {
     if (namedKeys.some(named => named.key === key)) return false
     // After a subtraction, the total has a value that it has never had before, which is a write like any other.
     const later = [...this.#staying(), ...writes.filter(write => write.by === 'undo' && write.key === totalKey)].filter(
-      write => write.revision > revision
+      write => write.revision > revision && !removesOnlyRun(write)
     )
     if (reason === 'conflict') return later.some(write => write.key === key)
     const { before = '0', after } = own.find(write => write.key === key)!
-    return reason === 'counterInUse' && Number(after) > Number(before) && later.length > 0
+    const mayBeUsed = later.length > 0 || this.#looksLikeReplacement(changedAt, terms)
+    return reason === 'counterInUse' && Number(after) > Number(before) && mayBeUsed
+  }
+
+  /**
+   * After the span, the undo reads no earlier values. It then cannot tell a promotion from a replacement that keeps the
+   * job's place, unless a chosen transaction has shown it that job.
+   */
+  #looksLikeReplacement(revision: number | undefined, terms: SimulatedTerms): boolean {
+    const { promotions, writes } = this.#record
+    const chosen = this.#chosenBy(terms)
+    const isKnown = (key: string): boolean => writes.some(write => write.key === key && chosen.includes(write.revision))
+    return promotions.some(each => each.revision === revision && revision > terms.until! && !isKnown(each.key))
   }
 
   /** Takes back the last undo, sometimes from below a later change of the total. */
