@@ -86,6 +86,8 @@ export const status: 'open' | 'closed' = (await by.status.groups({ sum: 'priorit
 export const priority: number = (await by.status.groups({ where: { status: 'open' }, limit: 1 }))[0]!.value
 export const tag: string = (await by.tag.liveGroups({ filter: { urgent: true }, limit: 1 }).next()).value!.groups[0]!
   .value
+export const owner: string | null = (await by.owner.groups({ limit: 1 }))[0]!.value
+export const due: string = (await by.tag.groups({ where: { tags: 'a' }, limit: 1 }))[0]!.value
 
 createCollection(db, 't/', Ticket, {})
 

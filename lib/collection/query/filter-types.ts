@@ -51,7 +51,12 @@ type Widened<Value> = Value extends string ? string : Value extends number ? num
 type BoundsOf<V, Field> = {
   readonly [Name in NameOf<StepsOf<Field>>]?: FieldBounds<Widened<QueryValueOf<V, Field>>>
 }
-type ArraySteps<Field> = StepsOf<Field> extends readonly (infer Step)[] ? Exclude<Step, string> : never
+/** The steps into arrays of some fields. For no fields, `infer` would give unknown, so the first test excludes that. */
+type ArraySteps<Field> = Field extends unknown
+  ? StepsOf<Field> extends readonly (infer Step)[]
+    ? Exclude<Step, string>
+    : never
+  : never
 
 /** `where` names the fields `Given`, and `bounds` may name `Next`. */
 type PrefixFilter<V, Given, Next, Later> = ([Given] extends [never]
