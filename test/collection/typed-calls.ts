@@ -72,7 +72,7 @@ await by.status.count({
   filter: {
     id: oneOf(ids, { ignoreCase: true }),
     priority: within({ gte: 1, lt: 2 }),
-    due: within({ gte: new Date() }, { type: 'date' }),
+    due: within({ gte: '2030-01-07', lt: new Date() }, { type: 'date' }),
     owner: within({ startsWith: 'a' }),
     plan: oneOf(['paid'], { default: 'free' }),
     'tags[]': allOf(['a', 'b']),

@@ -65,6 +65,8 @@ const mistakes = [
   ["await by.status.count({ filter: { 'items[].sku': 1 } })", 'is not assignable'],
   ["await by.status.count({ filter: { plan: 'free' } })", 'the schema has a default for plan, so the filter'],
   ["await by.status.count({ filter: { 'address.city': oneOf(['Bern']) } })", 'default'],
+  ["await by.status.count({ filter: { priority: within({ gt: '1' }) } })", "'string' is not assignable"],
+  ["await by.status.count({ filter: { priority: within({ startsWith: '1' }) } })", "'string' is not assignable"],
   ["await by.status.sum('id')", '"priority"'],
   ["await by.status.groups({ limit: 1, ordreBy: 'count' })", "'ordreBy' does not exist"],
   ['by.status.live({ offset: 1 })', "'offset' does not exist"],

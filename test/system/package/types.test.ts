@@ -9,6 +9,7 @@ const project = await FreshProject.create(t, ['@types/node'])
 
 /** With `declaration`, the compiler refuses an inferred type that nobody can import. */
 const program = `import { connect, type Client, type ClientOptions, type StandardSchema, type Store } from 'stretto'
+import { allOf, createCollection, jsonOf, oneOf, within } from 'stretto/collection'
 import { startStore, type StoreOptions } from 'stretto/node'
 function clientOptions(): ClientOptions<string> {
   return { name: 'billing', timeout: '2s' }
@@ -34,6 +35,15 @@ export function table<T>(rows: Store<T>, keyOf: (row: T) => string) {
 export const spelledOut = <T,>(short: Store<T>, long: Store<T, T>): [Store<T, T>, Store<T>] => [short, long]
 export const byDate = table(db.sub('tickets/', Ticket), ticket => ticket.createdAt.toISOString())
 export const acceptsNumber: { createdAt: 1 } extends Parameters<typeof byDate.rows.put>[1] ? true : false = false
+
+export const posts = createCollection(db, 'posts/', jsonOf<{ tags: string[]; at: number }>(), { indexes: { tag: ['tags[]', 'at'] } })
+declare const User: StandardSchema<{ name: string; plan?: string }, { name: string; plan: string; home: { city: string } }>
+export const users = createCollection(db, 'users/', User, { unique: { name: ['name'] } })
+export const untyped = createCollection(db, 'untyped/', 'json', { indexes: { a: [{ field: 'a', type: 'date' }, '-b'] } })
+export const [byName, inTransaction] = [users.by.name, db.transact(tx => tx.in(users.by.name))]
+export const conditions = [oneOf(['a']), allOf(['a']), within({ gt: 1 }), within({ startsWith: 'a' }, { ignoreCase: true })] as const
+export const [groups, liveGroups] = [posts.by.tag.groups({ limit: 1 }), posts.by.tag.liveGroups({ limit: 1 })]
+export const groupsInTransaction = db.transact(tx => tx.in(posts.by.tag).groups({ limit: 1 }))
 `
 const settings = [
   { module: 'nodenext' },
