@@ -23,7 +23,7 @@ type FilterOptions<Conditions = Readonly<Record<string, Condition<PlainValue, tr
   /**
    * The query rejects with TOO_LARGE if its filter has to read more records than this. A record counts once for each
    * 16 KiB. The maximum is 100,000, and 10,000 in transactions and live queries.
-   * @defaultValue 10000, and no limit for `range` outside of transactions
+   * @defaultValue 10000; 5000 for a partial page in a transaction, and no limit for `range` outside of transactions
    */
   readonly maxExamined?: number | undefined
 }
