@@ -11,10 +11,12 @@ import { isOperator, type Operator, operatorKind } from './operators.ts'
 
 /** The value of a field that has a choice is null. @throws StrettoError BAD_REQUEST */
 export function parseWhere(index: ParsedIndex, where: unknown): { values: FieldValue[]; choices: FieldChoice[] } {
-  const given = new Map(propertiesOf(where, 'where'))
+  const given = new Map(partsOf(where, 'where'))
   for (const name of given.keys()) {
-    if (!index.fields.some(field => field.name === name))
-      refuseInput(`${quote(name)} is not a field of ${describeIndex(index)}; other fields belong in \`filter\``)
+    if (index.fields.some(field => field.name === name)) continue
+    const meant = index.fields.find(field => field.name === name.replace(/^-|\[\]/g, ''))
+    const advice = meant === undefined ? 'other fields belong in `filter`' : `write ${quote(meant.name)} in \`where\``
+    refuseInput(`${quote(name)} is not a field of ${describeIndex(index)}; ${advice}`)
   }
   const choices: FieldChoice[] = []
   const values = index.fields.slice(0, given.size).map((field, fieldNumber) => {
@@ -33,7 +35,7 @@ export function parseWhere(index: ParsedIndex, where: unknown): { values: FieldV
 
 /** @throws StrettoError BAD_REQUEST */
 export function parseConditions(filter: unknown): RecordCondition[] {
-  return propertiesOf(filter, 'filter').map(([path, given]) => {
+  return partsOf(filter, 'filter').map(([path, given]) => {
     const field = parsePath(path, isOperator(given) ? given.options : undefined)
     if (!isOperator(given)) return { field, needsAll: false, values: [parseValue(field, given)], bounds: [] }
     if (given[operatorKind] !== 'within') return { field, ...parseOperand(field, given), bounds: [] }
@@ -52,7 +54,8 @@ export function parseValue(field: NamedField, value: unknown): FieldValue {
     const subject = `the value of ${quote(field.name)}`
     if (value === undefined) refuseInput(`${subject} is undefined`)
     if (Array.isArray(value)) refuseInput(`${subject} cannot be an array; several values belong in \`oneOf\``)
-    if (isPlainObject(value)) refuseInput(`${subject} cannot be an object; ranges belong in \`bounds\` of a query`)
+    if (isPlainObject(value))
+      refuseInput(`${subject} cannot be an object; ranges belong in \`bounds\`, or in \`within\` in \`filter\``)
     const parsed = toFieldValue(value, subject)
     checkValueOf(field, parsed, subject)
     return parsed
@@ -61,7 +64,7 @@ export function parseValue(field: NamedField, value: unknown): FieldValue {
 
 /** `position` is the number of the field after those of `where`. @throws StrettoError BAD_REQUEST */
 export function parseBounds(index: ParsedIndex, position: number, bounds: unknown): IndexBound[] {
-  return propertiesOf(bounds, 'bounds').flatMap(([name, relations]) => {
+  return partsOf(bounds, 'bounds').flatMap(([name, relations]) => {
     const field = index.fields[position]
     if (name === field?.name) return parseRelations(field, relations)
     return refuseInput(
@@ -71,7 +74,7 @@ export function parseBounds(index: ParsedIndex, position: number, bounds: unknow
 }
 
 function parseRelations(field: NamedField, relations: unknown): IndexBound[] {
-  return propertiesOf(relations, `the bounds of ${quote(field.name)}`).map(([given, value]) => {
+  return partsOf(relations, `the bounds of ${quote(field.name)}`).map(([given, value]) => {
     const relation =
       boundRelations.find(each => each === given) ??
       refuseInput(`unknown bound ${quote(given)}; valid bounds: ${boundRelations.join(', ')}`)
@@ -85,6 +88,12 @@ function parseBound(field: NamedField, relation: IndexBound['relation'], value: 
   const bound = { relation, value: toFieldValue(value, subject) }
   checkBound(bound, field)
   return bound
+}
+
+/** An operator is an object too, but its properties mean nothing to the caller. */
+function partsOf(value: unknown, subject: string): [string, unknown][] {
+  if (isOperator(value)) refuseInput(`${subject} must be an object, and not the result of \`${value[operatorKind]}\``)
+  return propertiesOf(value, subject)
 }
 
 export function describeIndex({ name, fields }: ParsedIndex): string {
