@@ -6,10 +6,12 @@ import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import type { BoundedRange } from '../indexes/hidden-keys.ts'
 import { type IndexObservation, packObservation, readObservation } from '../indexes/observation.ts'
 import { rangeHas } from '../indexes/query-range.ts'
-import { packVersion, type Version } from '../table/version.ts'
+import { packVersion, Version } from '../table/version.ts'
 import type { Findings, IndexSearch } from './index-search.ts'
 import type { Matches } from './matches.ts'
 import type { Steps } from './revision-reader.ts'
+
+const cached = { fillsCache: true }
 
 /** One answer with records. */
 export class PageSearch {
@@ -42,8 +44,12 @@ export class PageSearch {
     const limit = Math.min(query.limit || answerRecordsMax, answerRecordsMax)
     const entries = this.#entries
     // One further match proves that the page needs a cursor.
-    while ((yield* matches.advance(1)) === 1 && entries.length < limit && this.#bytes < answerRecordBytesMax)
-      yield* this.#add(matches.sortKey)
+    while ((yield* matches.advance(1)) === 1 && entries.length < limit && this.#bytes < answerRecordBytesMax) {
+      const { sortKey } = matches
+      const key = search.keyOf(sortKey)
+      const atHand = search.pending.get(key) ?? search.reader.readUnchanged(key, cached)
+      this.#add(sortKey, key, atHand ?? (yield* search.readStored(key, cached)))
+    }
     const cursor = this.#cursorOf(matches)
     const observation = this.#observationOf(matches)
     // Without cursors, the count continues where the page has ended.
@@ -83,19 +89,15 @@ export class PageSearch {
     return packObservation({ id: index.id, revision: reader.revision, ...shown, count: this.#entries.length })
   }
 
-  *#add(sortKey: string): Steps {
-    const search = this.#search
-    const key = search.keyOf(sortKey)
-    const value = search.pending.get(key)
-    if (value) {
-      const numbers = { createRevision: 0, modRevision: 0, version: 0, leaseId: 0 }
-      this.#entries.push(packEntry({ key: keyBytes(key), value, ...numbers }))
-      this.#bytes += key.length + value.length
-    } else {
-      const record = yield* search.readStored(key, { fillsCache: true })
+  /** `record` is the stored version, or the value of a pending write. */
+  #add(sortKey: string, key: string, record: Version | Uint8Array): void {
+    if (record instanceof Version)
       this.#entries.push(packVersion(record, keyBytes(key), this.#isKnown(sortKey, record)))
-      this.#bytes += key.length + record.length
+    else {
+      const numbers = { createRevision: 0, modRevision: 0, version: 0, leaseId: 0 }
+      this.#entries.push(packEntry({ key: keyBytes(key), value: record, ...numbers }))
     }
+    this.#bytes += key.length + record.length
     this.#first ??= sortKey
     this.#last = sortKey
   }
