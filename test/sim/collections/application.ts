@@ -13,10 +13,10 @@ import {
   groupOptionsOf,
   listOptionsOf,
   openRecords,
+  pageOptionsOf,
   pick,
   type Query,
-  selectionOf,
-  totalOptionOf
+  selectionOf
 } from './records.ts'
 
 /** Each attempt of a transaction writes its number here, so that the model recognizes its commit. */
@@ -80,12 +80,14 @@ export class Application {
     }
     if (typeof result === 'number' || query.kind !== 'page') return
     const { limit, offset, upTo } = query
-    const matches = checker.matches(query, result.revision!)
+    const { matches, cut } = checker.reached(query, result.revision!)
+    if (cut !== undefined) context.count('page ends early')
     const following = { ...query, offset: 0, after: undefined, upTo: undefined }
     if (upTo !== undefined) {
-      if (result.previous) await this.#query(process, { ...following, upTo: matches.at(-limit - 1) }, result.previous)
+      const last = cut ?? matches.at(-limit - 1)
+      if (result.previous) await this.#query(process, { ...following, upTo: last }, result.previous)
     } else if (typeof result.cursor === 'string') {
-      const last = matches[offset + limit - 1]
+      const last = cut ?? matches[offset + limit - 1]
       await this.#query(process, { ...following, [random.chance(0.3) ? 'upTo' : 'after']: last }, result.cursor)
     }
   }
@@ -138,11 +140,16 @@ export class Application {
   }
 }
 
-function featuresOf({ kind, where, filter, offset, totalUpTo }: Query): string[] {
+function featuresOf({ kind, where, filter, offset, totalUpTo, afterGroup }: Query): string[] {
   const operators = Object.values(where).flatMap(each =>
     typeof each === 'object' && each ? (each.needsAll ? 'allOf' : 'oneOf') : []
   )
-  const options = { filter: filter.length > 0, offset: offset > 0, total: kind === 'page' && totalUpTo > 0 }
+  const options = {
+    filter: filter.length > 0,
+    offset: offset > 0,
+    total: kind === 'page' && totalUpTo > 0,
+    after: afterGroup !== undefined
+  }
   return [...operators, ...Object.entries(options).flatMap(([name, isUsed]) => (isUsed ? name : []))]
 }
 
@@ -151,8 +158,8 @@ async function ask(
   query: Query,
   options: IndexReadOptions
 ): Promise<Result> {
-  const { kind, where, offset } = query
-  if (kind === 'page') return await index.page({ ...listOptionsOf(query), ...totalOptionOf(query), offset, ...options })
+  const { kind, where } = query
+  if (kind === 'page') return await index.page({ ...pageOptionsOf(query), ...options })
   if (kind === 'count') return await index.count({ ...selectionOf(query), ...options })
   if (kind === 'sum') return { entries: [], sum: await index.sum('rank', { ...selectionOf(query), ...options }) }
   if (kind === 'groups') return { entries: [], groups: await index.groups({ ...groupOptionsOf(query), ...options }) }

@@ -172,7 +172,7 @@ function comparable(value: FieldValue, { ignoresCase }: IndexField): Scalar {
   return latinTextOf(bytes.subarray(0, keptStringBytes)) + latinTextOf(createHash('sha256').update(bytes).digest())
 }
 
-function compareScalars(a: Scalar, b: Scalar): number {
+export function compareScalars(a: Scalar, b: Scalar): number {
   if (a === b) return 0
   return typeOrder.indexOf(typeof a) - typeOrder.indexOf(typeof b) || (a! < b! ? -1 : 1)
 }
