@@ -141,7 +141,11 @@ export function checkTxnLimits(txn: TxnCommand): void {
 function spend({ compares, onTrue, onFalse }: TxnCommand, left: { steps: number; ranges: number }): void {
   left.steps -= compares.length + onTrue.length + onFalse.length
   if (left.steps < 0)
-    throw new StrettoError('TOO_LARGE', `the transaction has more than ${txnStepsMax} operations and comparisons`)
+    throw new StrettoError(
+      'TOO_LARGE',
+      `the transaction has more than ${txnStepsMax} operations and comparisons; ` +
+        'each key that it reads or writes counts, so split it or narrow its queries'
+    )
   for (const { to, target } of compares) if (to !== undefined && target !== 'observation') left.ranges--
   for (const branch of [onTrue, onFalse]) {
     for (const operation of branch) {

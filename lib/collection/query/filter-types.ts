@@ -10,10 +10,9 @@ import type {
 } from '../definition/field-types.ts'
 import type { AllOf, FieldBounds, MatchOptions, OneOf, Within } from './operators.ts'
 
-/**
- * Conditions that the node checks in the records themselves. The compiler can spell out a private alias in the
- * declarations of a user's program, but would have to name an interface.
- */
+// The compiler can spell out a private alias in the declarations of a user's program, but would have to name an
+// interface.
+/** Conditions that the node checks in the records themselves. */
 type FilterOptions<Conditions = Readonly<Record<string, Condition<PlainValue, true>>>> = {
   /**
    * Up to 16 conditions by their paths, such as `address.city`. A path with `[]` matches if any element does. The node
