@@ -24,7 +24,7 @@ t.test('a reader gets each key that has lost its life of that revision once, in 
       }
       for (let revision = 0; revision <= revisions.length; revision++) {
         const later = all.filter(each => each.revision > revision)
-        const deleted = list.since(revision, range)
+        const deleted = list.since(revision, revisions.length, range)
         // About twenty deletions fit into the memory, beside those that are not in a run yet.
         if (deleted === null ? later.length < 15 : later.length > 25) return false
         if (deleted === null) continue

@@ -84,6 +84,17 @@ for (const [name, { write, left }] of Object.entries(changes)) {
   }
 }
 
+for (const [name, { write }] of Object.entries(changes)) {
+  t.test(`a reader of an earlier revision gets each entry once while a large ${name} is being stored`, async t => {
+    const harness = await withRecords()
+    const atRevision = harness.revision
+    await harness.run(put('other', ''))
+    const read = async (): Promise<void> =>
+      assert.deepEqual(await harness.keys({ ...withTag(0), atRevision }), ['r/10'])
+    t.ok((await readDuring(harness, () => write(harness), read)) >= 2)
+  })
+}
+
 t.test('a check finds nothing missing while a deletion is being stored', async t => {
   const harness = await withRecords()
   const check = async (): Promise<void> => assert.deepEqual(await harness.check(1), [])
