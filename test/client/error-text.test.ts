@@ -54,6 +54,12 @@ const told: readonly [ErrorCode, Command, unknown, string][] = [
     null,
     'it would read or change more than 10000 keys or 4194304 bytes in one step: delete the range in pages, with `atomic: false` or --paged'
   ],
+  [
+    'TOO_LARGE',
+    { op: 'txn', compares: [], onTrue: [{ op: 'deleteRange', from: key, to: null }], onFalse: [] },
+    null,
+    'it would read or change more than 10000 keys or 4194304 bytes in one step: delete the range in pages, with `atomic: false` or --paged'
+  ],
   ['COMPACTED', { op: 'compact', revision: 7 }, [120], 'revision 7 is compacted; the oldest readable revision is 120'],
   ['COMPACTED', { op: 'compact', revision: 7 }, null, 'revision 7 is compacted'],
   [

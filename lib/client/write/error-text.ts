@@ -108,11 +108,18 @@ function tooLargeText(fields: readonly MsgpackValue[]): string {
     return `the previous entries of ${shown(key)} and of keys written with it exceed ${touchedBytesMax} bytes`
   }
   const limits = `it would read or change more than ${touchedKeysMax} keys or ${touchedBytesMax} bytes in one step`
-  if (op === commandOp.deleteRange) return `${limits}: delete the range in pages, with \`atomic: false\` or --paged`
+  if (deletesOnlyRanges(fields)) return `${limits}: delete the range in pages, with \`atomic: false\` or --paged`
   const compares = op === commandOp.txn ? (key as readonly (readonly MsgpackValue[])[]) : []
   if (!compares.some(([target]) => target === targets.indexOf('observation') + 1)) return limits
   const rule = `a transaction that writes can count or read at most ${touchedKeysMax} entries of indexes`
   return `${limits}; ${rule}, so keep a larger count in a counter, with \`tx.increment\``
+}
+
+/** A namespace deletes its range with a transaction, which leaves out the reserved keys. */
+function deletesOnlyRanges([op, , onTrue]: readonly MsgpackValue[]): boolean {
+  if (op !== commandOp.txn) return op === commandOp.deleteRange
+  const operations = onTrue as readonly (readonly MsgpackValue[])[]
+  return operations.length > 0 && operations.every(([kind]) => kind === commandOp.deleteRange)
 }
 
 function quotaText(found: MsgpackValue | undefined): string {
