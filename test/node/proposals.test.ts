@@ -279,6 +279,18 @@ t.test('blocks have up to 256 KiB or one record, and keep the order', async t =>
   t.pass('for every run')
 })
 
+t.test('a block ends before its records could need much of the heap together', async t => {
+  const harness = new Harness()
+  Object.assign(harness.machine.inner, { hasCostlyRecords: true })
+  for (const [at, text] of ['heavy', 'a', 'heavy', 'b', 'heavy', 'heavy', 'heavy'].entries())
+    harness.take(proposalOf([text], { session: 2, serial: at + 1 }))
+  harness.propose()
+  t.strictSame(
+    harness.raft.proposed.map(({ count }) => count),
+    [4, 2, 1]
+  )
+})
+
 t.test('the limit of a block includes its header', async t => {
   const harness = new Harness()
   const headerBytes = proposal(100_000).length - 100_000

@@ -313,7 +313,25 @@ export class Proposer {
     if (count > 0) this.#unwritten.splice(0, count)
   }
 
+  /** Puts the requests into one block, unless the machine needs a flush between them. */
   #cutRequests(previous: ChainedLogId, time: number, requests: readonly QueuedRequest[], now: number): ChainedLogId {
+    const { inner } = this.#parts.machine
+    let tail = previous
+    let first = 0
+    let blockShare = 0
+    for (const [at, { proposal }] of requests.entries()) {
+      const commands = inner.hasCostlyRecords === true ? commandsOf(proposal) : null
+      const share = (commands && inner.heapShareOf?.(...commands)) ?? 0
+      blockShare += share
+      if (blockShare <= blockHeapShareMax) continue
+      tail = this.#cutBlockOf(tail, time, requests.slice(first, at), now)
+      first = at
+      blockShare = share
+    }
+    return this.#cutBlockOf(tail, time, requests.slice(first), now)
+  }
+
+  #cutBlockOf(previous: ChainedLogId, time: number, requests: readonly QueuedRequest[], now: number): ChainedLogId {
     if (requests.length === 0) return previous
     const { term } = this.#parts.raft.status
     // Callers are registered before the proposal, so that each is answered even if that breaks an invariant.
@@ -350,6 +368,8 @@ function commandsOf(proposal: Uint8Array): readonly [commands: Uint8Array, count
 
 const nothing = new Uint8Array(0)
 const requestBytesMax = blockBytesMax - blockHeaderBytes
+/** The changes of earlier blocks may still be in memory, so a block of several records leaves room for them. */
+const blockHeapShareMax = 0.25
 const noSpaceRefusal = refusal(
   'NO_SPACE',
   'not-applied',

@@ -4,21 +4,24 @@
 // of a record in memory until the next flush. A record that is too large for that would end every replica, and again at
 // each restart. So it has to be refused before it enters the log.
 //
+// Puts and revocations remove entries too. The limits of a command bound these, but a record can have many commands. A
+// client whose record is refused sends each of its commands alone.
+//
 // The definitions and sizes of the indexes show for nearly all records that they fit. For the others, the leader counts
 // the entries. If that takes more than one turn, it asks the client to retry, and the next attempt gets the result.
-
 import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
-import { hasEffect, type WithEffect } from '../../../protocol/kv/command-effects.ts'
-import { type Command, type TxnOperation, touchedKeysMax } from '../../../protocol/kv/commands.ts'
+import { type Command, type TxnCommand, type TxnOperation, touchedKeysMax } from '../../../protocol/kv/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { Caller } from '../../../protocol/record.ts'
 import { textRangeOf } from '../auth/rights.ts'
 import type { DeclaredIndex } from '../indexes/declared-index.ts'
+import { noEntries } from '../indexes/index-rule.ts'
 import { commandEntriesMax, commandEntryBytesMax, pagedDeletionKeysMax } from '../indexes/index-update.ts'
 import { JsonDocument } from '../indexes/json-document.ts'
+import { expiredBytesMax, expiredKeysMax } from '../leases/lease-table.ts'
 import { visitRows } from '../table/cursor.ts'
 import type { ReadView, StateTable } from '../table/state-table.ts'
 import type { CommandSteps } from '../table/steps.ts'
@@ -32,11 +35,12 @@ import { commandRefusal } from './command-table.ts'
 const heapBytesPerKey = 660
 /** The heap of an idle node. */
 const reservedHeapBytes = 30_000_000
+const heapOfFullCommand = heapOf(commandEntriesMax, commandEntryBytesMax)
 /** A count is used only for this long, because the records may change. */
 const countValidMs = 10_000
 const retryAfterMs = 10
 
-type Deletion = WithEffect<'delete' | 'delete-range'>
+type Operation = Command | TxnOperation
 
 interface AdmissionParts {
   readonly table: StateTable
@@ -62,6 +66,16 @@ export class DeletionAdmission {
     return Math.max(this.#heapBytesMax - reservedHeapBytes, this.#heapBytesMax / 4)
   }
 
+  /** True if the heap would suffice to remove all entries at once. */
+  get holdsAllIndexes(): boolean {
+    return sum(this.#parts.table.indexes.all, heapOfIndex) <= this.#availableBytes
+  }
+
+  /** The share of the available heap that the commands can need at most. */
+  shareOf(commands: readonly Command[]): number {
+    return this.#heapOfAll(commands) / this.#availableBytes
+  }
+
   /** Returns TOO_LARGE, UNAVAILABLE while the entries are being counted, or null. `packed` encodes the commands. */
   refusalOf(
     packed: Uint8Array,
@@ -70,9 +84,8 @@ export class DeletionAdmission {
     time: number
   ): StrettoError | null {
     const { table, env } = this.#parts
-    const { auth, indexes } = table
-    if (sum(indexes.all, heapOfIndex) <= this.#availableBytes) return null
-    if (sum(commands, command => this.#heapAtMost(command)) <= this.#availableBytes) return null
+    const { auth } = table
+    if (this.holdsAllIndexes || this.shareOf(commands) <= 1) return null
     for (const [id, { at }] of this.#counted) if (env.now() - at > countValidMs) this.#counted.delete(id)
     const id = crc32(packed)
     if (!this.#counted.has(id) && !this.#isCounting) {
@@ -87,18 +100,34 @@ export class DeletionAdmission {
     return counted.fits ? null : tooLargeError(this.#heapBytesMax)
   }
 
-  /** The most that the deletions of a command can need, judged by the definitions alone. */
-  #heapAtMost(command: Command): number {
-    const { indexes } = this.#parts.table
-    return sum(deletionsOf(command), deletion => {
-      if (deletion.op === 'delete') return sum(indexes.covering(keyText(deletion.key)), heapOfLargestRecord)
-      const { from, to } = textRangeOf(deletion)
-      const met = indexes.all.filter(
-        ({ recordRange }) => from < recordRange.to && (to === null || recordRange.from < to)
-      )
-      if (met.length === 0) return 0
-      return heapOf(commandEntriesMax, commandEntryBytesMax) + pagedDeletionKeysMax * sum(met, heapOfLargestRecord)
-    })
+  /** The most that an operation can need, judged without reading a record. */
+  #heapAtMost(operation: Operation): number {
+    const { indexes, leases } = this.#parts.table
+    switch (operation.op) {
+      case 'put':
+      case 'append':
+      case 'delete':
+        return sum(indexes.covering(keyText(operation.key)), heapOfLargestRecord)
+      case 'deleteRange': {
+        const { from, to } = textRangeOf(operation)
+        const met = indexes.all.filter(
+          ({ recordRange }) => from < recordRange.to && (to === null || recordRange.from < to)
+        )
+        return met.length === 0 ? 0 : heapOfFullCommand + pagedDeletionKeysMax * sum(met, heapOfLargestRecord)
+      }
+      case 'revoke': {
+        const ofRecord = sum(indexes.all, heapOfLargestRecord)
+        return Math.min((leases.find(operation.leaseId)?.keyCount ?? 0) * ofRecord, heapOfFullCommand + ofRecord)
+      }
+      case 'txn':
+        return Math.max(this.#heapOfAll(operation.onTrue), this.#heapOfAll(operation.onFalse))
+      default:
+        return 0
+    }
+  }
+
+  #heapOfAll(operations: readonly Operation[]): number {
+    return sum(operations, operation => this.#heapAtMost(operation))
   }
 
   #count(id: number, commands: readonly Command[]): void {
@@ -118,68 +147,113 @@ export class DeletionAdmission {
   }
 }
 
-/** Adds up the heap that deletions need, until it exceeds a limit. */
+/** What the commands so far remove. All but `heapBytes` concern only the current command. */
+interface Removed {
+  heapBytes: number
+  records: number
+  keys: number
+  keyBytes: number
+}
+
+/** Adds up the heap that removed entries need, until it exceeds a limit. */
 class EntryCount {
   readonly #table: StateTable
   readonly #view: ReadView
-  #bytesLeft: number
-  /** What the current command deletes. */
-  #ofCommand = { records: 0, keys: 0, bytes: 0 }
+  readonly #heapBytesMax: number
+  #removed: Removed = { heapBytes: 0, records: 0, keys: 0, keyBytes: 0 }
 
-  constructor(table: StateTable, view: ReadView, bytesMax: number) {
+  constructor(table: StateTable, view: ReadView, heapBytesMax: number) {
     this.#table = table
     this.#view = view
-    this.#bytesLeft = bytesMax
+    this.#heapBytesMax = heapBytesMax
   }
 
   get fits(): boolean {
-    return this.#bytesLeft >= 0
+    return this.#removed.heapBytes <= this.#heapBytesMax
+  }
+
+  get #isCommandFull(): boolean {
+    return this.#removed.keys > commandEntriesMax || this.#removed.keyBytes > commandEntryBytesMax
   }
 
   *addAll(commands: readonly Command[]): CommandSteps {
     for (const command of commands) {
-      this.#ofCommand = { records: 0, keys: 0, bytes: 0 }
-      for (const deletion of deletionsOf(command)) if (!(yield* this.#addDeletion(deletion))) break
+      this.#removed = { heapBytes: this.#removed.heapBytes, records: 0, keys: 0, keyBytes: 0 }
+      yield* this.#add([command])
     }
+  }
+
+  /** Stops where the result is known, or where the machine would refuse or end the command. */
+  *#add(operations: readonly Operation[]): CommandSteps {
+    for (const operation of operations) if (!(yield* this.#addOperation(operation))) return
   }
 
   /** Returns the same as `#addRecord`. */
-  *#addDeletion(deletion: Deletion): CommandSteps<boolean> {
+  *#addOperation(operation: Operation): CommandSteps<boolean> {
     const table = this.#table
-    if (deletion.op === 'delete') {
-      const record = unlessDeleted(table.get(keyText(deletion.key)))
-      yield 1
-      return record === null || (yield* this.#addRecord(record))
+    switch (operation.op) {
+      case 'delete':
+        return yield* this.#addKey(keyText(operation.key), null)
+      case 'put':
+        if (operation.keepsValue === true) return true
+        return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), operation.value))
+      case 'append':
+        // The result may not be JSON, and then has no entries.
+        return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), null))
+      case 'deleteRange': {
+        const { from, to } = operation
+        const rows = table.cursor(this.#view, table.indexes.visible({ from, to, reverse: false, keysOnly: false }))
+        return yield* visitRows(rows, ({ version }) => this.#addRecord(version!, null))
+      }
+      case 'revoke':
+        for (const key of table.leases.find(operation.leaseId)?.keysAfter(null, expiredKeysMax, expiredBytesMax) ?? [])
+          if (this.#isCommandFull || !(yield* this.#addKey(key, null))) break
+        return true
+      case 'txn':
+        yield* this.#addLargerBranch(operation)
+        return true
+      default:
+        return true
     }
-    const range = table.indexes.visible({ from: deletion.from, to: deletion.to, reverse: false, keysOnly: false })
-    return yield* visitRows(table.cursor(this.#view, range), ({ version }) => this.#addRecord(version!))
+  }
+
+  /** The comparisons are not evaluated, because other records may be applied first. */
+  *#addLargerBranch({ onTrue, onFalse }: TxnCommand): CommandSteps {
+    const before = { ...this.#removed }
+    yield* this.#add(onTrue)
+    const afterTrue = this.#removed
+    this.#removed = before
+    yield* this.#add(onFalse)
+    if (afterTrue.heapBytes > this.#removed.heapBytes) this.#removed = afterTrue
+  }
+
+  /** Returns the same as `#addRecord`. */
+  *#addKey(key: string, newValue: Uint8Array | null): CommandSteps<boolean> {
+    const record = this.#table.indexes.covering(key).length === 0 ? null : unlessDeleted(this.#table.get(key))
+    yield 1
+    return record === null || (yield* this.#addRecord(record, newValue))
   }
 
   /** False if the result is known, or if the machine would refuse the command at this record. */
-  *#addRecord({ key, value }: Version): CommandSteps<boolean> {
-    const own = this.#ofCommand
-    const isFull = own.keys > commandEntriesMax || own.bytes > commandEntryBytesMax
-    if (!this.fits || own.records >= (isFull ? pagedDeletionKeysMax : touchedKeysMax)) return false
-    own.records++
+  *#addRecord({ key, value }: Version, newValue: Uint8Array | null): CommandSteps<boolean> {
+    const removed = this.#removed
+    if (!this.fits || removed.records >= (this.#isCommandFull ? pagedDeletionKeysMax : touchedKeysMax)) return false
+    removed.records++
+    const newDocument = newValue && new JsonDocument(keyText(newValue))
     let document: JsonDocument | undefined
     for (const { rule } of this.#table.indexes.covering(key)) {
       const { terms, bytes } = rule.entriesOf(key, (document ??= new JsonDocument(keyText(value))))
-      const keys = terms.size + [...terms.values()].filter(isUnique => isUnique).length
-      own.keys += keys
-      own.bytes += bytes
-      this.#bytesLeft -= heapOf(keys, bytes)
-      yield keys
+      const staying = newDocument === null ? noEntries : rule.entriesOf(key, newDocument)
+      const lost = [...terms].filter(([term]) => !staying.terms.has(term))
+      const keys = sum(lost, ([, isUnique]) => (isUnique ? 2 : 1))
+      const keyBytes = lost.length === 0 ? 0 : (bytes * lost.length) / terms.size
+      removed.keys += keys
+      removed.keyBytes += keyBytes
+      removed.heapBytes += heapOf(keys, keyBytes)
+      yield terms.size + staying.terms.size
     }
     return true
   }
-}
-
-/** The comparisons of a transaction are not evaluated, so its branch with more deletions stands for both. */
-function deletionsOf(operation: Command | TxnOperation): Deletion[] {
-  if (hasEffect(operation, 'delete') || hasEffect(operation, 'delete-range')) return [operation]
-  if (operation.op !== 'txn') return []
-  const [onTrue, onFalse] = [operation.onTrue.flatMap(deletionsOf), operation.onFalse.flatMap(deletionsOf)]
-  return onTrue.length >= onFalse.length ? onTrue : onFalse
 }
 
 function heapOf(keys: number, keyBytes: number): number {

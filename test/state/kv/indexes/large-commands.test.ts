@@ -6,6 +6,7 @@ import { t } from 'tap'
 import type { StrettoError } from '../../../../lib/base/errors.ts'
 import { type Command, packCommand } from '../../../../lib/protocol/kv/commands.ts'
 import type { IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
+import { readEntry } from '../../../../lib/protocol/kv/queries.ts'
 import { packWatch, readChanges } from '../../../../lib/protocol/kv/watches.ts'
 import { pack } from '../../../../lib/protocol/msgpack.ts'
 import { kvDefaults } from '../../../../lib/state/kv/kv-machine.ts'
@@ -156,20 +157,26 @@ t.test('a live query learns of a large revision, whenever its watch begins', asy
   t.strictSame([...watches, unaffected], [...times(4, () => [[revision, 1]]), []])
 })
 
-t.test('the leader refuses only the deletions that its heap could not hold', async t => {
-  // A quarter of a small heap is available, which suffices for the 200 keys of each of six records.
+/** A quarter of a small heap is available, which suffices for the 200 keys of each of six records. */
+async function withSmallHeap() {
   const harness = await withRecords({ ...kvDefaults, heapBytesMax: 3_500_000 })
   const check = (...commands: Command[]) =>
     harness.state.machine.check(pack(commands.map(packCommand)), commands.length)
   const decide = async (...commands: Command[]): Promise<StrettoError | null> => {
     for (; ; await nextTurn()) {
-      const refusal = check(...commands)
-      if (refusal?.code !== 'UNAVAILABLE') return refusal
+      const fault = check(...commands)
+      if (fault?.code !== 'UNAVAILABLE') return fault
     }
   }
-  const first = (count: number): Command => ({ op: 'deleteRange', from: bytes('r/'), to: bytes(`r/${10 + count}`) })
-  const each = (count: number) => times(count, at => del(`r/${10 + at}`))
-  const refusal = { code: 'TOO_LARGE', reason: 'too-many-entries', message: /atomic: false.*max-old-space-size/ }
+  return { harness, check, decide }
+}
+
+const first = (count: number): Command => ({ op: 'deleteRange', from: bytes('r/'), to: bytes(`r/${10 + count}`) })
+const each = (count: number) => times(count, at => del(`r/${10 + at}`))
+const refusal = { code: 'TOO_LARGE', reason: 'too-many-entries', message: /atomic: false.*max-old-space-size/ }
+
+t.test('the leader refuses only the deletions that its heap could not hold', async t => {
+  const { harness, check, decide } = await withSmallHeap()
   const { longestTurn } = await measureWork(async () => {
     t.match(check(first(7)), { code: 'UNAVAILABLE', fate: 'not-applied', retryAfterMs: 10 })
     t.equal(check(put('r/1', '{}'), { op: 'deleteRange', ...rangeOf('s/') }), null, 'other records need no count')
@@ -180,4 +187,34 @@ t.test('the leader refuses only the deletions that its heap could not hold', asy
   t.equal(harness.state.machine.openScans, 0)
   await harness.run(first(6))
   t.equal(check(clear), null, 'the whole index fits now')
+})
+
+t.test('the leader counts the entries that a record removes in any other way', async t => {
+  const { harness, decide } = await withSmallHeap()
+  const { leaseId } = readEntry((await harness.result(withTag(0))).entries[0])
+  const either = (onTrue: object[], onFalse: object[]) => ({ ...txn(onTrue), onFalse }) as Command
+  const ways: Record<string, (count: number) => Command[]> = {
+    puts: count => times(count, at => putJson(`r/${10 + at}`, {})),
+    transactions: count => times(count, at => txn([record(at, 500)])),
+    appends: count => times(count, at => ({ op: 'append', key: bytes(`r/${10 + at}`), value: bytes('x') })),
+    revocations: count => times(count, at => ({ op: 'revoke', leaseId: Number(leaseId) + at })),
+    'the shorter branch': count => [either([del('a'), del('r/10')], [first(count)])],
+    'both branches': count => [either(each(count), each(6))],
+    'a nested branch': count => [txn([del('r/21'), either([first(count - 1)], each(2))])]
+  }
+  for (const [name, commands] of Object.entries(ways)) {
+    t.match(await decide(...commands(7)), refusal, name)
+    t.equal(await decide(...commands(6)), null, name)
+  }
+  t.equal(await decide(txn(times(records, at => record(at, 1)))), null, 'entries that stay do not count')
+  const keeping = times(records, at => ({ ...put(`r/${10 + at}`, ''), keepsValue: true }))
+  t.equal(await decide(txn(keeping), { op: 'revoke', leaseId: 1 }), null)
+})
+
+t.test('a record takes a share of the heap if it may remove entries', async t => {
+  const { machine } = (await withSmallHeap()).harness.state
+  const shareOf = (...commands: Command[]) => machine.heapShareOf(pack(commands.map(packCommand)), commands.length)
+  t.equal(shareOf(put('s/1', '')), 0)
+  t.equal(shareOf(...each(2)), 2 * shareOf(put('r/10', '')))
+  t.ok(shareOf(clear) > 1)
 })
