@@ -44,3 +44,9 @@ t.test('a reader gets each key that has lost its life of that revision once, in 
   )
   t.notOk(failed, 'the model agrees', { counterexample })
 })
+
+t.test('a reader passes none of the newest deletions that came before its revision', async t => {
+  const list = new RecentDeletions(stateLimits, 2_000)
+  for (const revision of [2, 3, 4]) list.add({ key: String(revision), createRevision: 1, revision })
+  t.equal(list.since(3, 4, { from: '', to: null, reverse: false })!.key, '4')
+})
