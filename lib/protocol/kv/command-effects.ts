@@ -46,7 +46,7 @@ const effects = {
 } as const satisfies Record<Operation['op'], KeyEffect>
 
 /** The operations among `Among` that have this effect. */
-export type WithEffect<Effect extends KeyEffect, Among extends Operation = Operation> = Among extends unknown
+type WithEffect<Effect extends KeyEffect, Among extends Operation = Operation> = Among extends unknown
   ? (typeof effects)[Among['op']] extends Effect
     ? Among
     : never

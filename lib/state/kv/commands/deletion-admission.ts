@@ -13,6 +13,7 @@ import { crc32 } from '../../../base/checksum/crc32.ts'
 import type { Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
+import { hasEffect } from '../../../protocol/kv/command-effects.ts'
 import { type Command, type TxnCommand, type TxnOperation, touchedKeysMax } from '../../../protocol/kv/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { Caller } from '../../../protocol/record.ts'
@@ -103,27 +104,21 @@ export class DeletionAdmission {
   /** The most that an operation can need, judged without reading a record. */
   #heapAtMost(operation: Operation): number {
     const { indexes, leases } = this.#parts.table
-    switch (operation.op) {
-      case 'put':
-      case 'append':
-      case 'delete':
-        return sum(indexes.covering(keyText(operation.key)), heapOfLargestRecord)
-      case 'deleteRange': {
-        const { from, to } = textRangeOf(operation)
-        const met = indexes.all.filter(
-          ({ recordRange }) => from < recordRange.to && (to === null || recordRange.from < to)
-        )
-        return met.length === 0 ? 0 : heapOfFullCommand + pagedDeletionKeysMax * sum(met, heapOfLargestRecord)
-      }
-      case 'revoke': {
-        const ofRecord = sum(indexes.all, heapOfLargestRecord)
-        return Math.min((leases.find(operation.leaseId)?.keyCount ?? 0) * ofRecord, heapOfFullCommand + ofRecord)
-      }
-      case 'txn':
-        return Math.max(this.#heapOfAll(operation.onTrue), this.#heapOfAll(operation.onFalse))
-      default:
-        return 0
+    if (hasEffect(operation, 'store') || hasEffect(operation, 'compute-bytes') || hasEffect(operation, 'delete'))
+      return sum(indexes.covering(keyText(operation.key)), heapOfLargestRecord)
+    if (hasEffect(operation, 'delete-range')) {
+      const { from, to } = textRangeOf(operation)
+      const met = indexes.all.filter(
+        ({ recordRange }) => from < recordRange.to && (to === null || recordRange.from < to)
+      )
+      return met.length === 0 ? 0 : heapOfFullCommand + pagedDeletionKeysMax * sum(met, heapOfLargestRecord)
     }
+    if (operation.op === 'revoke') {
+      const ofRecord = sum(indexes.all, heapOfLargestRecord)
+      return Math.min((leases.find(operation.leaseId)?.keyCount ?? 0) * ofRecord, heapOfFullCommand + ofRecord)
+    }
+    if (operation.op !== 'txn') return 0
+    return Math.max(this.#heapOfAll(operation.onTrue), this.#heapOfAll(operation.onFalse))
   }
 
   #heapOfAll(operations: readonly Operation[]): number {
@@ -191,30 +186,24 @@ class EntryCount {
   /** Returns the same as `#addRecord`. */
   *#addOperation(operation: Operation): CommandSteps<boolean> {
     const table = this.#table
-    switch (operation.op) {
-      case 'delete':
-        return yield* this.#addKey(keyText(operation.key), null)
-      case 'put':
-        if (operation.keepsValue === true) return true
-        return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), operation.value))
-      case 'append':
-        // The result may not be JSON, and then has no entries.
-        return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), null))
-      case 'deleteRange': {
-        const { from, to } = operation
-        const rows = table.cursor(this.#view, table.indexes.visible({ from, to, reverse: false, keysOnly: false }))
-        return yield* visitRows(rows, ({ version }) => this.#addRecord(version!, null))
-      }
-      case 'revoke':
-        for (const key of table.leases.find(operation.leaseId)?.keysAfter(null, expiredKeysMax, expiredBytesMax) ?? [])
-          if (this.#isCommandFull || !(yield* this.#addKey(key, null))) break
-        return true
-      case 'txn':
-        yield* this.#addLargerBranch(operation)
-        return true
-      default:
-        return true
+    if (hasEffect(operation, 'delete')) return yield* this.#addKey(keyText(operation.key), null)
+    if (hasEffect(operation, 'store')) {
+      if (operation.keepsValue === true) return true
+      return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), operation.value))
     }
+    // The result may not be JSON, and then has no entries.
+    if (hasEffect(operation, 'compute-bytes'))
+      return !this.#isCommandFull && (yield* this.#addKey(keyText(operation.key), null))
+    if (hasEffect(operation, 'delete-range')) {
+      const { from, to } = operation
+      const rows = table.cursor(this.#view, table.indexes.visible({ from, to, reverse: false, keysOnly: false }))
+      return yield* visitRows(rows, ({ version }) => this.#addRecord(version!, null))
+    }
+    if (operation.op === 'revoke') {
+      for (const key of table.leases.find(operation.leaseId)?.keysAfter(null, expiredKeysMax, expiredBytesMax) ?? [])
+        if (this.#isCommandFull || !(yield* this.#addKey(key, null))) break
+    } else if (operation.op === 'txn') yield* this.#addLargerBranch(operation)
+    return true
   }
 
   /** The comparisons are not evaluated, because other records may be applied first. */
