@@ -104,6 +104,16 @@ t.test('if the keys of a pipeline cannot be read, its calls do not depend on the
   restore()
 })
 
+t.test('a run that hangs after it has fetched a missing key holds up no other call', async t => {
+  const crowd = await Crowd.start()
+  const start = crowd.sim.now
+  const fetchesAndHangs = later(tx => tx.get('missing').then(() => never))
+  const hangs = (db: Client) => Promise.race([fetchesAndHangs(db), crowd.sleep(5_000)])
+  const timed = (db: Client) => plain(db).then(() => crowd.sim.now - start)
+  const [, ms] = valuesOf(await crowd.pipeline<unknown>('key', [hangs, timed]))
+  t.ok(Number(ms) < 100, `${String(ms)} ms`)
+})
+
 t.test('a first run that has waited, or is large, is not tried in a pipeline', async t => {
   for (const kind of ['waits', 'large', 'many keys']) {
     const crowd = await Crowd.start()
