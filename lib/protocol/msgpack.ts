@@ -76,6 +76,33 @@ function faultOf(bytes: Uint8Array): string | null {
   }
 }
 
+/** The length of the array at `at`, and the offset of its first value. Null if there is no array. */
+export function arrayAt(bytes: Uint8Array, at: number): { readonly length: number; readonly first: number } | null {
+  const token = bytes[at] ?? 0
+  if (token >>> 4 !== 9 && token !== 0xdc && token !== 0xdd) return null
+  return { length: childrenOf(token, bytes, at + 1), first: at + 1 + skipOf(token, bytes, at + 1) }
+}
+
+/**
+ * The offset after the `count` values from `from` on, which are not decoded.
+ * @throws StrettoError BAD_REQUEST if there are not that many values of the allowed kinds
+ */
+export function skipValues(bytes: Uint8Array, from: number, count: number): number {
+  let at = from
+  for (let remaining = count; remaining > 0; remaining--) {
+    const token = bytes[at++] ?? 0
+    if (scalarLengths[token]! !== varies) at += scalarLengths[token]!
+    else {
+      const children = childrenOf(token, bytes, at)
+      if (children === refused) refuseInput('a kind of value that is not accepted')
+      remaining += children
+      at += skipOf(token, bytes, at)
+    }
+    if (at > bytes.length) refuseInput('bytes that end too early')
+  }
+  return at
+}
+
 function isByteOrderMark(bytes: Uint8Array, at: number): boolean {
   return bytes[at] === 0xef && bytes[at + 1] === 0xbb && bytes[at + 2] === 0xbf
 }

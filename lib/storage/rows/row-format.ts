@@ -1,8 +1,8 @@
 // The format of the rows of a state. Keys and values are bytes, and numbers are big-endian.
 //
 // Format 2, the state of an application's own machine, has only kinds 0 and 1, and the value of an entry begins at
-// byte 0. In `state/kv/table/`, `entry-row.ts` encodes the values of kind 1, and `lease-rows.ts` kinds 5 to 7. This
-// file encodes the rest.
+// byte 0. In `state/kv/table/`, `entry-row.ts` encodes the values of kind 1, `effects-row.ts` kind 3, and
+// `lease-rows.ts` kinds 5 to 7. This file encodes the rest.
 //
 // Every key begins with  0 u16 group, 0 today · 2 u8 kind of row.
 // Every value ends with a u32 CRC-32 over the whole key of the row and the value up to there; each read verifies it.
@@ -194,16 +194,6 @@ export function effectsKey(index: number): Buffer {
   const row = newRowKey(rowKind.effects, 8)
   writeU64(row, rowKeyPrefixBytes, index)
   return row
-}
-
-/** @throws StrettoError CORRUPT */
-export function readEffects(
-  rowKey: Uint8Array,
-  row: Uint8Array
-): { readonly revisionBefore: number; readonly each: readonly MsgpackValue[] } {
-  const fields = unpack(verifyRow(rowKey, row))
-  if (!Array.isArray(fields) || typeof fields[0] !== 'number' || !Array.isArray(fields[1])) throw corruptRow(rowKey)
-  return { revisionBefore: fields[0], each: fields[1] as readonly MsgpackValue[] }
 }
 
 /** Rows of one or several kinds, from `from` up to but not including `to`. */

@@ -11,10 +11,11 @@ import { commandOffset, isCommandKind, recordKind, recordOffset } from '../../..
 import { type Block, type Index, lastIndexOf } from '../../../raft/types.ts'
 import { flushRowsUpTo, readFlushRow, revisionOfFlushRow } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
+import { changesPerStep, type EffectList, isChangeList } from '../table/effects-row.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'
 import type { ChangeCursor, ChangesPage, ChangesQuery, KeyChange, Revision } from './changes.ts'
-import { commandsOf, type EffectList, keyOfChange, type RecordReader, valueStoredBy } from './record-reader.ts'
+import { commandsOf, keyOfChange, type RecordReader, valueStoredBy } from './record-reader.ts'
 import type { VersionLookup, VersionQuery } from './version-lookup.ts'
 
 /** Approximate size of a change without its key and value. */
@@ -160,31 +161,33 @@ export class ChangeScan implements ChangeCursor {
   }
 
   #scanBlocks(blocks: readonly Block[], done: Done): void {
-    let next = 0
-    const scan = (): boolean => {
-      const block = blocks[next++]
-      if (block === undefined || this.#ended) return false
-      this.#scanBlock(block)
-      return true
+    const steps = this.#scanSteps(blocks)
+    this.#parts.readTurn.run(() => this.#fault === null && steps.next().done !== true, done)
+  }
+
+  *#scanSteps(blocks: readonly Block[]): Generator<undefined, void> {
+    for (const block of blocks) {
+      if (this.#ended) return
+      yield* this.#scanBlock(block)
+      yield
     }
-    this.#parts.readTurn.run(scan, done)
   }
 
   /** @throws StrettoError CORRUPT */
-  #scanBlock(block: Block): void {
+  *#scanBlock(block: Block): Generator<undefined, void> {
     const { bytes, first } = block
     const offsets = recordOffsets(block)
     for (let index = Math.max(first, this.#next); index <= lastIndexOf(block) && !this.#ended; index++) {
       const at = offsets[index - first]!
       if (mayChangeState(bytes[at + recordOffset.kind]!))
-        this.#scanRecord(bytes, at, this.#parts.records.effects(index))
+        yield* this.#scanRecord(bytes, at, this.#parts.records.effects(index))
     }
     this.#next = lastIndexOf(block) + 1
     this.#passed += bytes.length
   }
 
   /** Scans the record at `at`. Without effects each of its commands did what it says. */
-  #scanRecord(bytes: Uint8Array, at: number, effects: EffectList | undefined): void {
+  *#scanRecord(bytes: Uint8Array, at: number, effects: EffectList | undefined): Generator<undefined, void> {
     const expired = bytes[at + recordOffset.kind] === recordKind.expiry
     if (effects === undefined && expired) return
     const cause = expired ? 'expired' : 'command'
@@ -198,6 +201,7 @@ export class ChangeScan implements ChangeCursor {
       return
     }
     const commands = expired ? [] : commandsOf(bytes, at)
+    let passed = 0
     for (let number = 0; number < count && !this.#ended; number++) {
       const effect = effects === undefined ? 1 : effects[number]!
       if (effect === 0) continue
@@ -207,9 +211,10 @@ export class ChangeScan implements ChangeCursor {
         if (wants(key)) this.#found.push({ revision, cause, key, value })
       }
       const command = commands[number]
-      if (Array.isArray(effect)) {
-        for (const change of effect as readonly EffectList[]) {
+      if (isChangeList(effect)) {
+        for (const change of effect) {
           take(keyOfChange(change), valueStoredBy(change, bytes, at))
+          if (++passed % changesPerStep === 0) yield
         }
       } else if (command !== undefined && 'key' in command) {
         const stored = command.op === 'put' ? command.value : null

@@ -7,7 +7,6 @@ import type { Done, Env } from '../../../base/env.ts'
 import { StrettoError } from '../../../base/errors.ts'
 import { inTurns } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
-import { keyText } from '../../../protocol/kv/key-text.ts'
 import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { isCommandKind, recordOffset } from '../../../protocol/record.ts'
 import { type Block, endOfBlock, type Index, type LogId, lastIndexOf } from '../../../raft/types.ts'
@@ -16,7 +15,6 @@ import {
   fieldsPerVersion,
   flushRowKey,
   type RowPair,
-  readEffects,
   revisionOfHistory,
   writeFlushRow,
   writePacked
@@ -24,10 +22,11 @@ import {
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import { writeSnapshotHistory } from '../../../storage/rows/snapshot-history.ts'
 import type { RecentHistory, RecentHistoryRequest } from '../../../storage/snapshot.ts'
+import { type EffectList, isChangeList, type RecordedChange, readEffects } from '../table/effects-row.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'
 import { historyRowsAfter, lacksValue, newestUpTo, readHistory, versionFrom } from './history-rows.ts'
-import { byLogPosition, commandsOf, type EffectList, keyOfChange, type RecordReader } from './record-reader.ts'
+import { byLogPosition, commandsOf, keyOfChange, type RecordReader } from './record-reader.ts'
 
 interface RecentHistoryParts {
   readonly store: RowStore
@@ -61,7 +60,8 @@ export function collectRecentHistory(
       return done(error, history)
     const half = Math.ceil(blocks.length / 2)
     const later = { ...request, base: endOfBlock(blocks[half - 1]!), blocks: blocks.slice(half) }
-    collectRecentHistory(parts, revision, later, done)
+    // Each attempt may read the same large row of effects, so it gets a turn of its own.
+    parts.env.defer(() => collectRecentHistory(parts, revision, later, done))
   })
 }
 
@@ -116,18 +116,19 @@ class HistoryCollector {
     const { store, table } = this.#parts
     const offsets = recordOffsets(block)
     const rows: RowPair[] = []
-    const changes: string[][] = []
+    const revisions: Iterable<RecordedChange>[] = []
     for (let index = block.first; index <= lastIndexOf(block); index++) {
       const rowKey = effectsKey(index)
       const row = store.get(rowKey)
       if (row !== undefined) rows.push([rowKey, row])
-      const effects = row && readEffects(rowKey, row).each
-      for (const keys of changedKeys(block.bytes, offsets[index - block.first]!, effects)) changes.push(keys)
+      const effects = row && readEffects(rowKey, row)
+      for (const changes of changesOf(block.bytes, offsets[index - block.first]!, effects)) revisions.push(changes)
     }
-    if (this.#revision - changes.length < table.compacted) return false
-    this.#revision -= changes.length
+    if (this.#revision - revisions.length < table.compacted) return false
+    this.#revision -= revisions.length
     for (const [rowKey, row] of rows) this.#add(rowKey, row)
-    for (const keys of changes) for (const key of keys) this.#keys.add(key)
+    // The changes are decoded only now that their rows are known not to be too large.
+    for (const changes of revisions) for (const change of changes) this.#keys.add(keyOfChange(change))
     return true
   }
 
@@ -183,12 +184,16 @@ class HistoryCollector {
   }
 }
 
-/** The keys of each revision that the record at `at` has made. Without effects, each command did what it says. */
-function* changedKeys(bytes: Uint8Array, at: number, effects: EffectList | undefined): Generator<string[], void> {
+/** The changed keys of each revision of the record at `at`. Without effects, each command did what it says. */
+function* changesOf(
+  bytes: Uint8Array,
+  at: number,
+  effects: EffectList | undefined
+): Generator<Iterable<RecordedChange>, void> {
   const commands = isCommandKind(bytes[at + recordOffset.kind]) ? commandsOf(bytes, at) : []
   for (const [number, effect] of (effects ?? commands.map(() => 1)).entries()) {
     const command = commands[number]
-    if (Array.isArray(effect)) yield (effect as readonly EffectList[]).map(keyOfChange)
-    else if (effect !== 0) yield command !== undefined && 'key' in command ? [keyText(command.key)] : []
+    if (isChangeList(effect)) yield effect
+    else if (effect !== 0) yield command !== undefined && 'key' in command ? [[command.key]] : []
   }
 }

@@ -6,22 +6,33 @@ import type { SharedTurn } from '../../../base/in-turns.ts'
 import { recordOffsets } from '../../../protocol/block.ts'
 import type { Command } from '../../../protocol/kv/commands.ts'
 import { keyText } from '../../../protocol/kv/key-text.ts'
-import type { MsgpackValue } from '../../../protocol/msgpack.ts'
 import { commandOffset, commandsIn } from '../../../protocol/record.ts'
 import { type Block, type Index, lastIndexOf } from '../../../raft/types.ts'
-import { effectsKey, readEffects } from '../../../storage/rows/row-format.ts'
+import { effectsKey } from '../../../storage/rows/row-format.ts'
 import type { RowStore } from '../../../storage/rows/row-store.ts'
 import type { LogReader } from '../../state-machine.ts'
 import { readCommands } from '../commands/command-table.ts'
+import {
+  changesPerStep,
+  type EffectList,
+  isChangeList,
+  type RecordedChange,
+  readEffects
+} from '../table/effects-row.ts'
 import type { StateTable } from '../table/state-table.ts'
 import type { Version } from '../table/version.ts'
-
-/** The effects of the commands of a record, in order; missing ones at the end changed nothing. */
-export type EffectList = readonly MsgpackValue[]
 
 interface OpenBlock {
   readonly block: Block
   readonly offsets: readonly number[]
+}
+
+/** A list of changes, as far as it has been searched. */
+interface SearchedChanges {
+  readonly changes: Iterable<RecordedChange>
+  readonly rest: Iterator<RecordedChange, unknown>
+  /** Deletions are left out, because they have no value, and there may be a million of them. */
+  readonly byKey: Map<string, RecordedChange>
 }
 
 /** A read from disk brings this much of the log if at least this many wanted versions lie within that many records. */
@@ -38,8 +49,8 @@ export class RecordReader {
   #decoded: { readonly block: Block; readonly index: Index; readonly commands: readonly Command[] } | null = null
   /** The effects that were last read from disk. Effects in a memtable are not cached, because they may still grow. */
   #stored: { readonly index: Index; readonly each: EffectList } | null = null
-  /** The last list of changes that was searched. */
-  #searched: { readonly changes: EffectList; readonly byKey: ReadonlyMap<string, EffectList> } | null = null
+  /** The last search is kept for the next version: a transaction may have changed thousands of keys. */
+  #searched: SearchedChanges | null = null
 
   constructor(store: RowStore, readTurn: SharedTurn, table: StateTable) {
     this.#store = store
@@ -85,7 +96,7 @@ export class RecordReader {
       const key = effectsKey(index)
       const row = this.#store.get(key)
       if (row === undefined) return undefined
-      this.#stored = { index, each: readEffects(key, row).each }
+      this.#stored = { index, each: readEffects(key, row) }
     }
     return this.#stored.each
   }
@@ -98,18 +109,23 @@ export class RecordReader {
     let at = 0
     let unread: Index | null = null
     let ahead: readonly Block[] = []
+    let filling: Iterator<undefined, void> | null = null
     const load = (): boolean => {
       const version = versions[at]
       if (version === undefined) return false
       // The effects of compacted records may be deleted, too.
-      const gone = version.index <= this.base
-      const open = gone ? null : (this.#find(version.index) ?? this.#keep(ahead.find(holding(version.index))))
-      if (open === null && !gone) {
-        unread = version.index
-        return false
+      const gone = filling === null && version.index <= this.base
+      if (filling === null && !gone) {
+        const open = this.#find(version.index) ?? this.#keep(ahead.find(holding(version.index)))
+        if (open === null) {
+          unread = version.index
+          return false
+        }
+        filling = this.#fill(version, open)
       }
+      if (filling?.next().done === false) return true
+      filling = null
       at++
-      if (open !== null) this.#fill(version, open)
       return take(version, gone)
     }
     const run = (error: Error | null): void => {
@@ -152,7 +168,7 @@ export class RecordReader {
     return open
   }
 
-  #fill(version: Version, { block, offsets }: OpenBlock): void {
+  *#fill(version: Version, { block, offsets }: OpenBlock): Generator<undefined, void> {
     const { index, command: number } = version
     const at = offsets[index - block.first]!
     const effects = this.effects(index)
@@ -162,8 +178,8 @@ export class RecordReader {
       const command = this.#commandsAt(block, at, index)[number]
       if (command?.op === 'put') value = command.value
     } else if (isBytes(effect)) value = effect
-    else if (Array.isArray(effect)) {
-      const change = this.#changesByKey(effect as EffectList).get(version.key)
+    else if (isChangeList(effect)) {
+      const change = yield* this.#search(effect, version.key)
       if (change !== undefined) value = valueStoredBy(change, block.bytes, at)
     }
     if (value === null)
@@ -179,13 +195,18 @@ export class RecordReader {
     return this.#decoded.commands
   }
 
-  /** Kept for the next version: a transaction may have changed thousands of keys. */
-  #changesByKey(changes: EffectList): ReadonlyMap<string, EffectList> {
-    if (this.#searched?.changes !== changes) {
-      const byKey = new Map((changes as readonly EffectList[]).map(change => [keyOfChange(change), change]))
-      this.#searched = { changes, byKey }
+  /** Finds the change that has stored the key's value. Entries of indexes come last, so few searches reach them. */
+  *#search(changes: Iterable<RecordedChange>, key: string): Generator<undefined, RecordedChange | undefined> {
+    if (this.#searched?.changes !== changes)
+      this.#searched = { changes, rest: changes[Symbol.iterator](), byKey: new Map() }
+    const { rest, byKey } = this.#searched
+    for (let passed = 1; !byKey.has(key); passed++) {
+      const next = rest.next()
+      if (next.done === true) break
+      if (next.value[1] !== null) byKey.set(keyOfChange(next.value), next.value)
+      if (passed % changesPerStep === 0) yield
     }
-    return this.#searched.byKey
+    return byKey.get(key)
   }
 }
 
@@ -203,13 +224,13 @@ export function commandsOf(bytes: Uint8Array, at: number): readonly Command[] {
 }
 
 /** The key as text; effects read from disk hold it as bytes. */
-export function keyOfChange(change: EffectList): string {
+export function keyOfChange(change: RecordedChange): string {
   const [key] = change
   return typeof key === 'string' ? key : keyText(key as Uint8Array)
 }
 
 /** The value that one change stores (`row-format.ts`); null for a deletion. `at`: offset of the record in `bytes`. */
-export function valueStoredBy(change: EffectList, bytes: Uint8Array, at: number): Uint8Array | null {
+export function valueStoredBy(change: RecordedChange, bytes: Uint8Array, at: number): Uint8Array | null {
   const [, value, length] = change
   if (typeof value === 'number') return bytes.subarray(at + value, at + value + (length as number))
   return isBytes(value) ? value : null

@@ -11,8 +11,8 @@ export interface Work {
   longestTurn: number
 }
 
-/** Runs `action` while each look at the clock ends a turn, as if the machine were very slow. */
-export async function measureWork(action: () => Promise<unknown>): Promise<Work> {
+/** Runs `action`, which may add units, while each look at the clock ends a turn, as if the machine were very slow. */
+export async function measureWork(action: (add: (units?: number) => void) => Promise<unknown>): Promise<Work> {
   const work = { units: 0, longestTurn: 0 }
   let turn = 0
   const add = (units = 1): void => {
@@ -28,7 +28,7 @@ export async function measureWork(action: () => Promise<unknown>): Promise<Work>
     afterCalls(env, 'defer', () => (turn = 0))
   ]
   try {
-    await action()
+    await action(add)
   } finally {
     for (const restore of restores) restore()
   }
