@@ -87,7 +87,7 @@ export function bench(command: Command): void {
     )
     .option(
       '--duration <duration>',
-      `measured time of each run (default: 10s; in quiet ${quietDefaults.duration}, in contention ${contentionDefaults.duration})`
+      `measured time of each run, for which quiet assumes ${quietDefaults.duration} and contention ${contentionDefaults.duration} (default: 10s)`
     )
     .option(
       '--workloads <list>',
@@ -97,7 +97,7 @@ export function bench(command: Command): void {
     )
     .option(
       '--in-flight <list>',
-      'numbers of concurrent operations (default: 1,16,64,256,1000; in contention it depends on the call)'
+      'numbers of concurrent operations, which contention chooses for each call (default: 1,16,64,256,1000)'
     )
     .option('--connections <list>', 'numbers of connections (default: 1,16)')
     .option(
