@@ -1,7 +1,8 @@
 // The stores of continuous backups behave alike: a directory, and a real S3 server.
-import { mkdirSync, renameSync, rmSync } from 'node:fs'
+import { mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
+import { DirectoryStore } from '../../lib/backup/stores/directory-store.ts'
 import type { ObjectStore } from '../../lib/backup/stores/object-store.ts'
 import { openObjectStore } from '../../lib/backup/stores/open-store.ts'
 import { bucket, S3Server, withoutS3 } from '../helpers/cluster/s3-server.ts'
@@ -57,6 +58,19 @@ t.test('a directory', async t => {
   )
   renameSync(join(directory, 'away'), join(directory, 'one'))
   t.ok(await mounted.get('mark'))
+})
+
+t.test('a directory does not change after its signal has aborted, not even by a write in progress', async t => {
+  const directory = t.testdir({ kept: 'a' })
+  const requests = new AbortController()
+  // The store draws the name of its temporary file when a write has begun.
+  const abortAndDraw = (): number => (requests.abort(new Error('stopped')), 1)
+  const store = new DirectoryStore('file:', directory, { random: abortAndDraw }, requests.signal)
+  await t.rejects(store.put('begun', bytesOf('b')), { message: 'stopped' })
+  const opened = openObjectStore(`file://${directory}`, {}, requests.signal)
+  await t.rejects(opened.put('later/name', bytesOf('c')), { message: 'stopped' })
+  await t.rejects(opened.remove('kept'), { message: 'stopped' })
+  t.strictSame(readdirSync(directory), ['kept'])
 })
 
 t.test('stores with the same process id do not share temporary files', async t => {

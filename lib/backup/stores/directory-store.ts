@@ -15,10 +15,13 @@ export class DirectoryStore implements ObjectStore {
   readonly url: string
   readonly #directory: string
   readonly #env: Pick<Env, 'random'>
+  readonly #signal: AbortSignal | undefined
   /** The device and inode that the directory had when it was last seen with content; null before that. */
   #identity: string | null = null
 
-  constructor(url: string, directory: string, env: Pick<Env, 'random'>) {
+  /** After `signal` has aborted, no object changes any more, because a stopped node must leave its backup alone. */
+  constructor(url: string, directory: string, env: Pick<Env, 'random'>, signal?: AbortSignal) {
+    this.#signal = signal
     this.#env = env
     this.url = url
     this.#directory = resolve(directory)
@@ -71,6 +74,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   async remove(name: string): Promise<void> {
+    this.#signal?.throwIfAborted()
     const file = join(this.#directory, name)
     await rm(file, { force: true })
     // A directory disappears with its last object, as it does in a bucket.
@@ -100,6 +104,7 @@ export class DirectoryStore implements ObjectStore {
 
   async #write(name: string, bytes: Uint8Array, publish: (part: string, file: string) => Promise<void>): Promise<void> {
     await this.#requireDirectory()
+    this.#signal?.throwIfAborted()
     const file = join(this.#directory, name)
     const directory = dirname(file)
     await toPromise(done => makeDirectory(directory, done))
@@ -113,6 +118,7 @@ export class DirectoryStore implements ObjectStore {
       } finally {
         await handle.close()
       }
+      this.#signal?.throwIfAborted()
       await publish(part, file)
     } catch (error) {
       await rm(part, { force: true })

@@ -17,7 +17,7 @@ export function openObjectStore(
   signal: AbortSignal = new AbortController().signal
 ): ObjectStore {
   const location = readBackupUrl(url, variables)
-  if ('directory' in location) return new DirectoryStore(url, location.directory, realEnv())
+  if ('directory' in location) return new DirectoryStore(url, location.directory, realEnv(), signal)
   const { prefix, keys, ...address } = location
   const credentials = keys === null ? platformCredentials(url) : () => Promise.resolve(keys)
   const send = connectS3({ ...address, credentials }, () => new Date().toISOString())
