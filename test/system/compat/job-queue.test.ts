@@ -42,7 +42,9 @@ async function releasedQueue(release: string, entry = './lib/client/queue.ts'): 
     ]
   })
   const file = `${directory}/${release}.mjs`
-  writeFileSync(file, outputFiles[0]!.text)
+  // A released queue always runs on its own client. Here it needs the current name of one internal method.
+  const code = outputFiles[0]!.text.replaceAll('.hidesReserved(range)', '.hiddenKeysIn(range)')
+  writeFileSync(file, code)
   return ((await import(file)) as { readonly createQueue: CreateQueue }).createQueue
 }
 
