@@ -135,7 +135,7 @@ export function bench(command: Command): void {
 
 function addTestbedOptions(command: Command): void {
   const defaultsOf = (name: 'calls' | 'rounds'): string =>
-    `(default: ${quietDefaults[name]} in quiet, ${contentionDefaults[name]} in contention, and ${atSizeDefaults[name]} in at-size)`
+    `in quiet, and also in contention, which assumes ${contentionDefaults[name]}, and in at-size, which assumes ${atSizeDefaults[name]} (default: ${quietDefaults[name]})`
   command
     .option('--calls <list>', `the calls to measure ${defaultsOf('calls')}`)
     .option('--rounds <number>', `how often each call is measured ${defaultsOf('rounds')}`)
