@@ -135,7 +135,8 @@ export function bench(command: Command): void {
 
 function addTestbedOptions(command: Command): void {
   const defaultsOf = (name: 'calls' | 'rounds'): string =>
-    `in quiet, and also in contention, which assumes ${contentionDefaults[name]}, and in at-size, which assumes ${atSizeDefaults[name]} (default: ${quietDefaults[name]})`
+    `in quiet, and also in contention, which assumes ${contentionDefaults[name]}, ` +
+    `and in at-size, which assumes ${atSizeDefaults[name]} (default: ${quietDefaults[name]})`
   command
     .option('--calls <list>', `the calls to measure ${defaultsOf('calls')}`)
     .option('--rounds <number>', `how often each call is measured ${defaultsOf('rounds')}`)
