@@ -9,7 +9,8 @@ import { textOf } from '../../lib/base/text.ts'
 import { addClientOptions, type ClientOptions, useClient } from '../support/client-options.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf } from '../support/exit-code.ts'
 import { addKeyOption, type KeyOptions, keyOf } from '../support/key-options.ts'
-import { formatBytes, printLine } from '../support/print.ts'
+import { formatBytes, printLine, printWarning } from '../support/print.ts'
+import { stopOnSignal } from '../support/process-end.ts'
 
 interface EditOptions extends ClientOptions, KeyOptions {}
 
@@ -59,6 +60,9 @@ async function openEditor(file: string): Promise<void> {
     const child = spawn('sh', ['-c', `trap : INT QUIT; ${editor} "$1"`, 'sh', file], { stdio: 'inherit' })
     const [code] = (await once(child, 'exit')) as [number | null]
     if (code !== 0) throw new CommandError(exitCode.failed, `the editor '${editor}' failed: nothing is written`)
+    // A signal that was meant for the editor can arrive after its exit, and must not discard the text.
+    const warning = `the value is being written: press Ctrl-C again to stop, which leaves your text in ${file}`
+    stopOnSignal(() => printWarning(warning), terminalSignals)
   } finally {
     for (const signal of terminalSignals) process.off(signal, ignore)
   }

@@ -1,11 +1,13 @@
 // Commands that run other programs, against a node in this process.
 import { once } from 'node:events'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { t } from 'tap'
 import { freePorts, LocalCluster } from '../../bin/support/local-cluster.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { runCli } from '../helpers/cluster/run-cli.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
+import { until } from '../helpers/time/awaited.ts'
 
 t.test('edit and watch', async t => {
   const store = await startStore({ id: 'n1', listen: '127.0.0.1:0', ballast: '0', dataDir: join(t.testdir({}), 'n1') })
@@ -40,6 +42,22 @@ t.test('edit and watch', async t => {
     editing.child.stdin!.end('two\n')
     t.equal(await editing.ended(), 0, editing.err)
     t.equal((await db.get('interrupted'))?.value, 'two')
+  })
+
+  await t.test('a Ctrl-C that arrives after the end of the editor does not discard the text', async t => {
+    // The editor leaves a named pipe, so the command waits for the text until it has handled the signal.
+    const editor = join(t.testdir({ 'editor.sh': 'rm "$1"; mkfifo "$1"; echo "$1"' }), 'editor.sh')
+    const editing = new Running(['edit', 'late', ...end], { VISUAL: '', EDITOR: `sh '${editor}'` })
+    const [, file] = await editing.printed(/^(.+)\n/)
+    const pipe = await open(file!, 'w')
+    t.teardown(() => pipe.close())
+    editing.child.kill('SIGINT')
+    await until('the answer to the signal', () => editing.err.endsWith('\n'))
+    await pipe.writeFile('two\n')
+    await pipe.close()
+    t.equal(await editing.ended(), 0, editing.err)
+    t.match(editing.err, `press Ctrl-C again to stop, which leaves your text in ${file}\n`)
+    t.equal((await db.get('late'))?.value, 'two')
   })
 
   await t.test('a watch with a command fails when changes have been compacted', async t => {
