@@ -1,10 +1,12 @@
 // The rule of indexes, checked against scans, with writes of all kinds during builds, drops, expiries and restarts.
+// Queries also begin between the turns of a command, when only a part of its entries is stored.
 import assert from 'node:assert/strict'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
 import { t } from 'tap'
 import type { Command } from '../../../../lib/protocol/kv/commands.ts'
 import { boundRelations } from '../../../../lib/protocol/kv/indexes/bounds.ts'
-import { type IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
+import type { IndexAnswer, IndexQuery, IndexResult } from '../../../../lib/protocol/kv/indexes/query.ts'
 import { unpack } from '../../../../lib/protocol/msgpack.ts'
 import {
   declaration,
@@ -15,6 +17,7 @@ import {
 } from '../../../helpers/machine/index-requests.ts'
 import { bytes, del, increment, type Plain, plain, put } from '../harness.ts'
 import { IndexHarness, keysOf, putJson, rangeOf, txn, unchanged } from './index-harness.ts'
+import { measureWork } from './work-meter.ts'
 
 type Fields = { a?: unknown; b?: unknown; list?: unknown; deep?: { a?: unknown } }
 const scalar = (value: unknown): Scalar => (typeof value === 'object' ? null : ((value ?? null) as Scalar))
@@ -152,7 +155,7 @@ function scan(records: readonly Plain[], { index, values, bounds, reverse, pendi
   return (reverse ? found.toReversed() : found).map(({ record }) => record)
 }
 
-const seen = { results: 0, incomplete: 0, duplicates: 0, conflicts: 0 }
+const seen = { results: 0, incomplete: 0, duplicates: 0, conflicts: 0, duringCommands: 0 }
 
 async function write(harness: IndexHarness, changes: Changes): Promise<void> {
   const claimsOf = (record: Plain): string[] =>
@@ -176,12 +179,10 @@ async function write(harness: IndexHarness, changes: Changes): Promise<void> {
   if (status !== 'ok') seen.duplicates++
 }
 
-/** Returns the first page, or null if the index is not complete. */
-async function assertQuery(harness: IndexHarness, query: Query): Promise<IndexResult | null> {
-  const atRevision = query.back && Math.max(1, harness.revision - query.back)
-  const request = indexQuery(query.index.definition, 't/1/', {
+function requestOf(harness: IndexHarness, query: Query): IndexQuery {
+  return indexQuery(query.index.definition, 't/1/', {
     ...query,
-    atRevision,
+    atRevision: query.back && Math.max(1, harness.revision - query.back),
     values: query.values.map(fieldValue),
     bounds: query.bounds.map(bound => ({ ...bound, value: fieldValue(bound.value) })),
     pending: query.pending.map(([key, record]) => ({
@@ -189,6 +190,39 @@ async function assertQuery(harness: IndexHarness, query: Query): Promise<IndexRe
       value: record && Buffer.from(JSON.stringify(record))
     }))
   })
+}
+
+/** Runs `change` in the shortest turns, and begins the queries after each turn that has stored invisible entries. */
+async function assertQueriesDuring(
+  harness: IndexHarness,
+  queries: Query[],
+  change: () => Promise<void>
+): Promise<void> {
+  const { machine, store } = harness.state
+  Object.assign(store, { limits: { ...store.limits, commandWorkPerLook: 1 } })
+  const asked: { query: Query; answer: Promise<IndexAnswer> }[] = []
+  await measureWork(async () => {
+    const changed = change().then(() => true)
+    for (let isDone = false; !isDone; ) {
+      const { revision, unflushedBytes } = machine
+      isDone = await Promise.race([changed, nextTurn(false)])
+      if (isDone || machine.revision !== revision || machine.unflushedBytes === unflushedBytes) continue
+      for (const query of queries) asked.push({ query, answer: harness.answer(requestOf(harness, query)) })
+    }
+  })
+  for (const { query, answer } of asked) {
+    const page = await answer
+    if (page.kind !== 'result') continue
+    const expected = scan(await harness.state.all({ atRevision: page.revision }), query)
+    assert.deepEqual(page.entries.map(plain), expected.slice(0, query.limit || undefined))
+    seen.duringCommands++
+  }
+}
+
+/** Returns the first page, or null if the index is not complete. */
+async function assertQuery(harness: IndexHarness, query: Query): Promise<IndexResult | null> {
+  const request = requestOf(harness, query)
+  const { atRevision } = request
   const first = await harness.answer(request)
   seen[first.kind === 'result' ? 'results' : 'incomplete']++
   if (first.kind !== 'result') return null
@@ -238,10 +272,12 @@ t.test('every query equals a scan, and a unique index refuses exactly the new du
       for (const { changes } of rounds.slice(-10)) await write(harness, changes)
       await harness.run(...indexes.map(({ definition }) => declaration(definition, 't/1/', 20)))
       for (const { changes, other, steps, disk, queries } of rounds) {
-        await write(harness, changes)
-        if (other !== null) await harness.run(other)
-        harness.time += 400
-        for (let left = steps; left > 0; left--) await harness.step()
+        await assertQueriesDuring(harness, queries, async () => {
+          await write(harness, changes)
+          if (other !== null) await harness.run(other)
+          harness.time += 400
+          for (let left = steps; left > 0; left--) await harness.step()
+        })
         if (disk === 7) await harness.restart()
         if (disk === 8) await harness.state.flush(harness.records.last)
         for (const query of queries) {
