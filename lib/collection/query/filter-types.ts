@@ -94,6 +94,11 @@ export type GroupValueOf<V, Fields, Named> = Fields extends readonly [infer Next
     : Stored<QueryValueOf<V, Next>>
   : Stored<PlainValue>
 
+/** The names of the fields of an index. */
+export type FieldNameOf<Fields> = Fields extends readonly [unknown, ...unknown[]]
+  ? NameOf<StepsOf<Fields[number]>>
+  : string
+
 /** The names of the fields that can have numbers, and are not in an array. */
 export type SummedNameOf<V, Fields> = Fields extends readonly [unknown, ...unknown[]]
   ? NameIfSummable<V, Fields[number]>
