@@ -155,6 +155,28 @@ t.test('a refusal is certain although the leader is connected before the followe
   await rig.settled(db.close())
 })
 
+for (const [name, leaderOfNode, call] of [
+  ['a change leaves a silent node that takes itself for the leader', 'n1', (db: Client) => db.cluster.promote('n3')],
+  ['a change leaves a silent node that knows no leader', null, (db: Client) => db.cluster.promote('n3')],
+  ['a question leaves a silent follower', 'n2', (db: Client) => db.cluster.members()]
+] as const) {
+  t.test(`${name}, as soon as the leader is connected`, async t => {
+    const rig = new ClientHarness()
+    const db = await rig.readyClient()
+    const [first, second] = [answering(rig.node('n1'), () => null), answering(rig.node('n2'), () => members)]
+    const result = call(db)
+    rig.time.run(20)
+    rig.cluster.leader = leaderOfNode
+    rig.node('n1').sendWelcome()
+    rig.cluster.leader = 'n2'
+    for (const id of ['n2', 'n3']) rig.node(id).sendWelcome()
+    rig.time.run(4_000)
+    t.strictSame([first.length, second.length], [1, 1])
+    t.same(await rig.settled(result), [n1])
+    await rig.settled(db.close())
+  })
+}
+
 t.test('a call reaches a leader that could not be dialled while the followers refused it', async t => {
   const rig = new ClientHarness()
   const leader = rig.node('n1')
