@@ -66,6 +66,12 @@ export function uniqueValuesOf(record: unknown, index: ParsedIndex): string[] {
     .map(values => JSON.stringify(values))
 }
 
+/** Whether a stored record has all of these results of `uniqueValuesOf`. */
+export function hasUniqueValues(stored: Uint8Array, values: readonly string[], index: ParsedIndex): boolean {
+  const held = new Set(uniqueValuesOf(parseRecord(stored), index))
+  return values.every(each => held.has(each))
+}
+
 /** Whether the nodes refuse the record once the index is declared, because a field of dates has another value. */
 export function hasInvalidDate(record: unknown, index: ParsedIndex): boolean {
   const hasInvalid = (field: NamedField): boolean =>

@@ -7,7 +7,7 @@ import { sendStoreQuery } from '../../client/store-requests.ts'
 import { packGet, readEntry, type StoredEntry } from '../../protocol/kv/queries.ts'
 import type { MsgpackValue } from '../../protocol/msgpack.ts'
 import type { ParsedIndex } from '../definition/parse-indexes.ts'
-import { parseRecord, uniqueValuesOf } from '../records/field-values.ts'
+import { hasUniqueValues, parseRecord, uniqueValuesOf } from '../records/field-values.ts'
 import type { WrittenRecord } from './written-records.ts'
 
 /** Resolves with true if the record gets no unique value that it does not have at the moment of the write. */
@@ -20,10 +20,7 @@ export async function keepsUniqueValues(
   const wanted = uniqueValuesOf(parseRecord(value), index)
   if (wanted.length === 0) return true
   if (replaces === null || replaces === 0) return false
-  const hasAll = (previous: Uint8Array): boolean => {
-    const held = new Set(uniqueValuesOf(parseRecord(previous), index))
-    return wanted.every(each => held.has(each))
-  }
+  const hasAll = (previous: Uint8Array): boolean => hasUniqueValues(previous, wanted, index)
   if (isBytes(replaces)) return hasAll(replaces)
   const current = await readIfPermitted(session, key)
   if (current === null) return false

@@ -70,6 +70,11 @@ export class Footprint {
     this.writes.addAll(writes)
   }
 
+  /** True if it reads a range of keys, and not only single keys and entries of indexes. */
+  get readsKeyRange(): boolean {
+    return [...this.reads.ranges.keys()].some(from => !from.startsWith(beyond))
+  }
+
   /** True if one of the two writes what the other has read. */
   conflictsWith(other: Footprint): boolean {
     return this.writes.overlaps(other.reads) || other.writes.overlaps(this.reads)
