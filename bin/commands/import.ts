@@ -8,7 +8,7 @@ import { EntryImport, type ImportedEntry } from '../../lib/import/entry-import.t
 import { warnOfUnsortableTimes } from '../../lib/import/unsortable-times.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
 import { readEntryLines } from '../support/entry-lines.ts'
-import { CommandError, errorLine, exitCode, exitCodeOf } from '../support/exit-code.ts'
+import { CommandError, errorLine, exitCode, exitCodeOf, withAdvice } from '../support/exit-code.ts'
 import { checkImport } from '../support/import-dry-run.ts'
 import { readTable } from '../support/import-table.ts'
 import { outputOf, printJson, printLine, printWarning } from '../support/print.ts'
@@ -88,9 +88,9 @@ async function runImport(file: string, options: ImportOptions): Promise<void> {
       await entries.run(warnOfUnsortableTimes(db, batches, printWarning), interrupted)
     } catch (error) {
       const next = entries.nextLine
-      if (next === fromLine) throw error
-      const resumed = `all lines before ${next} are imported: continue with --from-line ${next}`
-      throw new CommandError(exitCodeOf(error), `${errorLine(error)}; ${resumed}`)
+      if (next !== fromLine)
+        throw withAdvice(error, `all lines before ${next} are imported: continue with --from-line ${next}`)
+      throw entries.hasWritten ? withAdvice(error, 'some lines are imported: run the import again to continue') : error
     }
     report(entries, options)
   })

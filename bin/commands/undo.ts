@@ -16,7 +16,7 @@ import { type UndoWritesTerms, undoWrites } from '../../lib/undo/writes/undo-wri
 import { addBackupKeyOption, type BackupKeyOptions, backupKeysOf } from '../support/backup-key-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
 import { warnOfErasedValues } from '../support/erasure-warning.ts'
-import { CommandError, errorLine, exitCode, exitCodeOf } from '../support/exit-code.ts'
+import { CommandError, exitCode, withAdvice } from '../support/exit-code.ts'
 import { addRangeOptions } from '../support/key-options.ts'
 import { readMoment } from '../support/moment.ts'
 import { runOffline } from '../support/offline-options.ts'
@@ -42,6 +42,7 @@ interface UndoOptions extends ClientOptions, UndoKeyOptions, BackupKeyOptions {
 }
 
 const backupAdvice = 'add --from with the URL of the continuous backup'
+const incompleteAdvice = 'the undo is incomplete: run the same command again to continue'
 const keysShown = 20
 /** A run with fewer transactions ends too soon to need a progress bar. */
 const progressFrom = 10_000
@@ -150,7 +151,7 @@ async function runUndoWrites(text: string, ttlMs: number | undefined, options: U
     })
       .catch((error: unknown) => {
         if (isCompacted(error) && options.from === undefined) throw withAdvice(error, backupAdvice)
-        throw hasBegun ? withAdvice(error, 'the undo is incomplete: run the same command again to continue') : error
+        throw hasBegun ? withAdvice(error, incompleteAdvice) : error
       })
       .finally(bar.stop)
     if (result.report.decisions.size === 0)
@@ -221,10 +222,6 @@ function backupReader(db: Client<Uint8Array>, options: UndoOptions): UndoWritesT
   }
 }
 
-function withAdvice(error: unknown, advice: string): CommandError {
-  return new CommandError(exitCodeOf(error), `${errorLine(error)}; ${advice}`)
-}
-
 function note(line: string): void {
   process.stderr.write(`${line}\n`)
 }
@@ -271,8 +268,12 @@ async function runAndReport(putBack: PutBack, revision: number, options: UndoOpt
     refused: 0
   }
   const first: Uint8Array[] = []
-  for await (const [{ key }, outcome] of putBack.run()) {
-    if (++counts[outcome] <= keysShown && outcome === 'restored') first.push(key)
+  try {
+    for await (const [{ key }, outcome] of putBack.run()) {
+      if (++counts[outcome] <= keysShown && outcome === 'restored') first.push(key)
+    }
+  } catch (error) {
+    throw putBack.hasWritten ? withAdvice(error, incompleteAdvice) : error
   }
   const { restored, kept, expired, unknownTtl, deletedLater, superseded, unclearJobs, refused } = counts
   if (Object.values(counts).every(count => count === 0))

@@ -75,6 +75,11 @@ export function errorLine(error: unknown): string {
   return isNodeDown ? `${text}: start a node there, or name others with --endpoints` : text
 }
 
+/** Adds to the message of an error, and keeps its exit code. */
+export function withAdvice(error: unknown, advice: string): CommandError {
+  return new CommandError(exitCodeOf(error), `${errorLine(error)}; ${advice}`)
+}
+
 /** Node writes `ENOENT: no such file or directory, open 'x'`. */
 function plainFileError(text: string): string {
   return text.replace(/^[A-Z]+: (.+), (\w+) ('.+')$/, 'cannot $2 $3: $1')

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { StrettoError } from '../base/errors.ts'
 import type { Client } from '../client/client.ts'
 import { putValue } from '../client/put-value.ts'
+import { WriteSeries } from '../client/write/write-series.ts'
 import { keyText } from '../protocol/kv/key-text.ts'
 import { JobImport } from '../queue/bulk/import-jobs.ts'
 import { GroupedJobs, roleOf } from '../queue/bulk/put-job.ts'
@@ -49,6 +50,7 @@ export class EntryImport {
   leased = 0
   /** All lines before this one are imported. */
   nextLine: number
+  readonly #series = new WriteSeries()
   readonly #db: Client<Uint8Array>
   readonly #terms: ImportTerms
   readonly #jobs: JobImport
@@ -67,6 +69,11 @@ export class EntryImport {
   /** The entries that indexes have refused, in the order of their lines. */
   get refused(): readonly (ImportedEntry & DeferredPut)[] {
     return this.#deferred.remaining
+  }
+
+  /** True if an entry is stored, even if its batch has failed. */
+  get hasWritten(): boolean {
+    return this.#series.changed > 0
   }
 
   /** Reads the next batch while it writes the current one. */
@@ -103,7 +110,8 @@ export class EntryImport {
   async #write(batch: readonly ImportedEntry[]): Promise<void> {
     const deadline = performance.now() + this.#terms.timeoutMs
     const entries = batch.filter(({ isLeased }) => !isLeased)
-    const outcomes = await Promise.all(entries.map(entry => this.#writeEntry(entry, deadline)))
+    const writes = entries.map(entry => this.#writeEntry(entry, deadline))
+    const outcomes = await this.#series.all(writes, outcome => outcome === 'imported')
     for (const [at, entry] of entries.entries()) this.#record(entry, outcomes[at]!)
     this.leased += batch.length - entries.length
   }

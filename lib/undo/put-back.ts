@@ -9,6 +9,7 @@ import { endOfPrefix } from '../client/encoding.ts'
 import { putValue } from '../client/put-value.ts'
 import { reservedRangeOf } from '../client/reserved-keys.ts'
 import { type ReplayedChange, replayChanges } from '../client/watch/key-changes.ts'
+import { WriteSeries } from '../client/write/write-series.ts'
 import { batchesOf } from '../import/batches.ts'
 import { indexRefusalOf } from '../import/index-refusal.ts'
 import type { KeyRange, LeaseId } from '../protocol/kv/fields.ts'
@@ -60,6 +61,7 @@ export class PutBack {
   readonly refusals: string[] = []
   readonly #db: Client<Uint8Array>
   readonly #terms: PutBackTerms
+  readonly #series = new WriteSeries()
   readonly #jobs = new JobHistory()
   /** The first deletion of each key outside of jobs. */
   readonly #deletedAt = new Map<string, number>()
@@ -71,18 +73,31 @@ export class PutBack {
     this.#terms = terms
   }
 
+  /** True if an entry is stored, even if its batch has failed. */
+  get hasWritten(): boolean {
+    return this.#terms.writes && this.#series.changed > 0
+  }
+
   async *run(): AsyncGenerator<readonly [EarlierEntry, PutBackOutcome]> {
     await this.#readHistory()
     const { read, range } = this.#terms
     for await (const batch of batchesOf(withGroupsLast(read(range)))) {
       const living = await livingLeases(this.#db, batch)
       const plain = batch.filter(entry => roleOf(entry) === 'plain')
-      yield* await Promise.all(plain.map(async entry => [entry, await this.#putEntry(entry, living)] as const))
+      yield* await this.#putAll(plain, entry => this.#putEntry(entry, living))
       // The jobs follow, since a queue may have been paused. Their writes are sent in order, after all reads.
       const jobs = batch.filter(entry => roleOf(entry) === 'job')
       const present = await Promise.all(jobs.map(({ key }) => this.#db.get(key)))
-      yield* await Promise.all(jobs.map(async (job, at) => [job, await this.#putJob(job, present[at]!)] as const))
+      yield* await this.#putAll(jobs, (job, at) => this.#putJob(job, present[at]!))
     }
+  }
+
+  async #putAll(
+    entries: readonly EarlierEntry[],
+    put: (entry: EarlierEntry, at: number) => Promise<PutBackOutcome>
+  ): Promise<(readonly [EarlierEntry, PutBackOutcome])[]> {
+    const outcomes = await this.#series.all(entries.map(put), outcome => outcome === 'restored')
+    return entries.map((entry, at) => [entry, outcomes[at]!])
   }
 
   /** The entries are read first: that fails if the history has lost them, and finds the queues and their workers. */

@@ -3,6 +3,7 @@
 import { type CallOptions, checkList, knownOptions, rejectUnknownOptions } from '../../client/options.ts'
 import type { Entry } from '../../client/results.ts'
 import { cmp } from '../../client/txn/comparisons.ts'
+import { WriteSeries } from '../../client/write/write-series.ts'
 import { leaving, operationsOf, withWrites } from '../format/job-moves.ts'
 import { decodeTerms, type JobState, recordOf } from '../format/job-record.ts'
 import { idOfPosition, isReplacementKey, jobKey, parseWaiting } from '../format/queue-keys.ts'
@@ -22,13 +23,16 @@ export async function retryDeadJobs(scope: JobScope, options: CallOptions): Prom
   for await (const positions of presentPositions(scope, ['dead'], options))
     dead.push(...positions.map(({ key, modRevision }) => ({ id: idOfPosition(key), modRevision })))
   dead.sort((a, b) => a.modRevision - b.modRevision)
-  let count = 0
-  for (let at = 0; at < dead.length; at += batchSize) {
-    const batch = dead.slice(at, at + batchSize)
-    const retries = batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), options))
-    count += (await Promise.all(retries)).filter(Boolean).length
+  const series = new WriteSeries()
+  try {
+    for (let at = 0; at < dead.length; at += batchSize) {
+      const batch = dead.slice(at, at + batchSize)
+      await series.all(batch.map(({ id }) => StagedJobs.transact(scope.jobs, staged => staged.retry(id), options)))
+    }
+  } catch (error) {
+    throw series.errorOf(error, 'jobs are retried', options.signal)
   }
-  return count
+  return series.changed
 }
 
 /**
@@ -53,13 +57,16 @@ export async function removeJobs(scope: JobScope, states: readonly JobState[], o
   }
   // Delayed jobs become waiting ones as time passes, so they go first.
   const ordered = (['delayed', 'waiting', 'dead'] as const).filter(state => states.includes(state))
-  let count = 0
-  for await (const positions of presentPositions(scope, ordered, options))
-    count += (await Promise.all(positions.map(remove))).filter(Boolean).length
-  // A regular removal of the dead jobs must not reset the rates of the groups.
-  if (states.includes('waiting')) await deleteGroupTraces(scope, options)
-  await jobs.dropOldReserve(options)
-  return count
+  const series = new WriteSeries()
+  try {
+    for await (const positions of presentPositions(scope, ordered, options)) await series.all(positions.map(remove))
+    // A regular removal of the dead jobs must not reset the rates of the groups.
+    if (states.includes('waiting')) await deleteGroupTraces(scope, options)
+    await jobs.dropOldReserve(options)
+  } catch (error) {
+    throw series.errorOf(error, 'jobs are removed', options.signal)
+  }
+  return series.changed
 }
 
 /** Yields the positions of the jobs that were in these states before the call, in batches. */
