@@ -33,6 +33,10 @@ export const contention: readonly Mutant[] = [
       replace: '?? this.#send(options.commit ? this.#urgent : this.#writes, request, options, deadline)'
     }
   ),
+  inContention(
+    'pipelined-lookup-gives-a-false-revision',
+    without('lib/client/txn/transaction-attempt.ts', 'pipelined.guard(stored.key, entry)')
+  ),
   inContention('pipelined-error-is-not-confirmed', {
     file: 'lib/client/txn/run-attempts.ts',
     find: 'return writes || unconfirmed !== null ?',
