@@ -50,3 +50,13 @@ t.test('a write with an unknown outcome has priority over one that was refused b
   const all = new WriteSeries().all(errors.map(error => Promise.reject(error)))
   t.equal(await all.catch((error: unknown) => error), errors[1])
 })
+
+t.test('after a change, the reason of an abort gets the unknown fate, and any other error stays as it is', async t => {
+  const series = new WriteSeries()
+  await series.all([Promise.resolve(true)])
+  const [reason, bug] = [new Error('enough'), new TypeError('a bug in a schema')]
+  t.equal(series.errorOf(reason, 'keys are deleted', AbortSignal.abort(reason)), reason)
+  t.equal(Reflect.get(reason, 'fate'), 'unknown')
+  for (const signal of [undefined, new AbortController().signal])
+    t.equal(series.errorOf(bug, 'keys are deleted', signal), bug)
+})

@@ -2,7 +2,9 @@
 import { t } from 'tap'
 import type { Client, Transaction } from '../../../lib/client/client.ts'
 import { Pipeline, type UniqueLookup } from '../../../lib/client/contention/pipeline.ts'
+import { listIndexes, requestRebuild } from '../../../lib/collection/admin/index-admin.ts'
 import { createCollection, jsonOf } from '../../../lib/collection/collection.ts'
+import { createQueue } from '../../../lib/queue/queue.ts'
 import { Crowd, raise, upTo } from './crowd.ts'
 
 const open = (db: Client, site = 'one') =>
@@ -69,6 +71,44 @@ t.test('no run gets a record that has lost the values, or misses one that has go
     const [, ofOld, ofNew] = await resultsOfRuns(await withArticles(), bodies)
     t.strictSame(ofOld, [1, null, null], name)
     t.strictSame(ofNew, name === 'rename' ? [1, 8, 8] : [1, null, null], name)
+  }
+})
+
+t.test('no run gets a record that has kept only another element of a unique array', async t => {
+  const crowd = await withArticles()
+  const users = createCollection(crowd.db(0), 'users/', 'json', { unique: { mail: ['mails[]'] } })
+  await crowd.sim.end(users.ready().then(() => users.put('ada', { mails: ['a', 'b'] })))
+  const [, found] = await resultsOfRuns(crowd, [
+    later(tx => tx.in(users).put('ada', { mails: ['a'] })),
+    later(tx => tx.in(users.by.mail).get({ mails: 'b' }))
+  ])
+  t.strictSame(found, [1, null, null])
+})
+
+t.test('if the lookup of a pipeline fails, its run asks for itself', async t => {
+  const crowd = await withArticles()
+  t.capture(Pipeline.prototype, 'lookUp', () => Promise.reject(new Error('no answer')))
+  t.strictSame(await resultsOfRuns(crowd, [like, like]), [
+    [1, 1, 1],
+    [1, 1, 2]
+  ])
+})
+
+t.test('a function that replaces a job runs again only if the index of its lookup has been rebuilt', async t => {
+  for (const rebuilds of [false, true]) {
+    const crowd = await withArticles()
+    const db = crowd.db(0)
+    const indexes = await crowd.sim.end(listIndexes(db))
+    let runs = 0
+    const body = async (tx: Transaction<string>): Promise<void> => {
+      await tx.in(open(db).by.slug).get({ slug: 'a' })
+      if (++runs === 1 && rebuilds) for (const { id } of indexes) void requestRebuild(db, id)
+      tx.in(createQueue(db, 'sitemaps')).add('', { id: 'one', replace: true })
+    }
+    const ms = await crowd.timed(Promise.all(upTo(30).map(() => db.transact(body))))
+    // A call that went back into a pipeline after its conflict would send its outdated comparison again.
+    t.ok(ms < 700, `${ms} ms`)
+    t.equal(runs, rebuilds ? 60 : 30)
   }
 })
 
