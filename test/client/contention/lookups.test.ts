@@ -98,11 +98,11 @@ t.test('a function that replaces a job runs again only if the index of its looku
   for (const rebuilds of [false, true]) {
     const crowd = await withArticles()
     const db = crowd.db(0)
-    const indexes = await crowd.sim.end(listIndexes(db))
+    const indexes = await crowd.sim.end(listIndexes(db.internals.raw))
     let runs = 0
     const body = async (tx: Transaction<string>): Promise<void> => {
       await tx.in(open(db).by.slug).get({ slug: 'a' })
-      if (++runs === 1 && rebuilds) for (const { id } of indexes) void requestRebuild(db, id)
+      if (++runs === 1 && rebuilds) for (const { id } of indexes) void requestRebuild(db.internals.raw, id)
       tx.in(createQueue(db, 'sitemaps')).add('', { id: 'one', replace: true })
     }
     const ms = await crowd.timed(Promise.all(upTo(30).map(() => db.transact(body))))
@@ -117,6 +117,21 @@ t.test('a first run that has found nothing, or has written to the collection, is
   t.strictSame((await resultsOfRuns(await withArticles(), [twice, twice]))[1], ['1,2', '3,4'])
   t.strictSame((await resultsOfRuns(await withArticles(), [like, (tx, db) => like(tx, db, 'c')]))[1], [null, null])
 })
+
+t.test(
+  'a first run that takes the values away from the record that it has found is not tried in a pipeline',
+  async t => {
+    for (const deletes of [false, true]) {
+      const takeAway: Body = async (tx, db) => {
+        const entry = await tx.in(open(db).by.slug).get({ slug: 'a' })
+        if (deletes) tx.in(open(db)).delete('ä')
+        else tx.in(open(db)).put('ä', { slug: 'c', code: 'b', likes: 0 })
+        return entry !== null
+      }
+      t.strictSame((await resultsOfRuns(await withArticles(), [takeAway, takeAway]))[1], [true, false])
+    }
+  }
+)
 
 t.test('a discarded run finds what the commits before it have left, and not the writes of later runs', async t => {
   const crowd = await withArticles()
