@@ -38,7 +38,7 @@ export function addClientOptions(command: Command, timeout = '5s'): void {
         'output format: table, json or value (default: table on a terminal, else json)'
       ).choices(outputs)
     )
-    .option('--timeout <duration>', 'time limit of each request to the cluster', timeout)
+    .option('--timeout <duration>', 'how long to wait for the cluster', timeout)
   addTlsOptions(command)
   addLoginOptions(command)
 }

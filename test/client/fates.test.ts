@@ -214,7 +214,7 @@ t.test('a range delete that fails halfway reports the number of deleted keys', a
     return { status: 0, revision: 2000, answer: pack([1000]) }
   }
   const late = await rig.rejection(db.deleteRange({ prefix: 'k/' }, { atomic: false, timeout: 500 }))
-  t.match(late, { code: 'TIMED_OUT', fate: 'unknown', message: /; 1000 keys are deleted already$/ })
+  t.match(late, { code: 'TIMED_OUT', fate: 'unknown', message: /; at least 1000 keys are deleted already$/ })
   t.match(await rig.rejection(db.deleteRange({ prefix: 'k/' }, { atomic: false, timeout: 500 })), {
     fate: 'not-applied'
   })

@@ -41,7 +41,11 @@ for (const [changes, { prepare, call }] of Object.entries(calls)) {
     session.sendWrite = (...request) => (refusals-- > 0 ? Promise.reject(refusal) : sendWrite(...request))
     t.equal(await sim.rejection(call(db)), refusal)
     refusals = 1
-    t.match(await sim.rejection(call(db)), { code: 'OVERLOADED', fate: 'unknown', message: `; 2 ${changes} already` })
+    t.match(await sim.rejection(call(db)), {
+      code: 'OVERLOADED',
+      fate: 'unknown',
+      message: `at least 2 ${changes} already`
+    })
   })
 }
 
@@ -49,6 +53,16 @@ t.test('a write with an unknown outcome has priority over one that was refused b
   const errors = (['not-applied', 'unknown'] as const).map(fate => new StrettoError('TIMED_OUT', 'late', { fate }))
   const all = new WriteSeries().all(errors.map(error => Promise.reject(error)))
   t.equal(await all.catch((error: unknown) => error), errors[1])
+})
+
+t.test('the error of a series names only a write whose outcome is unknown', async t => {
+  const series = new WriteSeries()
+  await series.all([Promise.resolve(true)])
+  const named = (['not-applied', 'unknown'] as const).map(fate => {
+    const error = new StrettoError('TIMED_OUT', 'late', { fate, operationId: 'id' })
+    return (series.errorOf(error, 'keys are deleted', null) as StrettoError).operationId
+  })
+  t.strictSame(named, [undefined, 'id'])
 })
 
 t.test('after a change, the reason of an abort gets the unknown fate, and any other error stays as it is', async t => {

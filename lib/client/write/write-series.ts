@@ -27,8 +27,10 @@ export class WriteSeries {
     if (this.changed === 0) return error
     if (!(error instanceof StrettoError))
       return signal?.aborted === true ? abortReason(signal, { fate: 'unknown' }) : error
-    const details: ErrorDetails = error
-    const text = `${error.message}; ${this.changed} ${changes} already`
+    // With the id of a refused write, `resolve` would call the whole series not applied.
+    const { operationId: _, ...withoutId }: ErrorDetails = error
+    const details: ErrorDetails = error.fate === 'unknown' ? error : withoutId
+    const text = `one step has failed (${error.message}); at least ${this.changed} ${changes} already`
     return new StrettoError(error.code, text, { ...details, fate: 'unknown', cause: error })
   }
 }
