@@ -144,9 +144,9 @@ async function runUndoWrites(text: string, ttlMs: number | undefined, options: U
       ttlMs,
       now: Date.now,
       readBackup: options.from === undefined ? undefined : backupReader(db, options),
+      onCommit: () => void (hasBegun = true),
       progress: (decided, selected) => {
-        hasBegun = !isPreview
-        if (hasBegun && selected >= progressFrom) bar.show(decided, selected, 'transactions')
+        if (!isPreview && selected >= progressFrom) bar.show(decided, selected, 'transactions')
       }
     })
       .catch((error: unknown) => {

@@ -72,7 +72,7 @@ void t.test('history returns what is kept, whenever a compaction runs', async t 
     const found = await sim.end(
       (async () => {
         const all: number[] = []
-        for await (const { entry } of history(store as never, 'k', {})) {
+        for await (const { entry } of history(db.internals.session.context.env, store as never, 'k', {})) {
           all.push(entry.modRevision)
           await compactAt()
         }

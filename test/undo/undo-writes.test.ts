@@ -194,3 +194,15 @@ t.test('a run closes its watches', async t => {
   const watches = calls().map(call => (call as { returned: AsyncIterable<unknown> }).returned)
   t.match(await sim.end(watches.at(-1)![Symbol.asyncIterator]().next()), { done: true })
 })
+
+t.test('an undo reports a commit before it reads on, because that read may fail', async t => {
+  const { sim, db: application, undo } = await startUndoTest()
+  await sim.end(application.put('k/a', 'bad'))
+  const { db } = undo.connect()
+  const onCommit = (): void => void db.close()
+  const terms = { from: '', to: null, after: 1, isPreview: false, now: () => sim.now, onCommit }
+  t.match(await sim.rejection(undoWrites(db, { ...terms, progress: () => t.fail('no batch ends') })), {
+    code: 'STOPPED'
+  })
+  t.equal(await sim.end(application.get('k/a')), null)
+})

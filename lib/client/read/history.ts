@@ -1,10 +1,12 @@
 // `history`: the earlier changes of a key, as far as the nodes keep them.
+import type { Env } from '../../base/env.ts'
 import { StrettoError } from '../../base/errors.ts'
 import type { Key } from '../encoding.ts'
 import { type CallOptions, type GetOptions, knownOptions, rejectUnknownOptions } from '../options.ts'
 import type { Entry, Reading } from '../results.ts'
 import type { Watch } from '../watch/watch.ts'
 import type { Change, WatchOptions } from '../watch/watch-options.ts'
+import { whileAvailable } from '../watch/while-available.ts'
 
 /** The part of the store that `history` uses. */
 interface ReadableStore<V> {
@@ -17,6 +19,7 @@ interface ReadableStore<V> {
 const progressMs = 100
 
 export async function* history<V>(
+  env: Env,
   store: ReadableStore<V>,
   key: Key,
   options: CallOptions
@@ -45,7 +48,8 @@ export async function* history<V>(
     if (oldest >= last) return
     const fromRevision = oldest + 1
     try {
-      for await (const batch of store.watch({ key, fromRevision, lost: 'throw', progress: progressMs, signal })) {
+      const watch = store.watch({ key, fromRevision, lost: 'throw', progress: progressMs, signal })
+      for await (const batch of whileAvailable(env, watch, () => store.read(key, options))) {
         returned = batch.revision
         if (returned <= revision) yield* batch.changes
         if (returned >= last) return

@@ -3,6 +3,7 @@ import { StrettoError } from '../../base/errors.ts'
 import type { KeyRange } from '../../protocol/kv/fields.ts'
 import type { Client } from '../client.ts'
 import { encodeText, toBinaryString } from '../encoding.ts'
+import { whileAvailable } from './while-available.ts'
 
 export interface ReplayedChange {
   /** One character for each byte. */
@@ -25,6 +26,7 @@ export async function replayChanges(
   after: number,
   take: (revision: number, changes: readonly ReplayedChange[]) => void
 ): Promise<boolean> {
+  const { env } = db.internals.session.context
   const anyKey = from.length === 0 ? '\0' : from
   const { revision: last } = await db.read(anyKey)
   // A backup can be ahead of a cluster that was restored from an earlier moment.
@@ -32,7 +34,7 @@ export async function replayChanges(
   for (let reached = after; reached < last; ) {
     const terms = { from, to: to ?? undefined, fromRevision: reached + 1, lost: 'throw', progress: progressMs } as const
     try {
-      for await (const { revision, changes } of db.watch(terms)) {
+      for await (const { revision, changes } of whileAvailable(env, db.watch(terms), () => db.read(anyKey))) {
         const taken = changes.map(({ entry: { key, keyBytes, value, version } }) => {
           return { key: toBinaryString(keyBytes ?? encodeText(key)), value, isCreated: version === 1 }
         })

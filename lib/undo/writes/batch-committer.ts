@@ -34,13 +34,15 @@ const emptyReceiptTtlMs = 3_600_000
 export class BatchCommitter {
   readonly #db: Client<Uint8Array>
   readonly #history: ClusterHistoryReader
+  readonly #onCommit: () => void
   /** The receipt that existed when the history was last read. */
   #receipt: { readonly key: string; readonly modRevision: number } | null = null
   #hasWritten = false
 
-  constructor(db: Client<Uint8Array>, history: ClusterHistoryReader) {
+  constructor(db: Client<Uint8Array>, history: ClusterHistoryReader, onCommit = (): void => {}) {
     this.#db = db
     this.#history = history
+    this.#onCommit = onCommit
   }
 
   async catchUp(): Promise<void> {
@@ -58,6 +60,7 @@ export class BatchCommitter {
     const haveKeysChanged = (): boolean => timelines.some(({ changedAt }) => changedAt > decidedAt)
     try {
       const isCommitted = await this.#send(batch, selection, now)
+      if (isCommitted) this.#onCommit()
       await this.catchUp()
       if (isCommitted) return 'committed'
       const hasReceiptChanged = receipt === null || receipt.modRevision !== this.#receipt?.modRevision

@@ -5,8 +5,10 @@ import { StrettoError } from '../../base/errors.ts'
 import type { Client, Entry } from '../../client/client.ts'
 import { encodeText } from '../../client/encoding.ts'
 import type { Batch, Change } from '../../client/watch/watch-options.ts'
+import { whileAvailable } from '../../client/watch/while-available.ts'
 import { keyText } from '../../protocol/kv/key-text.ts'
 import type { PastChange, TakeTransaction } from './past-transaction.ts'
+import { receiptKey } from './receipt.ts'
 
 /** A step of an index takes a revision without a visible change, which only a report of progress passes. */
 const progressMs = 50
@@ -65,7 +67,8 @@ export class ClusterHistoryReader {
 
   async #next(previous: boolean): Promise<Batch<Uint8Array>> {
     const terms = { prefix: '', fromRevision: this.reached + 1, previous, lost: 'throw', progress: progressMs } as const
-    this.#watch ??= this.#db.watch(terms)[Symbol.asyncIterator]()
+    const db = this.#db
+    this.#watch ??= whileAvailable(db.internals.session.context.env, db.watch(terms), () => db.read(receiptKey))
     const next = await this.#watch.next()
     if (next.done === true)
       throw new StrettoError('STOPPED', 'the client was closed while it read the history', { fate: 'not-applied' })

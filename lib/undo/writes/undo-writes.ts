@@ -21,6 +21,8 @@ export interface UndoWritesTerms extends Pick<UndoSelection, 'from' | 'to' | 'af
   readonly until?: number | undefined
   /** Reads transactions from a continuous backup, and returns the revision from which the history must continue. */
   readonly readBackup?: ((selection: UndoSelection, take: TakeTransaction) => Promise<number>) | undefined
+  /** Called as soon as a batch is applied. From then on, a failure leaves the undo incomplete. */
+  readonly onCommit?: (() => void) | undefined
 }
 
 export interface UndoWritesResult {
@@ -44,7 +46,7 @@ export async function undoWrites(db: Client<Uint8Array>, terms: UndoWritesTerms)
     await history.readWithPrevious(until)
     requireListedRevisions(collector, terms)
     requireClearNames(collector, terms)
-    const report = await new UndoRun(db, terms, collector, new BatchCommitter(db, history)).run()
+    const report = await new UndoRun(db, terms, collector, new BatchCommitter(db, history, terms.onCommit)).run()
     return { report, until: collector.selection.until, isRepeated: collector.selection.until !== until }
   } catch (error) {
     if (!isCompacted(error)) throw error
