@@ -7,7 +7,9 @@ import { Endpoints, parseEndpoint } from '../../lib/client/connection/endpoints.
 import { binary, codecOf, decodeText, encodeKey, encodeText, Namespace, shownKey } from '../../lib/client/encoding.ts'
 import { parseCount, parseMs } from '../../lib/client/options.ts'
 import { withKeyBytes } from '../../lib/client/results.ts'
-import { ClientSession, operationIdOf, parseOperationId } from '../../lib/client/write/write-batch.ts'
+import { operationIdOf, parseOperationId } from '../../lib/client/write/operation-id.ts'
+import { decodeRevision } from '../../lib/client/write/result-decoders.ts'
+import { ClientSession } from '../../lib/client/write/write-batch.ts'
 import { anyCodePoint } from '../helpers/arbitrary-code-point.ts'
 import { VirtualTime } from '../helpers/time/virtual-time.ts'
 
@@ -177,7 +179,7 @@ void t.test('durations and counts', t => {
 
 void t.test('operation ids', t => {
   const session = new ClientSession(1_234_567, new VirtualTime().env('session'))
-  const text = operationIdOf(session, 42)
+  const text = operationIdOf({ session, serial: 42, writes: [{ read: decodeRevision, condition: undefined }] }, 0)
   const parsed = parseOperationId(text)
   t.same([...parsed.session], [...session.id])
   t.equal(parsed.serial, 42)
