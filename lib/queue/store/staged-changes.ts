@@ -82,7 +82,11 @@ export class StagedChanges implements Completion {
           'use `replace: true`, `job.postpone` or another id'
       )
     }
-    this.#attempt.include(this.#jobs.namespace, jobKey(id), when(isIdFree(id, isNewId), writeOperationsOf(move.writes)))
+    this.#attempt.writes.include(
+      this.#jobs.namespace,
+      jobKey(id),
+      when(isIdFree(id, isNewId), writeOperationsOf(move.writes))
+    )
     this.#additions.set(id, move)
     this.apply({ writes: [], wake: move.wake })
   }
@@ -102,7 +106,7 @@ export class StagedChanges implements Completion {
     this.#deferred.delete(id)
     // The steps must see an addition that came before them, so its condition cannot be left to the commit.
     if (addition !== undefined) {
-      this.#attempt.exclude(this.#jobs.namespace, jobKey(id))
+      this.#attempt.writes.exclude(this.#jobs.namespace, jobKey(id))
       const entries = await this.tx.getMany([jobKey(id), replacementKey(id)])
       if (entries.every(entry => entry === null)) this.apply(addition)
     }
@@ -120,7 +124,7 @@ export class StagedChanges implements Completion {
     // Different ids are independent of each other, so their reads share round trips.
     await Promise.all([...this.#deferred.keys()].map(id => this.settle(id)))
     for (const [group, step] of this.#wakes.steps(() => jobs.stamp()))
-      this.#attempt.include(jobs.namespace, statusKey(group), step)
+      this.#attempt.beginWrite().include(jobs.namespace, statusKey(group), step)
     return true
   }
 

@@ -269,7 +269,7 @@ export class StagedJobs {
     const value = encodeTerms({ ...decodeTerms(entry?.value ?? emptyValue), ...changes })
     if (compareBytes(value, entry?.value ?? emptyValue) === 0) return
     this.apply({ writes: [{ key: limitsKey(group), value: value.length === 0 ? null : value }] })
-    this.#attempt.include(this.#jobs.namespace, statusKey(group), reviewStep(group, this.#jobs.stamp()))
+    this.#attempt.beginWrite().include(this.#jobs.namespace, statusKey(group), reviewStep(group, this.#jobs.stamp()))
   }
 
   /** Moves a schedule that is not active to the position for its new definition, `job`. */

@@ -203,3 +203,28 @@ t.test('slow functions end a pipeline early, so that they do not block the event
   )
   t.equal(ticks.size, 3)
 })
+
+t.test('a run that has seen an uncommitted deletion does not count if that deletion fails', async t => {
+  const crowd = await Crowd.start()
+  let runs = 0
+  const results = await crowd.pipeline<unknown>('seat', [
+    db =>
+      db.transact(async tx => {
+        const [, paid] = await tx.getMany(['seat', 'paid'])
+        if (++runs === 2) void db.put('paid', 'yes')
+        if (paid !== null) return 'kept'
+        tx.delete('seat')
+        return 'released'
+      }),
+    db =>
+      db.transact(async tx => {
+        if ((await tx.get('seat')) !== null) return 'taken'
+        tx.put('seat', 'second buyer')
+        return 'booked'
+      })
+  ])
+  t.strictSame(
+    results.map(each => each.status === 'fulfilled' && each.value),
+    ['kept', 'taken']
+  )
+})
