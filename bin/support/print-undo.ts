@@ -31,7 +31,8 @@ const jobExplanations: Readonly<Record<UntouchedJob['reason'], string>> = {
   changed: 'its id was added or changed again',
   schedule: 'the application may rely on this schedule, so declare it again or remove it yourself',
   incomplete: 'it was changed during its run, or deleted in pages',
-  displaced: 'the job that was running is gone and may not have been completed, so add it again'
+  displaced: 'the job that was running is gone and may not have been completed, so add it again',
+  forgotten: 'it was completed, but its id is no longer remembered, so a late duplicate would run again'
 }
 
 export async function printUndo(undo: PrintedUndo, output: Output): Promise<void> {

@@ -156,7 +156,7 @@ t.test('a cancelled, completed or dead job never returns, and the job that has t
   const finish = await work()
   t.same(await reasons(await mistake(addAgain('cancelled'))), ['ran'])
   await finish()
-  t.same(await reasons(await mistake(addAgain('completed'))), ['ran'])
+  t.same(await reasons(await mistake(addAgain('completed'))), ['forgotten'])
   await sim.end(queue.add('dead', { id: 'dead' }))
   const worker = queue.work(() => Promise.reject(new Error('fails')), { attempts: 1, onError: () => {} })
   await sim.rest(500)
@@ -180,7 +180,8 @@ t.test('the replacement of a running job is taken back before and after it has t
       )
       if (hasEnded) await finish()
       const report = await undo.run(terms)
-      t.same([report.undone, differencesOf(report)], [1, []])
+      const differences = differencesOf(report).map(({ reason }) => reason)
+      t.same([report.undone, differences], [1, hasEnded && kind === 'added' ? ['forgotten'] : []])
       if (!hasEnded) await finish()
       await sim.end(queue.resume())
       t.same(await drain(), kind === 'added' ? ['first'] : ['first', 'good'], `${kind}, ended: ${hasEnded}`)
@@ -200,6 +201,7 @@ t.test('a removed replacement returns unless the later removal of the job that h
       if (hasEnded) await finish()
       const { until } = await mistake(() => queue.remove('a', { force: true }))
       const found = await reasons(isChosen ? { ...first, until } : first)
+      if (isChosen) t.strictSame(await reasons({ ...first, until }), found, 'a second run reports the same')
       if (!hasEnded) await finish()
       await sim.end(queue.resume())
       const expected = isChosen ? [['ran'], ['first', 'good']] : [['removed'], ['first']]
@@ -232,11 +234,34 @@ t.test('a job whose retry a replacement has prevented is a difference, until it 
     if (id === 'is followed by a run') await drain()
     const preview = await undo.run({ ...terms, after: terms.until - 1, isPreview: true })
     t.same(differencesOf(preview), [], 'the first replacement would have had the same effect')
-    const expected = [id === 'completes' ? 'ran' : 'displaced']
+    const expected = [id === 'completes' ? 'forgotten' : 'displaced']
     t.same([await reasons(terms), await reasons(terms), await get(id)], [expected, expected, null], id)
     if (id === 'is followed by a run') continue
     await sim.end(queue.add('good', { id, delay: '1h' }))
     t.same(await reasons(terms), ['ran'])
+  }
+})
+
+t.test('the id of a completed job is a difference exactly if the undo lets a duplicate run', async t => {
+  for (const remember of [0, '1h'] as const) {
+    for (const kind of ['replaced', 'replaced twice', 'replaced during its run', 'replaced and run', 'removed']) {
+      const { sim, undo, queue, mistake, work, drain, revision } = await start()
+      await sim.end(queue.add('good', { id: 'a', remember }))
+      const finish = await work()
+      if (kind !== 'replaced during its run') await finish()
+      const replace = () => queue.add('bad', { id: 'a', replace: true, delay: kind === 'replaced and run' ? 0 : '5m' })
+      const span = await mistake(kind === 'removed' ? () => queue.remove('a') : replace)
+      if (kind === 'replaced twice') await sim.end(replace())
+      if (kind === 'replaced during its run') await finish()
+      const terms = { ...span, until: await revision() }
+      await drain()
+      const found: string[][] = []
+      for (const isPreview of [true, false, false])
+        found.push(differencesOf(await undo.run({ ...terms, isPreview })).map(({ reason }) => reason))
+      const { added } = await sim.end(queue.add('duplicate', { id: 'a' }))
+      const expected = added && remember !== 0 ? ['forgotten'] : []
+      t.strictSame(found, [expected, expected, expected], `${kind}, remember: ${remember}`)
+    }
   }
 })
 

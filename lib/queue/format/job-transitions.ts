@@ -136,6 +136,16 @@ export function jobIdentityOf({ record, position }: StoredJob): Uint8Array {
   return position === null ? encodeText(`${nonce}`) : concatBytes([encodeText(`${time} ${nonce} `), data])
 }
 
+/** Whether the changes overwrite or delete the empty record that remembers the id of a completed job. */
+export function forgetsCompletedId({ record }: JobChanges): boolean {
+  return record?.previous?.value.length === 0 && record.value?.length !== 0
+}
+
+/** Whether the id would be remembered without this takeover. If the earlier record is unknown, it may have been. */
+export function mayPreventRemembering({ record }: JobChanges): boolean {
+  return record?.previous == null || decodeJob(record.previous.value)?.rememberMs !== 0
+}
+
 /** Whether the changes end, remove or replace a job that is running, completed or dead. */
 export function concernsRanJob(changes: JobChanges): boolean {
   const { record, replacement, claim } = changes

@@ -6,11 +6,13 @@
 // - a promotion, which makes a delayed job due, and likewise the takeover of a replacement.
 import { createHash } from 'node:crypto'
 import {
+  forgetsCompletedId,
   type JobChanges,
   type JobLocation,
   jobAfter,
   jobBefore,
   jobIdentityOf,
+  mayPreventRemembering,
   type StoredJob,
   transitionOf
 } from '../../queue/format/job-transitions.ts'
@@ -27,6 +29,8 @@ export class JobTimeline extends KeyTimeline {
   readonly removals = new Set<number>()
   /** The revisions whose replacement has taken over from a job that was not completed. */
   readonly displacing = new Set<number>()
+  /** The revisions without which the id of a completed job would be remembered. */
+  readonly forgetting = new Set<number>()
   /** Recognizes the job at its promotion. The history is read without earlier values after the selected span. */
   #fingerprint: string | null = null
 
@@ -40,7 +44,9 @@ export class JobTimeline extends KeyTimeline {
     if (transition === 'claim') this.claimedAt = revision
     if (transition === 'completion') this.completedAt = revision
     if (transition === 'removal') this.removals.add(revision)
-    if (transition === 'displacement') this.#noteDisplacement()
+    if (transition === 'displacement') this.#addWritesSinceClaim(this.displacing)
+    if (transition === 'takeover' && mayPreventRemembering(changes)) this.#addWritesSinceClaim(this.forgetting)
+    if (forgetsCompletedId(changes)) this.forgetting.add(revision)
     switch (transition) {
       case 'completion':
       case 'release':
@@ -75,9 +81,9 @@ export class JobTimeline extends KeyTimeline {
     return before === null ? this.#fingerprint : digestOf(jobIdentityOf(before))
   }
 
-  #noteDisplacement(): void {
+  #addWritesSinceClaim(revisions: Set<number>): void {
     for (let write = this.newest; write !== null && write.revision > this.claimedAt; write = write.replaced)
-      this.displacing.add(write.revision)
+      revisions.add(write.revision)
   }
 }
 

@@ -44,6 +44,8 @@ export interface SelectedTransaction {
   readonly jobs: readonly SelectedJob[]
   /** The keys of the records of the jobs that had already run when it ended or removed them. */
   readonly ranJobs: readonly string[]
+  /** Its writes to ids under which no job was waiting. An undo leaves these ids free. */
+  readonly freedIds: readonly FollowedWrite<JobTimeline>[]
   /** True if an undo has committed it. */
   readonly isUndo: boolean
 }

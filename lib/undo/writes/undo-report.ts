@@ -68,7 +68,10 @@ export class UndoReport {
 
   /** Names each job once, with a reason that is a difference if it has one. */
   get untouchedJobs(): UntouchedJob[] {
-    const all = [...this.decisions.values()].flatMap(each => (each.kind === 'kept' ? [] : each.untouchedJobs))
+    const all = [...this.decisions.values()]
+      .flatMap(each => (each.kind === 'kept' ? [] : each.untouchedJobs))
+      // The undo of an older transaction may have returned a job, which takes the id again.
+      .filter(({ key, reason }) => reason !== 'forgotten' || this.#jobs.get(key)?.job == null)
     return [...new Map([...all, ...all.filter(isDifference)].map(job => [job.key, job])).values()]
   }
 

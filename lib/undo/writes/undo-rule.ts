@@ -10,6 +10,8 @@
 //   `--leave` excludes a key from the undo, and `--subtract` takes a change out from below later ones.
 // - A job is as it was before, unless its id has been claimed or changed since. Such a job is named, and keeps no
 //   transaction. Otherwise nothing that has sent a mail could be taken back.
+import type { JobTimeline } from './job-timeline.ts'
+import type { FollowedWrite } from './key-timeline.ts'
 import { isSafeTotal } from './numbers.ts'
 import type { SelectedJob, SelectedTransaction, SelectedWrite } from './selected-transaction.ts'
 import { TotalTimeline } from './total-timeline.ts'
@@ -58,8 +60,9 @@ export interface UntouchedJob {
    * - `schedule`: it is a schedule that has run since, or that was declared without any other write.
    * - `incomplete`: the transaction has changed only some of its keys.
    * - `displaced`: its attempt has ended without a completion, and the replacement has prevented its retry.
+   * - `forgotten`: it was completed, and its id is no longer remembered.
    */
-  readonly reason: 'ran' | 'removed' | 'changed' | 'schedule' | 'incomplete' | 'displaced'
+  readonly reason: 'ran' | 'removed' | 'changed' | 'schedule' | 'incomplete' | 'displaced' | 'forgotten'
 }
 
 export interface TakenBack extends UndoneWrites {
@@ -127,7 +130,19 @@ function sortJobs(transaction: SelectedTransaction, batch: UndoBatch): Pick<Take
   }
   for (const job of transaction.jobs)
     if (hasDisplacedJob(job, batch)) untouchedJobs.push({ key: job.timeline.key, reason: 'displaced' })
+  for (const id of transaction.freedIds)
+    if (hasForgottenId(id, batch)) untouchedJobs.push({ key: id.timeline.key, reason: 'forgotten' })
   return { jobs, untouchedJobs }
+}
+
+/**
+ * Such an id is not restored, because the history does not show for how long it was to be remembered. It remains a
+ * difference until a later write that stays takes the id or removes it anyway.
+ */
+function hasForgottenId({ timeline, write }: FollowedWrite<JobTimeline>, batch: UndoBatch): boolean {
+  const hasJobReturned = !write.isInEffect && timeline.location !== null
+  if (hasJobReturned) return false
+  return timeline.forgetting.has(write.revision) && (batch.newestOf(timeline)?.revision ?? 0) <= write.revision
 }
 
 /**
