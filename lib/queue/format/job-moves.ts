@@ -31,7 +31,7 @@ import {
   sections,
   timeMax
 } from './queue-keys.ts'
-import { isRun, tryNextRunTime } from './schedule-times.ts'
+import { awaitsDeclaredStart, isRun, tryNextRunTime } from './schedule-times.ts'
 import type { Operation } from './steps.ts'
 
 export interface KeyWrite {
@@ -137,7 +137,7 @@ export function deadIdOf(id: string, job: JobRecord, token: number): string {
 export function dyingMove(id: string, job: JobRecord, stamp: Stamp, token: number): Move {
   const deadId = deadIdOf(id, job, token)
   const single = { everyMs: undefined, cron: undefined, timeZone: undefined, regularAt: undefined, isLast: undefined }
-  const dead = { ...job, ...single, position: deadKey(deadId), time: stamp.time }
+  const dead = { ...job, ...single, workerPlannedAt: undefined, position: deadKey(deadId), time: stamp.time }
   const move = job.everyMs ? completingMove(id, job, stamp) : { writes: [] }
   return withWrites(move, writesOf(deadId, dead, { group: job.group }))
 }
@@ -147,7 +147,8 @@ export function nextRunMove(id: string, job: JobRecord, stamp: Stamp): Move {
   const plannedAt = tryNextRunTime(job, stamp.time) ?? timeMax
   // That worker must know until when the schedule rests: this run may have been an extra one before its start.
   const regularAt = plannedAt === timeMax ? job.regularAt : undefined
-  return waitingMove(id, { ...withoutFailures(job), plannedAt, regularAt }, stamp, plannedAt)
+  const workerPlannedAt = awaitsDeclaredStart(job, stamp.time) ? undefined : plannedAt
+  return waitingMove(id, { ...withoutFailures(job), plannedAt, regularAt, workerPlannedAt }, stamp, plannedAt)
 }
 
 /** The job as it was before its first attempt. */

@@ -48,6 +48,7 @@ import {
 } from '../format/queue-keys.ts'
 import { decodeReplacement, replacementWrite, takeoverMove } from '../format/replacements.ts'
 import {
+  correctedRunTime,
   hasSameDefinition,
   hasSameTiming,
   isParked,
@@ -167,9 +168,10 @@ export class StagedJobs {
       return 'added'
     }
     if (!stored?.everyMs) return 'taken'
-    if (hasSameDefinition(stored, declared)) return 'unchanged'
     const keepsTimes = hasSameTiming(stored, declared) && stored.isLast !== true
     const job = withDefinition(stored, { ...declared, regularAt: keepsTimes ? stored.regularAt : (time ?? undefined) })
+    if (keepsTimes && (await this.#correctNextRun(id, job, time))) return 'updated'
+    if (hasSameDefinition(stored, declared)) return 'unchanged'
     const position = await this.#tx.get(stored.position)
     // The worker of an active schedule reads the record again when the run ends.
     if (position === null) this.apply({ writes: [{ key: jobKey(id), value: encodeJob(job) }] })
@@ -272,6 +274,14 @@ export class StagedJobs {
     this.#attempt.beginWrite().include(this.#jobs.namespace, statusKey(group), reviewStep(group, this.#jobs.stamp()))
   }
 
+  /** Plans a run again that a clock which was ahead has put too late. False if the run is active or keeps its time. */
+  async #correctNextRun(id: string, job: JobRecord, begin: number | null): Promise<boolean> {
+    const plannedAt = correctedRunTime(job, this.#jobs.now(), begin)
+    if (plannedAt === null || !(await this.#vacate(id, job, false))) return false
+    this.apply(waitingMove(id, { ...job, plannedAt }, this.#jobs.stamp(), plannedAt))
+    return true
+  }
+
   /** Moves a schedule that is not active to the position for its new definition, `job`. */
   #reschedule(id: string, position: Entry<Uint8Array>, stored: JobRecord, job: JobRecord, begin: number | null): void {
     const stamp = this.#jobs.stamp()
@@ -284,7 +294,7 @@ export class StagedJobs {
     // A run that has begun keeps the time of its retry.
     if (hasSameTiming(stored, job) || (stored.plannedAt !== stored.time && !isParked(stored)))
       return this.apply(waitingMove(id, job, stamp, stored.time, holdsGroup))
-    const regular = { ...job, regularAt: undefined }
+    const regular = { ...job, regularAt: undefined, workerPlannedAt: undefined }
     const next = Math.max(begin ?? 0, nextRunTime({ ...regular, plannedAt: stamp.time }, stamp.time))
     const plannedAt = job.cron === undefined ? Math.min(next, stored.time) : next
     this.apply(waitingMove(id, { ...regular, plannedAt }, stamp, plannedAt))
