@@ -15,7 +15,10 @@ export interface JsonMachine {
   apply(command: unknown, context: JsonContext): unknown
   /** Answers a question without changing the state. */
   query(question: unknown, context: QueryContext): unknown
-  /** Returns the whole state. A `save` that reads `context.version` must write the form of that version. */
+  /**
+   * Returns the whole state as JSON values, so convert a Set, a Map or a Date. A `save` that reads `context.version`
+   * must write the form of that version.
+   */
   save(context?: StateContext): unknown
   /** Replaces the state with one that `save` has returned, in the form of `context.version`. */
   load(state: unknown, context?: StateContext): void
@@ -43,8 +46,24 @@ export function jsonMachine(machine: JsonMachine): MemoryMachine {
   return wrapper
 }
 
+/** Gets the value that `save` of a `JsonMachine` has returned, which shows what its JSON no longer does. */
+export type SaveListener = (state: unknown) => void
+
+/** Has an entry for each wrapper. */
+const saveListeners = new WeakMap<object, SaveListener | null>()
+
+/** Whether `jsonMachine` has returned this machine. */
+export function isJsonMachine(machine: object): boolean {
+  return saveListeners.has(machine)
+}
+
+/** Replaces the listener of a machine that `jsonMachine` has returned, and ignores any other machine. */
+export function setSaveListener(machine: object, listener: SaveListener): void {
+  if (isJsonMachine(machine)) saveListeners.set(machine, listener)
+}
+
 function wrap(machine: JsonMachine): MemoryMachine {
-  return {
+  const wrapper: MemoryMachine = {
     get version() {
       return machine.version ?? 1
     },
@@ -56,9 +75,22 @@ function wrap(machine: JsonMachine): MemoryMachine {
       return jsonBytes(result)
     },
     query: (question, context) => resultBytes('query', machine.query(jsonValue(question), context)),
-    save: (context = newestForm(machine)) => resultBytes('save', machine.save(context)),
+    save: (context = newestForm(machine)) => {
+      const state = machine.save(context)
+      const bytes = resultBytes('save', state)
+      saveListeners.get(wrapper)?.(state === machine ? fieldsOf(machine) : state)
+      return bytes
+    },
     load: (state, context = newestForm(machine)) => machine.load(jsonValue(state), context)
   }
+  saveListeners.set(wrapper, null)
+  return wrapper
+}
+
+/** A machine that saves itself keeps its class and its methods, so only its other fields depend on JSON. */
+function fieldsOf(machine: JsonMachine): unknown {
+  if ('toJSON' in machine && typeof machine.toJSON === 'function') return machine.toJSON()
+  return Object.fromEntries(Object.entries(machine).filter(([, value]) => typeof value !== 'function'))
 }
 
 /** The JSON of a promise is `{}`, which would replace the answer or the whole state. */
