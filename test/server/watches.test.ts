@@ -52,7 +52,8 @@ class Harness {
   readonly node = {
     sinceLeaderContactMs: 0,
     stateAgeMs: 0,
-    raft: { status: { awaitsSnapshot: false } },
+    health: { diskStallMs: 0 },
+    raft: { status: { awaitsSnapshot: false, role: 'follower', knownCommit: 5, durable: 5 } },
     read: (_terms: unknown, done: (error: Error | null) => void) => void this.reads.push(done)
   }
   hasRoom = true
@@ -63,7 +64,7 @@ class Harness {
     const parts = { env: this.time.env('n1'), runtime: () => this.runtime } as unknown as ConstructorParameters<
       typeof ClientConnectionWatches
     >[0]
-    const limits = { watchesMax: 3, outOfTouchMs: 2000, lateStateMs: 10_000 }
+    const limits = { watchesMax: 3, outOfTouchMs: 2000, lateStateMs: 10_000, leftBehindMs: 1_000 }
     this.watches = new ClientConnectionWatches(parts, limits, {
       guard: unguarded,
       hasRoom: () => this.hasRoom,
@@ -204,4 +205,21 @@ t.test('each run of the node has its own feed; closing the link closes it', asyn
   harness.watches.close()
   t.equal(harness.feeds[1]!.calls.at(-1), 'close')
   t.notOk(harness.feeds[1]!.sink.open)
+})
+
+t.test('late watches end early only if the own disk stalls while another leader commits without it', async t => {
+  const refusals = ({ diskStallMs = 1_001, stateAgeMs = 1_001, role = 'follower', knownCommit = 6 }) => {
+    const harness = new Harness()
+    harness.begin(1)
+    Object.assign(harness.node, { stateAgeMs, health: { diskStallMs } })
+    Object.assign(harness.node.raft.status, { role, knownCommit })
+    harness.time.run(300)
+    return harness.refused
+  }
+  t.strictSame(refusals({}), [[1, 'UNAVAILABLE']])
+  t.strictSame(refusals({ role: 'learner' }), [[1, 'UNAVAILABLE']])
+  t.strictSame(refusals({ diskStallMs: 1_000, stateAgeMs: 9_000 }), [], 'the node is only busy')
+  t.strictSame(refusals({ stateAgeMs: 1_000 }), [], 'it still applies the changes')
+  t.strictSame(refusals({ role: 'leader' }), [], 'there is no other leader')
+  t.strictSame(refusals({ knownCommit: 5 }), [], 'nothing commits without it')
 })
