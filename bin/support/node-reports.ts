@@ -8,6 +8,8 @@ export interface NodeStatusReport {
   readonly endpoint: string
   readonly status: NodeStatus | null
   readonly error: string | null
+  /** The node runs, and has answered with `error` instead of its status. */
+  readonly isRefusal?: true
 }
 
 const nodesMax = 64
@@ -36,13 +38,29 @@ function isFirst(address: string, at: number, all: readonly { readonly address: 
 }
 
 async function ask(http: NodeHttp, endpoint: string, timeoutMs: number): Promise<NodeStatusReport> {
+  const deadline = performance.now() + timeoutMs
   try {
     const answer = await http.getJson(endpoint, '/status', timeoutMs)
-    if (!isStatus(answer)) throw new Error(`${endpoint} is not a stretto node`)
-    return { endpoint, status: answer, error: null }
+    if (isStatus(answer)) return { endpoint, status: answer, error: null }
+    if (!isErrorOfNode(answer)) throw new Error(`${endpoint} is not a stretto node`)
+    const reasons = await reasonsOf(http, endpoint, Math.max(1, deadline - performance.now()))
+    const error = [...reasons.filter(reason => !answer.error.includes(reason)), answer.error].join('; ')
+    return { endpoint, status: null, error, isRefusal: true }
   } catch (error) {
     return { endpoint, status: null, error: errorText(error) }
   }
+}
+
+/** A node that waits for its cluster cannot verify a login. Its readiness needs none, and says what it waits for. */
+async function reasonsOf(http: NodeHttp, endpoint: string, timeoutMs: number): Promise<string[]> {
+  const answer = await http.getJson(endpoint, '/readyz', timeoutMs).catch(() => null)
+  const { reasons } = (answer ?? {}) as { readonly reasons?: unknown }
+  return Array.isArray(reasons) ? reasons.map(String) : []
+}
+
+function isErrorOfNode(value: unknown): value is { readonly error: string } {
+  const { error, code, fate } = (value ?? {}) as Readonly<Record<string, unknown>>
+  return typeof error === 'string' && (code === 'UNAVAILABLE' || typeof fate === 'string')
 }
 
 function isStatus(value: unknown): value is NodeStatus {
