@@ -3,6 +3,7 @@ import { Argument, type Command } from 'commander'
 import { formatDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
+import { stuckText } from '../../lib/node/status.ts'
 import { addClientOptions, useClient } from '../support/client-options.ts'
 import {
   addChangeOptions,
@@ -91,8 +92,8 @@ async function printMembers(all: readonly MemberStatus[], output: Output): Promi
 
 const healthySilenceMsMax = 1_200
 
-function isHealthy({ silentMs }: MemberStatus): boolean {
-  return silentMs !== null && silentMs <= healthySilenceMsMax
+function isHealthy({ silentMs, stuckMs }: MemberStatus): boolean {
+  return stuckMs === undefined && silentMs !== null && silentMs <= healthySilenceMsMax
 }
 
 /** The table row of a member. */
@@ -102,7 +103,8 @@ export function memberRow(member: MemberStatus): string[] {
 }
 
 function stateOf(member: MemberStatus): string {
-  const { silentMs, lacks } = member
+  const { silentMs, lacks, stuckMs } = member
+  if (stuckMs !== undefined) return stuckText(stuckMs)
   if (silentMs === null) return 'no contact'
   if (!isHealthy(member)) return `no contact for ${formatDuration(silentMs)}`
   if (lacks === null || lacks === 0) return 'up to date'

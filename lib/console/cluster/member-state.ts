@@ -3,7 +3,15 @@
 import { formatDuration } from '../../base/duration-text.ts'
 import { formatSize } from '../../base/size-text.ts'
 import type { Client } from '../../client/client.ts'
-import { backupText, differenceText, type NodeStatus, redundancyText } from '../../node/status.ts'
+import {
+  backupText,
+  differenceText,
+  type NodeStatus,
+  redundancyText,
+  stuckMsOf,
+  stuckText,
+  survivableFailures
+} from '../../node/status.ts'
 import type { MemberStatus } from '../../protocol/admin.ts'
 import { formatNumber } from '../elements/format.ts'
 
@@ -20,6 +28,8 @@ export interface MemberState {
   readonly status: NodeStatus | null
   /** Whether the member is reachable; null if no node that the browser reaches knows. */
   readonly isReachable: boolean | null
+  /** For how long its disk has completed no write if it is stuck, and otherwise 0. */
+  readonly stuckMs: number
   readonly level: 'good' | 'warn' | 'bad' | 'quiet'
   /** What it does, or what is wrong, in a few words. */
   readonly text: string
@@ -32,7 +42,7 @@ export interface ClusterState {
   readonly revision: number
   readonly version: string
   readonly voters: number
-  /** The voters in one line, with those that are gone. Null if the state of some is unknown. */
+  /** The voters in one line, with those that are gone or stuck. Null if the state of some is unknown. */
   readonly redundancy: string | null
   /** How many more voters may fail; negative without a majority. Null if the state of some voters is unknown. */
   readonly tolerates: number | null
@@ -84,6 +94,8 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
   )
   const voters = members.filter(({ member }) => member.role === 'voter')
   const gone = voters.filter(({ isReachable }) => isReachable === false).map(({ member }) => member)
+  const stuckVoters = voters.flatMap(({ member: { id }, stuckMs }) => (stuckMs > 0 ? { id, stuckMs } : []))
+  const listed = voters.map(({ member }) => member)
   // The leader also knows why the backup is late.
   const backup = members.find(({ member }) => member.leader)?.status?.backup ?? own.backup
   const isComplete = voters.every(({ isReachable }) => isReachable !== null)
@@ -97,31 +109,28 @@ export async function loadCluster(session: MemberSource): Promise<ClusterState> 
     differing: own.differing,
     criticalZones: own.criticalZones ?? [],
     backup: backup == null ? null : backupText(backup),
-    redundancy: isComplete
-      ? redundancyText(
-          voters.map(({ member }) => member),
-          gone,
-          own
-        )
-      : null,
-    tolerates: isComplete ? voters.length - gone.length - (Math.floor(voters.length / 2) + 1) : null
+    redundancy: isComplete ? redundancyText(listed, gone, { ...own, stuckVoters }) : null,
+    tolerates: isComplete ? survivableFailures(listed, [...gone, ...stuckVoters]) : null
   }
 }
 
 /** Lists the members from the status of this node, which is in contact with the leader that it names. */
-function membersWithoutLeader({ members, id, leader }: NodeStatus): readonly MemberStatus[] {
+function membersWithoutLeader({ members, id, leader, stuckVoters = [] }: NodeStatus): readonly MemberStatus[] {
   return members.map(member => {
     const isLeader = member.id === leader
-    return { ...member, leader: isLeader, silentMs: isLeader || member.id === id ? 0 : null, lacks: null }
+    const stuck = stuckVoters.find(voter => voter.id === member.id)
+    return { ...member, ...stuck, leader: isLeader, silentMs: isLeader || member.id === id ? 0 : null, lacks: null }
   })
 }
 
 function stateOf(member: MemberStatus, status: NodeStatus | null, isLeaderHidden: boolean): MemberState {
   const { leader, role, silentMs, lacks } = member
+  const stuckMs = status === null ? (member.stuckMs ?? 0) : stuckMsOf(status)
+  if (stuckMs > 0) return { member, status, isReachable: true, stuckMs, level: 'bad', text: stuckText(stuckMs) }
   const isHidden = isLeaderHidden && status === null && silentMs === null
   const isReachable = isHidden ? null : status !== null || (silentMs !== null && silentMs <= silentMsMax)
   const found = (level: MemberState['level'], text: string): MemberState => {
-    return { member, status, isReachable, level, text }
+    return { member, status, isReachable, stuckMs, level, text }
   }
   if (role === 'waiting') return found('warn', 'waits for admission')
   if (isHidden) return found('quiet', 'not visible from here')

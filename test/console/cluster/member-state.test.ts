@@ -84,3 +84,21 @@ t.test('only a cluster that survives a failure is shown in green', async t => {
   ] as const
   for (const [voters, tolerates, level, text] of levels) t.same(resilienceOf({ voters, tolerates }), { level, text })
 })
+
+t.test('a stuck voter counts as failed, whichever node reports it', async t => {
+  const members = listed.map(member => ({ ...member, leader: member.id === 'n2', silentMs: 10, lacks: 0 }))
+  const stuckMs = 70_000
+  const text = 'stuck: its disk has completed no write for 1m 10s'
+  t.strictSame(await shown({ members, own: { health: { diskStallMs: stuckMs, stuckMs, unfit: null } } }), {
+    tolerates: 0,
+    voters: '3 voters, 2 alive, survives no failure: n1 stuck for 1m 10s',
+    texts: [text, 'leader', 'follower']
+  })
+  const third = {
+    tolerates: 0,
+    voters: '3 voters, 2 alive, survives no failure: n3 stuck for 1m 10s',
+    texts: ['follower', 'leader', text]
+  }
+  t.strictSame(await shown({ members: [...members.slice(0, 2), { ...members[2]!, stuckMs }] }), third)
+  t.strictSame(await shown({ own: { stuckVoters: [{ id: 'n3', stuckMs }] } }), third)
+})
