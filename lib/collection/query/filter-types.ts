@@ -16,7 +16,8 @@ import type { AllOf, FieldBounds, MatchOptions, OneOf, Within } from './operator
 type FilterOptions<Conditions = Readonly<Record<string, Condition<PlainValue, true>>>> = {
   /**
    * Up to 16 conditions by their paths, such as `address.city`. A path with `[]` matches if any element does. The node
-   * reads each record that `where` and `bounds` select, until it has found enough.
+   * reads each record that `where` and `bounds` select, until it has found enough. A field that an index of the
+   * collection declares as a date compares instants, if all values of its condition are dates.
    */
   readonly filter?: Conditions | undefined
   /**
