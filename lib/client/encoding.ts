@@ -273,7 +273,23 @@ export interface NamespaceHook {
   /** Called whenever a call names a key or a range. */
   noteUse(): void
   /** Returns what the write has to wait for, or null. If that rejects, the write fails without having been sent. */
-  beforeWrite(write: { readonly command: MsgpackValue; readonly settled: boolean }): Promise<unknown> | null
+  beforeWrite(write: HookedWrite, waitFor: (obstacle: WriteObstacle) => Promise<void>): Promise<unknown> | null
+}
+
+/** A write that has not been sent yet. */
+export interface HookedWrite {
+  readonly command: MsgpackValue
+  readonly settled: boolean
+}
+
+/** Something that can take too long for a write to wait for it. `write/held-writes.ts` decides whether it does. */
+export interface WriteObstacle {
+  /** When it is expected to end, in milliseconds of the Env's clock. */
+  readonly endsAt: number
+  /** Resolves when it may have ended, or the write is settled. */
+  ended(write: HookedWrite): Promise<void>
+  /** Returns the error of a write that gives up. */
+  createError(): StrettoError
 }
 
 /** A key prefix and a codec, which translate between what callers see and what is stored. */

@@ -2,8 +2,8 @@
 import t from 'tap'
 import { storeCommand } from '../../lib/client/store-requests.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
-import { buildWaitMs } from '../../lib/collection/scope/collection-scope.ts'
-import { type Client, cmp, op } from '../../lib/index.ts'
+import { BuildForecast, measuringMs, stalledMs } from '../../lib/collection/scope/build-forecast.ts'
+import { type Client, cmp, op, type WriteOptions } from '../../lib/index.ts'
 import type { KvMachine } from '../../lib/state/kv/kv-machine.ts'
 import { declaration, definitionOf } from '../helpers/machine/index-requests.ts'
 import { collectionTest, errorOf, type SimCollections } from '../helpers/sim/sim-collections.ts'
@@ -14,15 +14,22 @@ const accountsOf = (db: Client) =>
   })
 const building = { code: 'UNAVAILABLE', reason: 'index-building', fate: 'not-applied', retryable: true }
 
-/** Each step adds one record, and the record `0` is the last. A further writer keeps the steps apart. */
+const stepMs = 50
+
+/** Each step adds one record, and the record `0` is the last. A further writer wakes the node for the steps. */
 async function withSlowBuild(world: SimCollections, length: number, body: () => Promise<void>): Promise<void> {
   const { other } = world
   await Promise.all(Array.from({ length }, (_, n) => other.put(`r/${n}`, `{"email":"a${n}"}`)))
   const definition = definitionOf('r/', ['~email'], { unique: true, only: { closed: [null] } })
   await other.internals.session.sendWrite(storeCommand(declaration(definition, 'r/', 1)))
+  const { indexes } = world.sim.cluster.nodes[0]!.machine as unknown as KvMachine
+  const begunAt = world.sim.now
+  const dueBuild = () =>
+    indexes.all.find(({ state, visitedKeys }) => state === 'building' && visitedKeys * stepMs < world.sim.now - begunAt)
+  Object.defineProperty(indexes, 'nextBuild', { get: () => dueBuild() ?? null })
   const ended = new AbortController()
   const write = async (): Promise<void> => {
-    while (!ended.signal.aborted) await Promise.all([other.put('busy', ''), world.sleep(10)])
+    while (!ended.signal.aborted) await Promise.all([other.put('busy', ''), world.sleep(stepMs)])
   }
   await Promise.all([write(), body().finally(() => ended.abort())])
 }
@@ -46,7 +53,7 @@ collectionTest(t, 'during a build, only writes that provably keep their unique v
       accounts.delete('3')
     ])
     await t.rejects(accounts.put('0', { email: 'new' }, { ifRevision: 1 }), { code: 'CONDITION_FAILED' })
-    t.ok(sim.now - begunAt < buildWaitMs / 2, 'they do not wait')
+    t.ok(sim.now - begunAt < measuringMs / 2, 'they do not wait')
     const duplicate = { email: 'A0' }
     const { modRevision } = (await accounts.get('0'))!
     const waitedAt = sim.now
@@ -88,7 +95,7 @@ collectionTest(t, 'during a build, only writes that provably keep their unique v
 )
 
 collectionTest(t, 'a short build fails no write', (t, world) =>
-  withSlowBuild(world, 40, async () => {
+  withSlowBuild(world, 10, async () => {
     const errors = await Promise.all(['A0', 'new'].map(email => errorOf(accountsOf(world.db).put(email, { email }))))
     t.strictSame(
       errors.map(error => error?.reason),
@@ -96,6 +103,99 @@ collectionTest(t, 'a short build fails no write', (t, world) =>
     )
   })
 )
+
+const patient = { timeout: '1m' } as const
+
+collectionTest(t, 'a write waits for a build that ends within its own time, and stores no duplicate', (t, world) =>
+  withSlowBuild(world, 60, async () => {
+    const { db, sim } = world
+    const put = (email: string, options: WriteOptions) => errorOf(accountsOf(db).put(email, { email }, options))
+    const begunAt = sim.now
+    const earlier = db.put('earlier', '', { timeout: 100 })
+    const waiting = Promise.all([put('new', patient), put('A0', patient), errorOf(db.put('later', '', patient))])
+    const hurried = await Promise.all([put('b', { timeout: '2s' }), put('c', { ...patient, notAfter: '2s' })])
+    t.match(hurried, [building, building])
+    t.ok(sim.now - begunAt < 1_100, 'those without enough time fail early, and do not end the wait of the others')
+    const refusedAt = sim.now
+    t.match(await put('d', { timeout: '1s' }), building)
+    t.ok(sim.now - refusedAt < 10, 'from then on, they fail immediately')
+    t.strictSame(
+      (await waiting).map(error => error?.reason),
+      [undefined, 'not-unique', undefined]
+    )
+    t.ok(sim.now - begunAt > 2_500, `the build has taken ${sim.now - begunAt} ms`)
+    t.ok((await db.get('later'))!.modRevision > (await db.get('r/new'))!.modRevision, 'the order is kept')
+    await earlier
+  })
+)
+
+collectionTest(t, 'a write whose own wait has taken most of its time still lets an earlier one wait', (t, world) =>
+  withSlowBuild(world, 40, async () => {
+    const { db, other } = world
+    await Promise.all(Array.from({ length: 48 }, (_, n) => other.put(`t/${n}`, '{}')))
+    const definition = definitionOf('t/', ['code'], { unique: true })
+    await other.internals.session.sendWrite(storeCommand(declaration(definition, 't/', 1)))
+    const writes = [
+      createCollection(db, 't/', 'json', { unique: { code: ['code'] } }).put('a', { code: 1 }, patient),
+      accountsOf(db).put('b', { email: 'b' }, { timeout: '4s' })
+    ]
+    t.strictSame(await Promise.all(writes.map(errorOf)), [null, null])
+  })
+)
+
+collectionTest(t, 'a write does not wait for a build whose keys cannot be counted', (t, world) =>
+  withSlowBuild(world, 60, async () => {
+    const { db } = world.sim.client({
+      observe: call => ('kind' in call && call.kind === 'count' ? Promise.reject(new Error('refused')) : call.promise)
+    })
+    t.match(await errorOf(accountsOf(db).put('new', { email: 'new' }, patient)), building)
+  })
+)
+
+collectionTest(t, 'a client that closes completes its waiting write', (t, world) =>
+  withSlowBuild(world, 30, async () => {
+    await Promise.all([accountsOf(world.db).put('new', { email: 'new' }), world.db.close()])
+    t.ok(await world.other.get('r/new'))
+  })
+)
+
+collectionTest(t, 'a waiting write gives up before it makes a later one fail', (t, world) =>
+  withSlowBuild(world, 120, async () => {
+    const { sim } = world
+    const laterWrites: Record<string, (db: Client) => Promise<unknown>> = {
+      'a short timeout': db => db.put('later', '', { timeout: 100 }),
+      'a long timeout': db => db.put('later', '', { timeout: '4s' }),
+      notAfter: db => db.put('later', '', { ...patient, notAfter: 20 }),
+      'a record that needs no index': db => accountsOf(db).put('anonymous', {}, { timeout: 300 })
+    }
+    const trials = Object.entries(laterWrites).flatMap(([name, write]) =>
+      [100, 108, 116, 1_500].map(async delayMs => {
+        const { db } = sim.client()
+        const held = ['a', 'b'].map(email => errorOf(accountsOf(db).put(email, { email }, patient)))
+        await world.sleep(delayMs)
+        const calledAt = sim.now
+        t.equal(await errorOf(write(db)), null, `${name}, after ${delayMs} ms`)
+        t.ok(sim.now - calledAt < 1_000, 'it does not wait in vain')
+        t.match(await Promise.all(held), [building, building])
+      })
+    )
+    await Promise.all(trials)
+    t.strictSame(await world.other.getMany(['r/a', 'r/b']), [null, null])
+  })
+)
+
+void t.test('the forecast follows the rate of a build, and begins anew after a stall', async t => {
+  const forecast = new BuildForecast(0)
+  const endsAt = (now: number, visitedKeys: number): number => forecast.update([{ id: 1, visitedKeys }], 1_000, now)
+  t.equal(endsAt(0, 500), -Infinity)
+  t.equal(endsAt(measuringMs, 500), Infinity)
+  t.equal(endsAt(1_000, 600), 5_000)
+  t.equal(endsAt(stalledMs, 600), 5 * stalledMs)
+  t.equal(endsAt(1_000 + stalledMs, 600), Infinity)
+  t.equal(endsAt(1_100 + stalledMs, 700), 1_400 + stalledMs)
+  const builds = [700, 0, 5_000].map((visitedKeys, at) => ({ id: at + 1, visitedKeys }))
+  t.equal(forecast.update(builds, 1_000, 1_100 + stalledMs), 2_400 + stalledMs, 'a new build catches up first')
+})
 
 collectionTest(t, '`ready` declares a dropped index again, and rejects for an invalid one', async (t, world) => {
   const accounts = accountsOf(world.db)

@@ -27,8 +27,6 @@ export interface Confirmation {
   readonly id: number
   /** The cluster refuses the duplicates of all records, including those that are older than the index. */
   isEnforced: boolean
-  /** Until this time, writes wait for the build. It is null until the first one does. */
-  waitEndsAt: number | null
 }
 
 interface Failure {
@@ -64,6 +62,8 @@ export async function mayDeclareIndex(session: SessionClient, id: number): Promi
 export class IndexDeclaration {
   /** It stays the same object for as long as the same cluster confirms the same id. */
   confirmation: Confirmation | null = null
+  /** All builds whose progress the last inspection has shown. They take turns, so each delays the others. */
+  runningBuilds: readonly IndexStatus[] = []
   readonly #session: SessionClient
   readonly #definition: Uint8Array
   #running: Promise<void> | null = null
@@ -111,13 +111,13 @@ export class IndexDeclaration {
 
   async #inspect(namespace: Uint8Array): Promise<IndexStatus | null> {
     const { confirmation } = this
-    const versions = (await readIndexStatuses(this.#session)).filter(each =>
-      equalBytes(each.definition, this.#definition)
-    )
+    const listed = await readIndexStatuses(this.#session)
+    const versions = listed.filter(each => equalBytes(each.definition, this.#definition))
     const newest = versions.at(-1)
     if (newest !== undefined && newest.state !== 'dropping') {
       // An invalid index still refuses the duplicates that it knows, and waiting would not improve it.
       if (confirmation) confirmation.isEnforced = newest.state !== 'building' || versions.some(({ isGuard }) => isGuard)
+      this.runningBuilds = listed.filter(({ state, hasFigures }) => state === 'building' && hasFigures)
       return newest
     }
     // A dropped index gets a new id. If the id stays, the node has hidden the index, as those of 0.5.0 do from a user
@@ -140,7 +140,7 @@ export class IndexDeclaration {
       .then(
         ({ value: id }: { readonly value: number }) => {
           if (!this.isConfirmed || this.confirmation!.id !== id)
-            this.confirmation = { clusterId: this.#session.clusterId, id, isEnforced: false, waitEndsAt: null }
+            this.confirmation = { clusterId: this.#session.clusterId, id, isEnforced: false }
           this.#finish(null, namespace)
         },
         (error: StrettoError) => this.#finish(error, namespace)

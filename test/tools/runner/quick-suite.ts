@@ -9,9 +9,9 @@ const cheapSecondsMax = 0.5
 export const strongFiles: readonly string[] = Object.entries({
   'adapters/differential': 'keyv unstorage verrou',
   backup: 'newer-version prepared-location uploader',
-  client: 'interleavings lock-holders seen-state transact-unawaited',
+  client: 'interleavings lock-holders resolve seen-state transact-unawaited',
   'client/contention': 'property',
-  collection: 'declarations live queries scans transactions',
+  collection: 'builds declarations live queries scans transactions',
   embedded: 'embed',
   'embedded/thread': 'port-fetch',
   etcd: 'etcd-api',
