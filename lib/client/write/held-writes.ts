@@ -4,6 +4,7 @@
 // outlast its own time, or half of the time of a write that waits only because of the order. That write keeps the other
 // half for its round trip and its retries.
 import type { Cancel, Env } from '../../base/env.ts'
+import type { ClientContext } from '../connection/requests.ts'
 import type { WriteObstacle } from '../encoding.ts'
 import type { PendingWrite, WriteTerms } from './write-batch.ts'
 
@@ -26,10 +27,10 @@ export class HeldWrites {
   #nextReview: { readonly at: number; readonly cancel: Cancel } | null = null
 
   /** @param queued - Yields the current content of the queue, in call order. */
-  constructor(env: Env, queued: Iterable<Queued>, onReleased: () => void) {
-    this.#env = env
+  constructor(context: ClientContext, queued: Iterable<Queued>) {
+    this.#env = context.env
     this.#queued = queued
-    this.#onReleased = onReleased
+    this.#onReleased = () => context.scheduleTurn()
   }
 
   /** Call it for each write that has joined the queue. */
