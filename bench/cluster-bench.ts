@@ -1,6 +1,6 @@
 // Runs the workloads one after another against a cluster. Separate processes generate the load.
 import { fillLog } from './full-log.ts'
-import { LoadProcess } from './load-process.ts'
+import type { LoadProcess } from './load-process.ts'
 import { type LoadShape, measureCalls, type Target, tryOut } from './measure.ts'
 import type { PlannedRun } from './plan.ts'
 import type { BenchRun } from './report.ts'
@@ -17,6 +17,7 @@ import { applicationNames, type OperationName, plainNames, type ScenarioName, ty
 export interface BenchSettings extends Target, LoadShape {
   /** The nodes that scenarios may kill; null for a cluster that the benchmark has not started. */
   readonly cluster: TestCluster | null
+  readonly load: LoadProcess
   /** Fills the log of `cluster` before the first run. */
   readonly fullLog?: boolean
   readonly plan: readonly PlannedRun[]
@@ -28,25 +29,20 @@ export interface BenchSettings extends Target, LoadShape {
 }
 
 export async function runClusterBench(settings: BenchSettings): Promise<BenchRun[]> {
-  const { endpoints, plan, lastBeginMs, store, between, progress } = settings
-  const load = new LoadProcess()
+  const { endpoints, load, plan, lastBeginMs, store, between, progress } = settings
   const runs: BenchRun[] = []
-  try {
-    progress(0, plan.length, 'filling')
-    await load.ask({ kind: 'fill', endpoints, store }, 'done')
-    if (settings.fullLog === true) await fillLog(load, settings.cluster!, store, progress)
-    await tryAll(load, settings)
-    for (const [number, run] of plan.entries()) {
-      if (performance.now() > lastBeginMs) break
-      progress(number, plan.length, describe(run))
-      const own = await measure(load, settings, run)
-      runs.push(own, ...((await between?.(run, load, own)) ?? []))
-    }
-    progress(plan.length, plan.length, 'done')
-    return runs
-  } finally {
-    await load.close()
+  progress(0, plan.length, 'filling')
+  await load.ask({ kind: 'fill', endpoints, store }, 'done')
+  if (settings.fullLog === true) await fillLog(load, settings.cluster!, store, progress)
+  await tryAll(load, settings)
+  for (const [number, run] of plan.entries()) {
+    if (performance.now() > lastBeginMs) break
+    progress(number, plan.length, describe(run))
+    const own = await measure(load, settings, run)
+    runs.push(own, ...((await between?.(run, load, own)) ?? []))
   }
+  progress(plan.length, plan.length, 'done')
+  return runs
 }
 
 /** The operation that the callers of a scenario make. */

@@ -1,7 +1,7 @@
 // Writes continuously and measures the longest pause between two responses: the effect of a failover on clients.
 
 import { Random } from '../lib/base/random.ts'
-import type { Client } from '../lib/client/client.ts'
+import type { Store } from '../lib/client/store.ts'
 import { type Operation, operationOf, type StoreSize } from './workloads.ts'
 
 export interface FailoverGap {
@@ -25,7 +25,7 @@ export class FailoverProbe {
   }
 
   /** Starts the callers, spread over the clients. */
-  begin(clients: readonly Client<Uint8Array>[], callers: number): void {
+  begin(clients: readonly Store<Uint8Array>[], callers: number): void {
     this.#lastAt = performance.now()
     this.#callers = Array.from({ length: callers }, (_, at) => this.#call(clients[at % clients.length]!))
   }
@@ -48,7 +48,7 @@ export class FailoverProbe {
     await Promise.all(this.#callers)
   }
 
-  async #call(db: Client<Uint8Array>): Promise<void> {
+  async #call(db: Store<Uint8Array>): Promise<void> {
     while (!this.#stopped) {
       try {
         await this.#write(db)

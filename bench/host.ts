@@ -9,12 +9,13 @@ const syncsCount = 50
 const clockTicksPerSecond = 100
 const wakeUpsPattern = /^voluntary_ctxt_switches:\s+(\d+)/m
 
-export function describeMachine(directory: string): Machine {
+/** `directory` is on the disk of the nodes; null if the benchmark has not started them. */
+export function describeMachine(directory: string | null): Machine {
   return {
     cpus: availableParallelism(),
     node: process.version,
     platform: `${process.platform}-${process.arch}`,
-    fsyncMs: measureSync(directory)
+    fsyncMs: directory === null ? null : measureSync(directory)
   }
 }
 

@@ -5,6 +5,7 @@ import {
   type BenchReport,
   type BenchRun,
   floorText,
+  machineText,
   noConsensusText,
   ratioColumns,
   rowOfRatio,
@@ -28,12 +29,11 @@ interface Plot {
 export function reportPage(report: BenchReport, takenAt: string): string {
   const { machine, runs, ratios, ceiling, floor } = report
   const plots = plotsOf(runs)
-  const facts = `${machine.cpus} CPUs, Node ${machine.node}, ${machine.platform}, a durable write of 4 KiB takes ${machine.fsyncMs} ms`
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width">
 <title>stretto benchmark, ${escaped(takenAt)}</title>
 <style>${readUPlotFile('uPlot.min.css')}${style}</style></head>
-<body><h1>stretto benchmark</h1><p>${escaped(takenAt)}. ${escaped(facts)}.</p>
+<body><h1>stretto benchmark</h1><p>${escaped(takenAt)}. ${escaped(machineText(machine))}</p>
 <div id="plots"></div>
 <p>${escaped(noConsensusText(ceiling))}</p>
 <p>${escaped(floorText(floor))}</p>

@@ -45,10 +45,17 @@ export type LoadReply =
   | { readonly kind: 'failed'; readonly text: string }
 
 export class LoadProcess {
-  readonly #child: ChildProcess = spawn(process.execPath, [launcherFile, 'bench-load'], {
-    stdio: ['ignore', 'ignore', 'inherit', 'ipc']
-  })
+  /** All keys and locks of the load begin with this. It is empty for a cluster that ends with the benchmark. */
+  readonly prefix: string
+  readonly #child: ChildProcess
   #isBusy = false
+
+  constructor(prefix = '') {
+    this.prefix = prefix
+    this.#child = spawn(process.execPath, [launcherFile, 'bench-load', prefix], {
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc']
+    })
+  }
 
   /** Sends a request. Only one may be pending, because responses carry no id. */
   ask<Kind extends LoadReply['kind']>(
@@ -82,8 +89,9 @@ export class LoadProcess {
     })
   }
 
+  /** With a prefix, the process first completes its pending writes, which could otherwise follow their removal. */
   close(): Promise<void> {
-    return killAll([this.#child])
+    return killAll([this.#child], this.prefix === '' ? 'SIGKILL' : 'SIGTERM')
   }
 }
 

@@ -4,7 +4,7 @@
 import { createHistogram, performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Random } from '../lib/base/random.ts'
-import type { Client } from '../lib/client/client.ts'
+import type { Store } from '../lib/client/store.ts'
 import { type OperationName, operationOf, type StoreSize } from './workloads.ts'
 
 /** How callers make their operations, and for how long. */
@@ -47,13 +47,15 @@ export interface LoadResult {
 /** Called at the beginning and end of the measurement, so that other figures cover the same time. */
 type PhaseListener = (at: 'begin' | 'end') => void
 
-/** Runs the load. */
+/** Runs the load. When `signal` aborts, it starts no further calls, and rejects. */
 export async function runLoad(
-  clients: readonly Client<Uint8Array>[],
+  clients: readonly Store<Uint8Array>[],
   job: LoadJob,
-  onPhase: PhaseListener
+  onPhase: PhaseListener,
+  signal?: AbortSignal
 ): Promise<LoadResult> {
-  return await runCalls(clients, operationOf(job.workload, job, new Random(job.seed, job.workload)), job, onPhase)
+  const operation = operationOf(job.workload, job, new Random(job.seed, job.workload))
+  return await runCalls(clients, operation, job, onPhase, signal)
 }
 
 /** Repeats one operation. It uses the clients in turn. */
@@ -61,18 +63,23 @@ export async function runCalls<Db>(
   clients: readonly Db[],
   operation: Call<Db>,
   { pace, warmUpMs, durationMs }: CallerPlan,
-  onPhase: PhaseListener
+  onPhase: PhaseListener,
+  signal?: AbortSignal
 ): Promise<LoadResult> {
+  signal?.throwIfAborted()
   const meter = new Meter()
   const ended =
     'inFlight' in pace
       ? runClosed(clients, operation, pace.inFlight, meter)
       : runOpen(clients, operation, pace.perSecond, meter)
-  await sleep(warmUpMs)
-  onPhase('begin')
-  meter.begin()
-  await sleep(durationMs)
-  meter.end()
+  try {
+    await sleep(warmUpMs, undefined, { signal })
+    onPhase('begin')
+    meter.begin()
+    await sleep(durationMs, undefined, { signal })
+  } finally {
+    meter.end()
+  }
   onPhase('end')
   await ended
   return meter.result()

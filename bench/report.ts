@@ -58,8 +58,8 @@ export interface Machine {
   readonly cpus: number
   readonly node: string
   readonly platform: string
-  /** Median time of a durable 4 KiB write on the disk of the data. */
-  readonly fsyncMs: number
+  /** Median time of a durable 4 KiB write on the disk of the data; null for a cluster that was already running. */
+  readonly fsyncMs: number | null
 }
 
 export interface BenchRun {
@@ -232,5 +232,7 @@ function isPeer(system: BenchRun['system']): boolean {
 }
 
 export function machineText({ cpus, node, platform, fsyncMs }: Machine): string {
-  return `${cpus} CPUs, Node ${node}, ${platform}, a durable write of 4 KiB takes ${fsyncMs} ms.`
+  const machine = `${cpus} CPUs, Node ${node}, ${platform}`
+  if (fsyncMs === null) return `The load came from a machine with ${machine}. The cluster's disks were not measured.`
+  return `${machine}, a durable write of 4 KiB takes ${fsyncMs} ms.`
 }

@@ -1,6 +1,6 @@
 // Watches one key with many watchers. Measures the number and delay of delivered changes, and counts missing ones.
 import { createHistogram } from 'node:perf_hooks'
-import type { Client } from '../lib/client/client.ts'
+import type { Store } from '../lib/client/store.ts'
 import { ageOf, watchedKey } from './workloads.ts'
 
 /** Results so far. */
@@ -30,7 +30,7 @@ export class WatcherGroup {
    * Starts the watchers, spread over the clients, and waits until all are ready. `latest`: as in
    * the options of a watch.
    */
-  async begin(clients: readonly Client<Uint8Array>[], watchers: number, latest = false): Promise<void> {
+  async begin(clients: readonly Store<Uint8Array>[], watchers: number, latest = false): Promise<void> {
     const all = Array.from({ length: watchers }, (_, at) => {
       const db = clients[at % clients.length]!
       const isTimed = at < clients.length
@@ -61,7 +61,7 @@ export class WatcherGroup {
     return result
   }
 
-  async #watch(db: Client<Uint8Array>, { isTimed, latest }: Watcher, begun: () => void): Promise<void> {
+  async #watch(db: Store<Uint8Array>, { isTimed, latest }: Watcher, begun: () => void): Promise<void> {
     let version = 0
     for await (const { changes, synced } of db.watch({ key: watchedKey, initial: true, latest })) {
       if (synced === true) begun()

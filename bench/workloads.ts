@@ -1,6 +1,6 @@
 // The operations of the workloads, and checks of their results.
 import type { Random } from '../lib/base/random.ts'
-import type { Client } from '../lib/client/client.ts'
+import type { Store } from '../lib/client/store.ts'
 
 /** `mixed`: nine linearizable gets to one put. `range100`, `range1000`: reads of 100 or 1,000 entries in order. */
 export const plainNames = ['put', 'get', 'mixed', 'range100', 'range1000'] as const
@@ -35,7 +35,7 @@ export interface StoreSize {
  * Makes one operation; rejects if it fails or its result is wrong. If it resolves to a number, this is the latency in
  * milliseconds. Otherwise the latency is the time from the call to the response.
  */
-export type Operation = (db: Client<Uint8Array>) => Promise<unknown>
+export type Operation = (db: Store<Uint8Array>) => Promise<unknown>
 
 /** Sorts after all other keys, so that no range contains it. */
 export const watchedKey = 'bench/watched'
@@ -131,7 +131,7 @@ function acquireAndRelease(): Operation {
 const fillBytes = 4_194_304
 
 /** Writes every key once, so that every read finds an entry, and every watcher a current one. */
-export async function fillStore(db: Client<Uint8Array>, { keys, valueBytes }: StoreSize): Promise<void> {
+export async function fillStore(db: Store<Uint8Array>, { keys, valueBytes }: StoreSize): Promise<void> {
   const value = new Uint8Array(valueBytes).fill(120)
   const batch = Math.max(1, Math.min(500, Math.floor(fillBytes / valueBytes)))
   for (let first = 0; first < keys; first += batch) {

@@ -18,7 +18,7 @@ export async function measureWatch(
   const { endpoints, watchers, latest } = settings
   const count = Math.min(processesMax, run.connections, watchers)
   const part = (all: number, at: number): number => Math.floor((all + at) / count)
-  const processes = Array.from({ length: count }, () => new LoadProcess())
+  const processes = Array.from({ length: count }, () => new LoadProcess(load.prefix))
   const ask = async (): Promise<WatcherResult[]> =>
     await Promise.all(processes.map(async each => (await each.ask({ kind: 'watch-result' }, 'watch-result')).result))
   try {

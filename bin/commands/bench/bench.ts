@@ -1,9 +1,9 @@
 // `stretto bench`: measures throughput and latency of a new local cluster, or of a running one.
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import type { Command } from 'commander'
 import { describeMachine } from '../../../bench/host.ts'
 import { reportPage } from '../../../bench/html-report.ts'
+import { LoadProcess } from '../../../bench/load-process.ts'
 import type { LoadShape } from '../../../bench/measure.ts'
 import { type PeerName, peerNames } from '../../../bench/peers/kinds.ts'
 import {
@@ -47,6 +47,7 @@ import { contentionDefaults, contentionWorkload } from './contention.ts'
 import { refuseErrors, runGrowth } from './growth.ts'
 import { readDuration, readName, readNumber } from './option-values.ts'
 import { quietDefaults, quietPeerNames, quietWorkload } from './quiet.ts'
+import { chooseRunPrefix, removeRunKeys } from './run-prefix.ts'
 import { selectWorkload, type TestbedOptions } from './testbed.ts'
 
 interface BenchOptions extends TlsOptions, LoginOptions, TestbedOptions {
@@ -83,7 +84,7 @@ export function bench(command: Command): void {
   command
     .option(
       '--endpoints <list>',
-      'measure this running cluster: host:port,...; writes keys under bench/ (default: start a new one of three nodes)'
+      'measure this running cluster: host:port,...; writes temporary keys under bench/, which displaces the history (default: start a new one of three nodes)'
     )
     .option(
       '--duration <duration>',
@@ -170,34 +171,44 @@ async function runBench(options: BenchOptions, command: Command): Promise<void> 
   // A cluster that the benchmark starts itself has no users.
   passLogin(endpoints === undefined ? {} : await readLogin(options))
   if (options.grow !== undefined) return await runGrowth(readGrowth(options.grow, options), json)
-  const { peers, ...settings } = readSettings(options)
+  const settings = readSettings(options)
   const given = endpoints === undefined ? null : secureEndpoints(readEndpoints(endpoints), options)
   if (html !== undefined) refuseUnwritable(html)
+  // The keys are removed before anything is printed, because a closed pipe ends this process immediately.
+  const { remarks, hasLeftKeys, ...report } = await measureAndCleanUp(settings, given)
+  await print(report, remarks, json)
+  if (html !== undefined) writeFileSync(html, reportPage(report, new Date().toISOString()))
+  refuseErrors(report.runs)
+  if (hasLeftKeys) throw new CommandError(exitCode.failed, '')
+}
+
+/** Measures the running cluster at `given`, or else a new one. */
+async function measureAndCleanUp(settings: Settings, given: readonly string[] | null) {
+  const prefix = given === null ? '' : await chooseRunPrefix(given)
   const progress = await createProgress()
   const interrupted = new Promise<never>((_, reject) => {
     stopOnSignal(() => reject(new CommandError(exitCode.interrupted, 'interrupted')))
   })
   const cluster = given === null ? await TestCluster.create() : null
+  const machine = describeMachine(cluster?.directory ?? null)
+  const load = new LoadProcess(prefix)
   const stops: CleanupTasks = []
-  try {
-    const machine = describeMachine(cluster?.directory ?? tmpdir())
-    const measured = (async () => {
-      await cluster?.start()
-      const where = { cluster, endpoints: given ?? cluster!.endpoints, pids: () => cluster?.pids ?? [] }
-      return await runWholeBench({ ...settings, ...where, peers, progress: progress.show }, stops)
-    })()
-    const { remarks, ...found } = await Promise.race([measured, interrupted])
-    progress.stop()
-    const report = { machine, store: settings.store, ...found }
-    await print(report, remarks, json)
-    if (html !== undefined) writeFileSync(html, reportPage(report, new Date().toISOString()))
-    refuseErrors(report.runs)
+  const measure = async () => {
+    await cluster?.start()
+    const where = { cluster, endpoints: given ?? cluster!.endpoints, pids: () => cluster?.pids ?? [] }
+    const results = await runWholeBench({ ...settings, ...where, load, progress: progress.show }, stops)
     await cluster?.stop()
-  } finally {
-    progress.stop()
-    await Promise.all(stops.map(stop => stop()))
-    cluster?.remove()
+    return results
   }
+  const measured = Promise.race([measure(), interrupted])
+  // An error is thrown only after the cleanup.
+  await Promise.allSettled([measured])
+  progress.stop()
+  await load.close()
+  const hasLeftKeys = given !== null && !(await removeRunKeys(given, prefix))
+  await Promise.all(stops.map(stop => stop()))
+  cluster?.remove()
+  return { machine, store: settings.store, ...(await measured), hasLeftKeys }
 }
 
 /** Before the measurement. An earlier report stays until the new one is complete. @throws UsageError */

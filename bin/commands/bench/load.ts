@@ -7,27 +7,29 @@ import { WatcherGroup } from '../../../bench/watchers.ts'
 import { fillStore } from '../../../bench/workloads.ts'
 import { errorText, UsageError } from '../../../lib/base/usage-error.ts'
 import type { Client } from '../../../lib/client/client.ts'
-import { connectInNode } from '../../../lib/client/node-connect.ts'
-import { inheritedLogin } from '../../support/login-options.ts'
-import { clientTlsOf, tlsOptionsIn } from '../../support/tls-options.ts'
-
-const connect = connectInNode({ verifiesNode: false, warn: () => {} })
+import type { Store } from '../../../lib/client/store.ts'
+import { connectTo } from './connect.ts'
 
 export function benchLoad(command: Command): void {
-  command.action(serveLoads)
+  command.argument('[prefix]', 'prefix of all keys and locks', '').action(serveLoads)
 }
 
-async function serveLoads(): Promise<void> {
+async function serveLoads(prefix: string): Promise<void> {
   if (process.send === undefined) throw new UsageError("this command is internal: run 'stretto bench'")
-  process.on('SIGINT', () => {}) // the benchmark handles Ctrl-C and disconnects this process
-  const generator = new Generator()
-  const send = (reply: LoadReply): void => void process.send?.(reply)
+  process.on('SIGINT', () => {}) // the benchmark handles Ctrl-C and stops this process
+  const generator = new Generator(prefix)
+  const send = (reply: LoadReply): void => {
+    if (process.connected) process.send?.(reply)
+  }
   process.on('message', (request: LoadRequest) => {
     generator
       .answer(request, at => send({ kind: 'phase', at }))
       .then(send, (error: unknown) => send({ kind: 'failed', text: errorText(error) }))
   })
-  await new Promise(resolve => process.once('disconnect', resolve))
+  await new Promise(resolve => {
+    for (const event of ['disconnect', 'SIGTERM', 'SIGHUP', 'SIGQUIT']) process.on(event, resolve)
+  })
+  await generator.stop()
 }
 
 /** The number of clients that connect concurrently. With a thousand, some handshakes would time out. */
@@ -37,7 +39,20 @@ class Generator {
   /** Endpoints of a cluster -> its clients, one connection each. */
   readonly #clients = new Map<string, Client<Uint8Array>[]>()
   readonly #watching = new WatcherGroup()
+  readonly #stopping = new AbortController()
+  readonly #prefix: string
   #failoverProbe: FailoverProbe | null = null
+
+  constructor(prefix: string) {
+    this.#prefix = prefix
+  }
+
+  /** Starts no further calls, completes the pending ones, and releases all locks. */
+  async stop(): Promise<void> {
+    this.#stopping.abort()
+    await this.#failoverProbe?.stop()
+    await Promise.all([...this.#clients.values()].flat().map(db => db.close()))
+  }
 
   async answer(request: LoadRequest, onPhase: (at: 'begin' | 'end') => void): Promise<LoadReply> {
     switch (request.kind) {
@@ -48,7 +63,7 @@ class Generator {
       }
       case 'run': {
         const clients = await this.#clientsOf(request.endpoints, request.connections)
-        return { kind: 'result', result: await runLoad(clients, request.job, onPhase) }
+        return { kind: 'result', result: await runLoad(clients, request.job, onPhase, this.#stopping.signal) }
       }
       case 'watch': {
         const clients = await this.#clientsOf(request.endpoints, request.connections)
@@ -73,19 +88,16 @@ class Generator {
     }
   }
 
-  /** The first `count` clients; connects missing ones. */
-  async #clientsOf(endpoints: readonly string[], count: number): Promise<readonly Client<Uint8Array>[]> {
+  /** The first `count` clients, confined to the prefix; connects missing ones. */
+  async #clientsOf(endpoints: readonly string[], count: number): Promise<readonly Store<Uint8Array>[]> {
     const all = this.#clients.get(endpoints.join()) ?? []
     this.#clients.set(endpoints.join(), all)
-    // A cluster that the benchmark has started itself has no TLS.
-    const tls = endpoints[0]?.startsWith('wss://') === true ? clientTlsOf(tlsOptionsIn(process.env)) : undefined
     while (all.length < count) {
-      const more = Array.from({ length: Math.min(connectingMax, count - all.length) }, () => {
-        return connect(endpoints, { valueEncoding: 'bytes', tls, ...inheritedLogin() })
-      })
+      this.#stopping.signal.throwIfAborted()
+      const more = Array.from({ length: Math.min(connectingMax, count - all.length) }, () => connectTo(endpoints))
       all.push(...more)
       await Promise.all(more.map(db => db.ready()))
     }
-    return all.slice(0, count)
+    return all.slice(0, count).map(db => (this.#prefix === '' ? db : db.namespace(this.#prefix)))
   }
 }
