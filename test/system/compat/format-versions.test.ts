@@ -29,7 +29,7 @@ function formatsIn(...commit: string[]): string[] {
 t.test('the formats are those of the last release, or the version is another one', async t => {
   const { version } = JSON.parse(git('show', `${lastRelease}:package.json`))
   const [released, present] = [formatsIn(lastRelease), formatsIn()]
-  t.ok(released.includes('const kvVersionMax = 5'), 'the search finds the formats')
+  t.ok(released.includes('const kvVersionMax = 6'), 'the search finds the formats')
   if (version === packageVersion) return t.same(present, released, `raise the version: ${version} is released`)
   t.equal(packageVersion.localeCompare(version, 'en', { numeric: true }), 1, `the version is above ${version}`)
 })

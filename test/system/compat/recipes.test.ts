@@ -15,7 +15,7 @@ type Release = keyof typeof packages
 
 /** The program of the last release, with a shop in place of its counter, and a timeout for slow machines. */
 function programOf(name: string): string {
-  const page = execFileSync('git', ['show', `${lastRelease}:docs/guides/${name}.md`], {
+  const page = execFileSync('git', ['show', `${lastRelease}:docs/operate/${name}.md`], {
     cwd: repository,
     encoding: 'utf8'
   })
@@ -133,7 +133,7 @@ t.test('one container that scales to zero', { skip: noContainers }, async t => {
   }
   await site.checkIndex(previous!)
 
-  // Both instances run the current release here, because 0.5.0 does not let its jobs finish before a handover.
+  // A handover lets the running jobs finish.
   const [old, next] = [previous!, site.start('indexed', 9)]
   t.equal(await old.get('/labels'), 'added')
   await next.passes('/totals')
