@@ -13,6 +13,10 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
   session.refuseIfClosed()
   rejectUnknownOptions(options, knownOptions.call)
   const deadline = options.timeout === undefined ? null : session.deadline(options)
+  const { firstReadiness } = session
+  // A start may take any time, as when it restores a backup. A program that gave up would begin that wait again.
+  if (deadline === null && firstReadiness !== undefined)
+    await waitFor(session.context, { deadline: Infinity, signal: options.signal }, () => firstReadiness)
   // Without a timeout, a build may take any time, but the cluster has to keep answering.
   const nextLimits = (): WaitLimits => ({ deadline: deadline ?? session.deadline({}), signal: options.signal })
   scope.noteUse()

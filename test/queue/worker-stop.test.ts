@@ -64,3 +64,35 @@ void t.test('awaitOthers waits through an outage, unless the worker has never re
   await q.sim.end(stopped)
   t.same(await q.sim.end(q.queue.counts()), noJobs)
 })
+
+for (const { isOnEphemeralNode, timeout, seconds } of [
+  { isOnEphemeralNode: false, timeout: undefined, seconds: 30 },
+  { isOnEphemeralNode: true, timeout: undefined, seconds: 15 },
+  { isOnEphemeralNode: true, timeout: 100_000, seconds: 100 }
+]) {
+  void t.test(`a job that ignores its signal gets ${seconds} s, with ephemeral: ${isOnEphemeralNode}`, async t => {
+    const q = await SimQueue.start(t)
+    await q.sim.end(q.queue.add('x'))
+    const { worker, db } = q.work(() => never)
+    db.internals.session.isOnEphemeralNode = isOnEphemeralNode
+    await q.untilStarted(1)
+    const since = q.sim.now
+    await q.sim.end(worker.stop({ timeout, awaitOthers: true }), 200_000)
+    t.equal(Math.round((q.sim.now - since) / 1000), seconds)
+    t.same(await q.sim.end(q.queue.counts()), { ...noJobs, waiting: 1 })
+  })
+}
+
+void t.test('the workers of ephemeral nodes stop within 18 s, whenever the cluster becomes unreachable', async t => {
+  for (const ms of [0, 1, 7000, 14_999, 15_001]) {
+    const q = await SimQueue.start(t)
+    await q.sim.end(q.queue.add('x'))
+    const workers = [1, 2].map(() => q.work(() => never, { ttl: '1h' }))
+    for (const { db } of workers) db.internals.session.isOnEphemeralNode = true
+    await q.untilStarted(1)
+    const stopped = Promise.all(workers.map(({ worker }) => worker.stop({ awaitOthers: true })))
+    await q.sim.rest(ms)
+    for (const { client } of workers) cutOff(q, client)
+    await t.resolves(q.sim.end(stopped, 18_100 - ms))
+  }
+})

@@ -233,6 +233,7 @@ export class Application {
       )
       await server.start()
       handover?.serve(db.session)
+      db.session.isOnEphemeralNode = options.ephemeral
       return new EmbeddedStore(server, db, wait, null)
     })
     return (this.#store = store.on('ended', error => this.#exit(error)))
