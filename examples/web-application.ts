@@ -25,12 +25,10 @@ async function startInstance(id: string): Promise<Instance> {
     )
   })
   await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+  await store.ready()
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    async stop() {
-      server.close()
-      await store.stop()
-    }
+    stop: () => store.stop({ after: server })
   }
 }
 

@@ -12,7 +12,8 @@ if (!building) {
   const worker = mails.work(({ data }) => console.log(`mail to ${data.to}: ${data.text}`), { concurrency: 8 })
   running.worker = worker
   process.once('sveltekit:shutdown', async () => {
-    await worker.stop()
+    await worker.stop({ timeout: '15s', awaitOthers: true })
     await store?.stop()
+    process.exit()
   })
 }

@@ -88,6 +88,7 @@ export async function setUpRecipe(t: Test, name: string) {
   let started = 0
   return {
     directory,
+    page,
     start(host: string, more: Record<string, string> = {}, program = 'app.mjs'): Instance {
       const socket = `${++started}.socket`
       const variables = { ...env, ...more, PORT: socket }

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { t } from 'tap'
 import { noContainers } from '../../helpers/deploy/containers.ts'
 import { type Instance, setUpRecipe } from '../../helpers/deploy/recipe-site.ts'
+import { beginEndlessWork, writeSlowProgram } from '../../helpers/deploy/slow-program.ts'
 import { until } from '../../helpers/time/awaited.ts'
 
 const mistyped = { BACKUP_URL: 'file:///mnt/bakcup' }
@@ -25,8 +26,8 @@ t.test('three machines with disks', { skip: noContainers }, async t => {
   const site = await setUpRecipe(t, 'three-machines')
   t.match(await site.run('stretto certs'), { code: 0 })
   t.match(await site.run('snapshot prepare'), { code: 0 })
-  const start = (n: number, more = {}) =>
-    site.start(`10-0-0-${n}`, { NODE_ID: `n${n}`, DATA_DIR: `data/n${n}`, ZONE: `zone-${n}`, ...more })
+  const start = (n: number, more = {}, program?: string) =>
+    site.start(`10-0-0-${n}`, { NODE_ID: `n${n}`, DATA_DIR: `data/n${n}`, ZONE: `zone-${n}`, ...more }, program)
   let instances = [1, 2, 3].map(n => start(n))
   await areReady(instances)
   const first = await visit(instances[0]!)
@@ -53,16 +54,20 @@ t.test('three machines with disks', { skip: noContainers }, async t => {
   t.same(await Promise.all(instances.slice(1).map(each => each.stop())), [0, 0])
 
   rmSync(join(site.directory, 'data'), { recursive: true })
-  instances = [1, 2, 3].map(n => start(n))
+  const slow = writeSlowProgram(site)
+  instances = [1, 2, 3].map(n => start(n, {}, slow))
   await areReady(instances)
   t.ok((await visit(instances[2]!)) > second, 'new disks begin with the backup')
+  await beginEndlessWork(...instances)
+  t.same(await Promise.all(instances.map(each => each.stop())), [0, 0, 0])
 })
 
 t.test('containers without volumes', { skip: noContainers }, async t => {
   const site = await setUpRecipe(t, 'containers')
   const list = (...hosts: number[]): void =>
     writeFileSync(join(site.directory, 'hosts'), hosts.map(n => `10.0.0.${n} shop.internal\n`).join(''))
-  const start = (n: number) => site.start(`10-0-0-${n}`)
+  const slow = writeSlowProgram(site)
+  const start = (n: number) => site.start(`10-0-0-${n}`, {}, slow)
   t.match(await site.run('snapshot prepare'), { code: 0 })
   list(1, 2, 3)
   const blue = [1, 2, 3].map(start)
@@ -76,6 +81,7 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
   list(1, 2, 3, 6)
   await t.rejects(site.start('10-0-0-6', mistyped).passes('/ready'), { message: unprepared })
 
+  await beginEndlessWork(...blue)
   list(1, 2, 3, 4)
   const green = start(4)
   await green.passes('/ready')
@@ -83,10 +89,20 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
   list(4)
   const second = await visit(green)
   t.ok(second > first, 'the data has moved to the new instance')
+  await until('the job on the new instance', () => green.out.includes('a job hangs'))
 
   t.equal(await green.stop(), 0)
   list(5)
-  t.ok((await visit(start(5))) > second, 'the next instance restores the backup')
+  const last = site.start('10-0-0-5')
+  t.ok((await visit(last)) > second, 'the next instance restores the backup')
+
+  await last.stop('SIGKILL')
+  list(7)
+  const cancelled = start(7)
+  await until('the start of the program', () => cancelled.out.includes('the program waits'))
+  t.equal(await cancelled.stop(), 0, 'a program stops in order while it waits for its store')
+  list(8)
+  t.ok((await visit(start(8))) > second, 'after a kill, the start waits for longer than a call would')
 })
 
 t.test('one container that scales to zero', { skip: noContainers }, async t => {
@@ -98,9 +114,10 @@ t.test('one container that scales to zero', { skip: noContainers }, async t => {
   await t.rejects(site.start('10-0-0-3', mistyped).passes('/live'), { message: unprepared })
   await first.stop('SIGKILL')
 
-  const second = site.start('10-0-0-2')
+  const second = site.start('10-0-0-2', {}, writeSlowProgram(site))
   const after = await visit(second)
   t.ok(after > before, 'a kill loses no write')
+  await beginEndlessWork(second)
   t.equal(await second.stop(), 0)
   t.match(await site.run('snapshot verify'), { code: 0 })
 })
