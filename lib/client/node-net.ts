@@ -10,7 +10,7 @@ import type { ClientPlace } from './session-client.ts'
 
 /** The network on which a client dials nodes. With `terms`, it proves the peer secret to them. */
 export function createClientNet(
-  dialling: Pick<WsNetOptions, 'env' | 'guard' | 'scheme' | 'tls'>,
+  dialling: Pick<WsNetOptions, 'env' | 'guard' | 'scheme' | 'tls' | 'headers'>,
   terms: SecretTerms | null
 ): ClientNet {
   const protocol = { messageBytesMax: clientResponseBytesMax, subprotocol: clientSubprotocol, ...clientKeepAlive }

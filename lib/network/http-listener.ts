@@ -10,13 +10,12 @@ export function listenOutside(server: Server, options: ServerOpts): void {
   if ((server as object) instanceof Listener) return
   const close = server.close.bind(server)
   const listener = createServer(options, socket => server.emit('connection', socket))
-  for (const event of ['listening', 'error', 'close', 'drop'])
+  for (const event of ['listening', 'error', 'close'])
     listener.on(event, (...facts: unknown[]) => server.emit(event, ...facts))
   Object.defineProperty(server, 'listening', { get: () => listener.listening })
   Object.assign(server, {
     address: () => listener.address(),
     listen: (...args: Parameters<Server['listen']>) => {
-      listener.maxConnections = server.maxConnections
       listener.listen(...args)
       return server
     },

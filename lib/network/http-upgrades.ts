@@ -14,8 +14,8 @@ interface Route {
   readonly origins: readonly string[] | null
   /** Checks the headers of the request. A string is the reason to refuse it. */
   admits(request: IncomingMessage): boolean | string
-  /** The reason why no further connection can be accepted; null if one can. */
-  full(): string | null
+  /** Reserves room for the connection. Returns null if it has done so, or else the reason why there is none. */
+  reserve(request: IncomingMessage): string | null
   take(request: IncomingMessage, socket: Duplex, head: Buffer): void
 }
 
@@ -78,7 +78,7 @@ export class HttpUpgrades {
       return refuse(socket, '403 Forbidden', 'web pages may not connect to this path')
     const admitted = route.admits(request)
     if (admitted !== true) return refuse(socket, '403 Forbidden', admitted || 'this request is not allowed')
-    const full = route.full()
+    const full = route.reserve(request)
     if (full !== null) return refuse(socket, '503 Service Unavailable', full)
     route.take(request, socket, head)
   }

@@ -1,0 +1,140 @@
+// The rules by which the port of a node keeps, refuses and closes connections.
+import fc from 'fast-check'
+import t from 'tap'
+import { type ConnectionLimits, connectionLimitsFor } from '../../lib/server/http/connection-limits.ts'
+import { type ConnectionKind, ConnectionTable } from '../../lib/server/http/connection-table.ts'
+
+const limits: ConnectionLimits = { link: 2, http: 2, membership: 1, peer: 1, total: 8 }
+
+function createPort() {
+  const timers = new Map<() => void, number>()
+  const lines: object[] = []
+  let now = 0
+  let ports = 0
+  const after = (ms: number, call: () => void) => {
+    timers.set(call, now + ms)
+    return () => void timers.delete(call)
+  }
+  const table = new ConnectionTable({ now: () => now, after }, { warn: facts => lines.push(facts) }, limits)
+  const connect = (remoteAddress = 'a', remotePort = ++ports) => {
+    const socket = { remoteAddress, remotePort, isOpen: true, destroy: () => void (socket.isOpen = false) }
+    return Object.assign(socket, { closed: table.accept(socket) })
+  }
+  const advance = (ms: number): void => {
+    now += ms
+    for (const [call, at] of timers) if (at <= now && timers.delete(call)) call()
+  }
+  return { table, lines, connect, advance }
+}
+
+void t.test('every limit of descriptors leaves room for files, peers and probes', async t => {
+  const clientsAt = (descriptors: number) => {
+    const { link, http } = connectionLimitsFor(descriptors)
+    return `${link} ${http}`
+  }
+  t.strictSame([64, 1024, 4096, 65_536, Infinity].map(clientsAt), [
+    '8 4',
+    '384 192',
+    '1536 768',
+    '4096 12288',
+    '4096 16384'
+  ])
+  const wrong = Array.from({ length: 100_000 }, (_, at) => at + 80).filter(descriptors => {
+    const { link, http, membership, total } = connectionLimitsFor(descriptors)
+    return descriptors - total < Math.max(64, descriptors / 4) || total - link - http - membership < total / 8
+  })
+  t.strictSame(wrong, [])
+})
+
+void t.test('connections are admitted exactly up to the limits, and admitted ones stay open', async t => {
+  const step = fc.record({
+    action: fc.constantFrom('connect', 'connect', 'admit', 'admit', 'close', 'wait'),
+    kind: fc.constantFrom('link', 'http', 'membership', 'peer'),
+    choice: fc.nat(99)
+  })
+  const property = fc.property(fc.array(step, { minLength: 100, maxLength: 200 }), steps => {
+    const { table, connect, advance } = createPort()
+    const sockets = [connect()]
+    const admitted = new Map<(typeof sockets)[number], ConnectionKind>()
+    const countOpen = (): number => sockets.filter(({ isOpen }) => isOpen).length
+    return steps.every(({ action, kind: drawn, choice }) => {
+      const socket = sockets[choice % sockets.length]!
+      if (action === 'connect') {
+        const expected = Math.min(limits.total, countOpen() + 1)
+        sockets.push(connect(`host ${choice % 3}`))
+        if (!sockets.at(-1)!.isOpen || countOpen() !== expected) return false
+      } else if (action === 'close') {
+        socket.destroy()
+        socket.closed()
+        admitted.delete(socket)
+      } else if (action === 'wait') advance(choice * 200)
+      else if (socket.isOpen) {
+        const kind = admitted.get(socket) ?? drawn
+        const hasRoom = [...admitted].filter(([other, its]) => other !== socket && its === kind).length < limits[kind]
+        if ((table.admit(socket, kind) === null) !== hasRoom) return false
+        if (hasRoom) admitted.set(socket, kind)
+      }
+      return [...admitted.keys()].every(({ isOpen }) => isOpen)
+    })
+  })
+  t.doesNotThrow(() => fc.assert(property))
+})
+
+void t.test('a burst displaces neither a connection of another host nor a probe that is in use', async t => {
+  const { table, connect } = createPort()
+  const [peer, probe, silent] = [connect('b'), connect(), connect()]
+  for (let count = 0; count < 50; count++) {
+    connect()
+    table.beginRequest(probe)()
+  }
+  t.strictSame([peer.isOpen, probe.isOpen, silent.isOpen], [true, true, false])
+})
+
+void t.test('only a connection of HTTP that has been idle for 10 s makes room, and only for its own kind', async t => {
+  const { table, connect, advance } = createPort()
+  const [probe, busy, idle] = [connect(), connect(), connect()]
+  for (const socket of [busy, idle]) table.admit(socket, 'http')
+  for (const socket of [probe, busy, idle]) table.beginRequest(socket)()
+  table.beginRequest(busy)
+  table.beginRequest(busy)()
+  const isAdmitted = (kind: ConnectionKind): boolean => table.admit(connect(), kind) === null
+  advance(9999)
+  t.notOk(isAdmitted('http'))
+  advance(1)
+  t.strictSame((['peer', 'peer', 'http', 'http'] as const).map(isAdmitted), [true, false, true, false])
+  t.strictSame([probe.isOpen, busy.isOpen, idle.isOpen], [true, true, false])
+})
+
+void t.test('refused connections are closed after a second, and logged once a minute', async t => {
+  const { table, lines, connect, advance } = createPort()
+  const sockets = Array.from({ length: 63 }, () => {
+    advance(1000)
+    const socket = connect()
+    table.admit(socket, 'link')
+    return socket
+  })
+  t.strictSame(
+    sockets.flatMap(({ isOpen }, at) => (isOpen ? [at] : [])),
+    [0, 1, 62]
+  )
+  const line = { event: 'connections', kind: 'link', limit: 2, address: 'a' }
+  t.strictSame(
+    lines,
+    [0, 59].map(suppressed => ({ ...line, suppressed }))
+  )
+})
+
+void t.test('a connection replaces an earlier one from the same port, whose late events change nothing', async t => {
+  const { table, connect } = createPort()
+  const first = connect('a', 5000)
+  table.admit(first, 'peer')
+  const second = connect('a', 5000)
+  t.notOk(first.isOpen)
+  first.closed()
+  t.equal(table.admit(second, 'peer'), null)
+  t.match(table.admit(connect(), 'peer'), 'which is the limit')
+  second.closed()
+  table.beginRequest(second)()
+  table.admit(second, 'peer')
+  t.equal(table.admit(connect(), 'peer'), null)
+})
