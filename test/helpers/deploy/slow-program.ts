@@ -34,6 +34,8 @@ export function writeSlowProgram({ directory, page }: { readonly directory: stri
   // The recipes name this timeout for a short grace period. The longer one is tested in virtual time.
   const shutdown = blockWith(page, 'worker.stop').replace("'15s'", "'1s'")
   const program = blockWith(page, 'startStore')
+    // On a busy machine, the calls that follow the start may need more than the usual timeout.
+    .replace('log: console', "$&, timeout: process.env.CALL_TIMEOUT ?? '4m'")
     .replace(/^const server = .*/m, `${slowParts}$&${slowRoute}`)
     .replace(/\.listen\(.*/s, `\n${shutdown}console.log('the program waits')\n${start}`)
   writeFileSync(join(directory, 'slow.mjs'), program)

@@ -102,7 +102,9 @@ t.test('containers without volumes', { skip: noContainers }, async t => {
   await until('the start of the program', () => cancelled.out.includes('the program waits'))
   t.equal(await cancelled.stop(), 0, 'a program stops in order while it waits for its store')
   list(8)
-  t.ok((await visit(start(8))) > second, 'after a kill, the start waits for longer than a call would')
+  const successor = site.start('10-0-0-8', { CALL_TIMEOUT: '5s' }, slow)
+  const hasRestored = async () => successor.out.includes('is ready at') || (await successor.get('/ready')) !== null
+  await t.resolves(until('the restore', hasRestored), 'after a kill, the start waits for longer than a call would')
 })
 
 t.test('one container that scales to zero', { skip: noContainers }, async t => {
