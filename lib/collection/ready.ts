@@ -3,7 +3,7 @@ import { hasCode, StrettoError } from '../base/errors.ts'
 import { quote } from '../base/message-text.ts'
 import { type CallOptions, knownOptions, rejectUnknownOptions } from '../client/options.ts'
 import type { IndexStatus } from '../protocol/kv/indexes/inspection.ts'
-import { declarationOf } from './definition/declaration.ts'
+import { declarationOf, retryAfterFailureMs } from './definition/declaration.ts'
 import type { ParsedIndex } from './definition/parse-indexes.ts'
 import { backoffMs, pause, type WaitLimits, waitFor } from './query/wait.ts'
 import type { CollectionScope } from './scope/collection-scope.ts'
@@ -13,16 +13,16 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
   session.refuseIfClosed()
   rejectUnknownOptions(options, knownOptions.call)
   const deadline = options.timeout === undefined ? null : session.deadline(options)
-  const { firstReadiness } = session
+  const firstReadiness = deadline === null ? session.firstReadiness : undefined
   // A start may take any time, as when it restores a backup. A program that gave up would begin that wait again.
-  if (deadline === null && firstReadiness !== undefined)
+  if (firstReadiness !== undefined)
     await waitFor(session.context, { deadline: Infinity, signal: options.signal }, () => firstReadiness)
   // Without a timeout, a build may take any time, but the cluster has to keep answering.
   const nextLimits = (): WaitLimits => ({ deadline: deadline ?? session.deadline({}), signal: options.signal })
   scope.noteUse()
   // An index that cannot be declared fails the call before any build has ended.
-  for (const index of scope.indexes)
-    await waitFor(session.context, nextLimits(), isWanted => scope.declare(index, isWanted))
+  const retryUntil = firstReadiness === undefined ? -Infinity : session.deadline({})
+  for (const index of scope.indexes) await declareIndex(scope, index, nextLimits, retryUntil)
   for (const index of scope.indexes) {
     let status: IndexStatus | null = null
     try {
@@ -41,6 +41,28 @@ export async function awaitIndexes(scope: CollectionScope, options: CallOptions 
       const text = `the index ${quote(index.name)} is still being built: ${(cause as Error).message}`
       throw new StrettoError('TIMED_OUT', text, { fate: 'not-applied', cause })
     }
+  }
+}
+
+/**
+ * The first index of a cluster raises its machine version. Just after a start, that may be refused for a moment,
+ * because another member or the backup is still starting.
+ */
+async function declareIndex(
+  scope: CollectionScope,
+  index: ParsedIndex,
+  nextLimits: () => WaitLimits,
+  retryUntil: number
+): Promise<void> {
+  const { context } = scope.session
+  for (;;) {
+    try {
+      return await waitFor(context, nextLimits(), isWanted => scope.declare(index, isWanted))
+    } catch (error) {
+      const isDelayed = error instanceof StrettoError && error.reason === 'machine-version'
+      if (!isDelayed || context.env.now() >= retryUntil) throw error
+    }
+    await pause(context, { ...nextLimits(), deadline: Infinity }, retryAfterFailureMs)
   }
 }
 
