@@ -87,17 +87,25 @@ const sliceMs = 0.25
  * are.
  */
 export class SharedTurn {
+  /** Adds a slice to the rotation. */
+  readonly defer: Env['defer']
   readonly #env: Omit<Env, 'random'>
 
-  constructor(env: Env) {
-    const slices = new DeferredCallbacks(env)
-    this.#env = { now: () => env.now(), after: (ms, wake) => env.after(ms, wake), defer: slice => slices.call(slice) }
+  /** @param defer - Gets the slices of a single read, and passes them on to the common turn. */
+  constructor(env: Env, defer: Env['defer'] = newRotation(env)) {
+    this.defer = defer
+    this.#env = { now: () => env.now(), after: (ms, wake) => env.after(ms, wake), defer }
   }
 
   /** Works like `inTurns`. A step should ask whether its caller still waits. */
   run(step: () => boolean, done: (error: StrettoError | null) => void, stepsPerLook = 1): void {
     inTurns(this.#env, step, done, { turnMs: sliceMs, stepsPerLook })
   }
+}
+
+function newRotation(env: Env): Env['defer'] {
+  const slices = new DeferredCallbacks(env)
+  return slice => slices.call(slice)
 }
 
 function throwError(error: StrettoError | null): void {

@@ -1,5 +1,6 @@
 // A long read holds back no other read of its client, and the node ends it when its caller has left.
 import t from 'tap'
+import { StrettoError } from '../../lib/base/errors.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
 import { indexQueryOp, readIndexQuery } from '../../lib/protocol/kv/indexes/query.ts'
 import { queryOp } from '../../lib/protocol/kv/queries.ts'
@@ -12,6 +13,8 @@ interface HeldCounts {
   readonly world: SimCollections
   running: number
   isHeld: boolean
+  /** Each count gets this error, and still counts as running. */
+  readonly refusal?: Error
 }
 
 let held: HeldCounts | null = null
@@ -29,7 +32,8 @@ KvMachine.prototype.query = function (...given) {
     query.apply(this, given)
   }
   counts.running++
-  look()
+  if (counts.refusal) void counts.world.sleep(1).then(() => given[1](counts.refusal!, new Uint8Array(0)))
+  else look()
 }
 t.afterEach(() => void (held = null))
 t.teardown(() => Object.assign(KvMachine.prototype, { query }))
@@ -93,3 +97,17 @@ collectionTest(t, 'a count ends when its client stalls beyond the timeout, or di
   await world.sleep(500)
   t.equal(counts.running, 0)
 })
+
+collectionTest(
+  t,
+  'a count that an overloaded node refuses is not sent again, and fails before its timeout',
+  async (t, world) => {
+    const refusal = new StrettoError('OVERLOADED', 'more long reads arrive')
+    await world.db.put('a', '')
+    const counts = Object.assign(holdCounts(world), { refusal })
+    const start = world.sim.now
+    const error = await errorOf(world.db.count({ prefix: 'a', timeout: 5_000 }))
+    t.match(error, { code: 'TIMED_OUT', fate: 'not-applied', message: /more long reads arrive/ })
+    t.strictSame([counts.running, world.sim.now - start < 2_600], [1, true])
+  }
+)

@@ -1,6 +1,9 @@
 // Three clients of a simulated cluster, whose callers compete in virtual time.
+
+import type { StrettoError } from '../../../lib/base/errors.ts'
+import { Random } from '../../../lib/base/random.ts'
 import type { Client, Transaction } from '../../../lib/client/client.ts'
-import { type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
+import { type MessageDelays, type SimClient, SimClients } from '../../helpers/sim/sim-clients.ts'
 
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
 export const never = new Promise<never>(() => {})
@@ -9,6 +12,13 @@ export async function raise(tx: Transaction<string>, key: string): Promise<numbe
   const next = Number((await tx.get(key))?.value ?? 0) + 1
   tx.put(key, String(next))
   return next
+}
+
+/** The times count from the first visit. */
+export interface Visit {
+  readonly calledAt: number
+  readonly endedAt: number
+  readonly error: StrettoError | undefined
 }
 
 export class Crowd {
@@ -21,8 +31,8 @@ export class Crowd {
   }
 
   /** One node is enough for all that does not concern faults of nodes. */
-  static async start(): Promise<Crowd> {
-    const sim = await new SimClients(1, 1).awaitBootstrap()
+  static async start(delays?: MessageDelays): Promise<Crowd> {
+    const sim = await new SimClients(1, 1, undefined, delays).awaitBootstrap()
     return new Crowd(sim, await sim.clients(3))
   }
 
@@ -43,6 +53,30 @@ export class Crowd {
     }
     await this.sim.end(Promise.all(upTo(callers).map(loop)))
     return count / (this.sim.now - start)
+  }
+
+  abortAfter(ms: number): AbortSignal {
+    const controller = new AbortController()
+    this.sim.cluster.world.after(ms, null, () => controller.abort())
+    return controller.signal
+  }
+
+  /** Makes `perMs` calls in a millisecond at random moments, whether or not earlier ones have ended. */
+  visitors(perMs: number, ms: number, call: (db: Client, id: number) => Promise<unknown>): Promise<Visit[]> {
+    const start = this.sim.now
+    const random = new Random(1, 'visitors')
+    const visit = async (calledAt: number, id: number): Promise<Visit> => {
+      await this.sleep(calledAt)
+      const error = await call(this.db(id), id).then(
+        () => undefined,
+        (error: StrettoError) => error
+      )
+      return { calledAt, endedAt: this.sim.now - start, error }
+    }
+    const moments = upTo(perMs * ms)
+      .map(() => random.below(ms))
+      .toSorted((a, b) => a - b)
+    return this.sim.end(Promise.all(moments.map(visit)))
   }
 
   /** Repeats `noise` with a pause until `call` has ended. */

@@ -213,3 +213,28 @@ t.test('a user who may not read the key that it writes passes a reservation', as
   const copy = writer!.transact(async tx => tx.put('key', (await tx.get('source'))?.value ?? ''))
   t.ok((await crowd.timed(copy)) < 100)
 })
+
+t.test(
+  'short calls that have waited for a long holder go next, for as long as it took and while they are short',
+  async t => {
+    const orderAfter = (shortRunsMs: number, count: number): string => {
+      const leader = new Leader()
+      leader.reserve('holder', ['w'], 900, 2_200)
+      leader.reserve('long', ['w'], 800, 2_200)
+      for (const at of upTo(count)) leader.reserve(`s${at}`, ['w'], 100 - at, 600)
+      leader.time.run(1_000)
+      leader.send('holder', packRelease(new Map()))
+      leader.time.run(1)
+      leader.reserve('new', ['w'], 0, 600)
+      leader.reserve('oldest', ['w'], 9_000, 2_200)
+      while (!leader.answers.has('oldest')) {
+        leader.time.run(shortRunsMs)
+        leader.send([...leader.answers.keys()].at(-1)!, packRelease(new Map()))
+      }
+      return leader.granted
+    }
+    t.equal(orderAfter(5, 2), 'holder s0 s1 oldest')
+    t.equal(orderAfter(250, 8), 'holder s0 s1 s2 s3 oldest')
+    t.equal(orderAfter(400, 8), 'holder s0 oldest')
+  }
+)

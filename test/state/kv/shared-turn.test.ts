@@ -63,3 +63,45 @@ for (const [name, requests] of Object.entries(longReads)) {
     t.end()
   })
 }
+
+for (const statesTimeout of [true, false]) {
+  void t.test(
+    `a rush of counts whose callers ${statesTimeout ? 'time out' : 'cancel'} is answered at full rate`,
+    async t => {
+      const { time } = story.harness
+      const env = time.env('callers')
+      const timeoutMs = 400
+      const ends: { readonly to: string; readonly at: number; readonly code: string | undefined }[] = []
+      const count = (to: string): void => {
+        const deadline = time.now + timeoutMs
+        story.machine.query(
+          pack([packReadRequest({ op: 'count', from: bytes('k'), to: bytes(to) })]),
+          error => ends.push({ to, at: time.now, code: (error as StrettoError | null)?.code }),
+          0,
+          null,
+          () => (time.now >= deadline ? new StrettoError('TIMED_OUT', 'the caller has left') : null),
+          statesTimeout ? deadline : Infinity
+        )
+      }
+      let start = time.now
+      count('l')
+      time.until(() => ends.length === 1)
+      const countMs = time.now - start
+      start = time.now
+      for (let ms = 0; ms < 10 * timeoutMs; ms += countMs / 3) env.after(ms, () => ['l', 'k1'].forEach(count))
+      time.run(12 * timeoutMs)
+      const late = ends.filter(({ to, at }) => to === 'l' && at > start + 6 * timeoutMs && at <= start + 10 * timeoutMs)
+      const share = (late.filter(({ code }) => code === undefined).length * countMs) / (4 * timeoutMs)
+      t.ok(share > 0.8, `${share.toFixed(2)} of the capacity`)
+      t.strictSame(new Set(late.map(({ code }) => code)), new Set([undefined, 'OVERLOADED']))
+      for (let calls = 0; calls < 8; calls++) count('m')
+      time.run(timeoutMs)
+      t.strictSame(
+        ends.filter(({ to, code }) => to !== 'l' && code !== undefined),
+        [],
+        'short counts and a later burst succeed'
+      )
+      t.equal(story.machine.openScans, 0)
+    }
+  )
+}
