@@ -9,7 +9,7 @@ const limits: ConnectionLimits = { link: 2, http: 2, membership: 1, peer: 1, tot
 function createPort() {
   const timers = new Map<() => void, number>()
   const lines: object[] = []
-  let now = 0
+  let now = 5000
   let ports = 0
   const after = (ms: number, call: () => void) => {
     timers.set(call, now + ms)
