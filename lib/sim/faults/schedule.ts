@@ -105,7 +105,7 @@ export const faultClasses = {
   ),
   'full-disk': faultSpec(9_000, [100, 2_500], [0, 1], 'there is little or no disk space (amount: how much, from none)'),
   'slow-disk': faultSpec(5_000, [300, 4_000], [3, 60], 'a disk is slower (amount: by this factor)'),
-  'hung-disk': faultSpec(8_000, [200, 3_000], [0, 1], 'a disk does not respond, and then completes everything'),
+  'hung-disk': faultSpec(8_000, [200, 6_000], [0, 1], 'a disk does not respond, and then completes everything'),
   'wiped-disk': faultSpec(25_000, atOnce, [0, 1], 'a disk is lost permanently, and its node with it'),
   compaction: faultSpec(
     9_000,

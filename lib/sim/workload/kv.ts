@@ -14,6 +14,7 @@ import { Observations, pairedKeys } from './observations.ts'
 import { KvQuotas } from './quotas.ts'
 import { KvRegisters, registers } from './registers.ts'
 import { KvTransactions } from './transactions.ts'
+import { WatchedWrites } from './watched-writes.ts'
 import { KvWatchers, watchersMax } from './watchers.ts'
 import { CallTracker, SimulatedCaller, type Workload, type WorkloadParts } from './workload.ts'
 
@@ -50,13 +51,13 @@ type RoundKind = keyof typeof shares
 type AsideKind = keyof typeof asides
 /**
  * `put-large`: in some seeds, another process writes a few large values. `lock`: other processes compete for a
- * lock at the same time.
+ * lock at the same time. `put-watched`: another process watches its own writes.
  */
-export type CallKind = RoundKind | AsideKind | 'put-large' | 'lock'
+export type CallKind = RoundKind | AsideKind | 'put-large' | 'lock' | 'put-watched'
 
 const roundKinds = Object.keys(shares) as readonly RoundKind[]
 const asideKinds = Object.keys(asides) as readonly AsideKind[]
-export const callKinds: readonly CallKind[] = [...roundKinds, ...asideKinds, 'put-large', 'lock']
+export const callKinds: readonly CallKind[] = [...roundKinds, ...asideKinds, 'put-large', 'put-watched', 'lock']
 
 /** Restricts the workload. The remaining calls keep their random values. */
 export interface KvWorkloadOptions {
@@ -146,6 +147,7 @@ export class KvWorkload implements Workload {
       this.#leases.group,
       new KvLocks(parts, calls, this.#kinds.has('lock') ? contendersMax : 0).group,
       new KvLargeValues(parts, calls, observations, this.#kinds.has('put-large')).group,
+      new WatchedWrites(parts, calls, watchers > 0 && this.#kinds.has('put-watched')).group,
       new EtcdCallers(parts, calls, this.#registers, etcdCallers).group,
       this.#quotas.group
     ]

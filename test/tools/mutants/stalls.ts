@@ -27,6 +27,18 @@ export const stalls: readonly Mutant[] = [
     by: hungDisk
   },
   {
+    name: 'keeps-its-watches-with-a-hung-disk',
+    invariant: 'IW6',
+    also: [],
+    patches: [{ file: 'lib/server/clients/watches.ts', find: ' || this.#isLeftBehind(node)', replace: '' }],
+    by: {
+      faults: ['hung-disk'],
+      clients: 1,
+      durationMs: 8_000,
+      schedule: [{ at: 1_000, kind: 'hung-disk', node: 'leader', ms: 6_000, amount: 0 }]
+    }
+  },
+  {
     name: 'steps-down-without-a-better-successor',
     invariant: 'IL6',
     also: [],
