@@ -95,8 +95,11 @@ async function logIn(): Promise<[SimClient, SimClient, SimClient]> {
   return [clientOf('root'), clientOf('root'), clientOf('guest')]
 }
 
-/** The caller gives up while its write travels. Returns what all three clients resolve, and whether a key changed. */
-async function interrupt(write: Write, rival: (scene: Scene) => Promise<unknown>) {
+/**
+ * The caller gives up while its write travels. Returns what all three clients resolve, and whether a key changed.
+ * @param passed - How many earlier writes of the call arrive undisturbed.
+ */
+async function interrupt(write: Write, rival: (scene: Scene) => Promise<unknown>, passed = 0) {
   const prefix = `${++trials}/`
   const [own, other] = [viewsOf(writer.db, prefix), viewsOf(colleague.db, prefix)]
   const [fencing, { revision }, { leaseId }] = await Promise.all([
@@ -109,9 +112,10 @@ async function interrupt(write: Write, rival: (scene: Scene) => Promise<unknown>
   ])
   const shared = { fencing, revision, lease: leaseId! }
   const network = sim.cluster.memoryNetwork
+  let sent = 0
   const caught = new Promise<() => void>(resolve => {
     network.carry = (bytes, end) => {
-      if (end.remote !== writer.name || bytes[4] !== clientFrameKind.command) return false
+      if (end.remote !== writer.name || bytes[4] !== clientFrameKind.command || ++sent <= passed) return false
       network.carry = null
       resolve(() => end.arrive(bytes))
       return true
@@ -192,6 +196,24 @@ t.test('a renewal is applied only if it completes its call', async t => {
     [touch('2h'), rivals.nothing, 'not-applied']
   ] as const)
     t.strictSame((await sim.end(interrupt(write, rival))).verdicts, [verdict, verdict, 'expired'])
+})
+
+t.test('an interrupted acquisition is not applied, because its caller holds nothing', async t => {
+  const permit: Write = ({ db }, options) => db.semaphore('free', 1).acquire(options)
+  const acquisitions: Record<string, [write: Write, passed: number]> = {
+    'a held lock without a wait': [({ db }, options) => db.lock('lock', { ...options, wait: 0 }), 0],
+    'a held lock': [({ db }, options) => db.lock('lock', options), 0],
+    'a free lock': [({ db }, options) => db.lock('free', options), 0],
+    'a leadership': [({ db }, options) => db.election('free').campaign('me', options), 0],
+    'the request for a permit': [permit, 0],
+    'the taking of a permit': [permit, 1]
+  }
+  for (const [name, [write, passed]] of Object.entries(acquisitions)) {
+    t.strictSame((await sim.end(interrupt(write, rivals.nothing, passed))).verdicts, byAll('not-applied'), name)
+    const keys = await sim.end(colleague.db.range({ prefix: `${trials}/`, keysOnly: true }).toArray())
+    const contenders = keys.filter(({ key, leaseId }) => leaseId !== 0 && !key.endsWith('/expiring'))
+    t.equal(contenders.length, 1, 'only the key of the earlier holder remains')
+  }
 })
 
 t.test('if a node sends neither answer nor summary, only the writer knows the outcome', async t => {

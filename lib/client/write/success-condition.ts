@@ -17,9 +17,11 @@ export type SuccessCondition =
   | 'lease'
   /** The renewed lease has this ttl in milliseconds. */
   | `ttl${number}`
+  /** The caller holds a lock, a permit or a leadership. A failed call never does, because it gives up its place. */
+  | 'acquisition'
 
 export function isSuccessCondition(text: string): text is SuccessCondition {
-  return /^(comparisons|guards|lease|ttl\d+)$/.test(text)
+  return /^(comparisons|guards|lease|ttl\d+|acquisition)$/.test(text)
 }
 
 /**
@@ -27,6 +29,7 @@ export function isSuccessCondition(text: string): text is SuccessCondition {
  * @param isOwn - This client has sent the write, so no node withholds its answer.
  */
 export function meetsCondition(result: CommandResult, condition: SuccessCondition, isOwn: boolean): boolean | null {
+  if (condition === 'acquisition') return false
   const { answer } = result
   if (condition === 'comparisons' || condition === 'guards') {
     const summary = answer === null ? result.summary : summarizeTxn(answer)
