@@ -32,6 +32,7 @@ void t.test('a changed value is reported with its whole path', async t => {
   t.match(await violationOf(machineWith(new Set([1]))), /^json-state: .*lots\.vase\.value changes from Set to Object/)
   t.match(await violationOf(machineWith(new Date(0))), 'lots.vase.value changes from Date to a string; convert')
   t.match(await violationOf(machineWith(new Set([1]), () => new Set())), 'lots.vase.value.0 changes from 1')
+  t.match(await violationOf(machineWith(Object.assign([], { ann: 1 }))), 'lots.vase.value.ann changes from 1')
   const failing = machineWith(new Set([1]), saved => new Set(saved as number[]))
   t.match(await violationOf(failing), /lots\.vase\.value changes from Set to Object, and the machine then fails/)
   t.match(await violationOf(machineWith(1n)), /^json-state: .*BigInt/)

@@ -23,6 +23,12 @@ void t.test('the result has the type and only the top-level field', async t => {
   t.equal(findNonJsonValue(runInNewContext('({ list: [{}, []], absent: undefined })'), 10), null)
 })
 
+void t.test('an array that is used as a dictionary is found', async t => {
+  const users = Object.assign([], { ann: 1 })
+  t.strictSame(findNonJsonValue({ users }, 10), { type: 'Array with named properties', field: 'users' })
+  t.equal(findNonJsonValue({ users: Object.assign([], { ann: undefined }) }, 10), null)
+})
+
 void t.test('the search keeps its limit, and long lists hide neither another field nor their newest item', async t => {
   let reads = 0
   const item = {
