@@ -69,18 +69,22 @@ t.test('after Ctrl-C, a run removes its own keys and locks, and not those of ano
   t.strictSame(await contents(), before)
 })
 
-t.test('the load completes its pending calls before it ends, so that none can follow the removal', async t => {
+t.test('the load closes its clients before it ends, so that no pending write can follow the removal', async t => {
   const { address, db } = await startApplication(t)
   await db.auth.disable()
   const prefix = 'bench/run/'
+  await db.namespace(prefix).lock('bench', { ttl: '1h' })
   const load = new LoadProcess(prefix)
   t.teardown(() => load.close())
-  const callers = { pace: { inFlight: 16 }, warmUpMs: 0, durationMs: 3_600_000 }
+  const callers = { pace: { inFlight: 1 }, warmUpMs: 0, durationMs: 3_600_000 }
   const job = { workload: 'lock', keys: 1, valueBytes: 1, seed: 1, ...callers } as const
-  const stopped = t.rejects(load.ask({ kind: 'run', endpoints: [address], connections: 2, job }, 'result'))
-  await until('callers wait for the lock', async () => (await db.count({ prefix })) > 1)
+  const stopped = t.rejects(load.ask({ kind: 'run', endpoints: [address], connections: 1, job }, 'result'))
+  // A client that closes leaves the queue of a lock. Its watch shows that it knows its position there.
+  const metrics = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text()
+  await until('the caller waits for the lock', async () => /^stretto_watches [1-9]/m.test(await metrics()))
+  t.equal(await db.count({ prefix }), 2)
   await load.close()
-  t.equal(await db.count({ prefix }), 0)
+  t.equal(await db.count({ prefix }), 1)
   await stopped
 })
 
