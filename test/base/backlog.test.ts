@@ -183,3 +183,54 @@ t.test('steady callers that retry immediately do not keep an overload going', as
   resource.run(timeoutMs)
   t.equal(outcomesOf(later), 'served')
 })
+
+t.test(
+  'an overload keeps the calls that it can serve in half of their time, and accepts those for a fifth',
+  async t => {
+    const resource = new Resource()
+    const served = (calls: readonly Call[]): number => calls.filter(({ outcome }) => outcome === 'served').length
+    resource.burst(101, { timeoutMs: timeoutMs + 5 })
+    resource.run(timeoutMs)
+    t.notOk(resource.backlogs.find('')!.isOverloaded)
+    const waiting = resource.burst(200)
+    resource.run(20)
+    t.ok(resource.backlogs.find('')!.isOverloaded)
+    resource.run(380, 10)
+    const arriving = resource.run(600, 10)
+    resource.run(timeoutMs)
+    t.equal(served(waiting), 49)
+    const waits = arriving
+      .filter(({ outcome }) => outcome === 'served')
+      .map(({ calledAt, endedAt }) => endedAt! - calledAt)
+    t.ok(waits.length > 50 && waits.every(ms => ms > 150 && ms <= 220), `${waits.length} calls`)
+  }
+)
+
+t.test('a call that hangs in its turn proves no overload, and frees its room only once', async t => {
+  let [now, admitted] = [0, 0]
+  const backlog = new Backlog({ now: () => now }, { width: 1, onEmpty: () => {} })
+  const join = () =>
+    backlog.join({ timeoutMs, deadline: now + timeoutMs, admit: () => admitted++, shed: () => t.fail('shed') })
+  const hung = join()
+  backlog.begin(hung)
+  backlog.passOn(hung)
+  for (; now < timeoutMs; now += 100) backlog.leave(join(), 'served')
+  for (let count = 0; count < 50; count++) join()
+  backlog.leave(hung, 'expired')
+  t.strictSame([backlog.isOverloaded, admitted], [false, 12])
+})
+
+t.test('turns that are aborted together do not pass for a timeout', async t => {
+  let now = 0
+  const backlog = new Backlog({ now: () => now }, { onEmpty: () => {} })
+  const signals = Array.from({ length: 30 }, () => ({ aborted: false }))
+  const places = signals.map(signal =>
+    backlog.join({ timeoutMs, deadline: timeoutMs, signal, shed: () => t.fail('shed') })
+  )
+  for (; now < 100; now++) backlog.noteProgress()
+  for (const [at, place] of places.slice(0, 10).entries()) {
+    signals[at]!.aborted = true
+    backlog.leave(place, 'cancelled')
+  }
+  t.notOk(backlog.isOverloaded)
+})
