@@ -154,11 +154,11 @@ t.test('calls that expire or abort in a burst cost the others nothing', async t 
   }
 })
 
-t.test('a burst that is slightly too large costs the next one nothing', async t => {
+t.test('a burst that is too large costs the next one nothing', async t => {
   const resource = new Resource()
-  resource.burst(105)
-  resource.run(900)
-  const next = resource.burst(85)
+  resource.burst(400)
+  resource.run(150)
+  const next = [...resource.run(750, 0.5), ...resource.burst(40)]
   resource.run(2_000)
   t.equal(outcomesOf(next), 'served')
 })

@@ -1,11 +1,14 @@
 // What ends a `transact` or `update` whose function hangs, and what becomes of the function. In virtual time.
 import { t } from 'tap'
 import type { CallOptions } from '../../lib/client/options.ts'
+import { createCollection } from '../../lib/collection/collection.ts'
+import { createQueue } from '../../lib/queue/queue.ts'
 import { Crowd, never, raise } from './contention/crowd.ts'
 
 t.test('a timeout or signal of the call ends it, and its function has no effect afterwards', async t => {
   const crowd = await Crowd.start()
   const db = crowd.db(0)
+  const users = createCollection(db, 'users/', 'json', { unique: { name: ['name'] } })
   const limits: (() => CallOptions)[] = [() => ({ timeout: 300 }), () => ({ signal: crowd.abortAfter(300) })]
   for (const limit of limits) {
     const steps: string[] = []
@@ -15,7 +18,14 @@ t.test('a timeout or signal of the call ends it, and its function has no effect 
       await crowd.sleep(400)
       // An error of one of these calls would be an unhandled rejection, which fails this test.
       void crowd.sleep(1).then(() => (tx.put('key', 'late'), steps.push('put')))
-      const reads = [tx.get('a'), tx.getMany(['b']), tx.range({ prefix: 'c' })]
+      const reads = [
+        tx.get('a'),
+        tx.getMany(['b']),
+        tx.range({ prefix: 'c' }),
+        tx.in(users.by.name).get({ name: 'ada' }),
+        tx.in(users.by.name).count(),
+        tx.in(createQueue(db, 'mails')).remove('a')
+      ]
       await crowd.sleep(100)
       await Promise.all(reads).finally(() => steps.push('read'))
       steps.push('returned')

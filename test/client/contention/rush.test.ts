@@ -32,9 +32,6 @@ interface Place {
 
 const places: Readonly<Record<string, Place>> = {
   'transactions that run alone': { load: 10, call: (crowd, db) => sell(crowd, db, 20, { timeout }) },
-  'transactions that a signal ends': {
-    call: crowd => sell(crowd, crowd.db(0), 10, { signal: crowd.abortAfter(timeout) })
-  },
   'pipelined updates': {
     callers: 256,
     delayMs: 40,
@@ -197,4 +194,27 @@ t.test('a slow query that plain writes disturb seldom stalls the rest of its col
   )
   await crowd.sim.end(report)
   t.ok(visits.filter(({ calledAt, endedAt }) => endedAt - calledAt > 200).length < visits.length / 4)
+})
+
+t.test('calls that signals end keep the rate too, and one whose signal never aborts commits', async t => {
+  const crowd = await slowCrowd()
+  const capacity = await crowd.rate(6, 24, () => sell(crowd, crowd.db(0), 10))
+  const visits = await crowd.visitors(3 * capacity, 5 * timeout, (_, id) =>
+    sell(crowd, crowd.db(0), 10, { signal: crowd.abortAfter(id % 20 === 0 ? 60_000 : timeout) })
+  )
+  t.ok(rateBetween(visits, 3 * timeout, 5 * timeout) > 0.85 * capacity)
+  t.strictSame(failures(visits.filter((_, id) => id % 20 === 0)), [])
+})
+
+t.test('below the capacity, a pause of the node or a burst of slow calls fails no call', async t => {
+  for (const pauseMs of [3_500, 4_200]) {
+    const crowd = await Crowd.start()
+    void crowd.sleep(500).then(() => crowd.sim.cluster.leader!.stall(pauseMs))
+    t.strictSame(failures(await crowd.visitors(0.012, 7_000, db => sell(crowd, db, 50))), [], `${pauseMs} ms`)
+  }
+  const crowd = await Crowd.start()
+  const visits = await crowd.visitors(0.02, 5_000, (db, id) =>
+    id === 5 ? Promise.all(upTo(6).map(at => sell(crowd, crowd.db(at), 600))) : sell(crowd, db, 20)
+  )
+  t.strictSame(failures(visits), [])
 })

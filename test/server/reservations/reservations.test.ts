@@ -4,7 +4,7 @@ import { t } from 'tap'
 import { StrettoError } from '../../../lib/base/errors.ts'
 import { cmp, op } from '../../../lib/client/client.ts'
 import { Footprint } from '../../../lib/protocol/kv/footprint.ts'
-import { holdMsMax, packRelease, packReserve } from '../../../lib/protocol/kv/reservation.ts'
+import { holdMsMax, holdMsOf, packRelease, packReserve } from '../../../lib/protocol/kv/reservation.ts'
 import type { MsgpackValue } from '../../../lib/protocol/msgpack.ts'
 import { Reservations } from '../../../lib/server/reservations/reservations.ts'
 import { KeyRanges, textRangeOfPrefix } from '../../../lib/state/kv/auth/key-ranges.ts'
@@ -26,14 +26,20 @@ class Leader {
   readonly #owners = new Map<string, object>()
 
   /** A pair is a range. */
-  reserve(name: string, keys: readonly (string | [string, string])[], ageMs = 0, holdMs = 100): void {
+  reserve(
+    name: string,
+    keys: readonly (string | [string, string])[],
+    ageMs = 0,
+    holdMs = 100,
+    leftMs = 60_000 - ageMs
+  ): void {
     const footprint = new Footprint()
     for (const set of [footprint.reads, footprint.writes])
       for (const key of keys) {
         if (typeof key === 'string') set.keys.add(key)
         else set.addRange(...key)
       }
-    this.send(name, packReserve({ ageMs, holdMs, footprint }))
+    this.send(name, packReserve({ ageMs, holdMs, footprint, leftMs }))
   }
 
   send(name: string, request: readonly MsgpackValue[]): boolean {
@@ -214,27 +220,25 @@ t.test('a user who may not read the key that it writes passes a reservation', as
   t.ok((await crowd.timed(copy)) < 100)
 })
 
-t.test(
-  'short calls that have waited for a long holder go next, for as long as it took and while they are short',
-  async t => {
-    const orderAfter = (shortRunsMs: number, count: number): string => {
-      const leader = new Leader()
-      leader.reserve('holder', ['w'], 900, 2_200)
-      leader.reserve('long', ['w'], 800, 2_200)
-      for (const at of upTo(count)) leader.reserve(`s${at}`, ['w'], 100 - at, 600)
-      leader.time.run(1_000)
-      leader.send('holder', packRelease(new Map()))
-      leader.time.run(1)
-      leader.reserve('new', ['w'], 0, 600)
-      leader.reserve('oldest', ['w'], 9_000, 2_200)
-      while (!leader.answers.has('oldest')) {
-        leader.time.run(shortRunsMs)
-        leader.send([...leader.answers.keys()].at(-1)!, packRelease(new Map()))
-      }
-      return leader.granted
+t.test('short calls pass the second long holder if that is cheap, or if they would expire', async t => {
+  const orderAfter = (runMs: number, count: number, leftMs?: number, longLeftMs?: number): string => {
+    const leader = new Leader()
+    leader.reserve('holder', ['w'], 900, 2_200)
+    leader.reserve('long', ['w'], 800, 2_200, longLeftMs)
+    for (const at of upTo(count)) leader.reserve(`s${at}`, ['w'], 100 - at, holdMsOf(runMs), leftMs)
+    leader.time.run(1_000)
+    leader.send('holder', packRelease(new Map()))
+    leader.time.run(1)
+    leader.reserve('new', ['w'], 0, holdMsOf(runMs))
+    while (!leader.answers.has('long')) {
+      leader.time.run(runMs)
+      leader.send([...leader.answers.keys()].at(-1)!, packRelease(new Map()))
     }
-    t.equal(orderAfter(5, 2), 'holder s0 s1 oldest')
-    t.equal(orderAfter(250, 8), 'holder s0 s1 s2 s3 oldest')
-    t.equal(orderAfter(400, 8), 'holder s0 oldest')
+    return leader.granted
   }
-)
+  t.equal(orderAfter(5, 2), 'holder s0 s1 long')
+  t.equal(orderAfter(30, 8), 'holder s0 s1 s2 long')
+  t.equal(orderAfter(250, 8), 'holder long')
+  t.equal(orderAfter(250, 8, 10_000), 'holder s0 s1 s2 s3 long', 'their timeouts end first')
+  t.equal(orderAfter(250, 2, 3_000, 2_900), 'holder s0 s1 long', 'they could expire during its run')
+})
