@@ -4,7 +4,7 @@ import { formatDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
 import { stuckText } from '../../lib/node/status.ts'
-import { addClientOptions, useClient } from '../support/client-options.ts'
+import { addClientOptions, useCluster } from '../support/client-options.ts'
 import {
   addChangeOptions,
   type ChangeAction,
@@ -35,18 +35,18 @@ async function runMembers(
 ): Promise<void> {
   if (action === 'list') {
     if (id !== undefined) throw new UsageError(`unexpected argument '${id}': write 'stretto members list'`)
-    await useClient(options, async db => printMembers(await db.cluster.members(), outputOf(options)))
+    await useCluster(options, async cluster => printMembers(await cluster.members(), outputOf(options)))
     return
   }
   const change = readChange('members', action, id, address, options)
-  await useClient(options, async ({ cluster }) => {
+  await useCluster(options, async cluster => {
     const all = await applyChange(cluster, change)
     if (outputOf(options) === 'json') await printMembers(all, 'json')
     else printLine(changeText(change, all))
   })
 }
 
-type ClusterClient = Parameters<Parameters<typeof useClient>[1]>[0]['cluster']
+type ClusterClient = Parameters<Parameters<typeof useCluster>[1]>[0]
 
 function applyChange(cluster: ClusterClient, { action, id, address, learner }: ParsedChange): Promise<MemberStatus[]> {
   switch (action) {

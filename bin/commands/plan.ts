@@ -2,7 +2,7 @@
 import { Argument, type Command } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { Plan, PlannedChange } from '../../lib/client/client.ts'
-import { addClientOptions, useClient } from '../support/client-options.ts'
+import { addClientOptions, useCluster } from '../support/client-options.ts'
 import { CommandError, exitCode } from '../support/exit-code.ts'
 import {
   addChangeOptions,
@@ -38,7 +38,7 @@ async function runPlan(
     throw new UsageError(`the change is missing: write 'stretto plan members' and one of ${changeActions.join(', ')}`)
   }
   const change = readChange('plan members', action, id, address, options)
-  await useClient(options, async ({ cluster }) => {
+  await useCluster(options, async cluster => {
     const made = await cluster.plan(plannedOf(change))
     const json = { change: action, id: change.id, ...made }
     printResult(options, json, made.refused ?? made.toleratesAfter, planText(made))

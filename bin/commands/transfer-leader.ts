@@ -1,6 +1,6 @@
 // `stretto transfer-leader [ID]`: transfers leadership to another voter.
 import type { Command } from 'commander'
-import { addClientOptions, type ClientOptions, useClient } from '../support/client-options.ts'
+import { addClientOptions, type ClientOptions, useCluster } from '../support/client-options.ts'
 import { printResult } from '../support/print.ts'
 
 export function transferLeader(command: Command): void {
@@ -10,7 +10,7 @@ export function transferLeader(command: Command): void {
 }
 
 async function runTransferLeader(id: string | undefined, options: ClientOptions): Promise<void> {
-  await useClient(options, async ({ cluster }) => {
+  await useCluster(options, async cluster => {
     const leader = await cluster.transferLeader(id ?? null)
     printResult(options, { leader }, leader, `${leader} is the leader`)
   })

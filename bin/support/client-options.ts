@@ -56,7 +56,8 @@ export function readEndpoints(text: string | undefined): string[] {
 /** Runs `run` with a client for binary values, and closes it. */
 export async function useClient(
   options: ClientOptions,
-  run: (db: Client<Uint8Array>, login: Login) => Promise<void>
+  run: (db: Client<Uint8Array>, login: Login) => Promise<void>,
+  { isForMembership = false } = {}
 ): Promise<void> {
   const endpoints = readEndpoints(options.endpoints)
   const timeout = parseDuration(options.timeout)
@@ -67,7 +68,8 @@ export async function useClient(
   const connect = connectInNode({
     verifiesNode: false,
     warn: text => process.stderr.write(`${text}\n`),
-    tlsTerms: commandTlsTerms
+    tlsTerms: commandTlsTerms,
+    isForMembership
   })
   const db = connect(endpoints, { valueEncoding: 'bytes', timeout, tls, ...withLoginFiles(login, options) })
   try {
@@ -77,6 +79,11 @@ export async function useClient(
   } finally {
     await db.close()
   }
+}
+
+/** Like `useClient`, for managing the members, which must also work when the nodes refuse further clients. */
+export function useCluster(options: ClientOptions, run: (cluster: Client['cluster']) => Promise<void>): Promise<void> {
+  return useClient(options, db => run(db.cluster), { isForMembership: true })
 }
 
 /**

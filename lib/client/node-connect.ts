@@ -8,7 +8,7 @@ import { readPeerSecret, withoutEncoding } from '../network/secret-file.ts'
 import { secretOf } from '../network/secret-value.ts'
 import type { ClientTls } from '../network/tls/client-tls.ts'
 import { type ClientDialTerms, clientDialling } from '../network/tls/dial.ts'
-import { clientFrameKind, ignoredLoginFlag } from '../protocol/client.ts'
+import { clientFrameKind, ignoredLoginFlag, membershipHeader } from '../protocol/client.ts'
 import { type Connect, type ConnectMachine, connectMachineOver, connectOver } from './connect.ts'
 import { readLoginFiles } from './node-login.ts'
 import { createClientNet, onLockout, thisProcess } from './node-net.ts'
@@ -23,6 +23,8 @@ interface ClientConduct {
   readonly warnsOfLockout?: boolean
   /** How faults of the TLS options are reported, if not as for a program. */
   readonly tlsTerms?: ClientDialTerms
+  /** The client manages the members, and so uses the connections that a node reserves for that. */
+  readonly isForMembership?: boolean
 }
 
 const ofLibrary: ClientConduct = { verifiesNode: true, warnsOfLockout: true, warn: text => process.emitWarning(text) }
@@ -52,7 +54,7 @@ type SecretOptions = Omit<ClientOptions, 'valueEncoding'>
 
 /** Returns the function that creates the network, and the options that remain for the client. */
 function readSecrets<Options extends SecretOptions>(options: Options, conduct: ClientConduct) {
-  const { verifiesNode, warn, warnsOfLockout = false, tlsTerms } = conduct
+  const { verifiesNode, warn, warnsOfLockout = false, tlsTerms, isForMembership = false } = conduct
   // Options that are no object are left for the client to refuse.
   const [secret, renewing] = readLoginFiles(options ?? {}, warn)
   const taken = nodeOnlyNames.filter(name => options?.[name] !== undefined).map(name => [name, undefined] as const)
@@ -62,7 +64,8 @@ function readSecrets<Options extends SecretOptions>(options: Options, conduct: C
     const dialling = tls !== undefined && {
       tls: clientDialling(tls, { hosts: hostsOf(endpoints), warn, ...tlsTerms })
     }
-    const silent = createClientNet({ env, ...dialling }, secrets === null ? null : { secrets, verifiesNode })
+    const headers = isForMembership ? { [membershipHeader]: '1' } : {}
+    const silent = createClientNet({ env, headers, ...dialling }, secrets === null ? null : { secrets, verifiesNode })
     const report = (reason: string): void => warn(`the client of stretto cannot reconnect, and keeps trying: ${reason}`)
     const net = warnsOfLockout ? onLockout(silent, report) : silent
     if (plain.user === undefined && plain.token === undefined) return net

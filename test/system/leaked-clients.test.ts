@@ -17,6 +17,7 @@ import { connectionLimitsFor } from '../../lib/server/http/connection-limits.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import { NodeProcess } from '../helpers/cluster/real-cluster.ts'
+import { runCommand } from '../helpers/cluster/run-command.ts'
 import { awaited, until } from '../helpers/time/awaited.ts'
 import { CertificateDirectory, TestAuthority } from '../helpers/tls/certificates.ts'
 
@@ -79,6 +80,11 @@ t.test('leaked clients of every kind leave room for files, peers and probes', { 
   t.teardown(() => joiner.stop())
   await t.resolves(joiner.ready(), 'another node joins')
   await t.resolves(Promise.all([clients[0]!.put('a', ''), ...etcdClients.map(put)]), 'earlier clients are served')
+
+  const { ca } = certificates.write('operator', await authority.node('n1'))
+  const connection = ['--endpoints', `wss://${address}`, '--tls-ca', ca, '--timeout', '4m']
+  for (const command of ['members list', 'transfer-leader n1', 'plan members remove n2', 'members remove n2'])
+    t.match(await runCommand([...command.split(' '), ...connection]), { code: 0 }, `an operator can run ${command}`)
 
   etcdClients[0]!.close()
   await until('room for another client', async () => (await statusOf('/v1/kv/a')) === 200)

@@ -6,7 +6,7 @@ export interface ConnectionLimits {
   readonly link: number
   /** Clients of HTTP and of etcd's API. */
   readonly http: number
-  /** Other nodes that connect as clients, for example to join. */
+  /** Other nodes that connect as clients, for example to join, and the commands that manage the members. */
   readonly membership: number
   readonly peer: number
   readonly total: number
