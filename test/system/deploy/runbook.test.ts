@@ -68,6 +68,9 @@ t.test('an operator follows the runbook', { skip }, async site => {
   await operator(blockWith('operate/tls', 'stretto certs --cluster n1='))
   await Promise.all([1, 2, 3].map(setUpMachine))
   await on(1, 2, 3)(inlineCommandsOf('operate/standalone').find(command => command.startsWith('systemctl'))!)
+  // A service counts as started while its node still waits for the others.
+  await workstation.run(`stretto wait-ready --all --endpoints 10.0.0.1:7001 \\
+    --tls-ca certs/ca.crt --tls-cert certs/client.crt --tls-key certs/client.key`)
   await workstation.run(`export STRETTO_ENDPOINTS=10.0.0.1:7001 STRETTO_PASSWORD=secret STRETTO_TIMEOUT=60s
     ${blockWith('operate/tls', 'export STRETTO_TLS_CA')}
     { ${blockWith('operate/users', 'stretto auth enable')} } <<< secret
