@@ -1,4 +1,5 @@
 // What ends a `transact` or `update` whose function hangs, and what becomes of the function. In virtual time.
+import { getEventListeners } from 'node:events'
 import { t } from 'tap'
 import type { CallOptions } from '../../lib/client/options.ts'
 import { createCollection } from '../../lib/collection/collection.ts'
@@ -72,3 +73,21 @@ t.test('the default timeout and `close` release the reservation, and the functio
     t.equal(await crowd.sim.end(call), 'read')
   }
 })
+
+t.test(
+  'a function that returns leaves no listener on its signal, and no timer that keeps the process alive',
+  async t => {
+    const crowd = await Crowd.start()
+    const { signal } = new AbortController()
+    const { env } = crowd.db(0).internals.session.context
+    const after = env.after.bind(env)
+    const timers: boolean[] = []
+    env.after = (ms, wake) => {
+      if (ms < 1_000_000) return after(ms, wake)
+      const at = timers.push(true) - 1
+      return () => void (timers[at] = false)
+    }
+    await crowd.sim.end(crowd.db(0).transact(() => crowd.sleep(1), { signal, timeout: '1h' }))
+    t.strictSame([getEventListeners(signal, 'abort'), timers], [[], [false]])
+  }
+)

@@ -1,0 +1,55 @@
+// Which calls share a backlog: those that compete for one key or range, and take about the same time.
+import { t } from 'tap'
+import { KeyBacklogs } from '../../../lib/client/contention/key-backlogs.ts'
+import { Footprint, footprintOfKeys } from '../../../lib/protocol/kv/footprint.ts'
+import { VirtualTime } from '../../helpers/time/virtual-time.ts'
+import { Crowd, upTo } from './crowd.ts'
+
+/** Returns a function that adds a call, and gives the name and the length of its backlog. */
+function newClient() {
+  const [backlogs, scheduled] = [new KeyBacklogs(new VirtualTime().env('client')), new Footprint()]
+  return (writes: string[], { read = '', prefix = '', runMs = 10 } = {}): string => {
+    const footprint = footprintOfKeys(writes)
+    if (read) footprint.reads.keys.add(read)
+    if (prefix) footprint.reads.addRange(prefix, `${prefix}~`)
+    const backlog = backlogs.open({ footprint, runMs, mayPipeline: false }, scheduled)
+    backlog.join({ timeoutMs: Infinity, deadline: Infinity, shed: () => {} })
+    scheduled.addAll(footprint)
+    return `${backlog.describe()} ${backlog.length}`
+  }
+}
+
+t.test('a call joins the longest backlog of its keys, unless it only reads that key or is much slower', async t => {
+  const add = newClient()
+  t.strictSame(
+    [add(['a', 'hot']), add(['b', 'hot']), add(['hot']), add(['hot', 'a'])],
+    ["'a' 1", "'hot' 1", "'hot' 2", "'hot' 3"]
+  )
+  t.strictSame([add(['c'], { read: 'hot' }), add(['d'], { read: 'hot' })], ["'hot' 1", "'hot' 2"])
+  t.equal(add(['hot'], { runMs: 1_000 }), "'hot' 1")
+})
+
+t.test('calls share the backlog of a range only if they also write into it', async t => {
+  const add = newClient()
+  t.strictSame(
+    ['seats/1', 'seats/2'].map(key => add([key], { prefix: 'seats/' })),
+    ["'seats/' 1", "'seats/' 2"]
+  )
+  t.strictSame(
+    ['a', 'b'].map(key => add([key], { prefix: 'settings/' })),
+    ["'a' 1", "'b' 1"]
+  )
+})
+
+t.test('behind full pipelines, `update` waits without a first run', async t => {
+  const crowd = await Crowd.start()
+  await crowd.hold(crowd.db(0), ['key'], crowd.sleep(600))
+  let runs = 0
+  const raise = (value: string | null): string => String(Number(value) + 1)
+  const calls = upTo(260).map(() => crowd.db(1).update('key', raise))
+  await crowd.sim.rest(100)
+  calls.push(crowd.db(1).update('key', value => (runs++, raise(value))))
+  calls.push(crowd.db(1).update('key', value => crowd.sleep(10).then(() => raise(value))))
+  const results = await crowd.sim.end(Promise.all(calls))
+  t.strictSame([runs, results.at(-1)!.value], [1, '362'])
+})
