@@ -89,7 +89,7 @@ const remote = `import { startStore as start } from 'stretto/node'
     const store = await start(options)
     const db = connect([store.address])
     await db.ready()
-    return { db, stop: () => db.close().then(() => store.stop()) }
+    return { db, ready: () => store.ready(), stop: () => db.close().then(() => store.stop()) }
   }`
 expectOrder(user.write('remote.mjs', remote + orderProgram().replaceAll(/^import .*/gm, '')))
 console.log(`${name} bundles the client, collections and the queue for a web page`)
