@@ -83,7 +83,7 @@ void t.test('a line is read to a depth, and an ordered one is sorted by priority
     const [{ line, isCut, holder }, part] = [await read(9), await read(2)]
     t.same(
       [line.map(({ id }) => id), isCut, holder],
-      [['urgent', 'first', 'delayed', 'unordered', 'second'], false, null]
+      [['urgent', 'delayed', 'unordered', 'first', 'second'], false, null]
     )
     t.same([part.line.length, part.isCut], [2, true])
   }

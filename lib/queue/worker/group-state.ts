@@ -118,10 +118,17 @@ async function stateOf({ store }: JobTable, group: string, revision: number, ans
 
 /**
  * Sorts the jobs of an ordered group by priority, and then by the revision of their commit. A job that was delayed
- * stays where it is, because its place depends on its due time, and its revision is only that of its promotion.
+ * stays before all that were due later, because its revision is only that of its promotion.
  */
 function inLineOrder(line: readonly Candidate[]): readonly Candidate[] {
   const isByCommit = ({ terms }: Candidate): boolean => terms.concurrency === 1 && terms.wasDelayed !== true
   const sorted = line.filter(isByCommit).toSorted((a, b) => b.priority - a.priority || a.modRevision - b.modRevision)
-  return sorted.length < 2 ? line : line.map(job => (isByCommit(job) ? sorted.shift()! : job))
+  if (sorted.length < 2) return line
+  const byTime = line.filter(job => !isByCommit(job))
+  const merged: Candidate[] = []
+  for (const job of sorted) {
+    while (byTime.length > 0 && byTime[0]!.key < job.key) merged.push(byTime.shift()!)
+    merged.push(job)
+  }
+  return [...merged, ...byTime]
 }
