@@ -22,6 +22,7 @@ process.argv.push('tests') // tap names directories after the command
 leavePromisesAlone()
 guardEmptyPatterns()
 const umask = process.umask()
+const { env } = process
 const { t } = await import('tap')
 t.setTimeout(0) // each file has a limit of its own
 process.on('uncaughtException', error => currentFile().threw(error))
@@ -35,6 +36,7 @@ for (let job = first!; job !== ''; ) {
     removeDirectoriesLast(t)
     nameTests(t)
     process.argv[1] = job
+    process.env = env // a test may have left a copy there, in which setting TZ has no effect
     process.umask(umask) // commands that run in the process of a test set it for the files of a node
     if (isCommand(job)) await runCommandJob(t, job)
     else await import(new URL(job.replace(/ts$/, 'js'), root).href)
