@@ -1,7 +1,7 @@
 // Measures restart, join and failover for the same data after more and more writes. Each step uses a new cluster.
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../bin/support/local-cluster.ts'
+import { freePorts } from '../bin/support/cluster/local-cluster.ts'
 import { connect } from '../lib/client/client.ts'
 import { nodeLimits } from '../lib/node/limits.ts'
 import { appendWrites } from './aged-log.ts'

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { launcherFile } from '../bin/launcher.ts'
-import { nodeEnvironment } from '../bin/support/local-cluster.ts'
+import { nodeEnvironment } from '../bin/support/cluster/local-cluster.ts'
 import { killAll, pidsOf } from './processes.ts'
 
 export type NoConsensusRole =

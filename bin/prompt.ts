@@ -9,8 +9,8 @@ import type { Command } from 'commander'
 import { errorText, UsageError } from '../lib/base/usage-error.ts'
 import { type CommandWords, wordsOf } from './commands/completion.ts'
 import { launcherFile } from './launcher.ts'
-import { exitCode } from './support/exit-code.ts'
-import { printLine } from './support/print.ts'
+import { printLine } from './support/output/print.ts'
+import { exitCode } from './support/process/exit-code.ts'
 
 const linesMax = 1_000
 

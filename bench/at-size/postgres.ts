@@ -1,6 +1,6 @@
 // The orders of the workload `at-size` in PostgreSQL, with typed columns and default settings, but no parallel workers.
 import type * as Pg from 'pg'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { findClient, loadPackage } from '../testbed/packages.ts'
 import { findPostgres, PostgresCluster, postgresUser } from '../testbed/stores/postgres.ts'
 import { batchesOf } from './orders.ts'

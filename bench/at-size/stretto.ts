@@ -1,7 +1,7 @@
 // The orders of the workload `at-size` in a cluster of stretto, through the client of the same build.
 import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type * as ClientEntry from '../../lib/client/client.ts'
 import type * as CollectionEntry from '../../lib/collection/collection.ts'

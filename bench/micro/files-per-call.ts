@@ -5,7 +5,7 @@ import { Session } from 'node:inspector/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 

@@ -4,7 +4,7 @@ import { homedir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { launcherFile, rootDirectory } from '../../bin/launcher.ts'
-import { nodeEnvironment } from '../../bin/support/local-cluster.ts'
+import { nodeEnvironment } from '../../bin/support/cluster/local-cluster.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 
 export const peerNames = ['etcd', 'etcd-api', 'nats', 'zookeeper', 'hashicorp', 'redis'] as const

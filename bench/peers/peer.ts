@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { killAll, pidsOf } from '../processes.ts'
 import { type PeerCommand, type PeerName, type Ports, peerKinds } from './kinds.ts'
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { rootDirectory } from '../../bin/launcher.ts'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { killAll, pidsOf } from '../processes.ts'
 

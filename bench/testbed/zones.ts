@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { medianOf } from '../measure.ts'
 import type { DelayProxy } from './delay-proxy.ts'
 import { RemoteObject } from './remote-object.ts'

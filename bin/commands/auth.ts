@@ -1,8 +1,8 @@
 // `stretto auth ...`: enables and disables users, and shows whether they are enabled.
 import type { Command } from 'commander'
-import { type Action, type Actions, addActions, printDone } from '../support/actions.ts'
-import { type ClientOptions } from '../support/client-options.ts'
-import { printResult } from '../support/print.ts'
+import { type Action, type Actions, addActions, printDone } from '../support/options/actions.ts'
+import { type ClientOptions } from '../support/options/client-options.ts'
+import { printResult } from '../support/output/print.ts'
 
 const actions: Actions<ClientOptions> = {
   enable: switchTo('enabled', {

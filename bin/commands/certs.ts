@@ -9,9 +9,9 @@ import { parseCluster } from '../../lib/options/cluster-options.ts'
 import { domainOf, isInDns, parseDnsCluster } from '../../lib/options/dns-cluster.ts'
 import { listOf } from '../../lib/options/option-value.ts'
 import { readHostName } from '../../lib/options/options.ts'
-import { parseWholeNumber } from '../support/client-options.ts'
-import { addOutputOption, type OfflineOptions, runOffline } from '../support/offline-options.ts'
-import { formatText, outputOf, printJson, printLine, printTable } from '../support/print.ts'
+import { parseWholeNumber } from '../support/options/client-options.ts'
+import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
+import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 
 interface CertsOptions extends OfflineOptions {
   readonly dir: string

@@ -12,10 +12,10 @@ import {
   type StoreOutput,
   transactionModel
 } from '../../lib/sim/history/transaction-model.ts'
-import { parseWholeNumber } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { addOutputOption, type OfflineOptions } from '../support/offline-options.ts'
-import { formatText, outputOf, printJson, printLine, printTable } from '../support/print.ts'
+import { parseWholeNumber } from '../support/options/client-options.ts'
+import { addOutputOption, type OfflineOptions } from '../support/options/offline-options.ts'
+import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface CheckOptions extends OfflineOptions {
   readonly configurations?: string

@@ -1,6 +1,6 @@
 // `stretto completion SHELL`: prints a completion script generated from the command tree.
 import { Argument, type Command } from 'commander'
-import { printLine, quotedForShell } from '../support/print.ts'
+import { printLine, quotedForShell } from '../support/output/print.ts'
 
 export interface CommandWords {
   readonly name: string

@@ -8,11 +8,11 @@ import type { Command } from 'commander'
 import { formatDuration } from '../../lib/base/duration-text.ts'
 import { StrettoError } from '../../lib/base/errors.ts'
 import { type Client, connect } from '../../lib/client/client.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { freePorts, LocalCluster } from '../support/local-cluster.ts'
-import { NodeHttp } from '../support/node-http.ts'
-import { printLine, styled } from '../support/print.ts'
-import { stopOnSignal } from '../support/process-end.ts'
+import { freePorts, LocalCluster } from '../support/cluster/local-cluster.ts'
+import { NodeHttp } from '../support/cluster/node-http.ts'
+import { printLine, styled } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
+import { stopOnSignal } from '../support/process/process-end.ts'
 
 const writersCount = 16
 /** How long the writers run with all nodes, and again after the first write that the new leader has acknowledged. */

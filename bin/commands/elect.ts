@@ -2,11 +2,16 @@
 import type { Command } from 'commander'
 import type { Client, Leader } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
-import { addClientOptions, useClient } from '../support/client-options.ts'
-import { acquireOptionsOf, addHoldingOptions, type HoldingOptions, holdUntilInterrupted } from '../support/hold-lock.ts'
-import { formatBytes, formatText, printResult } from '../support/print.ts'
-import { interruption } from '../support/process-end.ts'
-import { reportOutages, untilReady } from '../support/until-ready.ts'
+import { reportOutages, untilReady } from '../support/cluster/until-ready.ts'
+import {
+  acquireOptionsOf,
+  addHoldingOptions,
+  type HoldingOptions,
+  holdUntilInterrupted
+} from '../support/locks/hold-lock.ts'
+import { addClientOptions, useClient } from '../support/options/client-options.ts'
+import { formatBytes, formatText, printResult } from '../support/output/print.ts'
+import { interruption } from '../support/process/process-end.ts'
 
 export function elect(command: Command): void {
   command

@@ -5,9 +5,9 @@ import { UsageError } from '../../lib/base/usage-error.ts'
 import type { Client, Key } from '../../lib/client/client.ts'
 import { jsonOfEntry, type PlainEntry } from '../../lib/node/json-entry.ts'
 import { type Consistency, consistencies } from '../../lib/protocol/client.ts'
-import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
-import { folderHint, type ReadTerms } from '../support/folder-hint.ts'
-import { addRangeOptions, keyOf, type RangeOptions, rangeOf, refuseMissing } from '../support/key-options.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/options/client-options.ts'
+import { addRangeOptions, keyOf, type RangeOptions, rangeOf, refuseMissing } from '../support/options/key-options.ts'
+import { folderHint, type ReadTerms } from '../support/output/folder-hint.ts'
 import {
   type Output,
   outputDrained,
@@ -18,8 +18,8 @@ import {
   printLine,
   printResult,
   printValue
-} from '../support/print.ts'
-import { addExplainOption, type ExplainOptions, printTimings } from '../support/timings.ts'
+} from '../support/output/print.ts'
+import { addExplainOption, type ExplainOptions, printTimings } from '../support/output/timings.ts'
 
 interface GetOptions extends ClientOptions, RangeOptions, ExplainOptions {
   readonly limit?: string

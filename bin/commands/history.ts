@@ -1,10 +1,10 @@
 // `stretto history KEY`: prints the changes of a key, from the oldest that the cluster still has to the latest.
 import type { Command } from 'commander'
-import { addClientOptions, type ClientOptions, useClient } from '../support/client-options.ts'
-import { folderHint } from '../support/folder-hint.ts'
-import { addKeyOption, type KeyOptions, keyOf, refuseMissing } from '../support/key-options.ts'
-import { outputDrained, outputOf } from '../support/print.ts'
-import { printChange } from '../support/print-change.ts'
+import { addClientOptions, type ClientOptions, useClient } from '../support/options/client-options.ts'
+import { addKeyOption, type KeyOptions, keyOf, refuseMissing } from '../support/options/key-options.ts'
+import { folderHint } from '../support/output/folder-hint.ts'
+import { outputDrained, outputOf } from '../support/output/print.ts'
+import { printChange } from '../support/output/print-change.ts'
 
 interface HistoryOptions extends ClientOptions, KeyOptions {}
 

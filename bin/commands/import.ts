@@ -6,14 +6,14 @@ import { parseDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { EntryImport, type ImportedEntry } from '../../lib/import/entry-import.ts'
 import { warnOfUnsortableTimes } from '../../lib/import/unsortable-times.ts'
-import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
-import { readEntryLines } from '../support/entry-lines.ts'
-import { CommandError, errorLine, exitCode, exitCodeOf, withAdvice } from '../support/exit-code.ts'
-import { checkImport } from '../support/import-dry-run.ts'
-import { readTable } from '../support/import-table.ts'
-import { outputOf, printJson, printLine, printWarning } from '../support/print.ts'
-import { interruption } from '../support/process-end.ts'
-import { addRowOptions, type RowOptions, rowShapeOf } from '../support/row-options.ts'
+import { readEntryLines } from '../support/import-export/entry-lines.ts'
+import { checkImport } from '../support/import-export/import-dry-run.ts'
+import { readTable } from '../support/import-export/import-table.ts'
+import { addRowOptions, type RowOptions, rowShapeOf } from '../support/import-export/row-options.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/options/client-options.ts'
+import { outputOf, printJson, printLine, printWarning } from '../support/output/print.ts'
+import { CommandError, errorLine, exitCode, exitCodeOf, withAdvice } from '../support/process/exit-code.ts'
+import { interruption } from '../support/process/process-end.ts'
 
 interface ImportOptions extends ClientOptions, RowOptions {
   readonly dryRun?: boolean
@@ -121,7 +121,7 @@ async function runEtcdImport(file: string, endpoints: string, options: ImportOpt
     throw new UsageError('--from-etcd cannot be combined with a file, --from-line and --if-absent')
   if (options.dryRun === true || rowShapeOf(options) !== null)
     throw new UsageError('--from-etcd cannot be combined with --into and --dry-run')
-  const { importFromEtcd } = await import('../support/import-etcd.ts')
+  const { importFromEtcd } = await import('../support/import-export/import-etcd.ts')
   const { follow = false } = options
   await useClient(options, db => importFromEtcd(db, { endpoints, follow, output: outputOf(options) }))
 }

@@ -1,10 +1,10 @@
 // `stretto incr KEY`: increments a counter exactly once.
 import type { Command } from 'commander'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
-import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
-import { addKeyOption, type KeyOptions, keyOf } from '../support/key-options.ts'
-import { formatBytes, outputOf, printResult } from '../support/print.ts'
-import { addExplainOption, type ExplainOptions, printTimings } from '../support/timings.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/options/client-options.ts'
+import { addKeyOption, type KeyOptions, keyOf } from '../support/options/key-options.ts'
+import { formatBytes, outputOf, printResult } from '../support/output/print.ts'
+import { addExplainOption, type ExplainOptions, printTimings } from '../support/output/timings.ts'
 
 interface IncrOptions extends ClientOptions, KeyOptions, ExplainOptions {
   readonly by: string

@@ -6,10 +6,10 @@ import { StrettoError } from '../../lib/base/errors.ts'
 import { errorText } from '../../lib/base/usage-error.ts'
 import { goneAfterMs } from '../../lib/network/bootstrap-contacts.ts'
 import type { NodeStatus } from '../../lib/node/status.ts'
-import { addClientOptions, type ClientOptions } from '../support/client-options.ts'
-import { readLogin } from '../support/login-options.ts'
-import { NodeHttp } from '../support/node-http.ts'
-import { outputOf, printJson, printLine } from '../support/print.ts'
+import { NodeHttp } from '../support/cluster/node-http.ts'
+import { addClientOptions, type ClientOptions } from '../support/options/client-options.ts'
+import { readLogin } from '../support/options/login-options.ts'
+import { outputOf, printJson, printLine } from '../support/output/print.ts'
 
 const pollMs = 200
 

@@ -2,9 +2,9 @@
 import type { Command } from 'commander'
 import { formatSize } from '../../lib/base/size-text.ts'
 import type { Inspection } from '../../lib/offline/inspect.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { addOutputOption, type OfflineOptions, runOffline } from '../support/offline-options.ts'
-import { formatText, outputOf, printJson, printLine, printTable } from '../support/print.ts'
+import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
+import { formatText, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 export function inspect(command: Command): void {
   command.argument('<directory>', 'data directory of a stopped node')

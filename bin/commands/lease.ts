@@ -6,10 +6,18 @@ import type { Client, LeaseInfo } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
 import type { LeaseId } from '../../lib/protocol/kv/fields.ts'
-import { type Action, type Actions, addActions } from '../support/actions.ts'
-import { type ClientOptions, parseLeaseId } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { formatKey, outputOf, printJson, printLine, printResult, printTable, printValue } from '../support/print.ts'
+import { type Action, type Actions, addActions } from '../support/options/actions.ts'
+import { type ClientOptions, parseLeaseId } from '../support/options/client-options.ts'
+import {
+  formatKey,
+  outputOf,
+  printJson,
+  printLine,
+  printResult,
+  printTable,
+  printValue
+} from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface LeaseOptions extends ClientOptions {
   readonly keys?: boolean

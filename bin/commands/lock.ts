@@ -3,14 +3,19 @@ import type { Command } from 'commander'
 import { parseDuration } from '../../lib/base/duration-text.ts'
 import type { Lock } from '../../lib/client/client.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
-import { addClientOptions, useClient } from '../support/client-options.ts'
-import { CommandGroup, stopGraceMs } from '../support/command-group.ts'
-import { CommandError } from '../support/exit-code.ts'
-import { lockEnvironment } from '../support/fencing.ts'
-import { acquireOptionsOf, addHoldingOptions, type HoldingOptions, holdUntilInterrupted } from '../support/hold-lock.ts'
-import { formatText, printResult } from '../support/print.ts'
-import { aborted, interruption } from '../support/process-end.ts'
-import { reportOutages } from '../support/until-ready.ts'
+import { reportOutages } from '../support/cluster/until-ready.ts'
+import { CommandGroup, stopGraceMs } from '../support/locks/command-group.ts'
+import { lockEnvironment } from '../support/locks/fencing.ts'
+import {
+  acquireOptionsOf,
+  addHoldingOptions,
+  type HoldingOptions,
+  holdUntilInterrupted
+} from '../support/locks/hold-lock.ts'
+import { addClientOptions, useClient } from '../support/options/client-options.ts'
+import { formatText, printResult } from '../support/output/print.ts'
+import { CommandError } from '../support/process/exit-code.ts'
+import { aborted, interruption } from '../support/process/process-end.ts'
 
 /**
  * A lock counts as lost a tenth of its ttl before it can expire. The command is killed half of that time later, or

@@ -4,9 +4,8 @@ import type { Command } from 'commander'
 import type { Client, Key } from '../../lib/client/client.ts'
 import { listFolder, type TreeItem } from '../../lib/client/read/key-tree.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
-import { addClientOptions, type ClientOptions, useClient } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { folderPrefix } from '../support/key-options.ts'
+import { addClientOptions, type ClientOptions, useClient } from '../support/options/client-options.ts'
+import { folderPrefix } from '../support/options/key-options.ts'
 import {
   formatBytes,
   formatKey,
@@ -16,7 +15,8 @@ import {
   printLine,
   printRows,
   printValue
-} from '../support/print.ts'
+} from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 /** The number of items in one read. */
 const itemsMax = 1000

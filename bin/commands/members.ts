@@ -4,7 +4,6 @@ import { formatDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
 import { stuckText } from '../../lib/node/status.ts'
-import { addClientOptions, useCluster } from '../support/client-options.ts'
 import {
   addChangeOptions,
   type ChangeAction,
@@ -13,8 +12,9 @@ import {
   changesHelp,
   type ParsedChange,
   readChange
-} from '../support/member-change.ts'
-import { type Output, outputOf, printJson, printLine, printTable } from '../support/print.ts'
+} from '../support/cluster/member-change.ts'
+import { addClientOptions, useCluster } from '../support/options/client-options.ts'
+import { type Output, outputOf, printJson, printLine, printTable } from '../support/output/print.ts'
 
 export function members(command: Command): void {
   command

@@ -2,8 +2,6 @@
 import { Argument, type Command } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { Plan, PlannedChange } from '../../lib/client/client.ts'
-import { addClientOptions, useCluster } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
 import {
   addChangeOptions,
   type ChangeAction,
@@ -12,8 +10,10 @@ import {
   changesHelp,
   type ParsedChange,
   readChange
-} from '../support/member-change.ts'
-import { printResult } from '../support/print.ts'
+} from '../support/cluster/member-change.ts'
+import { addClientOptions, useCluster } from '../support/options/client-options.ts'
+import { printResult } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 export function plan(command: Command): void {
   command

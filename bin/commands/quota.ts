@@ -4,10 +4,10 @@ import { formatSize, parseSize } from '../../lib/base/size-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { QuotaInfo } from '../../lib/client/client.ts'
 import { jsonOfBytes } from '../../lib/node/json-entry.ts'
-import { type Actions, addActions, printDone } from '../support/actions.ts'
-import { type ClientOptions, parseWholeNumber } from '../support/client-options.ts'
-import { addKeyOption, type KeyOptions, keyOf } from '../support/key-options.ts'
-import { formatBytes, formatText, outputOf, printJson, printTable, printValue } from '../support/print.ts'
+import { type Actions, addActions, printDone } from '../support/options/actions.ts'
+import { type ClientOptions, parseWholeNumber } from '../support/options/client-options.ts'
+import { addKeyOption, type KeyOptions, keyOf } from '../support/options/key-options.ts'
+import { formatBytes, formatText, outputOf, printJson, printTable, printValue } from '../support/output/print.ts'
 
 interface QuotaOptions extends ClientOptions, KeyOptions {
   readonly maxBytes?: string

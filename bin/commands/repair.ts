@@ -1,8 +1,8 @@
 // `stretto repair DIR`: repairs the data directory of a stopped node from its intact parts.
 import type { Command } from 'commander'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { addOutputOption, type OfflineOptions, runOffline } from '../support/offline-options.ts'
-import { formatText, outputOf, printJson, printLine } from '../support/print.ts'
+import { addOutputOption, type OfflineOptions, runOffline } from '../support/options/offline-options.ts'
+import { formatText, outputOf, printJson, printLine } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface RepairOptions extends OfflineOptions {
   readonly dryRun?: boolean

@@ -2,9 +2,9 @@
 import type { Command } from 'commander'
 import { formatDuration, parseDuration } from '../../lib/base/duration-text.ts'
 import { ttlMsMax } from '../../lib/protocol/kv/commands.ts'
-import { type Actions, addActions, printDone } from '../support/actions.ts'
-import { type ClientOptions } from '../support/client-options.ts'
-import { outputOf, printJson, printResult, printTable, printValue } from '../support/print.ts'
+import { type Actions, addActions, printDone } from '../support/options/actions.ts'
+import { type ClientOptions } from '../support/options/client-options.ts'
+import { outputOf, printJson, printResult, printTable, printValue } from '../support/output/print.ts'
 
 interface TokenOptions extends ClientOptions {
   readonly ttl: string

@@ -1,7 +1,7 @@
 // `stretto transfer-leader [ID]`: transfers leadership to another voter.
 import type { Command } from 'commander'
-import { addClientOptions, type ClientOptions, useCluster } from '../support/client-options.ts'
-import { printResult } from '../support/print.ts'
+import { addClientOptions, type ClientOptions, useCluster } from '../support/options/client-options.ts'
+import { printResult } from '../support/output/print.ts'
 
 export function transferLeader(command: Command): void {
   command.argument('[id]', 'voter that becomes leader (default: the best candidate)')

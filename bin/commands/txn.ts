@@ -3,12 +3,12 @@ import type { Command } from 'commander'
 import { parseJson } from '../../lib/base/json.ts'
 import { textOf } from '../../lib/base/text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
-import { addClientOptions, type ClientOptions, useClient } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { formatText, outputOf, printJson, printLine, printValue } from '../support/print.ts'
-import { readInput } from '../support/read-input.ts'
-import { addExplainOption, type ExplainOptions, printTimings } from '../support/timings.ts'
-import { jsonOfResult, readTxnJson } from '../support/txn-json.ts'
+import { readInput } from '../support/input/read-input.ts'
+import { jsonOfResult, readTxnJson } from '../support/input/txn-json.ts'
+import { addClientOptions, type ClientOptions, useClient } from '../support/options/client-options.ts'
+import { formatText, outputOf, printJson, printLine, printValue } from '../support/output/print.ts'
+import { addExplainOption, type ExplainOptions, printTimings } from '../support/output/timings.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface TxnOptions extends ClientOptions, ExplainOptions {
   readonly failOnElse?: boolean

@@ -5,11 +5,11 @@ import { checkNewPassword } from '../../lib/base/pasted-value.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { UserInfo } from '../../lib/client/client.ts'
 import { readLoginFile } from '../../lib/network/secret-file.ts'
-import { type Actions, addActions, printDone } from '../support/actions.ts'
-import { type ClientOptions } from '../support/client-options.ts'
-import { CommandError, exitCode } from '../support/exit-code.ts'
-import { outputOf, printJson, printTable, printValue } from '../support/print.ts'
-import { askSecret, readPipedSecret } from '../support/read-secret.ts'
+import { askSecret, readPipedSecret } from '../support/input/read-secret.ts'
+import { type Actions, addActions, printDone } from '../support/options/actions.ts'
+import { type ClientOptions } from '../support/options/client-options.ts'
+import { outputOf, printJson, printTable, printValue } from '../support/output/print.ts'
+import { CommandError, exitCode } from '../support/process/exit-code.ts'
 
 interface UserOptions extends ClientOptions {
   readonly newPasswordFile?: string

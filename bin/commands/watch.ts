@@ -2,14 +2,14 @@
 import type { Command } from 'commander'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import type { Batch, Change, Client, WatchOptions as Wanted } from '../../lib/client/client.ts'
-import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/client-options.ts'
-import { CommandGroup, stopGraceMs } from '../support/command-group.ts'
-import { CommandError } from '../support/exit-code.ts'
-import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from '../support/key-options.ts'
-import { formatText, type Output, outputDrained, outputOf, printJson, printLine } from '../support/print.ts'
-import { jsonOfChange, printChange } from '../support/print-change.ts'
-import { interruption } from '../support/process-end.ts'
-import { reportOutages, untilReady } from '../support/until-ready.ts'
+import { reportOutages, untilReady } from '../support/cluster/until-ready.ts'
+import { CommandGroup, stopGraceMs } from '../support/locks/command-group.ts'
+import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/options/client-options.ts'
+import { addRangeOptions, keyOf, type RangeOptions, rangeOf } from '../support/options/key-options.ts'
+import { formatText, type Output, outputDrained, outputOf, printJson, printLine } from '../support/output/print.ts'
+import { jsonOfChange, printChange } from '../support/output/print-change.ts'
+import { CommandError } from '../support/process/exit-code.ts'
+import { interruption } from '../support/process/process-end.ts'
 
 interface WatchOptions extends ClientOptions, RangeOptions {
   readonly fromRevision?: string

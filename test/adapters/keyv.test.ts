@@ -1,7 +1,7 @@
 // The storage adapter with Keyv.
 import { Keyv } from 'keyv'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { KeyvStore } from '../../lib/adapters/keyv/keyv.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'

@@ -1,6 +1,6 @@
 // How much the heap may grow between two garbage collections.
 import { t } from 'tap'
-import { growthPercent } from '../../bin/support/heap-tuning.ts'
+import { growthPercent } from '../../bin/support/process/heap-tuning.ts'
 
 const mib = 1_048_576
 

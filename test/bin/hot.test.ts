@@ -1,6 +1,6 @@
 // The table of `stretto status --hot`.
 import { t } from 'tap'
-import { formatHotKeys } from '../../bin/support/hot-keys.ts'
+import { formatHotKeys } from '../../bin/support/cluster/hot-keys.ts'
 
 t.test('the busiest clients and keys of each node, and nodes without this information', async t => {
   const hot = {

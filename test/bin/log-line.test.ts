@@ -1,6 +1,6 @@
 // The log of a node as `stretto cluster` prints it.
 import { t } from 'tap'
-import { readableLine } from '../../bin/support/log-line.ts'
+import { readableLine } from '../../bin/support/output/log-line.ts'
 
 t.test('the readable form of a log line', async t => {
   const line = JSON.stringify({ level: 'info', time: '2026-01-02T03:04:05.678Z', event: 'ready', msg: 'n1 serves' })

@@ -1,7 +1,7 @@
 // `--at` reads times as programs write them, and refuses what could mean another moment.
 import fc from 'fast-check'
 import { t } from 'tap'
-import { readMoment } from '../../bin/support/moment.ts'
+import { readMoment } from '../../bin/support/options/moment.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 
 const zoneBefore = process.env['TZ']

@@ -2,7 +2,7 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { t } from 'tap'
-import { NodeHttp } from '../../bin/support/node-http.ts'
+import { NodeHttp } from '../../bin/support/cluster/node-http.ts'
 
 t.test('a node away from loopback that speaks no TLS is asked without it, unless a secret would be sent', async t => {
   const server = createServer((_, response) => response.end('{"id":"n1"}'))

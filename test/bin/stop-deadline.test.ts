@@ -2,7 +2,7 @@
 import { mock } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { t } from 'tap'
-import { StopDeadline } from '../../bin/support/stop-deadline.ts'
+import { StopDeadline } from '../../bin/support/process/stop-deadline.ts'
 
 /** The second at which a deadline of 4 seconds expires, if the node departs in this second. */
 async function expiryWith(departsAt: number | null): Promise<number> {

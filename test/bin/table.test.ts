@@ -1,6 +1,6 @@
 // Tables of many rows: they appear while the rows arrive, and each row costs the same.
 import { type Test, t } from 'tap'
-import { printRows, tableText } from '../../bin/support/print.ts'
+import { printRows, tableText } from '../../bin/support/output/print.ts'
 
 /** The printed table so far. Other output is that of the test itself. */
 function captureTable(t: Test): () => string {

@@ -1,7 +1,7 @@
 // Errors for malformed transactions in JSON.
 /* oxlint-disable unicorn/no-thenable -- the branches of a transaction are named so */
 import { t } from 'tap'
-import { readTxnJson } from '../../bin/support/txn-json.ts'
+import { readTxnJson } from '../../bin/support/input/txn-json.ts'
 
 t.test('a malformed transaction is refused with the reason', async t => {
   const faults: readonly (readonly [object, RegExp])[] = [

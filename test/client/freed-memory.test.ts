@@ -1,7 +1,7 @@
 // The client frees its copies of large values early. No caller and no retry may notice that.
 import { randomBytes } from 'node:crypto'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { freeBytes } from '../../lib/base/process/free-bytes.ts'
 import { connect } from '../../lib/client/client.ts'
 import { startStore } from '../../lib/embedded/embed.ts'

@@ -1,7 +1,7 @@
 // Reads that the node in the process of the client answers from its own state.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
 
 const session = { consistency: 'session' } as const

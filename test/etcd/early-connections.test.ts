@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { RequestMemory } from '../../lib/base/request-memory.ts'
 import { startStore } from '../../lib/embedded/embed.ts'

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Test } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
 import { GrpcClient } from '../../lib/etcd/import/grpc-client.ts'
 

@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
 import { EarlyQuery } from '../../lib/server/clients/early-query.ts'
-import { scenario } from '../sim/scenarios/idle-follower-misses-a-write.ts'
+import { scenario } from '../sim/scenarios/replication/idle-follower-misses-a-write.ts'
 
 for (const hasEnded of [true, false]) {
   t.test(

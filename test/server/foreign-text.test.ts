@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { formatText } from '../../bin/support/print.ts'
+import { formatText } from '../../bin/support/output/print.ts'
 import { connect } from '../../lib/client/client.ts'
 import { visibleText } from '../../lib/console/elements/format.ts'
 import { editText } from '../../lib/console/keys/edited-text.ts'

@@ -1,7 +1,7 @@
 // Three nodes whose links are slower than an election timeout for one large write.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../lib/embedded/embed.ts'
 import { TcpProxy } from '../helpers/node/tcp-proxy.ts'
 

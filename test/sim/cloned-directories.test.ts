@@ -4,7 +4,7 @@ import { t } from 'tap'
 import { Random } from '../../lib/base/random.ts'
 import type { SimNode } from '../../lib/sim/node/sim-node.ts'
 import { ClonedDirectories } from '../helpers/sim/cloned-directories.ts'
-import { scenario as onlyVoterReturns } from './scenarios/only-voter-returns-without-restart.ts'
+import { scenario as onlyVoterReturns } from './scenarios/deploys/only-voter-returns-without-restart.ts'
 
 const seeds = Math.min(1_000, Number(process.env['FC_RUNS'] ?? 25))
 const steps = 25

@@ -7,13 +7,15 @@ import { planted } from '../tools/mutants/all.ts'
 import { dueCases } from '../tools/runner/due-cases.ts'
 
 const directory = fileURLToPath(new URL('scenarios/', import.meta.url))
-const names = readdirSync(directory).map(name => name.slice(0, -'.ts'.length))
+const names = readdirSync(directory).flatMap(topic =>
+  readdirSync(`${directory}${topic}`).map(file => `${topic}/${file.slice(0, -'.ts'.length)}`)
+)
 // These simulate minutes of a deploy each.
 const ofPlatform = names.filter(name => readFileSync(`${directory}${name}.ts`, 'utf8').includes('/sim/platform/'))
 const others = names.filter(name => !ofPlatform.includes(name))
 
 for (const name of [...others, ...dueCases(t, 'scenarios of the platform', ofPlatform)]) {
-  t.test(name.replaceAll('-', ' '), async t => {
+  t.test(name.replace('/', ': ').replaceAll('-', ' '), async t => {
     // The compiler finds all files that this pattern fits.
     const { scenario } = (await import(`./scenarios/${name}.ts`)) as { scenario: () => void | Promise<void> }
     await scenario()

@@ -2,7 +2,7 @@
 /* oxlint-disable unicorn/no-thenable -- the branches of a transaction are named so */
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import { type CliResult, runCli } from '../helpers/cluster/run-cli.ts'

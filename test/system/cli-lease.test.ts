@@ -1,7 +1,7 @@
 // Lease commands against a real node: output, exit codes, and keys that expire after a restart.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { InProcessNode } from '../helpers/cluster/in-process-node.ts'
 import type { CliResult } from '../helpers/cluster/run-cli.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'

@@ -1,7 +1,7 @@
 // `--ephemeral --backup-to` with real processes and MinIO: a cluster ends with its disks, and the next has its writes.
 import { rmSync } from 'node:fs'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { directoryOf } from '../helpers/cluster/data-directories.ts'
 import { LoopbackBucket } from '../helpers/cluster/loopback-bucket.ts'

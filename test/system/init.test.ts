@@ -3,7 +3,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { type EmbeddedStore, startStore } from '../../lib/embedded/embed.ts'
 import { runCommand } from '../helpers/cluster/run-command.ts'
 import { eventually } from '../helpers/time/real-time.ts'

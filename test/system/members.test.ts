@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import type { MemberStatus } from '../../lib/client/client.ts'
 import { builtProgram } from '../helpers/cluster/built-program.ts'
 import { Load } from '../helpers/cluster/checked-load.ts'

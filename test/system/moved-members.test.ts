@@ -1,6 +1,6 @@
 // Real nodes that all restart at other addresses, as after a change of the network.
 import { t } from 'tap'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../lib/client/client.ts'
 import { NodeProcess, RealCluster, statusOnce } from '../helpers/cluster/real-cluster.ts'
 

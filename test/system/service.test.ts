@@ -2,8 +2,8 @@
 import { chmodSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { t } from 'tap'
-import { exitCode } from '../../bin/support/exit-code.ts'
-import { freePorts } from '../../bin/support/local-cluster.ts'
+import { freePorts } from '../../bin/support/cluster/local-cluster.ts'
+import { exitCode } from '../../bin/support/process/exit-code.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 import { eventually } from '../helpers/time/real-time.ts'
 

@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os'
 import { ageColumns, measureAge, rowsOfAgeResults } from '../../../bench/age.ts'
 import { describeMachine } from '../../../bench/host.ts'
 import { measureScaling, rowOfScalingResult, type ScalingSettings, scalingColumns } from '../../../bench/scaling.ts'
-import { CommandError, exitCode } from '../../support/exit-code.ts'
-import { printJson, printTable } from '../../support/print.ts'
-import { stopOnSignal } from '../../support/process-end.ts'
-import { createProgress } from '../../support/progress.ts'
+import { printJson, printTable } from '../../support/output/print.ts'
+import { createProgress } from '../../support/output/progress.ts'
+import { CommandError, exitCode } from '../../support/process/exit-code.ts'
+import { stopOnSignal } from '../../support/process/process-end.ts'
 
 export interface GrowthSettings extends Omit<ScalingSettings, 'progress'> {
   readonly measuresAge: boolean

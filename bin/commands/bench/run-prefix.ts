@@ -2,7 +2,7 @@
 // only the namespace of that prefix, so they can neither read nor change another key or lock.
 import { randomBytes } from 'node:crypto'
 import { errorText } from '../../../lib/base/usage-error.ts'
-import { CommandError, exitCode } from '../../support/exit-code.ts'
+import { CommandError, exitCode } from '../../support/process/exit-code.ts'
 import { connectTo } from './connect.ts'
 
 /** For each page of keys. The cluster may still be busy with the effects of the load. */

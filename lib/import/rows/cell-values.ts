@@ -1,8 +1,8 @@
 // Converts a cell to the value that its type names. A cell with two possible meanings is refused.
 import { parse as parsePostgresArray } from 'postgres-array'
+import { quoteEscaped, type TypeName } from '../../export/columns.ts'
+import { exactJsonText, parseWithWrittenNumbers, WrittenNumber } from '../../export/exact-json.ts'
 import { instantFormsText, parseInstant } from '../../protocol/kv/indexes/instant.ts'
-import { quoteEscaped, type TypeName } from '../../table/columns.ts'
-import { exactJsonText, parseWithWrittenNumbers, WrittenNumber } from '../../table/exact-json.ts'
 
 /** `unknown`: the file has semicolons, as those from countries with decimal commas do, so `1.234` may mean 1234. */
 export type DecimalMark = '.' | ',' | 'unknown'

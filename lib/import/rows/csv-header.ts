@@ -1,6 +1,6 @@
 // Finds the header of a CSV file. It is the first line with all columns of the key, so a title and the delimiter need
 // no guess.
-import { quoteEscaped } from '../../table/columns.ts'
+import { quoteEscaped } from '../../export/columns.ts'
 import { type CsvRecord, type CsvSyntax, splitCsv } from './csv-cells.ts'
 
 const delimiters = [',', ';', '\t', '|']

@@ -1,6 +1,6 @@
 // Reads the rows of a table from JSON lines or from a JSON array.
 import { errorText } from '../../base/usage-error.ts'
-import { isFieldMap, parseWithWrittenNumbers } from '../../table/exact-json.ts'
+import { isFieldMap, parseWithWrittenNumbers } from '../../export/exact-json.ts'
 import { jsonSplitterFor } from '../json-lines.ts'
 import type { TextParser } from '../text-input.ts'
 import type { BadRow, Dialect, ParsedRow } from './row.ts'

@@ -1,6 +1,7 @@
 // Finds the columns without a type whose cells all look like something other than text. It only suggests types.
+
+import { type ColumnType, type ColumnTypes, keyColumn, type TypeName } from '../../export/columns.ts'
 import { isUnsortableTime, parseInstant } from '../../protocol/kv/indexes/instant.ts'
-import { type ColumnType, type ColumnTypes, keyColumn, type TypeName } from '../../table/columns.ts'
 import { type Notation, valueOfCell } from './cell-values.ts'
 import type { ParsedRow } from './row.ts'
 

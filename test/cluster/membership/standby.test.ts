@@ -2,7 +2,7 @@
 // when a place is free.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 import { nodeLimits } from '../../../lib/node/limits.ts'
 import { until } from '../../helpers/time/awaited.ts'

@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 import { answerFetch, createPortFetch, hasOwnDispatcher } from '../../../lib/embedded/thread/port-fetch.ts'
 import { LoopbackBucket } from '../../helpers/cluster/loopback-bucket.ts'

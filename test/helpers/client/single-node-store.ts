@@ -1,6 +1,6 @@
 // A store of one node in this process, for tests that need a real cluster but none of its faults.
 import type { Test } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { type Client, connect } from '../../../lib/client/client.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 

@@ -1,5 +1,5 @@
 // Ports for the option `--base-port`.
-import { isPortFree } from '../../../bin/support/local-cluster.ts'
+import { isPortFree } from '../../../bin/support/cluster/local-cluster.ts'
 
 /** The first of `count` free ports in a row, below those that the system gives to others. */
 export async function freeBasePort(count = 3): Promise<number> {

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { connect as connectSocket, Socket } from 'node:net'
 import { t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { connect } from '../../../lib/client/client.ts'
 import { type EmbeddedStore, startStore } from '../../../lib/embedded/embed.ts'
 import { awaited } from '../../helpers/time/awaited.ts'

@@ -3,7 +3,7 @@
 import { chmodSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import type { EmbeddedStore } from '../../../lib/embedded/embed.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 import { checkFilesPresent } from '../../../lib/node/run/present-files.ts'

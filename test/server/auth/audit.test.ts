@@ -1,7 +1,7 @@
 // The audit log of requests over HTTP: one event for each, with its address, and never a whole key.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 import { NodeWithUsers } from '../../helpers/cluster/node-with-users.ts'
 

@@ -2,7 +2,7 @@
 // enabled, also the followers.
 import { join } from 'node:path'
 import { t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 
 t.test('every node serves the keys to a user as soon as users are enabled', async t => {

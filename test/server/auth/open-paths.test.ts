@@ -1,6 +1,6 @@
 // What a closed node with open metrics shows of the application's data to a caller without any proof.
 import { type Test, t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import type { Client } from '../../../lib/client/client.ts'
 import { createCollection } from '../../../lib/collection/collection.ts'
 import { type StoreOptions, startStore } from '../../../lib/embedded/embed.ts'

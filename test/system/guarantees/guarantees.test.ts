@@ -5,7 +5,7 @@ import { type Test, t } from 'tap'
 import { StrettoError } from '../../../lib/client/client.ts'
 import { Load } from '../../helpers/cluster/checked-load.ts'
 import { RealCluster } from '../../helpers/cluster/real-cluster.ts'
-import { scenario as failPower } from '../../sim/scenarios/acknowledged-write-survives-power-failure.ts'
+import { scenario as failPower } from '../../sim/scenarios/storage/acknowledged-write-survives-power-failure.ts'
 
 /** On a busy machine an election takes longer than the default timeout of a call. */
 const patient = { timeout: '60s' }

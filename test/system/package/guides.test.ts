@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { startStore } from '../../../lib/embedded/embed.ts'
 import { FreshProject } from '../../helpers/package/fresh-project.ts'
 

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path'
 import type { SecureContextOptions } from 'node:tls'
 import { promisify } from 'node:util'
 import { type Test, t } from 'tap'
-import { freePorts } from '../../../bin/support/local-cluster.ts'
+import { freePorts } from '../../../bin/support/cluster/local-cluster.ts'
 import { builtProgram } from '../../helpers/cluster/built-program.ts'
 import { CertificateDirectory, TestAuthority } from '../../helpers/tls/certificates.ts'
 

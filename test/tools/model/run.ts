@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { printLine } from '../../../bin/support/print.ts'
+import { printLine } from '../../../bin/support/output/print.ts'
 import type { FaultClass } from '../../../lib/sim/faults/schedule.ts'
 import type { CoreStep } from '../../../lib/sim/trace/core-steps.ts'
 import { planted } from '../mutants/all.ts'

@@ -13,14 +13,14 @@ export const clonedDirectories: readonly Mutant[] = [
         replace: 'return null'
       }
     ],
-    by: { scenario: 'cloned-directory-returns-outdated' }
+    by: { scenario: 'membership/cloned-directory-returns-outdated' }
   },
   {
     name: 'forgets-the-starts-of-its-peers-when-it-restarts',
     invariant: 'ID5',
     also: ['IX1: no committed record is truncated'],
     patches: [without('lib/network/peer-starts.ts', 'this.#options.peerStarted?.(start)')],
-    by: { scenario: 'cloned-directory-returns-outdated' }
+    by: { scenario: 'membership/cloned-directory-returns-outdated' }
   },
   {
     name: 'replaces-a-running-member-by-its-clone',
@@ -29,14 +29,14 @@ export const clonedDirectories: readonly Mutant[] = [
     patches: [
       without('lib/network/peer-link.ts', 'if (this.#claimant === claimant && !this.#ended) this.#hasAnswered = true')
     ],
-    by: { scenario: 'clone-of-a-running-member-refused' }
+    by: { scenario: 'membership/clone-of-a-running-member-refused' }
   },
   {
     name: 'leads-in-a-clone-of-the-only-voter',
     invariant: 'ID5',
     also: [],
     patches: [without('lib/node/run/refused-directory.ts', "this.#failed(new OpenError('copied', text))")],
-    by: { scenario: 'clone-of-a-sole-voter-ends' }
+    by: { scenario: 'membership/clone-of-a-sole-voter-ends' }
   },
   {
     name: 'ends-with-an-outdated-directory-of-a-first-voter',
@@ -45,7 +45,7 @@ export const clonedDirectories: readonly Mutant[] = [
     patches: [
       { file: 'lib/storage/log/recovery.ts', find: 'if (isOutdated || !isOnlyVoterId(', replace: 'if (!isOnlyVoterId(' }
     ],
-    by: { scenario: 'snapshot-of-a-first-voter-returns' }
+    by: { scenario: 'snapshots/snapshot-of-a-first-voter-returns' }
   },
   {
     name: 'leads-alone-with-a-log-that-others-have-continued',
@@ -55,13 +55,13 @@ export const clonedDirectories: readonly Mutant[] = [
       without('lib/raft/core.ts', 'throw new LogOutdated()'),
       without('lib/raft/follower.ts', 'throw new LogOutdated()')
     ],
-    by: { scenario: 'only-voter-returns-without-restart' }
+    by: { scenario: 'deploys/only-voter-returns-without-restart' }
   },
   {
     name: 'elects-a-leader-without-entries-that-a-peer-knows-to-be-committed',
     invariant: 'ID5',
     also: ['IX1: no committed record is truncated'],
     patches: [without('lib/raft/core.ts', 'state.committedElsewhere = committed')],
-    by: { scenario: 'clone-without-last-writes-elects-no-leader' }
+    by: { scenario: 'membership/clone-without-last-writes-elects-no-leader' }
   }
 ]

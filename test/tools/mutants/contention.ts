@@ -4,7 +4,7 @@ import { type Mutant, type Patch, without } from './mutant.ts'
 const pipeline = 'lib/client/contention/pipeline.ts'
 
 function inContention(name: string, ...patches: readonly Patch[]): Mutant {
-  return { name, invariant: 'IK5', also: [], patches, by: { scenario: 'many-callers-compete' } }
+  return { name, invariant: 'IK5', also: [], patches, by: { scenario: 'requests/many-callers-compete' } }
 }
 
 export const contention: readonly Mutant[] = [

@@ -11,17 +11,17 @@ const restore = 'lib/backup/restore/restore-cluster.ts'
 
 /** A bug that one cluster shows while its leaders change. */
 function inOneCluster(name: string, ...patches: readonly Patch[]): Mutant {
-  return { name, invariant: 'ID7', also: [], patches, by: { scenario: 'backup-restores-each-moment' } }
+  return { name, invariant: 'ID7', also: [], patches, by: { scenario: 'backup/backup-restores-each-moment' } }
 }
 
 /** A bug that shows when clusters follow each other. */
 function acrossClusters(name: string, ...patches: readonly Patch[]): Mutant {
-  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'lost-clusters-keep-their-backup' } }
+  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'backup/lost-clusters-keep-their-backup' } }
 }
 
 /** A bug that shows when a key changes, or when somebody alters the bucket. */
 function inEncryption(name: string, ...patches: readonly Patch[]): Mutant {
-  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'encrypted-backups-refuse-forgeries' } }
+  return { name, invariant: 'ID8', also: [], patches, by: { scenario: 'backup/encrypted-backups-refuse-forgeries' } }
 }
 
 export const continuousBackups: readonly Mutant[] = [

@@ -1,8 +1,8 @@
 // Bugs in leadership with full disks and priorities.
 import type { Mutant } from './mutant.ts'
 
-const fullDisk = { scenario: 'leader-full-disk' }
-const priorities = { scenario: 'leader-priority' }
+const fullDisk = { scenario: 'storage/leader-full-disk' }
+const priorities = { scenario: 'elections/leader-priority' }
 
 export const diskSpace: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 // Bugs in the comparison of states: no comparison, an incomplete hash, or a minority that decides.
 import { type Mutant, without } from './mutant.ts'
 
-const diverged = { scenario: 'diverged-replica-discards-state' }
+const diverged = { scenario: 'corruption/diverged-replica-discards-state' }
 
 export const divergence: readonly Mutant[] = [
   {

@@ -71,7 +71,7 @@ export const elections: readonly Mutant[] = [
     invariant: 'IP2',
     also: ['IP3', 'IS1'],
     patches: [{ file: 'lib/raft/state.ts', find: 'this.vote = restored.hardState.vote', replace: 'this.vote = null' }],
-    by: { scenario: 'vote-survives-log-loss' }
+    by: { scenario: 'elections/vote-survives-log-loss' }
   },
   {
     name: 'forgets-its-term-at-a-restart',
@@ -109,7 +109,7 @@ export const elections: readonly Mutant[] = [
         replace: 'if (after.term !== before.term) return'
       }
     ],
-    by: { scenario: 'append-from-stale-leader' }
+    by: { scenario: 'replication/append-from-stale-leader' }
   },
   {
     name: 'votes-for-a-shorter-log',
@@ -122,7 +122,7 @@ export const elections: readonly Mutant[] = [
         replace: "if (request.last.term < state.log.last.term) return 'log'"
       }
     ],
-    by: { scenario: 'vote-needs-every-acknowledged-entry' }
+    by: { scenario: 'elections/vote-needs-every-acknowledged-entry' }
   },
   {
     name: 'compares-logs-by-index-only',
@@ -135,7 +135,7 @@ export const elections: readonly Mutant[] = [
         replace: "if (request.last.index < state.log.last.index) return 'log'"
       }
     ],
-    by: { scenario: 'vote-compares-term-before-length' }
+    by: { scenario: 'elections/vote-compares-term-before-length' }
   },
   {
     name: 'campaigns-twice-in-the-same-term',

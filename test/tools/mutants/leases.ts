@@ -16,7 +16,7 @@ export const leases: readonly Mutant[] = [
     invariant: 'IF1',
     also: [],
     patches: [without('lib/state/cluster-time.ts', 'if (term > this.#term) this.#time = 0')],
-    by: { scenario: 'deposed-leader-gives-up-its-time' }
+    by: { scenario: 'cluster-time/deposed-leader-gives-up-its-time' }
   },
   {
     name: 'counts-a-lease-from-its-reply-without-margin',
@@ -89,6 +89,6 @@ export const leases: readonly Mutant[] = [
         replace: 'unrecordedMs < 1000 * unrecordedMsMin'
       }
     ],
-    by: { scenario: 'lease-expires-despite-restarts' }
+    by: { scenario: 'cluster-time/lease-expires-despite-restarts' }
   }
 ]

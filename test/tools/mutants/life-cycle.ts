@@ -13,7 +13,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'if (target === null || isStopping ||'
       }
     ],
-    by: { scenario: 'deploys-keep-majority' }
+    by: { scenario: 'deploys/deploys-keep-majority' }
   },
   {
     name: 'releases-a-voter-before-it-is-replaced',
@@ -26,7 +26,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'if (kind === question.release) return null'
       }
     ],
-    by: { scenario: 'deploys-keep-majority' }
+    by: { scenario: 'deploys/deploys-keep-majority' }
   },
   {
     name: 'takes-silence-for-no-cluster',
@@ -39,14 +39,14 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'contact.consents = true\ncontact.silentSince ??= this.#identity.env.now()'
       }
     ],
-    by: { scenario: 'cut-zone-waits' }
+    by: { scenario: 'discovery/cut-zone-waits' }
   },
   {
     name: 'trusts-an-outdated-answer-of-dns',
     invariant: 'IB1',
     also: [],
     patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!freshness.isCurrent &&', replace: 'false &&' }],
-    by: { scenario: 'reused-addresses-find-their-cluster' }
+    by: { scenario: 'discovery/reused-addresses-find-their-cluster' }
   },
   {
     name: 'joins-no-cluster-while-it-waits-for-init',
@@ -59,14 +59,14 @@ export const lifeCycle: readonly Mutant[] = [
         replace: "if (cluster === undefined || phase.name === 'awaiting-init')"
       }
     ],
-    by: { scenario: 'cut-zone-needs-no-init' }
+    by: { scenario: 'discovery/cut-zone-needs-no-init' }
   },
   {
     name: 'advises-init-while-an-address-is-silent',
     invariant: 'IB2',
     also: [],
     patches: [without('lib/cluster/life-cycle/discovery.ts', 'if (reasons.length > 0) return reasons')],
-    by: { scenario: 'cut-zone-needs-no-init' }
+    by: { scenario: 'discovery/cut-zone-needs-no-init' }
   },
   {
     name: 'ignores-zones',
@@ -79,14 +79,14 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'voter === key'
       }
     ],
-    by: { scenario: 'votes-spread-over-zones' }
+    by: { scenario: 'deploys/votes-spread-over-zones' }
   },
   {
     name: 'makes-a-learner-a-founder',
     invariant: 'IV2',
     also: [],
     patches: [{ file: 'lib/cluster/life-cycle/discovery.ts', find: '!learners.includes(address)', replace: 'true' }],
-    by: { scenario: 'votes-spread-over-zones' }
+    by: { scenario: 'deploys/votes-spread-over-zones' }
   },
   {
     name: 'ephemeral-voter-keeps-its-vote',
@@ -99,7 +99,7 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'false'
       }
     ],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    by: { scenario: 'restores/scaling-to-zero-loses-no-write' }
   },
   {
     name: 'acknowledges-writes-during-the-last-upload',
@@ -109,7 +109,7 @@ export const lifeCycle: readonly Mutant[] = [
       { file: 'lib/node/run/departure.ts', find: 'node.run.isSealed = true', replace: 'return' },
       { file: 'lib/backup/upload/last-upload.ts', find: "heads.note({ kind: 'released' })", replace: '' }
     ],
-    by: { scenario: 'last-upload-repeats-a-request' }
+    by: { scenario: 'backup/last-upload-repeats-a-request' }
   },
   {
     name: 'last-voter-gives-up-its-upload',
@@ -122,14 +122,14 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'false'
       }
     ],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    by: { scenario: 'restores/scaling-to-zero-loses-no-write' }
   },
   {
     name: 'waits-for-the-node-that-has-claimed-the-backup',
     invariant: 'IL1',
     also: [],
     patches: [{ file: 'lib/backup/start/cold-start.ts', find: 'new BackupTakenError()', replace: 'new Error()' }],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    by: { scenario: 'restores/scaling-to-zero-loses-no-write' }
   },
   {
     name: 'overlooks-the-full-backup-of-its-last-upload',
@@ -142,14 +142,14 @@ export const lifeCycle: readonly Mutant[] = [
         replace: "const start = (scope.kind === 'quick' ? reported : null) ?? (base && startOf(base, trusted))"
       }
     ],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    by: { scenario: 'restores/scaling-to-zero-loses-no-write' }
   },
   {
     name: 'serves-from-the-disk-of-an-ended-cluster',
     invariant: 'IB1',
     also: [],
     patches: [{ file: 'lib/backup/start/cold-start.ts', find: '&& { isObsolete }', replace: '&& {}' }],
-    by: { scenario: 'old-disk-begins-no-second-cluster' }
+    by: { scenario: 'backup-lease/old-disk-begins-no-second-cluster' }
   },
   {
     name: 'serves-from-the-disk-of-a-replaced-cluster',
@@ -162,28 +162,28 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'true ||'
       }
     ],
-    by: { scenario: 'old-disk-begins-no-second-cluster' }
+    by: { scenario: 'backup-lease/old-disk-begins-no-second-cluster' }
   },
   {
     name: 'trusts-the-commit-index-of-a-new-leader',
     invariant: 'ID1',
     also: [],
     patches: [{ file: 'lib/node/run/node-runtime.ts', find: ' && committed.term === term', replace: '' }],
-    by: { scenario: 'ready-node-has-the-committed-log' }
+    by: { scenario: 'deploys/ready-node-has-the-committed-log' }
   },
   {
     name: 'stops-between-two-runs-with-its-vote',
     invariant: 'IL1',
     also: [],
     patches: [{ file: 'lib/cluster/life-cycle/phases.ts', find: '= opensRun || ', replace: '= ' }],
-    by: { scenario: 'stop-between-runs-passes-the-vote' }
+    by: { scenario: 'deploys/stop-between-runs-passes-the-vote' }
   },
   {
     name: 'departs-before-it-has-connected',
     invariant: 'IL1',
     also: [],
     patches: [{ file: 'lib/node/run/departure.ts', find: 'now >= connectsUntil && ', replace: '' }],
-    by: { scenario: 'stop-between-runs-passes-the-vote' }
+    by: { scenario: 'deploys/stop-between-runs-passes-the-vote' }
   },
   {
     name: 'learner-outlives-its-cluster',
@@ -196,6 +196,6 @@ export const lifeCycle: readonly Mutant[] = [
         replace: 'null'
       }
     ],
-    by: { scenario: 'scaling-to-zero-loses-no-write' }
+    by: { scenario: 'restores/scaling-to-zero-loses-no-write' }
   }
 ]

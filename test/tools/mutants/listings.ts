@@ -18,8 +18,8 @@ function foundBy(scenario: string, invariant: string) {
   })
 }
 
-const waits = foundBy('nothing-waits-for-a-listing', 'IL12')
-const longLog = foundBy('restore-reads-a-short-log', 'IL12')
+const waits = foundBy('backup/nothing-waits-for-a-listing', 'IL12')
+const longLog = foundBy('restores/restore-reads-a-short-log', 'IL12')
 
 export const listings: readonly Mutant[] = [
   waits(
@@ -51,5 +51,5 @@ export const listings: readonly Mutant[] = [
     'this.#logObjects > logObjectsMax'
   ),
   longLog('forgets-the-objects-of-earlier-leaders', leader, 'writer.countLog(survey)', ''),
-  foundBy('short-log-leaves-no-gap', 'ID7')('compacts-a-burst-before-its-upload', leader, 'isLogFilling || ', '')
+  foundBy('backup/short-log-leaves-no-gap', 'ID7')('compacts-a-burst-before-its-upload', leader, 'isLogFilling || ', '')
 ]

@@ -1,10 +1,10 @@
 // Bugs in membership changes: quorums without overlap, concurrent changes, and changes that never end.
 import { type Mutant, without } from './mutant.ts'
 
-const severalVoters = { scenario: 'membership-joint-consensus' }
-const jointMajorities = { scenario: 'membership-joint-needs-both-majorities' }
-const removal = { scenario: 'removed-leader-steps-down' }
-const oneAtATime = { scenario: 'membership-one-change-at-a-time' }
+const severalVoters = { scenario: 'membership/membership-joint-consensus' }
+const jointMajorities = { scenario: 'membership/membership-joint-needs-both-majorities' }
+const removal = { scenario: 'membership/removed-leader-steps-down' }
+const oneAtATime = { scenario: 'membership/membership-one-change-at-a-time' }
 const membershipFaults = ['members', 'isolate-leader', 'partition', 'crash'] as const
 
 /** The leader proposes a change before a majority of the new voters has answered. */
@@ -95,14 +95,14 @@ export const membership: readonly Mutant[] = [
         replace: 'if (leaderState === null || leaderState.transfer !== null) return null'
       }
     ],
-    by: { scenario: 'membership-waits-for-noop-commit' }
+    by: { scenario: 'membership/membership-waits-for-noop-commit' }
   },
   {
     name: 'changes-members-without-an-answer-of-those-that-are-left',
     invariant: 'IL1',
     also: [],
     patches: [answersAreIgnored],
-    by: { scenario: 'membership-waits-for-remaining-voters' }
+    by: { scenario: 'membership/membership-waits-for-remaining-voters' }
   },
   {
     name: 'keeps-using-a-truncated-configuration',
@@ -138,7 +138,7 @@ export const membership: readonly Mutant[] = [
         replace: 'return leaderState.change === null ? null : target'
       }
     ],
-    by: { scenario: 'membership-new-leader-finishes-joint' }
+    by: { scenario: 'membership/membership-new-leader-finishes-joint' }
   },
   {
     name: 'keeps-leadership-after-its-own-removal',
@@ -176,7 +176,7 @@ export const membership: readonly Mutant[] = [
         replace: 'if (lacks === Number.POSITIVE_INFINITY) return'
       }
     ],
-    by: { scenario: 'learner-promotion-requires-catch-up' }
+    by: { scenario: 'membership/learner-promotion-requires-catch-up' }
   },
   {
     name: 'removes-a-member-that-the-quorum-needs',
@@ -190,7 +190,7 @@ export const membership: readonly Mutant[] = [
       },
       answersAreIgnored
     ],
-    by: { scenario: 'membership-refuses-losing-quorum' }
+    by: { scenario: 'membership/membership-refuses-losing-quorum' }
   },
   {
     name: 'leaves-only-voters-that-have-lost-their-states',
@@ -203,7 +203,7 @@ export const membership: readonly Mutant[] = [
         replace: 'return hasQuorum(target, hasLog) && lacksState !== null'
       }
     ],
-    by: { scenario: 'last-voter-has-a-state' }
+    by: { scenario: 'deploys/last-voter-has-a-state' }
   },
   {
     name: 'dials-only-member-addresses-from-the-log',
@@ -216,6 +216,6 @@ export const membership: readonly Mutant[] = [
         replace: 'return allMoved ? [address] : [address]'
       }
     ],
-    by: { scenario: 'moved-cluster-elects-leader' }
+    by: { scenario: 'elections/moved-cluster-elects-leader' }
   }
 ]

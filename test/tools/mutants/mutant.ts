@@ -20,7 +20,7 @@ export interface SeededRuns {
   readonly schedule?: readonly FaultEvent[]
 }
 
-/** A module of `test/sim/scenarios`, for bugs that random faults would take too long to find. */
+/** `topic/name` in `test/sim/scenarios`, for bugs that random faults would take too long to find. */
 export interface Scenario {
   readonly scenario: string
 }

@@ -7,13 +7,13 @@ function againstModel(
   file: string,
   find: string,
   replace: string,
-  scenario = 'queue-follows-its-model'
+  scenario = 'queues/queue-follows-its-model'
 ): Mutant {
   const patches = [{ file: `lib/${file}`, find, replace }]
   return { name, invariant: 'IF3', also: [], patches, by: { scenario } }
 }
 
-const scheduleChanges = 'schedule-follows-its-changes'
+const scheduleChanges = 'queues/schedule-follows-its-changes'
 
 export const queues: readonly Mutant[] = [
   againstModel(
@@ -55,7 +55,7 @@ export const queues: readonly Mutant[] = [
         replace: '.commit()'
       }
     ],
-    by: { scenario: 'late-claim-is-fenced' }
+    by: { scenario: 'backup-lease/late-claim-is-fenced' }
   },
   {
     name: 'undo-of-a-part-ignores-the-claims',
@@ -64,14 +64,14 @@ export const queues: readonly Mutant[] = [
     patches: [
       { file: 'lib/undo/put-back.ts', find: 'withWholeQueues(this.#terms.range)', replace: 'this.#terms.range' }
     ],
-    by: { scenario: 'partial-undo-keeps-jobs-completed' }
+    by: { scenario: 'undo/partial-undo-keeps-jobs-completed' }
   },
   {
     name: 'undo-of-a-part-ignores-earlier-claims',
     invariant: 'IF3',
     also: [],
     patches: [without('lib/undo/put-back.ts', ', ...claimPrefixes')],
-    by: { scenario: 'partial-undo-keeps-jobs-completed' }
+    by: { scenario: 'undo/partial-undo-keeps-jobs-completed' }
   },
   againstModel(
     'starts-jobs-whatever-their-priority',
@@ -84,35 +84,35 @@ export const queues: readonly Mutant[] = [
     'queue/worker/next-jobs.ts',
     ' || first.running - later.running',
     '',
-    'slots-are-filled-by-the-rule'
+    'queues/slots-are-filled-by-the-rule'
   ),
   againstModel(
     'reads-ahead-past-the-end-of-a-grouped-job',
     'queue/worker/dispatch.ts',
     ' && !mayMissTicket',
     '',
-    'slots-are-filled-by-the-rule'
+    'queues/slots-are-filled-by-the-rule'
   ),
   againstModel(
     'lowers-a-ticket-despite-a-new-urgent-job',
     'queue/worker/group-visit.ts',
     'if (priority < ticket.priority)',
     'if (false)',
-    'urgent-job-arrives-during-a-visit'
+    'queues/urgent-job-arrives-during-a-visit'
   ),
   againstModel(
     'counts-a-job-that-waits-for-room',
     'queue/store/job-table.ts',
     'return version > 1',
     'return false',
-    'waiting-for-room-holds-nothing'
+    'requests/waiting-for-room-holds-nothing'
   ),
   againstModel(
     'starts-jobs-of-a-paused-group',
     'queue/worker/group-visit.ts',
     'this.#state.settings.isPaused !== true &&',
     '',
-    'paused-group-starts-nothing'
+    'queues/paused-group-starts-nothing'
   ),
   againstModel(
     'forgets-the-starts-of-a-group',
@@ -149,6 +149,6 @@ export const queues: readonly Mutant[] = [
         replace: 'true'
       }
     ],
-    by: { scenario: 'full-queue-drains' }
+    by: { scenario: 'queues/full-queue-drains' }
   }
 ]

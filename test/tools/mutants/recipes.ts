@@ -14,19 +14,19 @@ const relay = 'lib/backup/access/relay-client.ts'
 const request = 'lib/backup/lease/handover-request.ts'
 const selection = 'lib/raft/voter-selection.ts'
 
-const oneRestore = foundBy('one-restore-is-enough', 'IL13', 'IL1')
-const credentials = foundBy('new-credentials-end-an-outage', 'IL1')
-const wrongKey = foundBy('wrong-key-does-no-harm', 'IV3')
-const votes = foundBy('votes-follow-the-bucket', 'IV3')
-const visitors = foundBy('backup-follows-the-visitors', 'IL13')
-const loan = foundBy('program-starts-beside-the-owner', 'IL13', 'IL1')
-const quietLoan = foundBy('loan-retires-no-instance', 'IL13')
-const revisions = foundBy('backup-passes-idle-revisions', 'IL13')
-const streams = foundBy('streams-follow-the-backup', 'IL13')
-const emptied = foundBy('emptied-bucket-proves-nothing', 'IB3', 'IB1')
-const lastRecords = foundBy('survivor-keeps-the-end-of-its-log', 'ID9', 'IL1')
-const stop = foundBy('stop-during-a-restore-closes-it', 'IL1')
-const deadAddress = foundBy('dead-listed-address-is-given-up', 'IL1', 'IB1')
+const oneRestore = foundBy('restores/one-restore-is-enough', 'IL13', 'IL1')
+const credentials = foundBy('backup/new-credentials-end-an-outage', 'IL1')
+const wrongKey = foundBy('backup/wrong-key-does-no-harm', 'IV3')
+const votes = foundBy('deploys/votes-follow-the-bucket', 'IV3')
+const visitors = foundBy('backup-lease/backup-follows-the-visitors', 'IL13')
+const loan = foundBy('backup-lease/program-starts-beside-the-owner', 'IL13', 'IL1')
+const quietLoan = foundBy('deploys/loan-retires-no-instance', 'IL13')
+const revisions = foundBy('backup/backup-passes-idle-revisions', 'IL13')
+const streams = foundBy('backup/streams-follow-the-backup', 'IL13')
+const emptied = foundBy('backup/emptied-bucket-proves-nothing', 'IB3', 'IB1')
+const lastRecords = foundBy('restores/survivor-keeps-the-end-of-its-log', 'ID9', 'IL1')
+const stop = foundBy('restores/stop-during-a-restore-closes-it', 'IL1')
+const deadAddress = foundBy('discovery/dead-listed-address-is-given-up', 'IL1', 'IB1')
 
 export const recipes: readonly Mutant[] = [
   oneRestore(
@@ -44,31 +44,31 @@ export const recipes: readonly Mutant[] = [
     '...newcomers.addresses,',
     ''
   ),
-  foundBy('restarted-nodes-find-an-unlisted-relay', 'IL1')(
+  foundBy('discovery/restarted-nodes-find-an-unlisted-relay', 'IL1')(
     'introduces-itself-only-until-it-is-admitted',
     'lib/backup/access/newcomers.ts',
     '&& !hasLeader()',
     '&& voters().length === 0'
   ),
-  foundBy('relay-is-found-before-dns-lists-it', 'IL1')(
+  foundBy('discovery/relay-is-found-before-dns-lists-it', 'IL1')(
     'relies-on-dns-to-be-found',
     'lib/cluster/life-cycle/supervisor.ts',
     ', ...this.addresses.inDns]',
     ']'
   ),
-  foundBy('new-leader-outlasts-a-hanging-renewal', 'IL1')(
+  foundBy('backup-lease/new-leader-outlasts-a-hanging-renewal', 'IL1')(
     'waits-for-a-hanging-renewal',
     headKeeper,
     '() => this.#hedgeRenewal()',
     '() => {}'
   ),
-  foundBy('unlisted-leader-finds-an-unlisted-relay', 'IL1')(
+  foundBy('discovery/unlisted-leader-finds-an-unlisted-relay', 'IL1')(
     'ignores-the-addresses-that-other-nodes-know',
     relay,
     'this.#referrals.set(address, others)',
     'others'
   ),
-  foundBy('relayed-node-writes-nothing-itself', 'IL1')(
+  foundBy('discovery/relayed-node-writes-nothing-itself', 'IL1')(
     'writes-with-a-wrong-key',
     relay,
     'this.#dependsOnRelay = true',
@@ -99,7 +99,7 @@ export const recipes: readonly Mutant[] = [
   visitors('takes-the-backup-back-without-end', policy, 'const quietGrowth = 4', 'const quietGrowth = 1'),
   visitors('delays-a-deploy-after-a-smoke-test', policy, 'const promptHandovers = 3', 'const promptHandovers = 1'),
   visitors('claims-to-live-although-it-cannot-read', headKeeper, 'this.#hasLookFailed && ', 'false && '),
-  foundBy('backup-follows-the-visitors', 'IL1')(
+  foundBy('backup-lease/backup-follows-the-visitors', 'IL1')(
     'never-stops-without-a-listing',
     lastUpload,
     '++failures < attemptsWithListing',
@@ -111,7 +111,7 @@ export const recipes: readonly Mutant[] = [
     ' || claimRefusal(store.url, owner, head, claimant) !== null',
     ''
   ),
-  foundBy('unready-owner-hands-over', 'IL1')(
+  foundBy('backup-lease/unready-owner-hands-over', 'IL1')(
     'keeps-the-backup-while-it-is-not-ready',
     handover,
     "role === 'leader'",
@@ -129,7 +129,7 @@ export const recipes: readonly Mutant[] = [
   revisions('ignores-a-reservation', request, 'return !isOwn && ', 'return false && '),
   revisions('retired-revision-starts-a-node', handover, 'if (isNeeded) await', 'await'),
   revisions('retired-revision-keeps-its-node', handover, '!isNeeded && ', 'false && '),
-  foundBy('crash-in-a-deploy-causes-no-error', 'IL13')(
+  foundBy('deploys/crash-in-a-deploy-causes-no-error', 'IL13')(
     'waits-a-minute-for-a-crashed-revision',
     'lib/backup/lease/owner-watch.ts',
     ' && !isIsolated',
@@ -137,7 +137,7 @@ export const recipes: readonly Mutant[] = [
   ),
   streams('leaves-a-stream-silent', handover, "if (demand === 'visitors') return", 'return'),
   streams('ends-a-stream-during-a-loan', handover, "if (demand === 'visitors') return", ''),
-  foundBy('killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
+  foundBy('restores/killed-restorer-joins-the-next-one', 'IL1', 'StrettoError: there is a log, but the metadata')(
     'keeps-the-log-of-an-unfinished-restore',
     'lib/node/run/open-directory.ts',
     'parts.beginLog !== undefined',
@@ -152,7 +152,7 @@ export const recipes: readonly Mutant[] = [
   emptied('overlooks-a-claim-of-its-own-generation', headKeeper, 'later ?? usurper', 'later'),
   emptied('overlooks-the-owner-of-an-emptied-bucket', headKeeper, 'mayHaveBeenEmptied || ', ''),
   emptied('overlooks-that-owner-without-listings', headKeeper, 'newest > generation.number || ', ''),
-  foundBy('joining-instances-share-no-object', 'IL11')(
+  foundBy('backup/joining-instances-share-no-object', 'IL11')(
     'each-member-writes-the-hint',
     headKeeper,
     "role === 'leader' || isOnlyVoter(membership, self)",
@@ -172,7 +172,7 @@ export const recipes: readonly Mutant[] = [
   ),
   deadAddress('waits-for-a-dead-listed-address', plan, 'mayRun.length < 2', 'mayRun.length < 1'),
   deadAddress('gives-up-a-majority-that-is-cut-off', plan, 'mayRun.length < 2', 'true'),
-  foundBy('ephemeral-log-fits-a-container', 'IL13')(
+  foundBy('deploys/ephemeral-log-fits-a-container', 'IL13')(
     'keeps-a-long-log-in-a-container',
     'lib/options/options.ts',
     "isOn('ephemeral', values) && !values.has('history')",

@@ -31,14 +31,14 @@ export const recovery: readonly Mutant[] = [
         replace: 'second.sequence < first.sequence'
       }
     ],
-    by: { scenario: 'newest-metadata-slot-is-read' }
+    by: { scenario: 'storage/newest-metadata-slot-is-read' }
   },
   {
     name: 'writes-only-one-metadata-slot',
     invariant: 'IP3',
     also: ['IP2', 'IS6', 'IX1: no record is of a later term than the node'],
     patches: [without('lib/storage/log/metadata/metadata-store.ts', 'this.#target = this.#target === 0 ? 1 : 0')],
-    by: { scenario: 'vote-survives-one-corrupt-slot' }
+    by: { scenario: 'elections/vote-survives-one-corrupt-slot' }
   },
   {
     name: 'ignores-failed-writes-of-metadata',
@@ -76,7 +76,7 @@ export const recovery: readonly Mutant[] = [
         replace: 'writeBatch(level, operations, { ...synced, sync: false },'
       }
     ],
-    by: { scenario: 'acknowledged-write-survives-power-failure' }
+    by: { scenario: 'storage/acknowledged-write-survives-power-failure' }
   },
   {
     name: 'keeps-truncated-blocks-on-disk',
@@ -103,6 +103,6 @@ export const recovery: readonly Mutant[] = [
         replace: '      for (const done of [...halfSaved, ...saves]) done(null)'
       }
     ],
-    by: { scenario: 'vote-durable-in-both-slots' }
+    by: { scenario: 'elections/vote-durable-in-both-slots' }
   }
 ]

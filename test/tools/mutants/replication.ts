@@ -38,7 +38,7 @@ export const replication: readonly Mutant[] = [
       ),
       without('lib/raft/invariants.ts', nextWithinLog)
     ],
-    by: { scenario: 'append-from-stale-leader' }
+    by: { scenario: 'replication/append-from-stale-leader' }
   },
   {
     name: 'appends-without-comparing-the-previous-term',
@@ -94,7 +94,7 @@ export const replication: readonly Mutant[] = [
     invariant: 'IS7',
     also: ['IS4', 'IS5', 'ID1', 'IL3'],
     patches: [without('lib/raft/progress.ts', 'this.match = 0')],
-    by: { scenario: 'match-index-resets-on-restart' }
+    by: { scenario: 'replication/match-index-resets-on-restart' }
   },
   {
     name: 'lowers-match-on-a-late-reply',
@@ -122,7 +122,7 @@ export const replication: readonly Mutant[] = [
       },
       without('lib/raft/invariants.ts', nextWithinLog)
     ],
-    by: { scenario: 'append-stale-rejection' }
+    by: { scenario: 'replication/append-stale-rejection' }
   },
   {
     name: 'counts-a-rejection-as-an-acknowledgement',
@@ -175,7 +175,7 @@ export const replication: readonly Mutant[] = [
       },
       { file: 'lib/storage/log/level-log.ts', find: blockFollowsTail, replace: 'block.first !== tail.index + 1' }
     ],
-    by: { scenario: 'log-truncation-keeps-log-intact' }
+    by: { scenario: 'storage/log-truncation-keeps-log-intact' }
   },
   {
     name: 'counts-truncated-entries-as-durable',
@@ -282,6 +282,6 @@ export const replication: readonly Mutant[] = [
         replace: 'return []'
       }
     ],
-    by: { scenario: 'message-of-earlier-boot-dropped' }
+    by: { scenario: 'replication/message-of-earlier-boot-dropped' }
   }
 ]

@@ -1,7 +1,7 @@
 // Bugs in the reaction to stalls: a leader with a hung disk that stays, or that steps down for no reason.
 import type { Mutant } from './mutant.ts'
 
-const hungDisk = { scenario: 'leader-hung-disk' }
+const hungDisk = { scenario: 'storage/leader-hung-disk' }
 
 export const stalls: readonly Mutant[] = [
   {

@@ -1,7 +1,7 @@
 // Bugs in the storage engine: what is durable, and in which order.
 import { inRounds, type Mutant } from './mutant.ts'
 
-const found = { invariant: 'ID1', also: [], by: { scenario: 'state-survives-crashes' } } as const
+const found = { invariant: 'ID1', also: [], by: { scenario: 'storage/state-survives-crashes' } } as const
 
 export const storage: readonly Mutant[] = [
   {

@@ -79,6 +79,6 @@ export const transactions: readonly Mutant[] = [
         replace: 'staging.rangeBefore({ from, to }, { reverse, keysOnly: countOnly }, (key, version) => {'
       }
     ],
-    by: { scenario: 'transaction-reads-its-own-writes' }
+    by: { scenario: 'requests/transaction-reads-its-own-writes' }
   }
 ]

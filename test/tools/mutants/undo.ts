@@ -7,7 +7,7 @@ function inUndo(
   file: string,
   find: string,
   replace: string,
-  scenario = 'undo-keeps-records-and-index'
+  scenario = 'undo/undo-keeps-records-and-index'
 ): Mutant {
   const patches = [{ file: `lib/undo/writes/${file}`, find, replace }]
   return { name, invariant: 'IF4', also: [], patches, by: { scenario } }
@@ -19,14 +19,14 @@ export const undo: readonly Mutant[] = [
     'transaction-collector.ts',
     'receipt.decidedAt) === true)',
     'receipt.decidedAt) === null)',
-    'undo-follows-other-undos'
+    'undo/undo-follows-other-undos'
   ),
   inUndo(
     'undo-counts-puts-that-another-undo-removed',
     'counter-rule.ts',
     'write.isInEffect && ',
     '',
-    'undo-follows-other-undos'
+    'undo/undo-follows-other-undos'
   ),
   inUndo('undo-overlooks-a-conflict', 'undo-rule.ts', 'batch.newestOf(timeline) !== write)', 'false)'),
   inUndo('undo-conflicts-with-its-own-batch', 'undo-batch.ts', 'undone.write.replaced', 'timeline.newest'),

@@ -1,7 +1,7 @@
 // Bugs in users and roles: missing, premature and outdated permission checks.
 import type { Mutant } from './mutant.ts'
 
-const by = { scenario: 'revoked-permission-applies-everywhere' } as const
+const by = { scenario: 'requests/revoked-permission-applies-everywhere' } as const
 
 export const users: readonly Mutant[] = [
   {

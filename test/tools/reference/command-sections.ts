@@ -1,7 +1,7 @@
 // Writes the sections of the commands from the same objects as `--help`.
 import { type Argument, Command, type Option } from 'commander'
-import { addClientOptions } from '../../../bin/support/client-options.ts'
-import { describeVariables } from '../../../bin/support/environment.ts'
+import { addClientOptions } from '../../../bin/support/options/client-options.ts'
+import { describeVariables } from '../../../bin/support/options/environment.ts'
 import { serverOptionTexts } from '../../../lib/options/option-texts.ts'
 import { code, codeBlock, list, markAsCode, paragraphs } from './markdown.ts'
 

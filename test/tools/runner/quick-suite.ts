@@ -15,6 +15,7 @@ export const strongFiles: readonly string[] = Object.entries({
   embedded: 'embed',
   'embedded/thread': 'port-fetch',
   etcd: 'etcd-api',
+  export: 'round-trip',
   network: 'ws-net',
   'network/tls': 'client',
   node: 'interleavings proposals',
@@ -37,7 +38,6 @@ export const strongFiles: readonly string[] = Object.entries({
   'storage/log': 'corruption level-log',
   'storage/lsm': 'compaction purge',
   'system/guarantees': 'guarantees interfaces',
-  table: 'round-trip',
   undo: 'chains jobs numbers undo-writes'
 }).flatMap(([directory, names]) => names.split(' ').map(name => `test/${directory}/${name}.test.ts`))
 

@@ -4,7 +4,7 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from '
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { printLine } from '../../../bin/support/print.ts'
+import { printLine } from '../../../bin/support/output/print.ts'
 import type { CoreStep } from '../../../lib/sim/trace/core-steps.ts'
 
 const usage = `npm run tlc -- FILE...

@@ -1,0 +1,27 @@
+// The command that starts a node whose data directory another command has made.
+
+import { isLoopback, parseAddress } from '../../../lib/options/address.ts'
+import type { CommandOwner } from '../../../lib/protocol/record.ts'
+import { formatText, printLine } from '../output/print.ts'
+
+export interface CreatedMember {
+  readonly machine: CommandOwner
+  readonly id: string
+  readonly directory: string
+  readonly members: readonly { readonly id: string; readonly address: string }[]
+}
+
+/** Where other machines reach the cluster, the command has the options that `start` then asks for. */
+export function printStartLine({ machine, id, directory, members }: CreatedMember): void {
+  const list = members.map(member => `${member.id}=${member.address}`).join(',')
+  const options = `id: '${id}', dataDir: '${directory}', cluster: '${list}'`
+  if (machine === 'application')
+    return printLine(formatText(`start it in the application: startNode({ ${options}, machine, ... })`))
+  const isLocal = members.every(({ address }) => isLoopback(parseAddress(address).host))
+  const tls = isLocal ? '' : ` --tls-cert ${id}.crt --tls-key ${id}.key --tls-ca ca.crt --require-auth`
+  printLine(formatText(`start it with: stretto start --id ${id} --data-dir ${directory} --cluster ${list}${tls}`))
+  printLine(formatText(`or in an application: startStore({ ${options}, ... })`))
+  if (isLocal) return
+  printLine(formatText(`certificates: stretto certs --cluster ${list}`))
+  printLine('without TLS, on a trusted network: --peer-secret-file FILE --insecure instead of the --tls options')
+}
