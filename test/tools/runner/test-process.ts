@@ -24,6 +24,7 @@ guardEmptyPatterns()
 const umask = process.umask()
 const { env } = process
 const { t } = await import('tap')
+const variables = { ...env }
 t.setTimeout(0) // each file has a limit of its own
 process.on('uncaughtException', error => currentFile().threw(error))
 // `run.ts` has been killed.
@@ -36,7 +37,7 @@ for (let job = first!; job !== ''; ) {
     removeDirectoriesLast(t)
     nameTests(t)
     process.argv[1] = job
-    process.env = env // a test may have left a copy there, in which setting TZ has no effect
+    restoreEnvironment()
     process.umask(umask) // commands that run in the process of a test set it for the files of a node
     if (isCommand(job)) await runCommandJob(t, job)
     else await import(new URL(job.replace(/ts$/, 'js'), root).href)
@@ -44,6 +45,13 @@ for (let job = first!; job !== ''; ) {
   const duration = { seconds: (performance.now() - begunAt) / 1_000, cpuSeconds: processorSeconds() - cpuBefore }
   t.comment(`${duration.cpuSeconds.toFixed(1)} s of processor time: ${job}`)
   job = await nextJob(duration)
+}
+
+/** An earlier file may have changed variables, or left a copy in `process.env`, in which setting TZ has no effect. */
+function restoreEnvironment(): void {
+  process.env = env
+  for (const name of Object.keys(env)) if (!(name in variables)) delete env[name]
+  Object.assign(env, variables)
 }
 
 /** Tells `npm run mutants:random` which outermost test runs. Its switches in threads and processes get the variable. */
