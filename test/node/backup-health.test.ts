@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { t } from 'tap'
 import { readingAfter } from '../../lib/backup/access/backup-access.ts'
-import { isImpaired, type MemberAccess } from '../../lib/node/health/backup-health.ts'
+import { isImpaired, type MemberAccess } from '../../lib/node/backup/backup-health.ts'
 
 /** What a member reports after each of its probes. A probe fails if it meets the outage at any time. */
 function reportsOf(

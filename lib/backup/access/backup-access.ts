@@ -8,7 +8,7 @@
 import type { Env } from '../../base/env.ts'
 import { sleep } from '../../base/process/sleep.ts'
 import { errorText } from '../../base/usage-error.ts'
-import type { AccessReading } from '../../node/node-parts.ts'
+import type { AccessReading } from '../../node/backup/backup-view.ts'
 import type { NodeRuntime } from '../../node/run/node-runtime.ts'
 import { type Claimant, secretRefusal } from '../lease/claim-refusal.ts'
 import { refusalOfLocation } from '../lease/directory-marks.ts'

@@ -9,7 +9,7 @@
 //
 // The probes of the node's own access (`backup-access.ts`) bypass the relay and keep failing. So a new node with wrong
 // credentials does not become ready, and the leader moves votes to members with access
-// (`node/health/backup-health.ts`).
+// (`node/backup/backup-health.ts`).
 //
 // The relay passes each call to the store once, and answers only after the store has answered. A relayed call therefore
 // has the same guarantees as a direct call of an `ObjectStore`, and the lease depends on those guarantees.

@@ -5,7 +5,7 @@ import { foundBy } from './small-clusters.ts'
 
 const follow = 'lib/embedded/follow-own-node.ts'
 const handover = 'lib/embedded/handover/handover-server.ts'
-const health = 'lib/node/health/backup-health.ts'
+const health = 'lib/node/backup/backup-health.ts'
 const headKeeper = 'lib/backup/upload/head-keeper.ts'
 const lastUpload = 'lib/backup/upload/last-upload.ts'
 const plan = 'lib/network/bootstrap-plan.ts'

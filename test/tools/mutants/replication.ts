@@ -267,7 +267,7 @@ export const replication: readonly Mutant[] = [
         replace: 'if (error === undefined) return this.#parts.failed(error)'
       },
       // The log reports the failure as well.
-      without('lib/node/node.ts', 'log.onFailure(failed)')
+      without('lib/node/wiring.ts', 'log.onFailure(failed)')
     ],
     by: { faults: ['io-error', 'full-disk'] }
   },
