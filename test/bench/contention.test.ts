@@ -1,15 +1,12 @@
-// The workload `contention` of the benchmark: its counts, its check of the totals, its figures and its options.
+// The workload `contention` of the benchmark: its counts, its check of the totals and its figures.
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { t } from 'tap'
-import { counterCount, numbersBelow, type Transaction } from '../../bench/contention/applications/application.ts'
-import { findFault } from '../../bench/contention/audit.ts'
-import { startCallers, type Tally } from '../../bench/contention/callers.ts'
-import { type CallName, caseNames } from '../../bench/contention/calls.ts'
-import { figuresOf } from '../../bench/contention/figures.ts'
-import type { Turn } from '../../bench/contention/system.ts'
-import { tablesOf } from '../../bench/contention/tables.ts'
+import { counterCount, type Transaction } from '../../bench/workloads/contention/application.ts'
+import { findFault } from '../../bench/workloads/contention/audit.ts'
+import { startCallers } from '../../bench/workloads/contention/callers.ts'
+import { type CallName, caseNames } from '../../bench/workloads/contention/calls.ts'
+import { figuresOfTallies } from '../../bench/workloads/contention/contention.ts'
 import { type Fate, StrettoError } from '../../lib/base/errors.ts'
-import { runCommand } from '../helpers/cluster/run-command.ts'
 
 type Run = (tx: Transaction) => Promise<void>
 /** Decides when and how often the function of a call runs. `apply` runs it on the data, without any isolation. */
@@ -28,7 +25,7 @@ async function callOnce(call: CallName, callers: number, schedule: Schedule) {
     insertRow: async ticket => tickets.push(ticket)
   }
   const transact = (_: number, run: Run) => schedule(() => run(tx))
-  const tally = await startCallers({ transact }, 0, call, numbersBelow(callers))()
+  const tally = await startCallers({ transact }, 0, call, { inFlight: callers }, 0)()
   return { tally, fault: findFault({ counters, tickets }, [tally]) }
 }
 
@@ -78,53 +75,18 @@ t.test('a failed call may have been applied only if its fate is unknown', async 
   )
 })
 
-t.test('rates are compared within a round', async t => {
+t.test('the rate counts until the last instance has ended', async t => {
   const { tally: empty } = await callOnce('record', 0, oneAtATime())
-  const turnOf = (system: string, callers: number, commits: number, failures: string[] = []): Turn => {
-    const tally: Tally = { ...empty, elapsedMs: 2_000, commits, runs: 2 * commits, runsMax: 3, timesMs: [5], failures }
-    return { system, call: 'record', callers, tallies: [tally, { ...empty, elapsedMs: 1_000 }] }
-  }
-  const rounds = [
-    [turnOf('stretto', 1, 100), turnOf('postgres', 1, 0), turnOf('stretto', 8, 400), turnOf('postgres', 8, 100)],
-    [
-      turnOf('postgres', 1, 0),
-      turnOf('stretto', 1, 100),
-      turnOf('postgres', 8, 400),
-      turnOf('stretto', 8, 800, ['TIMED_OUT'])
-    ]
+  const tallies = [
+    { ...empty, elapsedMs: 2_000, commits: 300, runs: 700, runsMax: 3, timesMs: [5], failures: ['TIMED_OUT'] },
+    { ...empty, elapsedMs: 1_000, commits: 100, runs: 100, runsMax: 1 }
   ]
-  const [calls, ratios] = tablesOf(figuresOf(rounds.flat()))
-  t.strictSame(
-    calls!.rows.map(row => row.join(' | ')),
-    [
-      'record | 1 | stretto | 50.0 (50.0 to 50.0) | 2.00 | 3 | 5.00 | 0',
-      'record | 1 | postgres | 0.00 (0.00 to 0.00) | - | 3 | 5.00 | 0',
-      'record | 8 | stretto | 300.0 (200.0 to 400.0) | 2.00 | 3 | 5.00 | 1 TIMED_OUT',
-      'record | 8 | postgres | 125.0 (50.0 to 200.0) | 2.00 | 3 | 5.00 | 0'
-    ]
-  )
-  t.strictSame(
-    ratios!.rows.map(row => row.join(' | ')),
-    [
-      'record | 1 | stretto / postgres | -',
-      'record | 8 | stretto / single caller | 6.00 (4.00 to 8.00)',
-      'record | 8 | stretto / postgres | 3.00 (2.00 to 4.00)'
-    ]
-  )
-})
-
-t.test('wrong options get one line before anything starts', async t => {
-  const refusals = {
-    'contention,quiet': 'cannot run together with others',
-    'contention --rate 10': 'does not support --rate',
-    'contention --calls get': 'use record, order, count, long, separate',
-    'contention --peer etcd': 'use postgres',
-    'contention --in-flight 0': 'not a whole number of 1 or more',
-    'contention --in-flight 1001': 'use at most 1000',
-    'contention --duration 0s': 'use at least 100ms'
-  }
-  for (const [line, text] of Object.entries(refusals)) {
-    const result = await runCommand(['bench', '--workloads', ...line.split(' ')])
-    t.match(result, { code: 2, err: new RegExp(`^stretto bench: .*${text}.*\n$`) }, line)
-  }
+  t.strictSame(figuresOfTallies(tallies), {
+    commits: 400,
+    commitsPerSecond: 200,
+    runs: 800,
+    runsMax: 3,
+    p99Ms: 5,
+    failed: 1
+  })
 })

@@ -1,9 +1,14 @@
 // A benchmark of a running cluster uses only a new prefix of its own, and leaves nothing behind.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { type Test, t } from 'tap'
-import { LoadProcess } from '../../bench/load-process.ts'
-import { failoverScenarios } from '../../bench/plan.ts'
-import type { BenchReport } from '../../bench/report.ts'
-import { countPrefix, keyOf, watchedKey, workloadNames } from '../../bench/workloads.ts'
+import type { BenchReport } from '../../bench/reports/report.ts'
+import { Testbed } from '../../bench/runner/testbed.ts'
+import { numberedKey } from '../../bench/systems/loads/load.ts'
+import { startStrettoLoad } from '../../bench/systems/loads/stretto-load.ts'
+import { watchedKey } from '../../bench/systems/loads/watchers.ts'
+import { workloads } from '../../bench/workloads/table.ts'
+import { launcherFile } from '../../bin/launcher.ts'
 import { NodeWithUsers } from '../helpers/cluster/node-with-users.ts'
 import { Running } from '../helpers/cluster/running-command.ts'
 import { until } from '../helpers/time/awaited.ts'
@@ -14,7 +19,7 @@ async function startApplication(t: Test) {
   const db = node.client({ user: 'root', password: 'secret' })
   await db.auth.grantPermission('own', 'readwrite', { prefix: 'bench/' })
   const token = await node.client({ user: 'eve', password: 'pass:word' }).auth.createToken('bench')
-  await Promise.all([keyOf(0), watchedKey, `${countPrefix}0`].map(key => db.increment(key)))
+  await Promise.all([numberedKey(0), watchedKey, 'count/0', 'user0000000000-0'].map(key => db.increment(key)))
   await db.lock('bench', { ttl: '1h' })
   const leaseIds = async (): Promise<number[]> => {
     const ids: number[] = []
@@ -42,13 +47,13 @@ async function startApplication(t: Test) {
 
 t.test('no workload changes the data of an application, or leaves a key or a lease', async t => {
   const { contents, before, bench } = await startApplication(t)
-  const workloads = workloadNames.filter(name => !failoverScenarios.includes(name))
-  const run = bench(`--workloads ${workloads.join()} --keys 1000 --in-flight 1 --watchers 1 --duration 500ms`)
+  const names = Object.keys(workloads).filter(name => workloads[name]!.options.includes('endpoints'))
+  const run = bench(`--workloads ${names.join()} --keys 1000 --in-flight 1 --watchers 1 --duration 200ms`)
   t.equal(await run.ended(), 0, run.err)
-  const { runs, machine } = JSON.parse(run.out) as BenchReport
+  const { results, machine } = JSON.parse(run.out) as BenchReport
   t.strictSame(
-    runs.map(({ workload }) => workload),
-    workloads
+    results.map(({ workload }) => workload),
+    names
   )
   t.strictSame(await contents(), before)
   t.match(run.err, /displace the history that 'stretto undo' needs/)
@@ -69,21 +74,34 @@ t.test('after Ctrl-C, a run removes its own keys and locks, and not those of ano
   t.strictSame(await contents(), before)
 })
 
+t.test('a run whose reader has left removes its keys too', async t => {
+  const { address, db, contents, before } = await startApplication(t)
+  await db.auth.disable()
+  const args = `bench --endpoints ${address} --workloads put --keys 1000 --duration 100ms`.split(' ')
+  const run = spawn(process.execPath, [launcherFile, ...args], { stdio: ['ignore', 'pipe', 'ignore'] })
+  t.teardown(() => void run.kill('SIGKILL'))
+  run.stdout.once('data', () => run.stdout.destroy())
+  t.strictSame(await once(run, 'exit'), [0, null])
+  t.strictSame(await contents(), before)
+})
+
 t.test('the load closes its clients before it ends, so that no pending write can follow the removal', async t => {
   const { address, db } = await startApplication(t)
   await db.auth.disable()
   const prefix = 'bench/run/'
   await db.namespace(prefix).lock('bench', { ttl: '1h' })
-  const load = new LoadProcess(prefix)
-  t.teardown(() => load.close())
-  const callers = { pace: { inFlight: 1 }, warmUpMs: 0, durationMs: 3_600_000 }
-  const job = { workload: 'lock', keys: 1, valueBytes: 1, seed: 1, ...callers } as const
-  const stopped = t.rejects(load.ask({ kind: 'run', endpoints: [address], connections: 1, job }, 'result'))
+  const testbed = new Testbed()
+  t.teardown(() => testbed.stop())
+  const load = await startStrettoLoad(testbed, { endpoints: [address], prefix })
+  const callers = { pace: { inFlight: 1 }, leadInMs: 0, durationMs: 3_600_000, pids: [] }
+  const stopped = t.rejects(
+    load.run({ operation: 'lock', keys: 1, valueBytes: 1, connections: 1, seed: 1, ...callers })
+  )
   // A client that closes leaves the queue of a lock. Its watch shows that it knows its position there.
   const metrics = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text()
   await until('the caller waits for the lock', async () => /^stretto_watches [1-9]/m.test(await metrics()))
   t.equal(await db.count({ prefix }), 2)
-  await load.close()
+  await testbed.stop()
   t.equal(await db.count({ prefix }), 1)
   await stopped
 })

@@ -1,16 +1,16 @@
 // Real processes under overload answer or refuse every call, keep their leader and bound their memory.
-// test/sim/overload.test.ts asserts throughput and latency in virtual time, and bench/overload.ts measures them.
+// test/sim/overload.test.ts asserts throughput and latency in virtual time.
 import { type Test, t } from 'tap'
-import { holdCpu } from '../../bench/cpu-share.ts'
-import { OverloadProcess } from '../../bench/overload-process.ts'
+import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+import { holdCpu } from '../helpers/overload/cpu-share.ts'
+import { OverloadProcess } from '../helpers/overload/overload-process.ts'
 import {
   type Outcome,
   type OverloadScenario,
   overloadThroughClient,
   overloadThroughSocket,
   warmUp
-} from '../../bench/overload-scenarios.ts'
-import { RealCluster } from '../helpers/cluster/real-cluster.ts'
+} from '../helpers/overload/overload-scenarios.ts'
 import { compileProgram } from '../tools/runner/compile.ts'
 
 const growthMiBMax = 192
@@ -23,7 +23,7 @@ t.test(
   'calls are answered or refused at ten times the maximum rate, and for a client without flow control',
   async t => {
     const cluster = await RealCluster.start(t)
-    const program = await compileProgram('bench/overload-process.ts')
+    const program = await compileProgram('test/helpers/overload/overload-process.ts')
     const ours = new OverloadProcess(program)
     const raw = new OverloadProcess(program)
     t.teardown(async () => {

@@ -8,9 +8,12 @@ import { connectTo } from './connect.ts'
 /** For each page of keys. The cluster may still be busy with the effects of the load. */
 const removalTimeout = '30s'
 
-/** Chooses a new prefix, and warns of what the run costs. @throws CommandError if it cannot write there */
-export async function chooseRunPrefix(endpoints: readonly string[]): Promise<string> {
-  const prefix = `bench/${randomBytes(8).toString('hex')}/`
+export function newRunPrefix(): string {
+  return `bench/${randomBytes(8).toString('hex')}/`
+}
+
+/** Warns of what the run costs. @throws CommandError if it cannot write below the prefix */
+export async function claimRunPrefix(endpoints: readonly string[], prefix: string): Promise<void> {
   const db = connectTo(endpoints)
   try {
     await db.ready()
@@ -25,7 +28,6 @@ export async function chooseRunPrefix(endpoints: readonly string[]): Promise<str
     `The benchmark keeps its keys and locks under ${prefix} and removes them at its end.\n` +
       "Warning: its writes displace the history that 'stretto undo' needs, and slow other clients down.\n"
   )
-  return prefix
 }
 
 /** Call it when the load has stopped. Returns false if keys may remain, after it has printed how to remove them. */

@@ -184,9 +184,7 @@ const lines: Readonly<Record<string, readonly string[] | null>> = {
   quota: ['set b/ --max-keys 0', 'list', 'delete b/'],
   // Counts refusals as errors of its result.
   bench: null,
-  'bench-load': null,
-  'bench-testbed-process': null,
-  'bench-ceiling': null,
+  'bench-process': null,
   'check-history': null,
   sim: null,
   completion: null

@@ -70,6 +70,16 @@ func (a *ad) Scan(ctx context.Context, w, d, n int) (int, error) {
 	}
 	return len(r.Kvs), nil
 }
+func (a *ad) Range(ctx context.Context, w int, from, to string, limit int, visit func(key, val []byte)) error {
+	r, err := a.c(w).Get(ctx, from, clientv3.WithRange(to), clientv3.WithLimit(int64(limit)))
+	if err != nil {
+		return err
+	}
+	for _, entry := range r.Kvs {
+		visit(entry.Key, entry.Value)
+	}
+	return nil
+}
 func (a *ad) BatchMax() int { return 100 }
 func (a *ad) LoadBatch(ctx context.Context, w int, ks []string, vs [][]byte) error {
 	ops := make([]clientv3.Op, len(ks))

@@ -1,0 +1,70 @@
+// Sums up the samples of a case, and decides whether a difference between two systems is more than noise.
+import type { Metric } from './metric.ts'
+import { ratioOf, type Spread, spreadOf } from './spread.ts'
+import type { CaseLabel, Sample } from './workload.ts'
+
+/** One row of the report. Field names are stable; more may be added. */
+export interface Result extends CaseLabel {
+  readonly workload: string
+  /** stretto is the first. */
+  readonly systems: readonly SystemResult[]
+  readonly comparisons: readonly Comparison[]
+}
+
+export interface SystemResult extends Required<Omit<Sample, 'figures'>> {
+  readonly name: string
+  readonly description: string
+  readonly figures: Readonly<Record<string, Spread>>
+}
+
+export interface Comparison {
+  readonly against: string
+  /** How many times as good stretto was in each round. Null if a figure was 0 or unknown. */
+  readonly ratio: Spread | null
+  readonly verdict: Verdict
+}
+
+/** The verdict is `unknown` if there is no ratio, or only one round. */
+export type Verdict = 'better' | 'worse' | 'within-noise' | 'unknown'
+
+/** The curves are those of the round whose main figure is the median. */
+export function summarize(samples: readonly Sample[], main: Metric): Omit<SystemResult, 'name' | 'description'> {
+  const figures: Record<string, Spread> = {}
+  for (const name of new Set(samples.flatMap(sample => Object.keys(sample.figures)))) {
+    const known = samples.map(sample => sample.figures[name]!).filter(Number.isFinite)
+    if (known.length > 0) figures[name] = spreadOf(known)
+  }
+  const ordered = samples.toSorted((a, b) => a.figures[main.name]! - b.figures[main.name]!)
+  const { percentiles = [], timeline = [] } = ordered[ordered.length >> 1]!
+  return {
+    figures,
+    errors: samples.reduce((sum, { errors = 0 }) => sum + errors, 0),
+    errorTexts: [...new Set(samples.flatMap(({ errorTexts = [] }) => errorTexts))],
+    percentiles,
+    timeline
+  }
+}
+
+export function compareSystems(own: SystemResult, other: SystemResult, { name, kind }: Metric): Comparison {
+  const [ours, theirs] = [own.figures[name], other.figures[name]]
+  const ratio = kind === 'rate' ? ratioOf(ours, theirs) : ratioOf(theirs, ours)
+  return { against: other.name, ratio, verdict: verdictOf(ratio?.rounds ?? []) }
+}
+
+/** Student's t for a confidence of 95 %, for 2 to 10 rounds. The last value is on the safe side for more rounds. */
+const studentFactors = [12.71, 4.3, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26]
+/** Two processes of one build can differ by this factor as long as they live, which their rounds do not show. */
+const equalWithin = 1.05
+
+/** A difference counts if the confidence interval of the ratio lies wholly beyond `equalWithin`. */
+export function verdictOf(ratios: readonly number[]): Verdict {
+  const { length } = ratios
+  if (length < 2) return 'unknown'
+  // Logarithms treat "twice as fast" and "half as fast" alike. Rounding can have made a tiny ratio 0.
+  const logarithms = ratios.map(ratio => Math.log(Math.max(ratio, 0.001)))
+  const mean = logarithms.reduce((sum, each) => sum + each) / length
+  const variance = logarithms.reduce((sum, each) => sum + (each - mean) ** 2, 0) / (length - 1)
+  const margin = (studentFactors[length - 2] ?? studentFactors.at(-1)!) * Math.sqrt(variance / length)
+  if (Math.abs(mean) - margin <= Math.log(equalWithin)) return 'within-noise'
+  return mean > 0 ? 'better' : 'worse'
+}

@@ -1,0 +1,103 @@
+// Calls a peer through its load generator in Go or Java, whose sources are in `bench/peers`.
+import * as v from 'valibot'
+import { timelineOf } from '../../runner/callers.ts'
+import type { Sample } from '../../runner/workload.ts'
+import type { PeerCluster } from '../peer-cluster.ts'
+import type { Load, LoadJob } from './load.ts'
+
+/** For each operation, what the generators call it and the storing of its data. */
+const nativeNames: Readonly<Record<string, readonly [workload: string, fill: string]>> = {
+  put: ['write', 'load'],
+  get: ['read', 'load'],
+  mixed: ['mixed', 'load'],
+  range100: ['scan100', 'loadscan'],
+  range1000: ['scan1000', 'loadscan'],
+  watch: ['watch', 'load'],
+  gap: ['gap', 'load'],
+  'ycsb-a': ['ycsb-a', 'loadycsb'],
+  'ycsb-b': ['ycsb-b', 'loadycsb'],
+  'ycsb-c': ['ycsb-c', 'loadycsb'],
+  'ycsb-e': ['ycsb-e', 'loadycsb']
+}
+
+/** During a failover, a call is retried after this time, because some clients would wait long for the dead server. */
+const failoverTimeout = '300ms'
+/** An open loop has this many callers at its disposal. */
+const openLoopCallers = 2_000
+
+const Printed = v.object({
+  ...v.entriesFromList(['ops', 'secs', 'errors', 'p50_ms', 'p99_ms', 'p999_ms', 'max_ms', 'gap_ms'], v.number()),
+  ...v.entriesFromList(['cpu_user_s', 'cpu_sys_s', 'client_user_s', 'client_sys_s'], v.number()),
+  ...v.entriesFromList(['writes_per_s', 'delivery_p50_ms', 'delivery_p99_ms', 'missing'], v.number()),
+  ...v.entriesFromList(['written_bytes', 'in_flight_max'], v.optional(v.number())),
+  first_error: v.optional(v.string(), ''),
+  percentiles: v.nullish(v.array(v.tuple([v.number(), v.number()]))),
+  timeline: v.nullish(v.array(v.number()), [])
+})
+
+export function createNativeLoad(cluster: PeerCluster): Load {
+  const filled = new Set<string>()
+  return {
+    async fill(operation, { keys, valueBytes }) {
+      const [, workload] = nativeNames[operation]!
+      if (!filled.has(`${workload} ${keys}`)) await cluster.runLoad({ workload, keys, val: valueBytes, c: 8 })
+      filled.add(`${workload} ${keys}`)
+    },
+    async run(job, onBegin) {
+      const { operation, pace, watchers } = job
+      const options = {
+        workload: nativeNames[operation]![0],
+        keys: job.keys,
+        val: job.valueBytes,
+        conns: job.connections,
+        warm: `${Math.round(Math.max(job.leadInMs, cluster.peer.leadInMsMin ?? 0))}ms`,
+        dur: `${Math.round(job.durationMs)}ms`,
+        ...('inFlight' in pace ? { c: pace.inFlight } : { c: openLoopCallers, rate: pace.perSecond }),
+        ...(watchers !== undefined && { watchers: watchers.count }),
+        ...(operation === 'gap' && { timeout: failoverTimeout })
+      }
+      const printed = v.parse(Printed, await cluster.runLoad(options, onBegin))
+      // Earlier generators print no percentiles. They do not know YCSB, and ignore a rate unless they watch.
+      const isRecent = operation.startsWith('ycsb') || ('perSecond' in pace && watchers === undefined)
+      if (isRecent && printed.percentiles === undefined)
+        throw new Error('its load generator is from an earlier release: run bench/peers/setup.sh again')
+      return sampleOf(printed, job)
+    }
+  }
+}
+
+function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers }: LoadJob): Sample {
+  const { ops, secs, p50_ms: p50Ms, p99_ms: p99Ms, p999_ms: p999Ms } = printed
+  const clientSeconds = printed.client_user_s + printed.client_sys_s
+  const figures = {
+    opsPerSecond: ops / secs,
+    p50Ms,
+    p99Ms,
+    p999Ms,
+    maxMs: printed.max_ms,
+    inFlightMax: printed.in_flight_max ?? Number.NaN,
+    serverCpuUsPerOp: (1e6 * (printed.cpu_user_s + printed.cpu_sys_s)) / ops,
+    clientCpuUsPerOp: (1e6 * clientSeconds) / ops,
+    clientCores: clientSeconds / secs,
+    diskBytesPerOp: (printed.written_bytes ?? Number.NaN) / ops,
+    ...(operation === 'gap' && { pauseMs: printed.gap_ms }),
+    ...(watchers !== undefined && {
+      writesPerSecond: printed.writes_per_s,
+      deliveryP50Ms: printed.delivery_p50_ms,
+      deliveryP99Ms: printed.delivery_p99_ms,
+      missing: printed.missing
+    })
+  }
+  return {
+    figures,
+    // During a failover these clients report failed calls, which stretto's client retries.
+    errors: operation === 'gap' ? 0 : printed.errors,
+    errorTexts: printed.first_error === '' ? [] : [printed.first_error],
+    percentiles: printed.percentiles ?? [
+      [50, p50Ms],
+      [99, p99Ms],
+      [99.9, p999Ms]
+    ],
+    timeline: timelineOf(printed.timeline)
+  }
+}

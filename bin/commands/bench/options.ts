@@ -1,0 +1,67 @@
+// The options of `stretto bench`, with their help.
+import type { Command } from 'commander'
+import { usualWorkloads } from '../../../bench/workloads/plan.ts'
+import { workloads } from '../../../bench/workloads/table.ts'
+import type { LoginOptions } from '../../support/options/login-options.ts'
+import type { TlsOptions } from '../../support/options/tls-options.ts'
+
+type Texts<Name extends string> = { readonly [Key in Name]?: string }
+
+export interface BenchOptions
+  extends TlsOptions,
+    LoginOptions,
+    Texts<'workloads' | 'grow' | 'calls' | 'peer' | 'control' | 'endpoints' | 'html'>,
+    Texts<'rounds' | 'duration' | 'inFlight' | 'rate' | 'connections' | 'kills'>,
+    Required<Texts<'delay' | 'keys' | 'valueSize' | 'watchers' | 'warmUp' | 'records' | 'fillMax'>> {
+  readonly quick?: boolean
+  readonly list?: boolean
+  readonly latest?: boolean
+  readonly fullLog?: boolean
+  readonly thread: boolean
+  readonly details?: boolean
+  readonly json?: boolean
+}
+
+export const peerNames = [...new Set(Object.values(workloads).flatMap(({ peers }) => peers))]
+export const growthNames = Object.keys(workloads).flatMap(name => /^grow-(.*)/.exec(name)?.[1] ?? [])
+
+export function addBenchOptions(command: Command): void {
+  command
+    .option('--quick', 'measure latency, throughput and failover in about 45 s')
+    .option('--workloads <list>', `the workloads to run (default: ${usualWorkloads.join(', ')})`)
+    .option('--list', 'list the workloads, with their peers and calls')
+    .option('--grow <list>', `run the workloads that measure how cost grows with: ${growthNames.join(', ')}`)
+    .option('--calls <list>', 'measure only these calls of the workloads that have several')
+    .option('--peer <list>', `also measure these stores, which take turns with stretto: ${peerNames.join(', ')}`)
+    .option('--control <directory>', 'also measure the build of stretto in this directory')
+    .option(
+      '--endpoints <list>',
+      'measure this running cluster: host:port,...; writes temporary keys under bench/, which displaces the history (default: start a new one of three nodes)'
+    )
+    .option('--rounds <number>', 'how often each system is measured for a result (default: 3 or 5, by workload)')
+    .option(
+      '--duration <duration>',
+      'measured time of a round; without --rounds, the key-value workloads divide it into up to 5 rounds (default: 2s or 4s for a round, by workload)'
+    )
+    .option('--in-flight <list>', 'numbers of callers, each of which waits for its answer (default: by workload)')
+    .option('--rate <number>', 'open loop: begin this many calls a second, whether or not earlier ones have ended')
+    .option('--connections <list>', 'numbers of connections (default: 1,16)')
+    .option('--delay <duration>', 'delay in each direction between zones, in whole milliseconds', '0ms')
+    .option('--keys <number>', 'number of keys', '10000')
+    .option('--value-size <size>', 'size of each value, except in YCSB', '256B')
+    .option('--full-log', 'first write until the log is at its limit, as in a cluster that has run for long')
+    .option('--watchers <number>', 'number of watchers in the workload watch', '100')
+    .option('--latest', 'deliver only the latest pending change to each watcher')
+    .option('--kills <number>', 'number of rounds in the workloads gap and restart (default: --rounds, or 5)')
+    .option('--no-thread', 'run each embedded node in the thread of its application')
+    .option(
+      '--warm-up <number>',
+      'in the workload quiet, the calls of each kind that each instance makes first',
+      '1500'
+    )
+    .option('--records <number>', 'number of records in the workload at-size', '100000')
+    .option('--fill-max <duration>', 'with --grow: skip data sets that would take longer to fill', '5m')
+    .option('--details', 'also show all other figures, and two baselines without consensus')
+    .option('--json', 'print one JSON object with all figures, and write the text to stderr')
+    .option('--html <file>', 'also write an HTML report with plots to this file')
+}
