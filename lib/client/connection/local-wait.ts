@@ -1,21 +1,36 @@
 // A wait inside the client, which ends like a request: at its deadline, by its signal, or when the client is closed.
-import type { StrettoError } from '../../base/errors.ts'
+import type { Fate, StrettoError } from '../../base/errors.ts'
 import { CallRequest, type ClientContext } from './requests.ts'
+
+interface LocalWaitOptions {
+  /** Creates the error for the deadline. By default it is that of any request. */
+  readonly late?: () => StrettoError
+  /** The timeout of a read has no fate. */
+  readonly isRead?: boolean
+}
 
 /** A request that sends nothing. `begin` resolves with what `wake` gets. */
 export class LocalWait extends CallRequest {
   override readonly endsOnClose = true
-  readonly #late: () => StrettoError
+  readonly #options: LocalWaitOptions
 
-  /** @param late - Creates the error for the deadline. */
-  constructor(context: ClientContext, deadline: number, late: () => StrettoError) {
+  constructor(context: ClientContext, deadline: number, options: LocalWaitOptions = {}) {
     super(context, deadline)
-    this.#late = late
+    this.#options = options
+  }
+
+  /** The wait has begun, and has not ended. */
+  get isPending(): boolean {
+    return this.context.requests.get(this.number) === this
   }
 
   /** It has no effect if the wait has ended. */
   wake(result?: unknown): void {
-    if (this.context.requests.get(this.number) === this) this.succeed(result)
+    if (this.isPending) this.succeed(result)
+  }
+
+  protected override get fate(): Fate | null {
+    return this.#options.isRead === true ? null : super.fate
   }
 
   protected override wait(): void {}
@@ -23,6 +38,6 @@ export class LocalWait extends CallRequest {
   protected override transmit(): void {}
 
   protected override timeoutError(): StrettoError {
-    return this.#late()
+    return this.#options.late?.() ?? super.timeoutError()
   }
 }

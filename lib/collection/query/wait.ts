@@ -1,34 +1,12 @@
 // Waits that end like any call of a client: at a deadline, by a signal, or when the client closes.
 import type { StrettoError } from '../../base/errors.ts'
-import { CallRequest, type ClientContext } from '../../client/connection/requests.ts'
+import { LocalWait } from '../../client/connection/local-wait.ts'
+import type { ClientContext } from '../../client/connection/requests.ts'
 
 export interface WaitLimits {
   /** In milliseconds of the Env's clock; Infinity for none. */
   readonly deadline: number
   readonly signal: AbortSignal | undefined
-}
-
-/** A request that sends nothing. */
-class Wait extends CallRequest {
-  override readonly endsOnClose = true
-  hasEnded = false
-
-  finish(result?: unknown): void {
-    this.succeed(result)
-  }
-
-  override end(): void {
-    this.hasEnded = true
-    super.end()
-  }
-
-  protected override get fate(): null {
-    return null
-  }
-
-  protected override wait(): void {}
-
-  protected override transmit(): void {}
 }
 
 /** Waits for `work`, which can ask whether anybody still does. */
@@ -37,18 +15,18 @@ export function waitFor<T>(
   { deadline, signal }: WaitLimits,
   work: (isWanted: () => boolean) => Promise<T>
 ): Promise<T> {
-  const wait = new Wait(context, deadline)
+  const wait = new LocalWait(context, deadline, { isRead: true })
   const ended = wait.begin(signal)
-  work(() => !wait.hasEnded).then(
-    result => wait.finish(result),
+  work(() => wait.isPending).then(
+    result => wait.wake(result),
     (error: StrettoError) => wait.endWith(() => error)
   )
   return ended
 }
 
 export function pause(context: ClientContext, { deadline, signal }: WaitLimits, ms: number): Promise<void> {
-  const wait = new Wait(context, deadline)
-  return wait.begin(signal).finally(context.env.after(ms, () => wait.finish()))
+  const wait = new LocalWait(context, deadline, { isRead: true })
+  return wait.begin(signal).finally(context.env.after(ms, () => wait.wake()))
 }
 
 /** The pause before a query is sent again, after this many pauses. */
