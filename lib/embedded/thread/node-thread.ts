@@ -38,7 +38,8 @@ const statusMsMax = 1_000
 
 /**
  * The limits of the thread's heap. They decide how much garbage V8 allows, and change nothing in other threads.
- * - With the default young generation of 48 MiB, the thread keeps about 25 MiB more after its first burst of requests.
+ * - With a young generation of 48 MiB, the thread keeps about 25 MiB more after its first burst of requests. That is
+ *   the default of Node 20, and Node 24 allows four times as much.
  * - From a limit of 2 GiB on, the old generation may grow to four times its live size. Below that, it may only double.
  */
 function heapLimits(): ResourceLimits {
