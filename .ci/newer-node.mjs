@@ -1,4 +1,4 @@
-// Provides a newer Node than the oldest that stretto supports, for frameworks that require one.
+// Provides a newer Node than the oldest that stretto supports, for the tests and for frameworks that require one.
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'

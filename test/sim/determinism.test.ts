@@ -4,12 +4,13 @@ import { promisify } from 'node:util'
 import { t } from 'tap'
 import { runDigests } from '../helpers/sim/digests.ts'
 import { compileProgram } from '../tools/runner/compile.ts'
+import { budgetFlags } from '../tools/runner/compiler-flags.ts'
 
 /**
  * A process that runs for seconds takes a quarter less processor time if V8 compiles all functions at
  * once, and optimizes few.
  */
-const hastyCompiler = ['--always-sparkplug', '--interrupt-budget=500000']
+const hastyCompiler = ['--always-sparkplug', ...budgetFlags(500_000)]
 
 const program = await compileProgram('test/helpers/print-sim-digests.ts')
 

@@ -1,8 +1,12 @@
-// Sets how V8 compiles the code of a test. The budget is the number of bytes of executed code after which it considers
-// to optimize a function.
+// Sets how V8 compiles the code of a test.
+
+/** Lets V8 consider to optimize a function after so many bytes of executed code. Only Node 20 has that flag. */
+export function budgetFlags(bytes: number): string[] {
+  return process.versions.node.startsWith('20.') ? [`--interrupt-budget=${bytes}`] : []
+}
 
 /** Few functions of a test run for long enough to repay their optimization. */
-const usualFlags = ['--interrupt-budget=2000000', '--no-always-sparkplug', '--max-inlined-bytecode-size-cumulative=920']
+const usualFlags = [...budgetFlags(2_000_000), '--no-always-sparkplug', '--max-inlined-bytecode-size-cumulative=920']
 
 /**
  * The simulator and the state machine run the same functions for minutes. There V8 optimizes early, compiles each
@@ -10,7 +14,7 @@ const usualFlags = ['--interrupt-budget=2000000', '--no-always-sparkplug', '--ma
  * compiler.
  */
 export const simulatorFlags = [
-  '--interrupt-budget=150000',
+  ...budgetFlags(150_000),
   '--always-sparkplug',
   '--max-inlined-bytecode-size-cumulative=300'
 ]
