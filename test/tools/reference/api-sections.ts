@@ -17,6 +17,8 @@ import {
 
 /** The names of the parameters that hold options. */
 export const optionParameters = ['options', 'query']
+/** Its members say which records a query is about, so they come first and in full, although calls share them. */
+const leadingType = 'IndexFilter'
 /** Nearly every call names these types, so the first page introduces them instead of a link in each section. */
 const basicTypes = ['Key', 'Duration']
 /** A call with more options than this only links to them if earlier calls of its page have explained them all. */
@@ -96,10 +98,11 @@ export class ApiSections {
     const at = parameters.findIndex(each => optionParameters.includes(parameterName(each)))
     if (at < 0) return ''
     const options = this.#api.optionsOf(signature.getParameters()[at]!, parameters[at]!.type!)
+    const leading = options.filter(option => this.#index.ownerOf(option)?.title === leadingType)
     const own = options.filter(option => this.#index.ownerOf(option) === undefined)
     const earlierCall = (option: TypeSymbol): Heading | undefined => this.#explainingCalls.get(declarationOf(option))
     const isRepeated = own.length > repeatedOptionsMax && own.every(each => earlierCall(each)?.page === heading.page)
-    const listed = isRepeated ? [] : own
+    const listed = isRepeated ? leading : [...leading, ...own]
     const linked = options.filter(option => !listed.includes(option))
     // The order of the compiler depends on how a type was put together, so the names would move from call to call.
     const links = [...groupBy(linked, option => this.#index.ownerOf(option) ?? earlierCall(option))]
