@@ -1,7 +1,7 @@
-// Lists the collections with their indexes, and shows the records of the chosen one.
+// Lists the collections, and shows the records of the chosen one. Its indexes are folded away below them.
 import { useState } from 'preact/hooks'
-import { listIndexes } from '../../collection/admin/index-admin.ts'
-import { collectionText } from '../../collection/admin/index-text.ts'
+import { type ListedIndex, listIndexes } from '../../collection/admin/index-admin.ts'
+import { collectionText, problemTexts } from '../../collection/admin/index-text.ts'
 import { Fault } from '../elements/components.tsx'
 import { usePolling } from '../elements/polling.ts'
 import type { ViewProps } from '../session/session.ts'
@@ -12,22 +12,26 @@ import { addressOf, parseSelection } from './selection.ts'
 export function CollectionsView({ session: { db }, path }: ViewProps) {
   const [changes, setChanges] = useState(0)
   const { data, error } = usePolling(() => listIndexes(db), 2_000, [db, changes])
-  const selection = parseSelection(path)
-  const { collection: chosen, namespace } = selection
-  const names = [...new Set(data?.map(collectionText))].filter(name => chosen === '' || name === chosen).sort()
+  const names = [...new Set(data?.map(collectionText))].sort()
+  const requested = parseSelection('collections', path)
+  const chosen = requested.collection || (names[0] ?? '')
+  const selection = { ...requested, collection: chosen }
+  const { namespace } = selection
   const indexesOf = (name: string) => data!.filter(index => collectionText(index) === name)
   return (
     <>
-      {chosen !== '' && (
-        <p class="crumbs">
-          <a href="#/collections">all collections</a>
-          {namespace !== '' && <a href={addressOf({ collection: chosen })}>{chosen}</a>}
-          <strong>{namespace || chosen}</strong>
-        </p>
-      )}
+      <p class="names">
+        {names.map(name => (
+          <span key={name}>
+            <a href={addressOf({ collection: name })}>{name === chosen ? <strong>{name}</strong> : name}</a>
+            {indexesOf(name).some(needsAttention) && <span class="warn"> (see its indexes)</span>}
+          </span>
+        ))}
+      </p>
+      {namespace !== '' && <h2>{namespace}</h2>}
       <Fault text={error} variant="card" />
       {data === null && error === null && <p class="quiet">Loading …</p>}
-      {data !== null && names.length === 0 && (
+      {data !== null && !names.includes(chosen) && (
         <section class="card">
           <h2>Collections</h2>
           <p>
@@ -36,21 +40,26 @@ export function CollectionsView({ session: { db }, path }: ViewProps) {
           <p class="quiet">
             A collection appears when an application first uses <code>createCollection</code> with an index. With users,
             you need the permission <code>read</code> for one of its namespaces, or <code>index</code> for all its keys.
+            The <a href="#/keys">key browser</a> shows any prefix as a table.
           </p>
         </section>
       )}
       {names.includes(chosen) && <RecordsCard key={chosen} db={db} indexes={indexesOf(chosen)} selection={selection} />}
-      {names.map(name => (
-        <section key={name} class="card">
-          <h2>{chosen === '' ? <a href={addressOf({ collection: name })}>{name}</a> : `Indexes of ${name}`}</h2>
+      {names.includes(chosen) && (
+        <details key={`indexes of ${chosen}`} class="card">
+          <summary>Indexes of {chosen}</summary>
           <IndexTable
             db={db}
-            indexes={indexesOf(name)}
+            indexes={indexesOf(chosen)}
             namespace={namespace}
             changed={() => setChanges(count => count + 1)}
           />
-        </section>
-      ))}
+        </details>
+      )}
     </>
   )
+}
+
+function needsAttention(index: ListedIndex): boolean {
+  return index.state !== 'ready' || problemTexts(index).length > 0
 }

@@ -2,38 +2,37 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import { decodeText } from '../../client/encoding.ts'
-import type { AdminQuery } from '../../collection/admin/admin-query.ts'
-import type { AdminStore } from '../../collection/admin/index-admin.ts'
 import { namespaceOfPrefix } from '../../export/columns.ts'
 import { CsvWriter } from '../../export/row-writer.ts'
 import { type TableRecord, tableRecordOf } from '../../export/table-record.ts'
 import { Fault } from '../elements/components.tsx'
 import { countText } from '../elements/format.ts'
 import { saveFile } from '../elements/save-file.ts'
-import { readAllRecords } from './record-page.ts'
-import type { TableSelection } from './selection.ts'
+import type { RecordSource } from './record-source.ts'
 
 interface CsvDownloadProps {
-  readonly db: AdminStore
-  readonly query: AdminQuery
-  readonly selection: TableSelection
+  readonly source: RecordSource
+  readonly reverse: boolean
 }
 
 /** The page holds the whole result in memory, and a tab that runs out of it ends without a message. */
 const resultBytesMax = 200_000_000
 
-export function CsvDownload({ db, query, selection }: CsvDownloadProps) {
+export function CsvDownload({ source, reverse }: CsvDownloadProps) {
   const [recordsRead, setRecordsRead] = useState<number | null>(null)
   const [fault, setFault] = useState<string | null>(null)
+  const [warnings, setWarnings] = useState<readonly string[]>([])
   const leaving = useMemo(() => new AbortController(), [])
   useEffect(() => () => leaving.abort(), [])
   const download = async (): Promise<void> => {
     setFault(null)
     setRecordsRead(0)
     try {
-      const content = await readCsv({ db, query, selection }, setRecordsRead, leaving.signal)
-      const words = decodeText(query.namespace).match(/[\p{L}\p{N}]+/gu) ?? ['records']
+      const writer = new CsvWriter(false)
+      const content = await readCsv({ source, reverse }, writer, setRecordsRead, leaving.signal)
+      const words = decodeText(source.namespace).match(/[\p{L}\p{N}]+/gu) ?? ['records']
       saveFile(`${words.join('-')}.csv`, content)
+      setWarnings(writer.warnings())
     } catch (error) {
       setFault(errorText(error))
     }
@@ -45,20 +44,25 @@ export function CsvDownload({ db, query, selection }: CsvDownloadProps) {
         {recordsRead === null ? 'Download CSV' : `${countText(recordsRead, 'record')} read …`}
       </button>
       <Fault text={fault} />
+      {warnings.map(text => (
+        <p key={text} class="warn">
+          {text}
+        </p>
+      ))}
     </>
   )
 }
 
 async function readCsv(
-  { db, query, selection }: CsvDownloadProps,
+  { source, reverse }: CsvDownloadProps,
+  writer: CsvWriter,
   showCount: (count: number) => void,
   signal: AbortSignal
 ): Promise<Blob> {
-  const namespace = namespaceOfPrefix(decodeText(query.namespace))
-  const writer = new CsvWriter(false)
+  const namespace = namespaceOfPrefix(decodeText(source.namespace))
   const records: TableRecord[] = []
   let bytes = 0
-  for await (const { key, value } of readAllRecords(db, query, selection)) {
+  for await (const { key, value } of source.readAll(reverse)) {
     signal.throwIfAborted()
     bytes += value.length
     if (bytes > resultBytesMax) throw new Error('The result has more than 200 MB: use stretto export --format csv.')

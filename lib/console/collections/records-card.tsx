@@ -1,19 +1,13 @@
 // The records of a collection as a table, sorted and filtered by one of its indexes.
-import { encodeText, shownKey } from '../../client/encoding.ts'
-import type { AdminQuery } from '../../collection/admin/admin-query.ts'
-import { filterText } from '../../collection/admin/filter.ts'
+import { encodeText } from '../../client/encoding.ts'
 import type { AdminStore, ListedIndex } from '../../collection/admin/index-admin.ts'
 import { definitionText, fieldName } from '../../collection/admin/index-text.ts'
 import { matchesExactly } from '../../collection/admin/patterns.ts'
-import { Button, Fault, Table } from '../elements/components.tsx'
-import { countText, visibleText } from '../elements/format.ts'
-import { usePolling } from '../elements/polling.ts'
-import { keyLabel, toPath } from '../keys/key-path.ts'
-import { CsvDownload } from './csv-download.tsx'
 import { FilterForm } from './filter-form.tsx'
 import { NamespaceChoice } from './namespace-choice.tsx'
-import { countRecords, type RecordPage, readPageByIndex, readPageByKey } from './record-page.ts'
-import { addressOf, noFilter, type TableSelection } from './selection.ts'
+import { RecordPages, ReverseCheckbox } from './record-pages.tsx'
+import { recordsByIndex, recordsByKey } from './record-source.ts'
+import { addressOf, changeSelection, noFilter, type TableSelection } from './selection.ts'
 
 interface RecordsCardProps {
   readonly db: AdminStore
@@ -22,7 +16,7 @@ interface RecordsCardProps {
 }
 
 export function RecordsCard({ db, indexes, selection }: RecordsCardProps) {
-  const { indexId, filter, reverse } = selection
+  const { indexId, filter } = selection
   const declared = indexes.filter(({ state }) => state !== 'dropping')
   const chosen = declared.find(({ id }) => id === indexId)
   const index = chosen ?? indexes[0]!
@@ -30,6 +24,7 @@ export function RecordsCard({ db, indexes, selection }: RecordsCardProps) {
   const namespace = pattern.length === 1 ? pattern[0]! : encodeText(selection.namespace)
   if (!matchesExactly(pattern, namespace)) return <NamespaceChoice db={db} index={index} selection={selection} />
   const obstacle = indexId === 0 ? null : obstacleOf(chosen, selection)
+  const recordsOf = indexId === 0 ? recordsByKey : recordsByIndex
   const queryAddress = addressOf({ ...selection, reverse: false, cursor: null })
   return (
     <section class="card">
@@ -42,33 +37,30 @@ export function RecordsCard({ db, indexes, selection }: RecordsCardProps) {
               type="button"
               class="plain"
               aria-pressed={id === indexId}
-              onClick={() => show(selection, { indexId: id, filter: noFilter })}
+              onClick={() => changeSelection(selection, { indexId: id, filter: noFilter })}
             >
               {text}
             </button>
           )
         )}
-        <label>
-          <input type="checkbox" checked={reverse} onChange={() => show(selection, { reverse: !reverse })} /> reversed
-        </label>
+        <ReverseCheckbox selection={selection} />
       </div>
       <div key={queryAddress}>
         {chosen && (
-          <FilterForm fields={chosen.fields} filter={filter} apply={next => show(selection, { filter: next })} />
+          <FilterForm
+            fields={chosen.fields}
+            filter={filter}
+            apply={next => changeSelection(selection, { filter: next })}
+          />
         )}
         {obstacle === null ? (
-          <Records db={db} query={{ index, namespace, filter }} selection={selection} />
+          <RecordPages source={recordsOf(db, { index, namespace, filter })} selection={selection} />
         ) : (
           <p class="quiet">{obstacle}</p>
         )}
       </div>
     </section>
   )
-}
-
-/** Every change begins at the first page, unless it names another one. */
-function show(selection: TableSelection, change: Partial<TableSelection>): void {
-  location.hash = addressOf({ ...selection, cursor: null, ...change })
 }
 
 /** Says why the index cannot answer; null if it can. */
@@ -79,82 +71,4 @@ function obstacleOf(index: ListedIndex | undefined, { indexId, filter }: TableSe
   const open = index.fields.slice(filter.values.length)
   if (!open.some(({ path }) => path.includes(null))) return null
   return `Enter a value for ${fieldName(open[0]!)}, because this index has an entry for each element of an array.`
-}
-
-interface RecordsProps {
-  readonly db: AdminStore
-  readonly query: AdminQuery
-  readonly selection: TableSelection
-}
-
-function Records({ db, query, selection }: RecordsProps) {
-  const isByKey = selection.indexId === 0
-  const read = isByKey ? readPageByKey : readPageByIndex
-  const { data: page, error } = usePolling(() => read(db, query, selection), 5_000, [addressOf(selection)])
-  // A count visits every entry, so the page does not wait for it, and it is repeated less often.
-  const { data: counted } = usePolling(() => countRecords(db, query, selection), 60_000, [])
-  if (error !== null) return <Fault text={error} />
-  if (page === null) return <p class="quiet">Loading …</p>
-  const { keys, cursor, omitted, stringReading } = page
-  const count = selection.cursor === null && cursor === null ? keys.length : counted
-  const condition = isByKey ? '' : filterText(query.index, query.filter)
-  return (
-    <>
-      <div class="tools result">
-        <p class="quiet" role="status">
-          {count === null ? `${countText(keys.length, 'record')} on this page` : countText(count, 'record')}
-          {condition !== '' && ` with ${condition}`}
-          {omitted > 0 && `; open a record to see ${countText(omitted, 'further field')}`}
-        </p>
-        {keys.length > 0 && <CsvDownload db={db} query={query} selection={selection} />}
-      </div>
-      {stringReading !== null && (
-        <p class="warn">
-          Some records match as strings:{' '}
-          <a href={addressOf({ ...selection, cursor: null, filter: stringReading })}>
-            {filterText(query.index, stringReading)}
-          </a>
-        </p>
-      )}
-      {keys.length > 0 && <Rows page={page} namespace={query.namespace} />}
-      <div class="actions">
-        {selection.cursor !== null && <Button text="First page" click={() => show(selection, {})} />}
-        {cursor !== null && <Button text="Next page" click={() => show(selection, { cursor })} />}
-      </div>
-    </>
-  )
-}
-
-function Rows({
-  page: { keys, columns, rows },
-  namespace
-}: {
-  readonly page: RecordPage
-  readonly namespace: Uint8Array
-}) {
-  return (
-    <div class="wide records">
-      <Table columns={['(key)', ...columns]}>
-        {keys.map((key, row) => (
-          <tr key={toPath(key)}>
-            <td>
-              <a href={`#/keys/at/${toPath(shownKey(key))}`}>
-                {keyLabel(key.subarray(namespace.length)) || keyLabel(key)}
-              </a>
-            </td>
-            {columns.map((name, column) => (
-              <Cell key={name} text={rows[row]![column]!} />
-            ))}
-          </tr>
-        ))}
-      </Table>
-    </div>
-  )
-}
-
-/** Numbers and dates stay in one line. */
-const unwrappedLengthMax = 24
-
-function Cell({ text }: { readonly text: string }) {
-  return <td>{text.length <= unwrappedLengthMax ? text : <span title={visibleText(text)}>{text}</span>}</td>
 }

@@ -1,11 +1,12 @@
-// What the table of a collection shows. It is a part of the address, so that links and the back button keep it.
+// What a table of records shows. It is a part of the address, so that links and the back button keep it.
 import { fromHex, toHex } from '../../base/bytes.ts'
 import type { TextFilter } from '../../collection/admin/filter.ts'
 import { boundRelations } from '../../protocol/kv/indexes/bounds.ts'
 import { displayKey, fromPath, toPath } from '../keys/key-path.ts'
 
 export interface TableSelection {
-  /** The result of `collectionText`; empty for the list of all collections. */
+  readonly view: 'collections' | 'keys/table'
+  /** The result of `collectionText`, or empty for the first collection. In the key browser, it is any prefix. */
   readonly collection: string
   /** Only for a collection with a pattern. */
   readonly namespace: string
@@ -18,12 +19,13 @@ export interface TableSelection {
 
 export const noFilter: TextFilter = { values: [], bounds: [] }
 
-export function parseSelection(path: string): TableSelection {
+export function parseSelection(view: TableSelection['view'], path: string): TableSelection {
   const name = path.split('?', 1)[0]!
   const terms = new URLSearchParams(path.slice(name.length))
   const bounds = boundRelations.flatMap(relation => terms.getAll(relation).map(text => ({ relation, text })))
   const cursor = terms.get('cursor')
   return {
+    view,
     collection: displayKey(fromPath(name)),
     namespace: terms.get('namespace') ?? '',
     indexId: Number(terms.get('index')) || 0,
@@ -34,7 +36,7 @@ export function parseSelection(path: string): TableSelection {
 }
 
 export function addressOf(selection: Pick<TableSelection, 'collection'> & Partial<TableSelection>): string {
-  const { collection, namespace, indexId, filter = noFilter, reverse, cursor } = selection
+  const { view = 'collections', collection, namespace, indexId, filter = noFilter, reverse, cursor } = selection
   const terms = new URLSearchParams()
   if (namespace) terms.set('namespace', namespace)
   if (indexId) terms.set('index', String(indexId))
@@ -42,5 +44,10 @@ export function addressOf(selection: Pick<TableSelection, 'collection'> & Partia
   for (const { relation, text } of filter.bounds) terms.append(relation, text)
   if (reverse) terms.set('reverse', '1')
   if (cursor) terms.set('cursor', toHex(cursor))
-  return `#/collections/${toPath(collection)}?${terms.toString()}`
+  return `#/${view}/${toPath(collection)}?${terms.toString()}`
+}
+
+/** Every change begins at the first page, unless it names another one. */
+export function changeSelection(selection: TableSelection, change: Partial<TableSelection>): void {
+  location.hash = addressOf({ ...selection, cursor: null, ...change })
 }

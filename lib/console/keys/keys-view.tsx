@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import { errorText } from '../../base/usage-error.ts'
 import { listFolder, type TreePage } from '../../client/read/key-tree.ts'
-import { CollectionLink } from '../collections/collection-link.tsx'
+import { TableLink } from '../collections/table-link.tsx'
 import { Fault } from '../elements/components.tsx'
 import { countText, formatNumber } from '../elements/format.ts'
 import type { ConsoleSession, ViewProps } from '../session/session.ts'
@@ -12,17 +12,19 @@ import { EntryView } from './entry-view.tsx'
 import { displayKey, fromPath, keyLabel, type StoredKey, splitPath, storedKeyOf, toPath } from './key-path.ts'
 import { KeyRow } from './key-row.tsx'
 import { LiveChanges } from './live-changes.tsx'
+import { PrefixTable } from './prefix-table.tsx'
 
 const itemsMax = 200
 const foundMax = 100
 /** Keys between two updates of the progress of a search. */
 const progressKeys = 5_000
 
-/** `path` is `in/PREFIX` for a directory and `at/KEY` for an entry. */
+/** `path` is `in/PREFIX` for a directory, `table/PREFIX` for its table, and `at/KEY` for an entry. */
 export function KeysView({ session, path }: ViewProps) {
   const [kind, rest] = splitPath(path)
   if (kind === 'at') return <EntryView key={rest} session={session} name={fromPath(rest)} />
-  return <TableDirectory key={rest} session={session} prefix={displayKey(fromPath(rest))} />
+  if (kind === 'table') return <PrefixTable session={session} path={rest} />
+  return <Folder key={rest} session={session} prefix={displayKey(fromPath(rest))} />
 }
 
 interface FolderProps {
@@ -30,7 +32,7 @@ interface FolderProps {
   readonly prefix: string
 }
 
-function TableDirectory({ session, prefix }: FolderProps) {
+function Folder({ session, prefix }: FolderProps) {
   const [page, setPage] = useState<TreePage | null>(null)
   const [fault, setFault] = useState<string | null>(null)
   const [search, setSearch] = useState('')
@@ -63,7 +65,7 @@ function TableDirectory({ session, prefix }: FolderProps) {
           <input name="name" placeholder="new key" aria-label="New key" required />
           <button class="plain">Open</button>
         </form>
-        <CollectionLink db={session.db} prefix={prefix} />
+        <TableLink db={session.db} prefix={prefix} />
       </div>
       <Fault text={fault} variant="card" />
       {search !== '' ? (

@@ -1,0 +1,33 @@
+// Shows the values under any prefix as a table. The columns are the fields of the records on the current page.
+import { RecordPages, ReverseCheckbox } from '../collections/record-pages.tsx'
+import { recordsUnder } from '../collections/record-source.ts'
+import { changeSelection, parseSelection } from '../collections/selection.ts'
+import type { ViewProps } from '../session/session.ts'
+import { Breadcrumbs } from './breadcrumbs.tsx'
+import { toPath } from './key-path.ts'
+
+export function PrefixTable({ session: { db }, path }: ViewProps) {
+  const selection = parseSelection('keys/table', path)
+  const prefix = selection.collection
+  const open = (event: SubmitEvent): void => {
+    event.preventDefault()
+    const collection = new FormData(event.currentTarget as HTMLFormElement).get('prefix') as string
+    changeSelection(selection, { collection })
+  }
+  return (
+    <>
+      <Breadcrumbs prefix={prefix} />
+      <section key={prefix} class="card">
+        <form class="tools order" onSubmit={open}>
+          <input type="search" name="prefix" aria-label="Prefix" placeholder="prefix" defaultValue={prefix} />
+          <button class="plain">Open</button>
+          <ReverseCheckbox selection={selection} />
+          <a class="button" href={`#/keys/in/${toPath(prefix)}`}>
+            Show as a list
+          </a>
+        </form>
+        <RecordPages source={recordsUnder(db, prefix)} selection={selection} />
+      </section>
+    </>
+  )
+}
