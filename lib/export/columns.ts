@@ -22,12 +22,24 @@ export const keyColumn = '(key)'
 /** Joins the columns of a key. */
 export const keySeparator = '/'
 
-/** The characters with which OWASP's page on CSV injection lets a formula begin, also after white space. */
-export const formulaPattern = /^(?:[\t\r\n]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])/
+const jsonString = String.raw`"(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"`
+
+/** Reads a list such as `id,name`. Any name can be written as a JSON string. @throws UsageError */
+export function parseColumns(option: string, text: string): readonly string[] {
+  const items = `${text},`.matchAll(new RegExp(String.raw`\s*(${jsonString})\s*,|([^,]*),`, 'g'))
+  const columns = new Set<string>()
+  for (const [, quoted, plain] of items) {
+    if (plain?.trim() === '') throw new UsageError(`${option} has an empty name: write a list such as id,name`)
+    const column = plain?.trim() ?? (JSON.parse(quoted!) as string)
+    if (columns.has(column)) throw new UsageError(`${option} names ${quoteEscaped(column)} twice`)
+    columns.add(column)
+  }
+  return [...columns]
+}
 
 /** Reads a list such as `id:number,bio:text?`. Any name can be written as a JSON string. @throws UsageError */
 export function parseTypes(text: string): ColumnTypes {
-  const item = /\s*(?:("(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-f]{4})*")|([^,]+)):\s*([\w[\]]+)(\??)\s*(?:,|$)/iy
+  const item = new RegExp(String.raw`\s*(?:(${jsonString})|([^,]+)):\s*([\w[\]]+)(\??)\s*(?:,|$)`, 'y')
   const types = new Map<string, ColumnType>()
   do {
     const rest = text.slice(item.lastIndex)

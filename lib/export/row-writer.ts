@@ -5,9 +5,10 @@
 // the same keys and records, except where `warnings` says otherwise.
 import { UsageError } from '../base/usage-error.ts'
 import { isUnsortableTime } from '../protocol/kv/indexes/instant.ts'
-import { type ColumnType, type ColumnTypes, formulaPattern, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
+import { ColumnChoice } from './column-choice.ts'
+import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped, type TypeName } from './columns.ts'
 import { exactJsonText, WrittenNumber } from './exact-json.ts'
-import { KeyFields } from './key-fields.ts'
+import { guardFormulas } from './formula-guard.ts'
 import type { TableRecord } from './table-record.ts'
 
 export interface RowWriter {
@@ -15,7 +16,8 @@ export interface RowWriter {
   survey(record: TableRecord): void
   header(): string
   row(record: TableRecord): string
-  importTerms(): { readonly key: readonly string[]; readonly types: ColumnTypes }
+  /** Null if the chosen columns do not form the keys. */
+  importTerms(): { readonly key: readonly string[]; readonly types: ColumnTypes } | null
   /** Says how the written table differs from the records. */
   warnings(): readonly string[]
 }
@@ -23,15 +25,18 @@ export interface RowWriter {
 /** This is the limit of PostgreSQL. Records with more names are maps, whose table would be almost empty. */
 const columnsMax = 1_600
 
-/** Writes each record as it is stored, in one line. */
+/** Writes each record in one line: as it is stored, or with the chosen columns. */
 export class JsonRowWriter implements RowWriter {
-  readonly #keyFields = new KeyFields()
+  readonly #choice: ColumnChoice
   /** An import asks for the type of a time that a client would write differently. `json` leaves it as it is. */
   readonly #types = new Map<string, ColumnType>()
 
+  constructor(columns: readonly string[] | null = null) {
+    this.#choice = new ColumnChoice(columns)
+  }
+
   survey(record: TableRecord): void {
-    this.#keyFields.add(record)
-    for (const [name, value] of Object.entries(record.fields)) {
+    for (const [name, value] of Object.entries(this.#choice.survey(record))) {
       const text = typeof value === 'string' && this.#types.size < columnsMax ? value.trim() : ''
       if (isUnsortableTime(text) || isUnsortableTime(`${text}Z`))
         this.#types.set(name, { name: 'json', isOptional: false })
@@ -42,20 +47,25 @@ export class JsonRowWriter implements RowWriter {
     return ''
   }
 
-  row({ key, json }: TableRecord): string {
+  row({ key, json, fields }: TableRecord): string {
+    const chosen = this.#choice.names
+      ?.filter(name => name === keyColumn || Object.hasOwn(fields, name))
+      .map(name => `${JSON.stringify(name)}:${exactJsonText(name === keyColumn ? key : fields[name])}`)
+    if (chosen !== undefined) return `{${chosen.join(',')}}\n`
     // Valid JSON has line breaks only between its tokens.
     const line = json.trim().replaceAll(/[\r\n]/g, '')
-    if (this.#keyFields.names !== null) return `${line}\n`
+    if (!this.#choice.addsKeyColumn) return `${line}\n`
     const members = line.slice(1).trimStart()
     return `{"${keyColumn}":${JSON.stringify(key)}${members === '}' ? '' : ','}${members}\n`
   }
 
   importTerms(): ReturnType<RowWriter['importTerms']> {
-    return { key: this.#keyFields.names ?? [keyColumn], types: this.#types }
+    const { key } = this.#choice
+    return key && { key, types: this.#types }
   }
 
   warnings(): readonly string[] {
-    return []
+    return this.#choice.warnings()
   }
 }
 
@@ -75,26 +85,28 @@ interface Column {
 /** Writes CSV as PostgreSQL does: an empty cell is null, and `""` is the empty string. */
 export class CsvWriter implements RowWriter {
   readonly #isExact: boolean
-  readonly #keyFields = new KeyFields()
+  readonly #choice: ColumnChoice
   readonly #keys: Column = { type: null, records: 0, hasNull: false }
   readonly #fields = new Map<string, Column>()
   #formulas = 0
 
   /** @param isExact - Leaves out the apostrophe that keeps a spreadsheet from taking a text for a formula. */
-  constructor(isExact: boolean) {
+  constructor(isExact: boolean, columns: readonly string[] | null = null) {
     this.#isExact = isExact
+    this.#choice = new ColumnChoice(columns)
+    for (const name of columns ?? []) this.#addColumn(name)
   }
 
   survey(record: TableRecord): void {
-    this.#keyFields.add(record)
     addValue(this.#keys, record.key)
-    for (const [name, value] of Object.entries(record.fields)) {
+    for (const [name, value] of Object.entries(this.#choice.survey(record))) {
       if (!this.#fields.has(name)) this.#addColumn(name)
       addValue(this.#fields.get(name)!, value)
     }
   }
 
   header(): string {
+    if (this.#keys.records === 0 && this.#choice.names === null) return ''
     // A file that begins with a bracket would be taken for JSON.
     return `${Array.from(this.#columns(), ([name]) => this.#textCell(name, /^[[{]/.test(name))).join(',')}\n`
   }
@@ -103,7 +115,8 @@ export class CsvWriter implements RowWriter {
     const cells = this.#columns().map(([name, { type }]) => {
       const value = name === keyColumn ? key : Object.hasOwn(fields, name) ? fields[name] : null
       if (value === null) return ''
-      if (typeof value !== 'string' || type === 'json') return cellOf(exactJsonText(value))
+      if (typeof value === 'number' || value instanceof WrittenNumber) return exactJsonText(value)
+      if (typeof value !== 'string' || type === 'json') return this.#textCell(exactJsonText(value), false)
       // Without quotation marks, a row could equal the header, which an import refuses.
       return this.#textCell(value, value === name)
     })
@@ -116,7 +129,8 @@ export class CsvWriter implements RowWriter {
       isOptional: this.#isSparse(column)
     })
     const types = new Map(this.#columns().map(([name, column]) => [name, typeOf(column)]))
-    return { key: this.#keyFields.names ?? [keyColumn], types }
+    const { key } = this.#choice
+    return key && { key, types }
   }
 
   warnings(): readonly string[] {
@@ -125,23 +139,22 @@ export class CsvWriter implements RowWriter {
       .map(
         ([name]) => `${quoteEscaped(name)} is null in some records and absent in others: only --format rows keeps that`
       )
+      .concat(this.#choice.warnings())
     if (this.#formulas === 0) return warnings
-    const texts = this.#formulas === 1 ? '1 text has' : `${this.#formulas} texts have`
-    return [
-      ...warnings,
-      `${texts} a leading apostrophe, so that spreadsheets see no formula: for programs, add --exact`
-    ]
+    const cells = this.#formulas === 1 ? '1 cell has' : `${this.#formulas} cells have`
+    const fact = `${cells} an added apostrophe, so that spreadsheets see no formula`
+    return [...warnings, `${fact}: for programs, use stretto export with --exact`]
   }
 
   #addColumn(name: string): void {
     if (this.#fields.size === columnsMax)
       throw new UsageError(`the records have more than ${columnsMax} different fields, which is too many for CSV`)
     if (!isWritable(name)) throw new UsageError(`CSV cannot represent the name of the field ${quoteEscaped(name)}`)
-    this.#fields.set(name, { type: null, records: 0, hasNull: false })
+    this.#fields.set(name, name === keyColumn ? this.#keys : { type: null, records: 0, hasNull: false })
   }
 
   #columns(): readonly (readonly [string, Column])[] {
-    return this.#keyFields.names === null ? [[keyColumn, this.#keys], ...this.#fields] : [...this.#fields]
+    return this.#choice.addsKeyColumn ? [[keyColumn, this.#keys], ...this.#fields] : [...this.#fields]
   }
 
   #isSparse({ records }: Column): boolean {
@@ -149,9 +162,9 @@ export class CsvWriter implements RowWriter {
   }
 
   #textCell(text: string, isQuoted: boolean): string {
-    if (this.#isExact || !formulaPattern.test(text)) return cellOf(text, isQuoted)
-    this.#formulas++
-    return cellOf(`'${text}`)
+    const guarded = this.#isExact ? text : guardFormulas(text)
+    if (guarded !== text) this.#formulas++
+    return cellOf(guarded, isQuoted)
   }
 }
 

@@ -3,7 +3,7 @@ import { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
 import { t } from 'tap'
-import { parseTypes, typesText } from '../../lib/export/columns.ts'
+import { parseColumns, parseTypes, typesText } from '../../lib/export/columns.ts'
 import { CsvWriter, JsonRowWriter, type RowWriter } from '../../lib/export/row-writer.ts'
 import { tableRecordOf } from '../../lib/export/table-record.ts'
 import { readRows } from '../../lib/import/rows/read-rows.ts'
@@ -22,7 +22,7 @@ async function exportAndImport(writer: RowWriter, records: Records): Promise<Rec
     writer,
     Array.from(records, ([key, record]) => [key, JSON.stringify(record)])
   )
-  const { key: keyColumns, types } = writer.importTerms()
+  const { key: keyColumns, types } = writer.importTerms()!
   const batches = readRows(Readable.from([Buffer.from(text)]), {
     name: 'FILE',
     into: '',
@@ -124,6 +124,43 @@ t.test('an export keeps all digits, and only texts get an apostrophe', async t =
   const entries = [['-k', '{\n"n": -9007199254740993, "a": [1.50], "=b": " @x"}']] as const
   t.equal(write(new CsvWriter(false), entries), "(key),n,a,'=b\n'-k,-9007199254740993,[1.50],' @x\n")
   t.equal(write(new JsonRowWriter(), entries), '{"(key)":"-k","n": -9007199254740993, "a": [1.50], "=b": " @x"}\n')
+})
+
+t.test('chosen columns keep their order, whichever order the records have', async t => {
+  const entries = [
+    ['1', '{"b":1.50,"id":1,"7":"x"}'],
+    ['2', '{"id":2,"7":"y"}']
+  ] as const
+  const csv = new CsvWriter(true, parseColumns('--columns', 'id, 7,"c,d",b'))
+  t.equal(write(csv, entries), 'id,7,"c,d",b\n1,x,,1.50\n2,y,,\n')
+  t.strictSame(csv.importTerms()?.key, ['id'])
+  t.strictSame(csv.warnings(), ["no record has the field 'c,d', which --columns names"])
+  const rows = new JsonRowWriter(['b', '7', '(key)'])
+  t.equal(write(rows, entries), '{"b":1.50,"7":"x","(key)":"1"}\n{"7":"y","(key)":"2"}\n')
+  t.strictSame([rows.importTerms()?.key, rows.warnings()], [['(key)'], []])
+  t.equal(write(new CsvWriter(true, ['7', '(key)']), entries), '7,(key)\nx,1\ny,2\n')
+})
+
+t.test('no text begins a formula, whichever delimiter a spreadsheet splits at', async t => {
+  const risky = fc.string({ unit: fc.constantFrom(...Array.from(',;\t\r\n" =+-@a')), maxLength: 6 })
+  const record = fc.dictionary(risky, fc.oneof(risky, fc.array(risky, { maxLength: 2 })), { maxKeys: 3 })
+  const property = fc.property(
+    fc.array(record, { maxLength: 3 }),
+    fc.constantFrom(',', ';', '\t'),
+    (records, delimiter) => {
+      const csv = write(
+        new CsvWriter(false),
+        records.map((each, at) => [`k${at}`, JSON.stringify(each)])
+      )
+      // For a spreadsheet, a quotation mark has a meaning only at the beginning of a cell.
+      const cells = csv.matchAll(new RegExp(`(?:"((?:[^"]|"")*)")?([^${delimiter}\r\n]*)[^]`, 'g'))
+      return Array.from(cells).every(([, quoted = '', rest]) => !/^ *[=+\-@]/.test(quoted + rest))
+    }
+  )
+  t.doesNotThrow(() => fc.assert(property, { seed: 1, numRuns: 1_000 }))
+  const entries = [['k', '{"a":"hi;=6*7; ho","b":[";@x",-1]}']] as const
+  t.equal(write(new CsvWriter(false), entries), `(key),a,b\nk,"hi;'=6*7; ho","["";'@x"",-1]"\n`)
+  t.notMatch(write(new CsvWriter(true), entries), /'/)
 })
 
 t.test('records that fit no table are refused', async t => {
