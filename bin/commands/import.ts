@@ -5,11 +5,13 @@ import type { Command } from 'commander'
 import { parseDuration } from '../../lib/base/duration-text.ts'
 import { UsageError } from '../../lib/base/usage-error.ts'
 import { EntryImport, type ImportedEntry } from '../../lib/import/entry-import.ts'
+import type { RowTerms } from '../../lib/import/rows/read-rows.ts'
 import { warnOfUnsortableTimes } from '../../lib/import/unsortable-times.ts'
 import { readEntryLines } from '../support/import-export/entry-lines.ts'
 import { checkImport } from '../support/import-export/import-dry-run.ts'
 import { readTable } from '../support/import-export/import-table.ts'
-import { addRowOptions, type RowOptions, rowShapeOf } from '../support/import-export/row-options.ts'
+import { addRowOptions, type RowOptions, tableOptionsOf } from '../support/import-export/row-options.ts'
+import { withSuggestedOptions } from '../support/import-export/suggested-options.ts'
 import { addClientOptions, type ClientOptions, parseWholeNumber, useClient } from '../support/options/client-options.ts'
 import { outputOf, printJson, printLine, printWarning } from '../support/output/print.ts'
 import { CommandError, errorLine, exitCode, exitCodeOf, withAdvice } from '../support/process/exit-code.ts'
@@ -46,6 +48,7 @@ An import can be run again. It takes as long as it needs: --timeout limits the w
 With --into, the file is a table. A cell of CSV is text unless --types says otherwise, and an empty cell is null.
 The types are text, number, boolean, date, utc (a date without a zone that is in UTC), json, and the arrays of PostgreSQL text[] and number[].
 With a question mark, as in bio:text?, an empty cell leaves the field out. Without --types, the command suggests them.
+It reports each kind of change that it makes to cells, such as a time that loses its microseconds.
 
 Without --into, each line has "key" and "value", or "keyBase64" and "valueBase64"; other fields are ignored.
 A "value" that is an object or an array is stored as JSON.
@@ -61,17 +64,21 @@ A JSON array of such objects is read, too: each element counts as a line. So is 
 async function runImport(file: string, options: ImportOptions): Promise<void> {
   if (options.fromEtcd !== undefined) return runEtcdImport(file, options.fromEtcd, options)
   if (options.follow === true) throw new UsageError('--follow requires --from-etcd')
+  await withSuggestedOptions(suggest => importFile(file, options, suggest))
+}
+
+async function importFile(file: string, options: ImportOptions, suggest: RowTerms['suggest']): Promise<void> {
   const fromLine = parseWholeNumber('--from-line', options.fromLine, 1) ?? 1
-  const shape = rowShapeOf(options)
+  const table = tableOptionsOf(options)
   const handle = file === '-' ? null : await open(file)
   const size = (await handle?.stat())?.size || null
   const input = handle?.createReadStream() ?? process.stdin
   const name = file === '-' ? 'standard input' : file
   const interrupted = interruption()
   const read = (refuse: (fault: string) => void): AsyncIterable<readonly ImportedEntry[]> =>
-    shape === null
+    table === null
       ? readEntryLines(input, name, fromLine, interrupted)
-      : readTable(input, size, interrupted, { ...shape, name, fromLine, decimalMark: options.decimalMark, refuse })
+      : readTable(input, size, interrupted, { ...table, name, fromLine, refuse, suggest })
   if (options.dryRun === true) return checkImport(read, interrupted, options)
   await useClient(options, async db => {
     const entries = new EntryImport(db, {
@@ -119,7 +126,7 @@ function report({ leased, counts, refused }: EntryImport, options: ImportOptions
 async function runEtcdImport(file: string, endpoints: string, options: ImportOptions): Promise<void> {
   if (file !== '-' || options.fromLine !== undefined || options.ifAbsent === true)
     throw new UsageError('--from-etcd cannot be combined with a file, --from-line and --if-absent')
-  if (options.dryRun === true || rowShapeOf(options) !== null)
+  if (options.dryRun === true || tableOptionsOf(options) !== null)
     throw new UsageError('--from-etcd cannot be combined with --into and --dry-run')
   const { importFromEtcd } = await import('../support/import-export/import-etcd.ts')
   const { follow = false } = options

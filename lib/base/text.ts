@@ -1,7 +1,7 @@
-// Decodes text that people save, pipe or type: UTF-8 or UTF-16, with or without a byte order mark.
+// Decodes text that people save, pipe or type: UTF-8, UTF-16, or an encoding that they state.
 
 interface Decoder {
-  decode(bytes: Uint8Array, options?: { readonly stream: boolean }): string
+  decode(bytes?: Uint8Array, options?: { readonly stream: boolean }): string
 }
 
 /** All runtimes have it, but the types of the language do not. */
@@ -14,18 +14,29 @@ export function textOf(bytes: Uint8Array): string {
 
 /** Reads text that arrives in parts. */
 export class TextReader {
-  /** The first byte is held back, because it alone does not determine the encoding. */
+  readonly #stated: string | undefined
+  readonly #advice: string
+  /** The first bytes are held back until they can show a byte order mark. */
   #beginning = new Uint8Array(0)
   #encoding = ''
   #decoder: Decoder | null = null
   #lines = 1
+
+  /**
+   * @param encoding - The encoding of a text whose beginning shows no other one.
+   * @param advice - What the user can do about bytes that are not valid.
+   */
+  constructor(encoding?: string, advice = 'save the text as UTF-8') {
+    this.#stated = encoding
+    this.#advice = advice
+  }
 
   /** The text of the next bytes. @throws SyntaxError that says in one line why they are no text */
   read(part: Uint8Array, isLast = false): string {
     const bytes = this.#beginning.length === 0 ? part : new Uint8Array([...this.#beginning, ...part])
     this.#beginning = new Uint8Array(0)
     if (this.#decoder === null) {
-      if (bytes.length < 2 && !isLast) {
+      if (bytes.length < 3 && !isLast) {
         this.#beginning = bytes.slice()
         return ''
       }
@@ -33,32 +44,37 @@ export class TextReader {
         throw new SyntaxError('it is compressed: unpack it first, with gunzip')
       if (String.fromCharCode(...bytes.subarray(0, 4)) === 'PK\u0003\u0004')
         throw new SyntaxError('it is a ZIP archive or a workbook: unpack it, or save the sheet as CSV')
-      this.#encoding = encodingOf(bytes)
+      this.#encoding = encodingOf(bytes) ?? this.#stated ?? 'utf-8'
       this.#decoder = new TextDecoder(this.#encoding, { fatal: true })
     }
     let text: string
     try {
-      text = this.#decoder.decode(bytes, { stream: !isLast })
+      // Without `stream`, Node takes windows-1252 for Latin-1, which has no euro sign.
+      text = this.#decoder.decode(bytes, { stream: true }) + (isLast ? this.#decoder.decode() : '')
     } catch {
       throw this.#fault(new TextDecoder(this.#encoding).decode(bytes), '\ufffd')
     }
     // No text has it, but UTF-32 and binary files do.
     if (text.includes('\0')) throw this.#fault(text, '\0')
+    // Instead of failing, a decoder returns these control characters for bytes that its code page does not have.
+    const control = this.#encoding.startsWith('utf-') ? null : /[\x80-\x9f]/.exec(text)
+    if (control !== null) throw this.#fault(text, control[0])
     this.#lines += lineFeedsIn(text)
     return text
   }
 
   #fault(text: string, mark: string): SyntaxError {
     const line = this.#lines + lineFeedsIn(text.slice(0, Math.max(0, text.indexOf(mark))))
-    const name = this.#encoding.startsWith('utf-16') ? 'UTF-16' : 'UTF-8'
-    return new SyntaxError(`line ${line} is not valid ${name}: save the text as UTF-8`)
+    const name = this.#encoding.replace(/^utf-(\d+).*/, 'UTF-$1')
+    return new SyntaxError(`line ${line} is not valid ${name}: ${this.#advice}`)
   }
 }
 
 /** Detects the encoding from the byte order mark, or from the zero byte that the first character has in UTF-16. */
-function encodingOf([first, second]: Uint8Array): string {
+function encodingOf([first, second, third]: Uint8Array): string | null {
+  if (first === 0xef && second === 0xbb && third === 0xbf) return 'utf-8'
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
-  return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? 'utf-16be' : 'utf-8'
+  return (first === 0xfe && second === 0xff) || (first === 0 && second !== 0) ? 'utf-16be' : null
 }
 
 function lineFeedsIn(text: string): number {

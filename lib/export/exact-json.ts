@@ -19,11 +19,15 @@ export class WrittenNumber {
     return Number.isFinite(number) && significantDigits(String(number)) === significantDigits(this.text) ? number : null
   }
 
+  get roundingText(): string {
+    return `the number ${shorten(this.text, quotedLengthMax)} would be rounded to ${Number(this.text)}`
+  }
+
   /** @throws SyntaxError if the number would be rounded */
   toJSON(): number {
-    const { exact, text } = this
-    if (exact !== null) return exact
-    throw new SyntaxError(`the number ${shorten(text, quotedLengthMax)} would be rounded to ${Number(text)}`)
+    const { exact } = this
+    if (exact === null) throw new SyntaxError(this.roundingText)
+    return exact
   }
 }
 
@@ -76,6 +80,19 @@ export function exactJsonText(value: unknown): string {
   if (!isFieldMap(value)) return JSON.stringify(value)
   const members = Object.entries(value).map(([name, member]) => `${JSON.stringify(name)}:${exactJsonText(member)}`)
   return `{${members.join(',')}}`
+}
+
+/** Replaces each part of a value for which `replacementOf` returns one. Returns the value itself if there is none. */
+export function replaceInJson(value: unknown, replacementOf: (part: object) => unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  const replacement = replacementOf(value)
+  if (replacement !== undefined) return replacement
+  const members: readonly unknown[] = Array.isArray(value) ? value : Object.values(value)
+  const replaced = members.map(member => replaceInJson(member, replacementOf))
+  if (replaced.every((member, at) => member === members[at])) return value
+  return Array.isArray(value)
+    ? replaced
+    : Object.fromEntries(Object.keys(value).map((name, at) => [name, replaced[at]]))
 }
 
 /** Whether the value is a JSON object. */

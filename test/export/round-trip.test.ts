@@ -28,12 +28,12 @@ async function exportAndImport(writer: RowWriter, records: Records): Promise<Rec
     into: '',
     keyColumns,
     types: types.size === 0 ? types : parseTypes(typesText(types)),
-    decimalMark: undefined,
     fromLine: 1,
     refuse: fault => {
       throw new Error(fault)
     },
-    warn: () => {}
+    warn: () => {},
+    suggest: () => {}
   })
   const imported = new Map<string, Record<string, unknown>>()
   for await (const batch of batches)

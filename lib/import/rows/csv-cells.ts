@@ -1,7 +1,12 @@
 // Splits CSV into rows and cells with Papa Parse, and adds what that does not report: which cells were quoted.
 import Papa from 'papaparse'
 
+/** `double` is the quoting of RFC 4180. `backslash` is the text format of PostgreSQL's COPY and of MySQL. */
+export const quotings = ['double', 'none', 'backslash'] as const
+export type Quoting = (typeof quotings)[number]
+
 export interface CsvSyntax {
+  readonly hasQuotes: boolean
   readonly delimiter: string
   /** A carriage return before a line feed is dropped, so a file may mix both line endings. */
   readonly newline: '\n' | '\r'
@@ -21,11 +26,14 @@ export function splitCsv(text: string, syntax: CsvSyntax, rowsMax = Number.POSIT
   let start = 0
   // The parser drops one byte order mark, which must not be a character of the text.
   Papa.parse<string[]>(`\ufeff${text}`, {
-    ...syntax,
+    delimiter: syntax.delimiter,
+    newline: syntax.newline,
+    // No text has a zero character.
+    quoteChar: syntax.hasQuotes ? '"' : '\0',
     // The fast mode splits the whole text, even if only its first row is wanted.
     fastMode: false,
     step: ({ data, errors, meta: { cursor } }, parser) => {
-      records.push(recordOf(text.slice(start, cursor), data, errors.length > 0, syntax.delimiter))
+      records.push(recordOf(text.slice(start, cursor), data, errors.length > 0, syntax))
       start = cursor
       if (records.length === rowsMax) parser.abort()
     }
@@ -33,11 +41,11 @@ export function splitCsv(text: string, syntax: CsvSyntax, rowsMax = Number.POSIT
   return records
 }
 
-function recordOf(text: string, cells: string[], hasBadQuotes: boolean, delimiter: string): CsvRecord {
+function recordOf(text: string, cells: string[], hasBadQuotes: boolean, syntax: CsvSyntax): CsvRecord {
   let at = 0
   const isQuoted = cells.map(cell => {
-    const hasQuotes = text[at] === '"'
-    at = hasQuotes ? text.indexOf(delimiter, at + cell.length + quotesIn(cell) + 2) + 1 : at + cell.length + 1
+    const hasQuotes = syntax.hasQuotes && text[at] === '"'
+    at = hasQuotes ? text.indexOf(syntax.delimiter, at + cell.length + quotesIn(cell) + 2) + 1 : at + cell.length + 1
     return hasQuotes
   })
   const last = cells.length - 1

@@ -1,9 +1,10 @@
 // Reads the rows of a table from JSON lines or from a JSON array.
 import { errorText } from '../../base/usage-error.ts'
 import { isFieldMap, parseWithWrittenNumbers } from '../../export/exact-json.ts'
+import { unwrapExtendedJson } from '../cells/extended-json.ts'
 import { jsonSplitterFor } from '../json-lines.ts'
 import type { TextParser } from '../text-input.ts'
-import type { BadRow, Dialect, ParsedRow } from './row.ts'
+import type { BadRow, Dialect, ParsedRow, ParserContext } from './row.ts'
 
 /** Without the format `csv`, COPY doubles each backslash of the JSON. */
 const copyAdvice = 'COPY has doubled its backslashes: use psql -At with a plain SELECT, or COPY with CSV HEADER'
@@ -12,12 +13,16 @@ const copyAdvice = 'COPY has doubled its backslashes: use psql -At with a plain 
 export class JsonRows implements TextParser<ParsedRow | BadRow> {
   readonly dialect: Dialect
   readonly #splitter: TextParser<string>
+  readonly #unwraps: boolean
+  readonly #context: ParserContext
   #line = 0
   #hasSingleBackslash = false
   /** The first line with what looks like a doubled escape, such as `\\n`. */
   #doubled: { readonly line: number; readonly escape: string } | null = null
 
-  constructor(beginning: string) {
+  constructor(beginning: string, unwraps: boolean, context: ParserContext) {
+    this.#unwraps = unwraps
+    this.#context = context
     this.dialect = { format: beginning.trimStart().startsWith('[') ? 'array' : 'lines' }
     this.#splitter = jsonSplitterFor(beginning)
   }
@@ -48,10 +53,27 @@ export class JsonRows implements TextParser<ParsedRow | BadRow> {
     try {
       const { value, isCanonical } = parseWithWrittenNumbers(json)
       if (!isFieldMap(value)) return { line, fault: 'it is not a JSON object' }
-      return { line, columns: Object.keys(value), cells: Object.values(value), json: isCanonical ? json : null }
+      const row = { line, columns: Object.keys(value), cells: Object.values(value), json: isCanonical ? json : null }
+      return json.includes('$') || !this.#context.nulls.isEmpty ? this.#withPlainCells(row) : row
     } catch (error) {
       return { line, fault: causeOf(json) ?? errorText(error) }
     }
+  }
+
+  #withPlainCells(row: ParsedRow): ParsedRow {
+    const cells = row.cells.map((cell, at) => this.#plainCellOf(cell, row.columns[at]!, row.line))
+    return cells.every((cell, at) => cell === row.cells[at]) ? row : { ...row, cells, json: null }
+  }
+
+  #plainCellOf(cell: unknown, column: string, line: number): unknown {
+    const { changes, nulls, suggest } = this.#context
+    if (typeof cell === 'string') return nulls.readsAsNull(cell, true, column, line) ? null : cell
+    const plain = unwrapExtendedJson(cell)
+    if (plain === cell) return cell
+    changes.add(this.#unwraps ? 'unwrapped' : 'wrapped', column, line)
+    if (this.#unwraps) return plain
+    suggest(['--unwrap'])
+    return cell
   }
 }
 

@@ -1,4 +1,15 @@
 // A row of a table as its parser returns it, before the types of its columns are applied.
+import { errorText } from '../../base/usage-error.ts'
+import { CellError, type SuggestedOption } from '../cells/cell-error.ts'
+import type { ChangeCounts } from '../cells/change-counts.ts'
+import type { NullMarkers } from '../cells/null-markers.ts'
+
+/** What a parser shares with the later steps of the import. */
+export interface ParserContext {
+  readonly changes: ChangeCounts
+  readonly nulls: NullMarkers
+  readonly suggest: (option: SuggestedOption) => void
+}
 
 export interface ParsedRow {
   /** The line in which the row begins. In a JSON array, each element counts as a line. */
@@ -14,6 +25,11 @@ export interface ParsedRow {
 export interface BadRow {
   readonly line: number
   readonly fault: string
+  readonly option?: SuggestedOption | undefined
+}
+
+export function badRowOf(line: number, error: unknown): BadRow {
+  return { line, fault: errorText(error), option: error instanceof CellError ? error.option : undefined }
 }
 
 /** What the beginning of a file says about all its rows. */

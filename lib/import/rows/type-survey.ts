@@ -1,116 +1,91 @@
-// Finds the columns without a type whose cells all look like something other than text. It only suggests types.
-
-import { type ColumnType, type ColumnTypes, keyColumn, type TypeName } from '../../export/columns.ts'
-import { isUnsortableTime, parseInstant } from '../../protocol/kv/indexes/instant.ts'
-import { type Notation, valueOfCell } from './cell-values.ts'
+// Finds the columns without a type whose cells look like something other than text. It only suggests options.
+import { type ColumnType, type ColumnTypes, keyColumn, quoteEscaped } from '../../export/columns.ts'
+import type { SuggestedOption } from '../cells/cell-error.ts'
+import type { Notation } from '../cells/notation.ts'
+import { ColumnSurvey } from './column-survey.ts'
+import { type ColumnReading, readingsFor } from './readings.ts'
 import type { ParsedRow } from './row.ts'
 
 export interface Suggestion {
   readonly types: ColumnTypes
-  readonly hasDecimalCommas: boolean
+  /** The options that these types need. */
+  readonly options: readonly SuggestedOption[]
+  readonly remarks: readonly string[]
 }
-
-interface Reading {
-  /** Null if the cells are right as they are. */
-  readonly type: TypeName | null
-  readonly fits: (cell: string, notation: Notation) => boolean
-}
-
-/** Leading zeros and a plus sign belong to codes and phone numbers, which must keep them. */
-const plainNumber = /^-?(?!0\d)[\d.]/
-const decimalComma: Reading = {
-  type: 'number',
-  fits: (cell, notation) =>
-    !/^-?[1-9]\d{0,2},\d{3}$/.test(cell) && reading('number', plainNumber).fits(cell, { ...notation, decimalMark: ',' })
-}
-const dateReadings = [reading('date', /^[\d+-]/), reading('utc', /^[\d+-]/)]
-
-/** The first reading that fits all cells of a column is suggested. */
-const csvReadings: readonly Reading[] = [
-  reading('number', plainNumber),
-  decimalComma,
-  reading('boolean', /^(?:t|f|true|false)$/i),
-  ...dateReadings,
-  reading('json', /^(?:[[{]|null$)/),
-  reading('number[]', /^\{/),
-  reading('text[]', /^\{/),
-  // These numbers and dates cannot be converted without a loss or a guess.
-  { type: 'text', fits: cell => /^[+-]?(?:\d+(?:[.,'\s]\d{3})*(?:[.,]\d+)?(?:e[+-]\d+)?|NaN|Infinity)$/.test(cell) },
-  { type: 'text', fits: cell => /^(?:\d{1,4}([./-])\d\d?\1\d{2,4}(?:,? \d\d?:\d\d.*)?|-?infinity)$/.test(cell) }
-]
-
-/** JSON has types of its own, except for dates. */
-const jsonReadings: readonly Reading[] = [
-  { type: null, fits: cell => parseInstant(cell) !== null && !isUnsortableTime(cell) },
-  ...dateReadings
-]
 
 /** Rows of JSON can be maps, in which every row has names of its own. */
 const columnsMax = 10_000
-
-function reading(type: TypeName, beginning: RegExp): Reading {
-  const fits = (cell: string, notation: Notation): boolean => {
-    if (!beginning.test(cell)) return false
-    try {
-      valueOfCell(cell, type, notation)
-      return true
-    } catch {
-      return false
-    }
-  }
-  return { type, fits }
-}
 
 /** Sees each row of a table once. */
 export class TypeSurvey {
   readonly #types: ColumnTypes
   readonly #notation: Notation
-  /** The readings that fit all cells so far; null while the column has only empty cells. */
-  readonly #readings = new Map<string, readonly Reading[] | null>()
-  readonly #unseen: Set<string>
+  readonly #readings: readonly ColumnReading[]
+  /** Null for a column that needs no survey. */
+  readonly #columns = new Map<string, ColumnSurvey | null>()
 
   constructor(types: ColumnTypes, notation: Notation) {
     this.#types = types
     this.#notation = notation
-    this.#unseen = new Set(types.keys())
+    this.#readings = readingsFor(notation)
   }
 
-  /** The columns that have a type, but that no row has. */
-  get unseen(): readonly string[] {
-    return [...this.#unseen]
+  add({ line, columns, cells }: ParsedRow): void {
+    for (let at = 0; at < columns.length; at++) this.#surveyOf(columns[at]!)?.add(cells[at], line)
   }
 
-  /** The columns without a type that have only empty cells. */
-  get empty(): readonly string[] {
-    return [...this.#readings.keys()].filter(column => this.#readings.get(column) === null)
+  hasSeen(column: string): boolean {
+    return this.#columns.has(column)
   }
 
-  add({ columns, cells }: ParsedRow): void {
-    for (let at = 0; at < columns.length; at++) {
-      const column = columns[at]!
-      if (this.#types.has(column) || column === keyColumn) this.#unseen.delete(column)
-      else if (this.#readings.size < columnsMax) this.#addCell(column, cells[at])
-    }
+  /** The columns that stop an import without types. */
+  doubtfulColumns(includesEmpty: boolean): readonly string[] {
+    return this.#surveys().flatMap(([name, survey]) =>
+      survey.demandsType || (includesEmpty && survey.isEmpty) ? name : []
+    )
   }
 
   /** @param included - These columns get the type `text` if they look like nothing else. */
-  suggest(included: readonly string[] = []): Suggestion {
+  suggest(included: readonly string[], placeOf: (line: number) => string): Suggestion {
+    const settled = this.#settledOptions()
     const types = new Map<string, ColumnType>()
-    for (const [column, readings] of this.#readings) {
-      const name = readings?.[0]?.type ?? (included.includes(column) ? 'text' : null)
+    const options: SuggestedOption[] = []
+    const remarks: string[] = []
+    for (const [column, survey] of this.#surveys()) {
+      const advice = survey.advise(settled)
+      const name = advice.type ?? (included.includes(column) ? 'text' : null)
       if (name !== null) types.set(column, { name, isOptional: false })
+      options.push(...advice.options)
+      for (const { line, text } of advice.remarks)
+        remarks.push(`column ${quoteEscaped(column)}, ${placeOf(line)}: ${text}`)
     }
-    return { types, hasDecimalCommas: [...this.#readings.values()].some(readings => readings?.[0] === decimalComma) }
+    if ([...types.values()].some(({ name }) => name === 'utc'))
+      remarks.push('the type utc takes times without a zone for UTC')
+    return { types, options, remarks }
   }
 
-  #addCell(column: string, cell: unknown): void {
-    const readings = this.#readings.get(column) ?? null
-    if (readings?.length === 0) return
-    const text = typeof cell === 'string' ? cell.trim() : null
-    if (cell === null || (text === '' && this.#notation.isCsv)) this.#readings.set(column, readings)
-    else {
-      const before = readings ?? (this.#notation.isCsv ? csvReadings : jsonReadings)
-      this.#readings.set(column, text === null ? [] : before.filter(({ fits }) => fits(text, this.#notation)))
+  #surveyOf(column: string): ColumnSurvey | null {
+    const known = this.#columns.get(column)
+    if (known !== undefined) return known
+    const hasType = this.#types.has(column) || column === keyColumn
+    if (!hasType && this.#columns.size >= columnsMax) return null
+    const survey = hasType ? null : new ColumnSurvey(column, this.#readings, this.#notation)
+    this.#columns.set(column, survey)
+    return survey
+  }
+
+  #surveys(): readonly (readonly [string, ColumnSurvey])[] {
+    return [...this.#columns].flatMap(([name, survey]) => (survey === null ? [] : [[name, survey] as const]))
+  }
+
+  /** A file has one notation, so `19,90` in one column decides what `1.250` means in another. */
+  #settledOptions(): ReadonlyMap<string, string | undefined> {
+    const settled = new Map<string, string | undefined>()
+    for (const [, { provenOption }] of this.#surveys()) {
+      if (provenOption === undefined) continue
+      const [flag, value] = provenOption
+      settled.set(flag, settled.has(flag) && settled.get(flag) !== value ? undefined : value)
     }
+    return settled
   }
 }
