@@ -56,6 +56,8 @@ export function parseWithWrittenNumbers(text: string): ExactJson {
 }
 
 function parseCanonical(text: string): unknown {
+  // Python and PostgreSQL write a space beside each colon, which the first member already shows.
+  if (/^\{"\w*":? /.test(text)) return undefined
   try {
     const value: unknown = JSON.parse(text)
     return JSON.stringify(value) === text ? value : undefined
@@ -80,6 +82,11 @@ export function exactJsonText(value: unknown): string {
   if (!isFieldMap(value)) return JSON.stringify(value)
   const members = Object.entries(value).map(([name, member]) => `${JSON.stringify(name)}:${exactJsonText(member)}`)
   return `{${members.join(',')}}`
+}
+
+/** Returns what `JSON.stringify` does, but faster for the many strings that need no escape. */
+export function jsonOfString(text: string): string {
+  return /[^ !#-[\]-\ud7ff]/.test(text) ? JSON.stringify(text) : `"${text}"`
 }
 
 /** Replaces each part of a value for which `replacementOf` returns one. Returns the value itself if there is none. */

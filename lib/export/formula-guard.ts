@@ -9,12 +9,14 @@ const leadingFormula = String.raw`[\t\r\n]|\s*${sign}`
 const separator = String.raw`[;\t\r\n]`
 const innerFormula = String.raw`(?:[^\S\t\r\n]|")*${sign}`
 
+const formulaPattern = new RegExp(`^(?:${leadingFormula})|${separator}${innerFormula}`)
 const leadingPattern = new RegExp(`^(?:${leadingFormula})`)
 const innerPattern = new RegExp(`${separator}(?=${innerFormula})`, 'g')
 const guardPattern = new RegExp(`^'(?:${leadingFormula})|${separator}'${innerFormula}`)
 
 /** Inserts an apostrophe wherever a formula could begin. */
 export function guardFormulas(text: string): string {
+  if (!formulaPattern.test(text)) return text
   return (leadingPattern.test(text) ? "'" : '') + text.replace(innerPattern, "$&'")
 }
 

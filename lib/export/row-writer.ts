@@ -88,6 +88,8 @@ export class CsvWriter implements RowWriter {
   readonly #choice: ColumnChoice
   readonly #keys: Column = { type: null, records: 0, hasNull: false }
   readonly #fields = new Map<string, Column>()
+  /** The columns in their order, once the survey has ended. */
+  #layout: readonly (readonly [string, Column])[] | null = null
   #formulas = 0
 
   /** @param isExact - Leaves out the apostrophe that keeps a spreadsheet from taking a text for a formula. */
@@ -154,7 +156,8 @@ export class CsvWriter implements RowWriter {
   }
 
   #columns(): readonly (readonly [string, Column])[] {
-    return this.#choice.addsKeyColumn ? [[keyColumn, this.#keys], ...this.#fields] : [...this.#fields]
+    this.#layout ??= this.#choice.addsKeyColumn ? [[keyColumn, this.#keys], ...this.#fields] : [...this.#fields]
+    return this.#layout
   }
 
   #isSparse({ records }: Column): boolean {

@@ -23,6 +23,8 @@ interface TextInLine {
 /** A column is ordinary text if it has more different outliers, or fewer values for each of them. */
 const outliersMax = 8
 const valuesPerOutlier = 10
+/** A column of a few words, such as a status, is not examined further after it has begun with this many. */
+const leadingMisfitsMax = 1_000
 
 /** Databases write these for null, and they are worth a remark even among other strings. */
 const databaseNulls: readonly string[] = ['NULL', 'null', '\\N', '#N/A']
@@ -129,7 +131,8 @@ export class ColumnSurvey {
 
   #addOutlier(text: string, line: number): void {
     if (!this.#outliers.has(text)) this.#outliers.set(text, line)
-    if (this.#outliers.size > outliersMax) this.#readings = none
+    const hasOnlyWords = this.#values === 0 && this.#misfits > leadingMisfitsMax
+    if (this.#outliers.size > outliersMax || hasOnlyWords) this.#readings = none
   }
 
   #adviseOnValues(settled: ReadonlyMap<string, string | undefined>): ColumnAdvice {

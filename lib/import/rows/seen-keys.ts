@@ -6,6 +6,7 @@ import { randomUUID } from 'node:crypto'
 import { closeSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { jsonOfString } from '../../export/exact-json.ts'
 
 /** With these, a full filter takes one in a million new keys for an old one. */
 const bitsPerKey = 32
@@ -36,7 +37,7 @@ export class SeenKeys {
 
   /** Returns the earlier line with this key, or adds the key and returns null. */
   add(key: string, line: number): number | null {
-    const item = `\n${JSON.stringify(key)}`
+    const item = `\n${jsonOfString(key)}`
     const earlier = this.#mark(key) ? this.#find(item) : null
     if (earlier !== null) return earlier
     this.#freeKeys--
