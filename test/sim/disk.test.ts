@@ -518,7 +518,10 @@ t.test('the saved state of a machine in memory is replaced as a whole, and is lo
     const from = time.now
     harness.call<void>(done => file.save([key('first')], done))
     t.ok(time.now > from, 'it takes time')
-    file.save([key('second')], () => t.fail('the process is dead'))
+    let isSaved = false
+    file.save([key('second')], () => (isSaved = true))
+    let events = harness.below(8)
+    time.until(() => isSaved || events-- === 0)
     harness.crash(true)
     return [Buffer.from(load(harness)!).toString()]
   }

@@ -12,7 +12,7 @@ const comparedBytes = 16
 type Chance = (below: number) => number
 
 /** The effect of a power failure. */
-interface PowerFailureLosses {
+export interface PowerFailureLosses {
   /** Number of files that lost bytes, and of names that were restored. */
   lost: number
   torn: number
@@ -42,6 +42,13 @@ export class FileImage {
 
   append(bytes: Uint8Array): void {
     this.bytes = Buffer.concat([this.bytes, bytes])
+  }
+
+  /** A gap before `position` is filled with zeros. */
+  write(bytes: Uint8Array, position: number): void {
+    this.bytes = Buffer.concat([this.bytes], Math.max(this.bytes.length, position + bytes.length))
+    this.bytes.set(bytes, position)
+    this.#synced = Math.min(this.#synced, position)
   }
 
   empty(): void {

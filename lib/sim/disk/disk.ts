@@ -1,24 +1,27 @@
 // The disk of one simulated node. It outlives the processes of the node and injects disk faults.
-import type { Done, Env } from '../../base/env.ts'
+import type { Env } from '../../base/env.ts'
+import type { FileSystem } from '../../base/process/file-system.ts'
 import type { Random } from '../../base/random.ts'
 import type { DataDirectory } from '../../node/run/data-directory.ts'
 import type { StateFile } from '../../state/application/state-file.ts'
-import type { Directory } from '../../storage/log/directory.ts'
+import { AtomicStateFile } from '../../storage/files/atomic-state-file.ts'
+import { FileDirectory } from '../../storage/log/directory.ts'
 import type { LogLimits } from '../../storage/log/level-log.ts'
+import { FileSlots } from '../../storage/log/metadata/file-slots.ts'
 import type { JobRunner } from '../../storage/lsm/jobs.ts'
 import { StepRunner } from '../../storage/lsm/step-runner.ts'
 import type { TableDirectory } from '../../storage/lsm/table-directory.ts'
 import { type StateLimits, stateLimits } from '../../storage/rows/limits.ts'
 import { RowStore } from '../../storage/rows/row-store.ts'
 import { applyBitRot, type BitRot, type BitRotKind } from './bit-rot.ts'
-import { DirectoryImage, type FileImage } from './directory-image.ts'
-import type { DriveAccess } from './disk-settings.ts'
+import { DataDirectoryImage } from './data-directory-image.ts'
+import type { DirectoryImage, FileImage } from './directory-image.ts'
 import { type DiskFaultCounts, type DiskSettings, healthyDisk, noFaults, SimulatedDrive } from './disk-settings.ts'
 import { PowerCutView } from './durable-view.ts'
 import { SimDatabase } from './sim-database.ts'
+import { SimFileSystem } from './sim-file-system.ts'
 import { SimLevel } from './sim-level.ts'
-import { SimSlots, SlotImage } from './sim-slots.ts'
-import { SimStateFile, type StateFileImage } from './sim-state-file.ts'
+import { type SlotImage } from './sim-slots.ts'
 import { SimTableDirectory, type SimTableDirectoryParts } from './sim-table-directory.ts'
 
 export interface SimDiskParts {
@@ -45,6 +48,8 @@ const productionLimits: DiskLimits = { state: stateLimits, log: {}, logRowsMax: 
 
 /** The disk as one process sees it. */
 export interface MountedDisk extends DataDirectory {
+  /** Its paths are relative to the data directory. */
+  readonly fileSystem: FileSystem
   readonly logLimits: LogLimits
   /** The state in the directory of this name, not opened. */
   state(name: string): RowStore
@@ -70,11 +75,7 @@ export class SimDisk {
   }
   /** The content, which may be corrupt while the node is stopped. */
   log = new SimDatabase()
-  states = new Map<string, DirectoryImage>()
-  stateFiles = new Map<string, StateFileImage>()
-  slots = new SlotImage()
-  /** Names in the data directory. */
-  names = new Set<string>()
+  #files = new DataDirectoryImage()
   #logCorrupt = false
   /** Rejected writes that a node may repeat later. */
   #repeatable = 0
@@ -89,6 +90,19 @@ export class SimDisk {
       new SimulatedDrive(this.settings, this.faultCounts, random(part), now)
     this.#drives = { log: drive('log'), states: drive('states'), slots: drive('slots'), directory: drive('directory') }
     this.view = new PowerCutView(this.log, this.slots)
+  }
+
+  get states(): Map<string, DirectoryImage> {
+    return this.#files.states
+  }
+
+  get slots(): SlotImage {
+    return this.#files.slots
+  }
+
+  /** The names of the directories in the data directory. */
+  get names(): Set<string> {
+    return this.#files.names
   }
 
   /**
@@ -106,50 +120,28 @@ export class SimDisk {
     const after: Env['after'] = (ms, wake) => ofProcess.after(ms, () => (alive() ? wake() : undefined))
     const env: Env = { ...ofProcess, after }
     const issued = this.#issued
-    const { log, slots, directory, states } = this.#drives
+    const { log, directory, states } = this.#drives
     const mergeRejected = (writes: number): void => void (this.#repeatable += writes)
+    const removalRejected = (): void => void this.#repeatable++
+    const files = this.#files
+    const fileSystem = new SimFileSystem({ image: files, drives: this.#drives, env, alive, issued, removalRejected })
     return {
+      fileSystem,
       prepare: done => directory.later(env, directory.syncMs, () => done(directory.ioError())),
       log: () => new SimLevel({ database: this.log, drive: log, env, alive, issued, rowsMax: this.#limits.logRowsMax }),
       logLimits: this.#limits.log,
-      metadataSlots: () => new SimSlots({ image: this.slots, drive: slots, env, alive, issued }),
-      directory: new SimDirectory({
-        names: this.names,
-        drive: directory,
-        env,
-        alive,
-        issued,
-        removed: name => {
-          this.states.delete(name)
-          this.stateFiles.delete(name)
-        },
-        renamed: (from, to) => {
-          moveContent(this.states, from, to)
-          moveContent(this.stateFiles, from, to)
-        },
-        removalRejected: () => void this.#repeatable++
-      }),
+      metadataSlots: () => new FileSlots('memory', fileSystem),
+      directory: new FileDirectory('.', fileSystem),
       state: name => {
-        const image = this.#contentOf(this.states, name, () => new DirectoryImage())
+        const image = files.contentOf('states', name)
         return createSimState({ image, drive: states, limits: this.#limits.state, env, alive, issued, mergeRejected })
       },
       stateFile: name => {
-        const image = this.#contentOf(this.stateFiles, name, () => ({ bytes: null }))
-        return new SimStateFile({ image, drive: states, env, alive, issued })
+        files.contentOf('stateFiles', name)
+        return new AtomicStateFile(`${name}/machine`, fileSystem, { ...env, defer: turn => states.later(env, 0, turn) })
       },
       hasAmpleSpace: () => this.settings.space === 'ample'
     }
-  }
-
-  /** What the directory of this name holds. The first use creates it. */
-  #contentOf<Content>(contents: Map<string, Content>, name: string, create: () => Content): Content {
-    let content = contents.get(name)
-    if (content === undefined) {
-      content = create()
-      contents.set(name, content)
-      this.names.add(name)
-    }
-    return content
   }
 
   /** The process is killed, or the power fails if `powerCut` is set. Also works if no process is running. */
@@ -158,12 +150,9 @@ export class SimDisk {
     const { powerCut, tornChance } = this.settings
     this.faultCounts['lost-writes'] += this.log.crash(random, powerCut)
     if (!powerCut) return
-    for (const state of this.states.values()) {
-      const { lost, torn } = state.cutPower(random, tornChance)
-      this.faultCounts['lost-writes'] += lost
-      this.faultCounts.torn += torn
-    }
-    this.faultCounts.torn += this.slots.crash(random, tornChance)
+    const { lost, torn } = this.#files.cutPower(random, tornChance)
+    this.faultCounts['lost-writes'] += lost
+    this.faultCounts.torn += torn
   }
 
   /** Corrupts the content of a stopped node; null if there is nothing of this kind. */
@@ -204,11 +193,7 @@ export class SimDisk {
     this.#crashes++
     this.log = new SimDatabase()
     this.log.durable = other.log.durable.clone()
-    this.slots = new SlotImage()
-    for (const slot of [0, 1] as const) this.slots.durable[slot] = this.slots.cached[slot] = other.slots.durable[slot]
-    this.states = new Map([...other.states].map(([name, state]) => [name, state.copy()]))
-    this.stateFiles = new Map([...other.stateFiles].map(([name, { bytes }]) => [name, { bytes }]))
-    this.names = new Set(other.names)
+    this.#files = other.#files.copy()
     this.view.show(this.log, this.slots)
   }
 
@@ -216,19 +201,10 @@ export class SimDisk {
   wipe(): void {
     this.#crashes++
     this.log = new SimDatabase()
-    this.states = new Map()
-    this.stateFiles = new Map()
-    this.slots = new SlotImage()
-    this.names = new Set()
+    this.#files = new DataDirectoryImage()
     this.view.show(this.log, this.slots)
     this.faultCounts['wiped-disk']++
   }
-}
-
-function moveContent<Content>(contents: Map<string, Content>, from: string, to: string): void {
-  const content = contents.get(from)
-  contents.delete(from)
-  if (content !== undefined) contents.set(to, content)
 }
 
 interface SimStateParts extends Omit<SimTableDirectoryParts, 'took'> {
@@ -280,73 +256,4 @@ function createSimState(parts: SimStateParts): RowStore {
     runner: steps,
     limits
   })
-}
-
-interface SimDirectoryParts extends DriveAccess {
-  readonly names: Set<string>
-  /** Called when a directory is removed with its content. */
-  readonly removed: (name: string) => void
-  readonly renamed: (from: string, to: string) => void
-  /** Called when the disk has refused to remove one. The next start of the node removes it. */
-  readonly removalRejected: () => void
-}
-
-/** The simulator's implementation of `Directory`. */
-class SimDirectory implements Directory {
-  readonly #parts: SimDirectoryParts
-
-  constructor(parts: SimDirectoryParts) {
-    this.#parts = parts
-  }
-
-  list(done: Done<readonly string[]>): void {
-    const { names, drive, env } = this.#parts
-    drive.later(env, drive.readMs, () => done(null, [...names].toSorted()))
-  }
-
-  create(name: string, done: Done): void {
-    const { names, drive } = this.#parts
-    this.#change(
-      () => drive.writeError(),
-      () => names.add(name),
-      done
-    )
-  }
-
-  remove(name: string, done: Done): void {
-    const { names, drive, removed, removalRejected } = this.#parts
-    const remove = (): void => {
-      if (names.delete(name)) removed(name)
-    }
-    const errorOf = (): Error | null => {
-      const error = drive.ioError()
-      if (error !== null) removalRejected()
-      return error
-    }
-    this.#change(errorOf, remove, done)
-  }
-
-  rename(from: string, to: string, done: Done): void {
-    const { names, drive, renamed } = this.#parts
-    const rename = (): void => {
-      names.delete(from)
-      names.add(to)
-      renamed(from, to)
-    }
-    this.#change(() => drive.writeError(), rename, done)
-  }
-
-  /** The change takes effect at some time between call and callback, perhaps also if it fails. */
-  #change(errorOf: () => Error | null, change: () => void, done: Done): void {
-    const { drive, env, alive, issued } = this.#parts
-    if (!alive()) return
-    const error = errorOf()
-    const early = drive.random.chance(0.5)
-    if (early && !drive.settings.full) change()
-    drive.later(env, drive.syncMs, () => {
-      if (!early && error === null) change()
-      done(error)
-    })
-    issued()
-  }
 }

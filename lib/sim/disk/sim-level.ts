@@ -1,5 +1,5 @@
 // LevelDB in virtual time: the interface of the log to a simulated database, with delays and errors.
-import type { Level, LevelOperation, LevelRange, LevelWrite } from '../../storage/log/leveldb.ts'
+import type { ChainedBatch, Level, LevelOperation, LevelRange, LevelWrite } from '../../storage/log/leveldb.ts'
 import { latinTextOf } from '../latin-text.ts'
 import type { DriveAccess } from './disk-settings.ts'
 import type { DatabaseWrite, Row, Rows, SimDatabase, Write } from './sim-database.ts'
@@ -28,6 +28,11 @@ export class SimLevel implements Level {
 
   constructor(parts: SimLevelParts) {
     this.#parts = parts
+  }
+
+  get status(): Level['status'] {
+    if (this.#closing !== null) return 'closing'
+    return this.#open ? 'open' : 'closed'
   }
 
   /** Succeeds if the database is open already. */
@@ -115,7 +120,31 @@ export class SimLevel implements Level {
     return answer
   }
 
-  batch(operations: LevelOperation[], { sync }: LevelWrite): VirtualPromise<void> {
+  /** Deleted rows take no space here. */
+  compactRange(): VirtualPromise<void> {
+    const answer = new VirtualPromise<void>()
+    answer.resolve()
+    return answer
+  }
+
+  batch(): ChainedBatch
+  batch(operations: LevelOperation[], options: LevelWrite): VirtualPromise<void>
+  batch(operations?: LevelOperation[], options?: LevelWrite): ChainedBatch | VirtualPromise<void> {
+    return operations === undefined ? this.#chainedBatch() : this.#write(operations, options)
+  }
+
+  #chainedBatch(): ChainedBatch {
+    if (this.status !== 'open') throw notOpen()
+    const operations: LevelOperation[] = []
+    return {
+      put: (key, value) => operations.push({ type: 'put', key, value }),
+      del: key => operations.push({ type: 'del', key }),
+      write: options => this.batch(operations, options)
+    }
+  }
+
+  /** Like LevelDB, it syncs only on request. */
+  #write(operations: LevelOperation[], { sync = false }: Partial<LevelWrite> = {}): VirtualPromise<void> {
     const write = operations.map(operationOf)
     const { database, drive, env, alive, issued } = this.#parts
     const answer = new VirtualPromise<void>()

@@ -1,10 +1,15 @@
 // The metadata slots on a simulated disk: synced data survives a crash, the rest may be lost or torn.
-import { type Done, failCallback } from '../../base/env.ts'
-import type { MetadataSlots } from '../../storage/log/metadata/format.ts'
+import { assert } from '../../base/assert.ts'
+import type { SystemCallback } from '../../base/process/file-system.ts'
+import { slotPageBytes } from '../../storage/log/metadata/file-slots.ts'
+import { slotBytesMax } from '../../storage/log/metadata/format.ts'
 import type { DriveAccess } from './disk-settings.ts'
+import { type OpenFile, syncImage } from './open-file.ts'
 
 /** The content that survives a crash. */
 export class SlotImage {
+  /** Whether the data directory has the file. */
+  exists = false
   readonly durable: [Uint8Array | null, Uint8Array | null] = [null, null]
   /** Content of the page cache, which `read` returns. */
   readonly cached: [Uint8Array | null, Uint8Array | null] = [null, null]
@@ -14,6 +19,12 @@ export class SlotImage {
   write(slot: 0 | 1, bytes: Uint8Array): void {
     this.cached[slot] = bytes
     this.#forgotten[slot] = false
+  }
+
+  remove(): void {
+    this.exists = false
+    this.durable.fill(null)
+    this.cached.fill(null)
   }
 
   sync(): void {
@@ -52,54 +63,57 @@ function tornBetween(old: Uint8Array | null, fresh: Uint8Array, random: (below: 
   return bytes
 }
 
-interface SimSlotsParts extends DriveAccess {
+interface OpenSlotFileParts extends DriveAccess {
   readonly image: SlotImage
+  /** The file was opened with `O_DSYNC`. */
+  readonly syncsWrites: boolean
 }
 
-/** The slots for one process, with delays and errors. */
-export class SimSlots implements MetadataSlots {
-  readonly #parts: SimSlotsParts
+/** A descriptor of the file with the slots, which is overwritten in place and needs no further space. */
+export class OpenSlotFile implements OpenFile {
+  readonly #parts: OpenSlotFileParts
 
-  constructor(parts: SimSlotsParts) {
+  constructor(parts: OpenSlotFileParts) {
     this.#parts = parts
   }
 
-  /** The first read creates the file. Later writes need no space. */
-  read(done: Done<readonly [Uint8Array | null, Uint8Array | null]>): void {
-    const { image, drive, env } = this.#parts
-    drive.later(env, drive.syncMs, () => {
-      const isNew = image.cached[0] === null && image.cached[1] === null
-      const error = (isNew ? drive.writeError() : null) ?? this.#sync()
-      if (error !== null) failCallback(done, error)
-      else done(null, [...image.cached])
-    })
+  read(into: Uint8Array, position: number, done: SystemCallback<number>): void {
+    into.fill(0).set(this.#parts.image.cached[slotAt(position)] ?? [])
+    done(null, into.length)
   }
 
-  write(slot: 0 | 1, bytes: Uint8Array, done: Done): void {
-    const { image, drive, env, alive, issued } = this.#parts
-    if (!alive()) return
-    const copy = new Uint8Array(bytes)
+  write(bytes: Uint8Array, position: number, done: SystemCallback<number>): void {
+    const { image, drive, env, issued, syncsWrites } = this.#parts
+    if (bytes.length > slotPageBytes) {
+      const changesNothing = bytes.every(byte => byte === 0) && image.cached.every(slot => slot === null)
+      assert(changesNothing, 'only the zeros of a new file are written to both slots together')
+      return done(null, bytes.length)
+    }
+    const slot = slotAt(position)
+    const copy = bytes.slice(0, slotBytesMax)
     // The write takes effect at some time between call and callback.
     const early = drive.random.chance(0.5)
     if (early) image.write(slot, copy)
-    drive.later(env, drive.syncMs, () => {
+    drive.later(env, syncsWrites ? drive.syncMs : drive.writeMs, () => {
       const error = drive.ioError()
       if (!early && (error === null || drive.random.chance(0.5))) image.write(slot, copy)
-      done(error ?? this.#sync())
+      done(error ?? (syncsWrites ? syncImage(drive, image) : null), bytes.length)
     })
     issued()
   }
 
-  #sync(): Error | null {
-    const { image, drive } = this.#parts
-    const error = drive.syncError()
-    if (error === null) image.sync()
-    else image.failSync()
-    return error
+  sync(done: SystemCallback): void {
+    const { image, drive, env } = this.#parts
+    drive.later(env, drive.syncMs, () => done(syncImage(drive, image)))
   }
 
-  close(done: Done): void {
+  close(done: SystemCallback): void {
     const { drive, env } = this.#parts
     drive.later(env, drive.writeMs, () => done(null))
   }
+}
+
+function slotAt(position: number): 0 | 1 {
+  assert(position === 0 || position === slotPageBytes, 'a slot begins a page', { position })
+  return position === 0 ? 0 : 1
 }

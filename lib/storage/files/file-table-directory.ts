@@ -13,7 +13,7 @@ import {
   writeSync
 } from 'node:fs'
 import { join } from 'node:path'
-import { canSyncDirectories } from '../log/directory.ts'
+import { canSyncDirectories } from '../../base/process/sync-directory.ts'
 import type { FileReader, FileWriter, TableDirectory } from '../lsm/table-directory.ts'
 
 const directoryMode = 0o700

@@ -1,7 +1,7 @@
 // Deletes the blocks below the base of the log in the background, a part at a time, so that writes can run in between.
 import type { Index } from '../../raft/types.ts'
 import { blockBound } from './block-index.ts'
-import { compactRange, type Level, type LevelOperation, toCallback, unsynced } from './leveldb.ts'
+import { type Level, type LevelOperation, toCallback, unsynced } from './leveldb.ts'
 
 const blocksMaxDefault = 1_024
 
@@ -47,7 +47,7 @@ export class BlockSweeper {
       toCallback(level.keys({ ...range, gte: from, limit: blocksMax, fillCache: false }).all(), (error, keys) => {
         if (error || stopped()) return this.#end(error)
         const last = keys.at(-1)
-        if (last === undefined) return compactRange(level, range.gte, range.lt, error => this.#end(error))
+        if (last === undefined) return toCallback(level.compactRange(range.gte, range.lt), error => this.#end(error))
         const deletes = keys.map((key): LevelOperation => ({ type: 'del', key }))
         // From the first block on, the next part would have to pass all these deletions.
         const next = Buffer.concat([last, Buffer.alloc(1)])

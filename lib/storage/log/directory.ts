@@ -1,7 +1,9 @@
-// The directories of a data directory. The simulator has its own implementation, which can lose and wipe them.
-import { close, fsync, mkdir, open, readdir, rename, rm, stat } from 'node:fs'
+// Creates, renames and removes the directories of a data directory, durably.
+import { mkdir } from 'node:fs'
 import { join } from 'node:path'
 import { type Done, failCallback } from '../../base/env.ts'
+import { type FileSystem, realFileSystem } from '../../base/process/file-system.ts'
+import { canSyncDirectories, syncDirectory } from '../../base/process/sync-directory.ts'
 
 const ownerOnly = 0o700
 
@@ -19,34 +21,38 @@ export interface Directory {
 /** In the file system, readable by its owner only. Changes are durable when `done` is called. */
 export class FileDirectory implements Directory {
   readonly #path: string
+  readonly #fileSystem: FileSystem
 
   /** The directory must exist: see `makeDirectory`. */
-  constructor(path: string) {
+  constructor(path: string, fileSystem = realFileSystem) {
     this.#path = path
+    this.#fileSystem = fileSystem
   }
 
   list(done: Done<readonly string[]>): void {
-    readdir(this.#path, (error, names) => (error ? failCallback(done, error) : done(null, names.toSorted())))
+    this.#fileSystem.readdir(this.#path, (error, names) =>
+      error ? failCallback(done, error) : done(null, names.toSorted())
+    )
   }
 
   create(name: string, done: Done): void {
-    mkdir(join(this.#path, name), { mode: ownerOnly }, error => {
+    this.#fileSystem.mkdir(join(this.#path, name), error => {
       if (error !== null && error.code !== 'EEXIST') return done(error)
-      syncDirectory(this.#path, done)
+      syncDirectory(this.#path, done, this.#fileSystem)
     })
   }
 
   remove(name: string, done: Done): void {
-    rm(join(this.#path, name), { recursive: true, force: true }, error => {
+    this.#fileSystem.rm(join(this.#path, name), error => {
       if (error) return done(error)
-      syncDirectory(this.#path, done)
+      syncDirectory(this.#path, done, this.#fileSystem)
     })
   }
 
   rename(from: string, to: string, done: Done): void {
-    rename(join(this.#path, from), join(this.#path, to), error => {
+    this.#fileSystem.rename(join(this.#path, from), join(this.#path, to), error => {
       if (error) return done(error)
-      syncDirectory(this.#path, done)
+      syncDirectory(this.#path, done, this.#fileSystem)
     })
   }
 }
@@ -67,22 +73,8 @@ function syncUpwards(path: string, last: string, done: Done): void {
   })
 }
 
-/** Windows refuses to sync a directory. */
-export function canSyncDirectories(): boolean {
-  return process.platform !== 'win32'
-}
-
 /** Returns a warning on a system that cannot sync directories; otherwise null. */
 export function platformFinding(): string | null {
   if (canSyncDirectories()) return null
   return 'on Windows, use this node for development only: a power failure can lose its data'
-}
-
-/** Makes the names in a directory durable, where the system can do that. */
-export function syncDirectory(path: string, done: Done): void {
-  if (!canSyncDirectories()) return stat(path, error => done(error))
-  open(path, 'r', (error, fd) => {
-    if (error) return done(error)
-    fsync(fd, error => close(fd, closed => done(error ?? closed ?? null)))
-  })
 }

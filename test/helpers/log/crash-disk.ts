@@ -3,7 +3,7 @@
 import { Random } from '../../../lib/base/random.ts'
 import { SimDisk } from '../../../lib/sim/disk/disk.ts'
 import { readBlockKey } from '../../../lib/storage/log/block-index.ts'
-import type { Level } from '../../../lib/storage/log/leveldb.ts'
+import type { Level, LevelOperation, LevelWrite } from '../../../lib/storage/log/leveldb.ts'
 import { hurried } from '../time/auto-advancing-time.ts'
 import { VirtualTime } from '../time/virtual-time.ts'
 import { type Parts, simParts } from './log-restarts.ts'
@@ -55,11 +55,13 @@ export class CrashDisk {
 
   #countBlocks(level: Level): Level {
     const batch = level.batch.bind(level)
-    level.batch = (operations, options) => {
+    // A chained batch of the simulator ends in a call with its operations.
+    const counting = (operations: LevelOperation[] | undefined, options: LevelWrite): unknown => {
+      if (operations === undefined) return batch()
       this.blocks += operations.filter(({ type, key }) => type === 'put' && readBlockKey(key) !== null).length
       return batch(operations, options)
     }
-    return level
+    return Object.assign(level, { batch: counting })
   }
 
   #issued(): void {

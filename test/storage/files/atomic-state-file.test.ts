@@ -3,8 +3,10 @@ import fileSystem, { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Test, t } from 'tap'
+import { realFileSystem } from '../../../lib/base/process/file-system.ts'
 import { AtomicStateFile } from '../../../lib/storage/files/atomic-state-file.ts'
 import { replaceFunction } from '../../helpers/replace-function.ts'
+import { realEnv } from '../../helpers/time/real-time.ts'
 import { promised } from '../../state/kv/harness.ts'
 
 function temporaryPath(t: Test): string {
@@ -59,7 +61,10 @@ t.test('a large value is written in parts, between which the node does other wor
 t.test(
   'a file that the disk refuses to read several times is corrupt, and another member can send the state',
   async t => {
-    const file = new AtomicStateFile(temporaryPath(t), 1)
+    const file = new AtomicStateFile(temporaryPath(t), realFileSystem, {
+      ...realEnv,
+      after: (_, wake) => realEnv.after(1, wake)
+    })
     await promised<void>(done => file.save([Uint8Array.of(1), Uint8Array.of(2)], done))
     const { readFile } = fileSystem
     let refusals = 2

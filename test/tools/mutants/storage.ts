@@ -2,8 +2,59 @@
 import { inRounds, type Mutant } from './mutant.ts'
 
 const found = { invariant: 'ID1', also: [], by: { scenario: 'storage/state-survives-crashes' } } as const
+const unsynced = { ...found, by: { scenario: 'storage/reported-changes-survive-power-failure' } } as const
 
 export const storage: readonly Mutant[] = [
+  {
+    ...unsynced,
+    name: 'leaves-a-large-batch-unsynced',
+    patches: [{ file: 'lib/storage/log/leveldb.ts', find: 'batch.write(options)', replace: 'batch.write(unsynced)' }]
+  },
+  {
+    ...unsynced,
+    name: 'leaves-a-vote-unsynced-after-a-restart',
+    invariant: 'IP1',
+    patches: [
+      { file: 'lib/storage/log/metadata/file-slots.ts', find: 'O_RDWR | this.#syncedWrites', replace: 'O_RDWR' }
+    ]
+  },
+  {
+    ...unsynced,
+    name: 'leaves-a-vote-unsynced-in-a-new-file',
+    invariant: 'IP1',
+    patches: [
+      { file: 'lib/storage/log/metadata/file-slots.ts', find: 'O_EXCL | this.#syncedWrites', replace: 'O_EXCL' }
+    ]
+  },
+  {
+    ...unsynced,
+    name: 'leaves-a-new-directory-unsynced',
+    patches: [
+      {
+        file: 'lib/storage/log/directory.ts',
+        find: "'EEXIST') return done(error)\n      syncDirectory(this.#path, done, this.#fileSystem)",
+        replace: "'EEXIST') return done(error)\n      done(null)"
+      }
+    ]
+  },
+  {
+    ...unsynced,
+    name: 'leaves-a-saved-machine-unsynced',
+    patches: [
+      { file: 'lib/storage/files/atomic-state-file.ts', find: 'fileSystem.fsync(fd, end)', replace: 'end(null)' }
+    ]
+  },
+  {
+    ...unsynced,
+    name: 'leaves-the-name-of-a-saved-machine-unsynced',
+    patches: [
+      {
+        file: 'lib/storage/files/atomic-state-file.ts',
+        find: 'syncDirectory(dirname(this.#path), ended, this.#fileSystem)',
+        replace: 'ended(null)'
+      }
+    ]
+  },
   {
     ...found,
     name: 'saves-a-manifest-before-its-tables-are-durable',

@@ -35,7 +35,7 @@ export const strongFiles: readonly string[] = Object.entries({
   'state/kv/auth': 'refusals',
   'state/kv/indexes': 'life model readers',
   'state/kv/leases': 'lease-machine',
-  'storage/log': 'corruption level-log',
+  'storage/log': 'corruption durability level-log',
   'storage/lsm': 'compaction purge',
   'system/guarantees': 'guarantees interfaces',
   undo: 'chains jobs numbers undo-writes'
