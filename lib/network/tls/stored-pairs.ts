@@ -8,6 +8,8 @@ import { lstatSync, renameSync } from 'node:fs'
 import { open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { refuseInput } from '../../base/errors.ts'
+import { syncDirectory } from '../../base/process/sync-directory.ts'
+import { toPromise } from '../../base/process/to-promise.ts'
 import { systemErrorCode } from '../../base/usage-error.ts'
 import { tlsFilesIn } from './files.ts'
 import type { IssuedCertificate } from './issue.ts'
@@ -31,6 +33,7 @@ export async function storePairs(directory: string, pairs: ReadonlyMap<string, I
       await writePart(files.cert, cert, 0o644)
     }
     for (const name of pairs.keys()) await renamePair(tlsFilesIn(directory, name))
+    await toPromise(done => syncDirectory(directory, done))
   } catch (error) {
     // The first error is the one to report. What cannot be removed does no harm.
     await removeParts(directory, [...pairs.keys()]).catch(() => {})
