@@ -106,17 +106,53 @@ t.test(
   }
 )
 
+/** Members of the cluster that `leaderOfThree` leads. */
+const readers = { leader: 1, follower: 2, learner: 4 }
+
+/** Returns a leader that has committed in its term, and whose readers have all replied. */
+function leaderOfThree(): SingleCore {
+  const node = new SingleCore({ membership: membershipOf([1, 2, 3], null, [4]) })
+  node.lead()
+  node.propose()
+  for (const peer of [2, 4]) node.reply(peer, 1)
+  return node
+}
+
+function beginRead(node: SingleCore, reader: number, term = 1): void {
+  if (reader === readers.leader) node.step({ kind: 'read', ticket: 1 })
+  else node.receive(reader, term, { kind: 'read-index', number: 1 })
+}
+
+function hasConfirmedRead({ readies }: SingleCore): boolean {
+  const hasIndex = ({ message }: Envelope): boolean => message.kind === 'read-index-reply' && message.index !== null
+  return readies.some(({ reads, send }) => reads.length > 0 || send.some(hasIndex))
+}
+
+t.test(
+  'a request confirms nothing if it has another term, or if its sender has not replied since a restart',
+  async t => {
+    for (const term of [0, 1, 2]) {
+      for (const hasRestarted of [false, true]) {
+        const node = leaderOfThree()
+        if (hasRestarted) node.step({ kind: 'peer-connected', peer: keyOf(readers.follower), boot: 2 })
+        beginRead(node, readers.follower, term)
+        t.equal(hasConfirmedRead(node), term === 1 && !hasRestarted)
+      }
+    }
+  }
+)
+
 t.test('a voter on an older copy of its directory confirms no read beside one that does not answer', async t => {
   const outdated = { reject: outdatedReject, round: 1 }
-  const three = new SingleCore()
-  three.lead()
-  three.propose()
-  three.reply(2, 1)
-  three.step({ kind: 'read', ticket: 1 })
-  three.reply(2, 0, outdated)
-  t.same(three.readies.at(-1)!.reads, [], 'with the third voter, it may have elected a later leader')
-  three.reply(3, 1, { round: 1 })
-  t.match(three.readies.at(-1)!.reads, [{ ticket: 1, index: 1 }])
+  for (const [role, reader] of Object.entries(readers)) {
+    const three = leaderOfThree()
+    three.reply(2, 0, { reject: outdatedReject })
+    beginRead(three, reader)
+    three.reply(2, 0, outdated)
+    t.notOk(hasConfirmedRead(three), `a read of the ${role} waits, because two voters may have elected a later leader`)
+    three.reply(3, 1, { round: 1 })
+    t.ok(hasConfirmedRead(three))
+  }
 
   const two = new SingleCore({ count: 2 })
   two.lead()

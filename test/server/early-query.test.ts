@@ -2,7 +2,7 @@
 import { t } from 'tap'
 import type { Done } from '../../lib/base/env.ts'
 import { EarlyQuery } from '../../lib/server/clients/early-query.ts'
-import { scenario } from '../sim/scenarios/replication/idle-follower-misses-a-write.ts'
+import { scenario } from '../sim/scenarios/reads/idle-follower-misses-a-write.ts'
 
 for (const hasEnded of [true, false]) {
   t.test(
@@ -23,6 +23,6 @@ for (const hasEnded of [true, false]) {
   )
 }
 
-t.test('a follower returns a write that it receives after the read, or in the same turn', async t => {
+t.test('a node of any role returns a write that it receives after the read, or in the same turn', async t => {
   await t.resolves(scenario())
 })

@@ -1,6 +1,7 @@
-// Common to the scenarios of leases: a leader is cut off, and the others elect another one as soon as they may.
+// Common to the scenarios of reads: a leader is cut off, and the others elect another one as soon as they may.
 import type { SimNode } from '../../../lib/sim/node/sim-node.ts'
 import { check } from '../../../lib/sim/oracle/violation.ts'
+import { checkFresh, type ReadSetting } from './readers.ts'
 import type { Scenario } from './scenario.ts'
 
 /** Waits until a heartbeat of this leader has renewed its lease. */
@@ -18,19 +19,30 @@ export function hasLease({ node, env }: SimNode): boolean {
   return node!.raft.leaseIndex(env!.now()) !== null
 }
 
-/** The others find the links to this leader closed, as by a router that restarts. */
-export function closeLinks(scene: Scenario, leader: SimNode): void {
-  for (const other of scene.others(leader)) {
-    other.node?.raft.step({ kind: 'link-closed', peer: leader.key }, other.env!.now())
-    if (other.node !== null) scene.beginRead(other)
+/** The other voters find the links to the leader closed, as by a router that restarts. */
+export function closeLinks({ leader, rest }: ReadSetting): void {
+  for (const other of rest) {
+    other.node!.raft.step({ kind: 'link-closed', peer: leader.key }, other.env!.now())
+    // The read makes the node take a turn, in which it sets its timer anew.
+    other.node!.read({ consistency: 'linearizable', leastIndex: 0, timeoutMs: 0, until: null }, () => {})
   }
 }
 
-/** A lease read at a leader that may be deposed returns everything that was acknowledged before, or nothing. */
-export async function checkLeaseRead(scene: Scenario, leader: SimNode, acknowledged: string): Promise<void> {
-  const read = scene.beginRead(leader, 5_000, 'lease')
-  await scene.pass(1)
-  const values = read.result instanceof Error ? null : read.result
-  const isComplete = values === null || values.includes(acknowledged)
-  check(isComplete, 'IK1', () => `a lease read returns ${values?.join()}, and '${acknowledged}' is acknowledged`)
+/** Holds back the messages between the two sides. Their links stay open for messages that were held earlier. */
+export function holdCrossingMessages({ scene, side }: ReadSetting): void {
+  const keys = new Set(side.map(({ key }) => key))
+  scene.hold(({ from, to }) => keys.has(from) !== keys.has(to))
+}
+
+/** The other voters elect a leader and commit a command, and the old leader does not notice. */
+export async function commitElsewhere({ scene, leader, rest }: ReadSetting, command: string): Promise<void> {
+  await scene.write(await scene.elect(rest), scene.nextProposal(command))
+  check(leader.node!.raft.status.role === 'leader', 'IX1', () => `${leader.id} has noticed that it is deposed`)
+}
+
+/** A lease read returns everything that was acknowledged before, or nothing. */
+export async function checkLeaseRead(scene: Scenario, reader: SimNode, acknowledged: string): Promise<void> {
+  const read = scene.beginRead(reader, 5_000, 'lease')
+  await scene.pass(20)
+  checkFresh(read, acknowledged)
 }

@@ -5,16 +5,16 @@ import { CoreCluster, membershipOf } from '../../../helpers/raft/raft-cluster.ts
 
 /**
  * Leader 1 replaces the voters 2 and 3 by 4 and 5, and only these get the joint configuration. 2 and 3 elect a leader
- * and commit. 1 does not know that when it gets a read, and all new voters reply.
+ * and commit. 1 does not know that when it, a new voter and the learner 6 get reads, and all new voters reply.
  */
 export function scenario(): void {
-  const cluster = new CoreCluster({ count: 5, learners: [4, 5] })
+  const cluster = new CoreCluster({ count: 6, learners: [4, 5, 6] })
   const [one, two, three] = [cluster.member(1), cluster.member(2), cluster.member(3)]
   const isOld = (key: string): boolean => key === two.key || key === three.key
   const staysOnItsSide = ({ from, to }: Envelope): boolean => isOld(from) === isOld(to)
   cluster.campaign(one)
   cluster.run(500)
-  cluster.change(one, membershipOf([1, 4, 5]))
+  cluster.change(one, membershipOf([1, 4, 5], null, [6]))
   cluster.settle(staysOnItsSide)
   cluster.campaign(two)
   cluster.settle(staysOnItsSide)
@@ -26,10 +26,12 @@ export function scenario(): void {
   cluster.onSend = ({ from, to, message }) => {
     if (to === one.key && message.kind === 'append-reply') replied.add(from)
   }
-  cluster.step(one, { kind: 'read', ticket: 1 })
+  const readers = [one, cluster.member(4), cluster.member(6)]
+  for (const reader of readers) cluster.step(reader, { kind: 'read', ticket: 1 })
   cluster.now += cluster.config.heartbeatMs
   cluster.turn(one)
   cluster.settle(staysOnItsSide)
-  check(replied.size === 2, 'IX1', () => `${replied.size} new voters have replied`)
-  check(one.reads.length === 0, 'IK1', () => `a read is served at ${status.commit}, and later entries are committed`)
+  check(replied.size === 3, 'IX1', () => `${replied.size} members have replied`)
+  for (const { key, reads } of readers)
+    check(reads.length === 0, 'IK1', () => `${key} serves a read at ${status.commit}, and later entries are committed`)
 }

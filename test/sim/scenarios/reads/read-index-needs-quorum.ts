@@ -1,43 +1,30 @@
 // A read needs replies of a majority, since the other nodes may have another leader and newer values.
-
-import type { Envelope } from '../../../../lib/raft/message.ts'
 import { check } from '../../../../lib/sim/oracle/violation.ts'
-import { type Pending, Scenario } from '../../../helpers/sim/scenario.ts'
+import { commitElsewhere } from '../../../helpers/sim/lost-leader.ts'
+import { checkFresh, forEachReader, minorityReaders, type ReadSetting } from '../../../helpers/sim/readers.ts'
 
-/**
- * Of five nodes only B still has a link to leader A. The others elect C and commit. A does not know that when it gets a
- * read, and only B replies.
- * The read stays open when A steps down.
- */
 export async function scenario(): Promise<void> {
-  const scene = new Scenario({ seed: 233, nodes: 5 })
-  const a = await scene.elect()
-  await scene.write(a, scene.nextProposal('old'))
-  await scene.awaitConvergence()
-  const [b, ...rest] = scene.others(a)
-  scene.cluster.reset(a)
-  const mend = scene.partition([a, b!], rest)
-  const c = await scene.elect(rest)
-  await scene.write(c, scene.nextProposal('new'))
-  check(a.node!.raft.status.role === 'leader', 'IX1', () => `${a.id} has noticed that it is deposed`)
-
-  let answers = 0
-  scene.onSent = ({ to, message }: Envelope) => {
-    if (to === a.key && message.kind === 'append-reply' && message.round > 0) answers++
-  }
-  const read = scene.beginRead(a)
-  await scene.until('IX1', `${b!.id} replies to the round`, () => answers > 0 || read.result !== null)
-  await scene.pass(50)
-  checkFresh(read)
-  check(answers > 0, 'IX1', () => `the read has ended before the reply of ${b!.id}`)
-  mend()
-  await scene.until('IL5', 'the read has a result', () => read.result !== null)
-  checkFresh(read)
-  await scene.elect()
-  await scene.awaitConvergence()
+  await forEachReader(minorityReaders, { seed: 233 }, readInMinority)
 }
 
-function checkFresh({ result }: Pending<string[] | Error>): void {
-  if (result === null || result instanceof Error) return
-  check(result.includes('new'), 'IK1', () => `a read returns ${result.join()} after a later command was acknowledged`)
+/**
+ * The leader keeps its links to the largest possible minority. The others elect a leader and commit. The old one does
+ * not know that when it gets a read, which stays open when it steps down.
+ */
+async function readInMinority(setting: ReadSetting): Promise<void> {
+  const { scene, leader, reader } = setting
+  const rest = setting.rest.slice(0, (leader.node!.raft.status.membership.voters.length + 1) / 2)
+  scene.cluster.reset(leader)
+  const mend = scene.partition(scene.others(...rest), rest)
+  await commitElsewhere({ ...setting, rest }, 'new')
+
+  const reads = [scene.beginRead(reader), scene.beginRead(reader, 5_000, 'lease')]
+  await scene.pass(300)
+  for (const read of reads) checkFresh(read, 'new')
+  check(reader.node!.raft.status.leader === leader.key, 'IX1', () => `${reader.id} has not asked the old leader`)
+  mend()
+  await scene.until('IL5', 'the reads have results', () => reads.every(({ result }) => result !== null))
+  for (const read of reads) checkFresh(read, 'new')
+  await scene.elect()
+  await scene.awaitConvergence()
 }

@@ -1,36 +1,39 @@
 // A new leader answers reads only after it has committed an entry of its term, since it may not know the commit index
 // before.
 import { check } from '../../../../lib/sim/oracle/violation.ts'
-import { Scenario } from '../../../helpers/sim/scenario.ts'
+import { allReaders, checkFresh, forEachReader, type ReadSetting } from '../../../helpers/sim/readers.ts'
+
+export async function scenario(): Promise<void> {
+  await forEachReader(
+    allReaders.filter(({ role }) => role === 'learner'),
+    { seed: 231 },
+    readBeforeNoop
+  )
+}
 
 /**
- * Leader A acknowledges a command and crashes before the others know that it is committed. B is elected and gets a
- * read. C replies to its rounds, but does not get its no-op.
+ * The leader acknowledges a command and crashes before the others know that it is committed. They elect a leader and
+ * reply to its rounds, but do not get its no-op. The election decides their roles, so each of them gets a read.
  */
-export async function scenario(): Promise<void> {
-  const scene = new Scenario({ seed: 231, nodes: 3 })
-  const a = await scene.elect()
-  await scene.write(a, scene.nextProposal('before'))
-  await scene.awaitConvergence()
-  await scene.write(a, scene.nextProposal('answered'))
-  a.crash('killed')
-  const others = scene.others(a)
-  const { index } = others[0]!.node!.raft.status.last
-  check(
-    others.every(({ node }) => node!.raft.status.commit < index),
-    'IX1',
-    () => 'the others know that it is committed'
-  )
+async function readBeforeNoop({ scene, leader }: ReadSetting): Promise<void> {
+  await scene.write(leader, scene.nextProposal('answered'))
+  const { commit } = leader.node!.raft.status
+  leader.crash('killed')
+  const others = scene.others(leader)
   scene.hold(({ message }) => message.kind === 'append' && message.blocks.length > 0)
-  const leads = (): boolean => others.some(({ node }) => node!.raft.status.role === 'leader')
-  await scene.until('IL1', 'there is another leader', leads)
-  const b = others.find(({ node }) => node!.raft.status.role === 'leader')!
-  const read = scene.beginRead(b)
-  await scene.pass(500)
-  const list = read.result instanceof Error ? [] : (read.result ?? ['answered'])
-  check(list.includes('answered'), 'IK1', () => `a read returns ${list.join()} after a later command was acknowledged`)
+  await scene.until('IL1', 'there is another leader', () =>
+    others.some(({ node }) => node!.raft.status.role === 'leader')
+  )
+  const isKnown = others.some(({ node }) => node!.raft.status.commit >= commit)
+  check(!isKnown, 'IX1', () => 'the others know that it is committed')
+  const reads = others.map(node => scene.beginRead(node))
+  await scene.pass(300)
+  // By now all have replied to the new leader, which may therefore take shortcuts for them.
+  reads.push(...others.map(node => scene.beginRead(node)))
+  await scene.pass(200)
+  for (const read of reads) checkFresh(read, 'answered')
   scene.letAllPass()
-  await scene.until('IL5', 'the read has a result', () => read.result !== null)
-  check(!(read.result instanceof Error) && read.result!.includes('answered'), 'IK1', () => 'a read is stale')
+  await scene.until('IL5', 'the reads succeed', () => reads.every(({ result }) => Array.isArray(result)))
+  for (const read of reads) checkFresh(read, 'answered')
   await scene.awaitConvergence(others)
 }

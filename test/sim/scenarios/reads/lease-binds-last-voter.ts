@@ -5,14 +5,15 @@ import { Scenario } from '../../../helpers/sim/scenario.ts'
 
 /**
  * Leader A removes itself. B, the last voter, has the configuration on its disk and restarts, cut off from A,
- * before A knows that.
+ * before A knows that. Only a learner can stay with A, because there is no other follower.
  */
 export async function scenario(): Promise<void> {
-  const scene = new Scenario({ seed: 404, nodes: 2, leaseReads: true })
+  const scene = new Scenario({ seed: 404, nodes: 3, leaseReads: true })
   const a = await scene.elect()
-  const [b] = scene.others(a)
+  const [b, learner] = scene.others(a)
   await scene.write(a, scene.nextProposal('old'))
   await scene.awaitConvergence()
+  await scene.change(a, [a, b!], [learner!])
   await awaitLease(scene, a)
   const { status } = a.node!.raft
   const isFinal = (): boolean => status.membership.outgoing === null && status.membership.voters.join() === b!.key
@@ -20,17 +21,17 @@ export async function scenario(): Promise<void> {
     ({ from, message }) =>
       from === b!.key && message.kind === 'append-reply' && isFinal() && message.match === status.last.index
   )
-  scene.beginChange(a, [b!], [a])
+  scene.beginChange(a, [b!], [a, learner!])
   await scene.until('IX1', 'the last voter has the configuration', () => {
     return isFinal() && b!.node!.raft.status.durable === status.last.index && hasLease(a)
   })
-  const heal = scene.partition([a], [b!])
+  const heal = scene.partition([a, learner!], [b!])
   b!.crash('killed')
   b!.start()
   await scene.until('IL1', 'the last voter leads', () => b!.node?.raft.status.role === 'leader', 1_000)
   await scene.write(b!, scene.nextProposal('new'))
   check(status.role === 'leader', 'IX1', () => `${a.id} has noticed that it is removed`)
-  await checkLeaseRead(scene, a, 'new')
+  for (const reader of [a, learner!]) await checkLeaseRead(scene, reader, 'new')
   heal()
   scene.letAllPass()
   await scene.awaitConvergence([b!, a])
