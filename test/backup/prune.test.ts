@@ -1,8 +1,16 @@
 // Pruning removes every earlier value from a backup, and no fault makes it remove what the newest state needs.
+import fc from 'fast-check'
 import { t } from 'tap'
 import { listStates } from '../../lib/backup/objects/catalog.ts'
 import { claimGeneration, readLineage } from '../../lib/backup/objects/lineage.ts'
-import { logName, ownerName, partName, stateDirectory } from '../../lib/backup/objects/object-names.ts'
+import {
+  firstLayoutOf,
+  generationPrefix,
+  logName,
+  ownerName,
+  partName,
+  stateDirectory
+} from '../../lib/backup/objects/object-names.ts'
 import { readBack } from '../../lib/backup/restore/read-objects.ts'
 import { listRestorableRanges } from '../../lib/backup/restore/restorable-ranges.ts'
 import { planRestore } from '../../lib/backup/restore/restore-plan.ts'
@@ -12,7 +20,7 @@ import { removeRestorePoints } from '../../lib/backup/upload/prune.ts'
 import { realEnv } from '../../lib/base/process/real-env.ts'
 import { filesWith } from '../helpers/files-with.ts'
 import { backedUp } from '../helpers/sim/backups/uploading-cluster.ts'
-import type { MemoryBucket } from '../helpers/sim/object-store.ts'
+import { MemoryBucket } from '../helpers/sim/object-store.ts'
 
 const secret = 'PERSONAL'
 const dayMs = 86_400_000
@@ -133,6 +141,44 @@ t.test('the removal', async t => {
       t.ok(bucket.objects.has(ownerName(former.number)))
     }
     t.ok(failures > leftovers.length)
+  })
+
+  t.test('includes every earlier generation, whatever their number, clusters and layouts', async t => {
+    const anyGeneration = fc.record({
+      digit: fc.constantFrom('a', 'b', 'c'),
+      hasRecord: fc.boolean(),
+      hasFirstLayout: fc.boolean(),
+      logs: fc.nat(40),
+      states: fc.nat(3)
+    })
+    const property = fc.asyncProperty(fc.array(anyGeneration, { maxLength: 8 }), async earlier => {
+      const bucket = new MemoryBucket()
+      const store = bucket.reader(realEnv())
+      for (const [at, { digit, hasRecord, hasFirstLayout, logs, states }] of earlier.entries()) {
+        const generation = { cluster: digit.repeat(32), number: at + 1 }
+        if (hasRecord) await claimGeneration(store, at + 1, { ...generation, parent: null, revision: 0, time: 1 })
+        const names = [
+          ...Array.from({ length: logs }, (_, at) => logName(generation, { ...log, index: 1 + 3_000 * at })),
+          ...Array.from(
+            { length: states },
+            (_, at) => stateDirectory(generation, { ...position, revision: 1 }, at) + partName(0, at > 0)
+          )
+        ]
+        const one = '1'.padStart(16, '0')
+        const { statePrefix, logPrefix } = firstLayoutOf(generation.cluster)
+        if (hasFirstLayout)
+          names.push(`${statePrefix}${one}-${one}-${one}-n1/${partName(0, true)}`, `${logPrefix}${one}-${one}-${one}`)
+        for (const name of names) bucket.objects.set(name, Buffer.from(secret))
+      }
+      const newest = { ...owner, number: earlier.length + 1 }
+      await claimGeneration(store, newest.number, newest)
+      const [from, to] = [generationPrefix(owner), generationPrefix(newest)]
+      for (const [name, bytes] of original.objects)
+        if (name.startsWith(from)) bucket.objects.set(name.replace(from, to), bytes)
+      await removeRestorePoints(store, newest, applied)
+      return objectsWithSecret(bucket).length === 0 && (await restorableIndex(store)) === plan.index
+    })
+    await t.resolves(fc.assert(property, { numRuns: 30 }))
   })
 
   t.test('removes nothing if the newest state is damaged, or another cluster owns the backup', async t => {
