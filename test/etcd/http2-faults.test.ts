@@ -267,6 +267,50 @@ t.test('requests that stay open leave room for others, up to a limit of their ow
   connection.destroy()
 })
 
+t.test('streams and the bytes of their requests are free again, however they have ended', async t => {
+  const [streamsMax, body] = [1_024, Buffer.alloc(10)]
+  const endings: Readonly<Record<string, (stream: Http2Stream, socket: TestSocket) => void>> = {
+    answered: stream => stream.end(answer),
+    abandoned: stream => stream.abandon(answer),
+    refused: stream => stream.refuse(),
+    cancelled: ({ id }, socket) => socket.receive(encodeFrame(reset, 0, id, Buffer.alloc(4))),
+    'data after the end': ({ id }, socket) =>
+      socket.receive(...Array(2).fill(encodeFrame(data, endStream, id, Buffer.alloc(0))))
+  }
+  // All connections share it, and each ends with open streams.
+  const held = new HeldBytes(streamsMax * body.length)
+  for (const [ending, end] of Object.entries(endings)) {
+    const socket = new TestSocket()
+    const streams: Http2Stream[] = []
+    const open = (stream: Http2Stream): StreamHandler => {
+      streams.push(stream)
+      return { data: () => {}, end: () => {}, drained: () => {}, closed: () => stream.end(answer) }
+    }
+    const connection = new Http2Connection(socket, { guard: unguarded, open, closed: () => {} }, held)
+    let id = -1
+    const ask = (count: number): Http2Stream[] => {
+      for (let left = count; left > 0; left--)
+        socket.receive(encodeFrame(headers, endHeaders, (id += 2), request), encodeFrame(data, 0, id, body))
+      return streams.splice(0).filter(({ isClosed }) => !isClosed)
+    }
+    socket.receive(preface, settings)
+    for (const stream of ask(100)) end(stream, socket)
+    await nextTurn()
+    const all = ask(streamsMax + 1)
+    t.equal(all.length, streamsMax, ending)
+    for (const stream of all) {
+      stream.keepOpen()
+      end(stream, socket)
+    }
+    ask(10)
+    await nextTurn()
+    const announced = socket.sent.findLast(({ type, flags }) => type === frameType.settings && flags === 0)!
+    t.equal(announced.payload.readUInt32BE(2), streamsMax + 512, 'only one stream at a time has counted as lasting')
+    connection.destroy()
+    await nextTurn()
+  }
+})
+
 t.test('a connection that closes waits until the client has read the last response', async t => {
   const unread: (() => void)[] = []
   const socket = new TestSocket()

@@ -80,6 +80,36 @@ void t.test('connections are admitted exactly up to the limits, and admitted one
   t.doesNotThrow(() => fc.assert(property))
 })
 
+void t.test('each kind has all its room again, however earlier connections have ended', async t => {
+  const kinds = ['link', 'http', 'membership', 'peer'] as const
+  const step = fc.record({
+    action: fc.constantFrom('connect', 'connect', 'admit', 'admit', 'request', 'respond', 'close', 'wait'),
+    kind: fc.constantFrom(...kinds),
+    choice: fc.nat(99)
+  })
+  const property = fc.property(fc.noBias(fc.array(step, { minLength: 100, maxLength: 200 })), steps => {
+    const { table, connect, advance } = createPort()
+    const sockets = [connect()]
+    const responses: (() => void)[] = []
+    // Ports are reused, connections change their kind, and events arrive after the end of their connection.
+    for (const { action, kind, choice } of steps) {
+      const socket = sockets.at(-1 - (choice % Math.min(sockets.length, limits.total)))!
+      if (action === 'connect') sockets.push(connect(`host ${choice % 3}`, choice % 5))
+      else if (action === 'admit') table.admit(socket, kind)
+      else if (action === 'request') responses.push(table.beginRequest(socket))
+      else if (action === 'respond') responses.pop()?.()
+      else if (action === 'close') socket.closed()
+      else advance(choice * 200)
+    }
+    for (const socket of sockets) socket.closed()
+    const fresh = Array.from({ length: limits.total }, () => connect())
+    const countAdmitted = (kind: ConnectionKind): number =>
+      Array.from({ length: limits[kind] + 1 }, () => table.admit(connect(), kind)).filter(text => text === null).length
+    return fresh.every(({ isOpen }) => isOpen) && kinds.every(kind => countAdmitted(kind) === limits[kind])
+  })
+  t.doesNotThrow(() => fc.assert(property))
+})
+
 void t.test('a burst displaces neither a connection of another host nor a probe that is in use', async t => {
   const { table, connect } = createPort()
   const [peer, probe, silent] = [connect('b'), connect(), connect()]

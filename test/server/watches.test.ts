@@ -12,6 +12,7 @@ class FakeFeed implements WatchFeed {
   readonly sink: WatchSink
   readonly begun: number[] = []
   readonly calls: string[] = []
+  fault: Error | null = null
 
   constructor(sink: WatchSink) {
     this.sink = sink
@@ -22,6 +23,7 @@ class FakeFeed implements WatchFeed {
   }
 
   begin(number: number, _request: Uint8Array, credit: number): void {
+    if (this.fault !== null) throw this.fault
     this.begun.push(number)
     this.calls.push(`begin ${number} with ${credit}`)
   }
@@ -222,4 +224,46 @@ t.test('late watches end early only if the own disk stalls while another leader 
   t.strictSame(refusals({ stateAgeMs: 1_000 }), [], 'it still applies the changes')
   t.strictSame(refusals({ role: 'leader' }), [], 'there is no other leader')
   t.strictSame(refusals({ knownCommit: 5 }), [], 'nothing commits without it')
+})
+
+t.test('a connection has room for all its watches again, however earlier ones have ended', async t => {
+  const error = new StrettoError('UNAVAILABLE', 'a fault')
+  const loseLeader = ({ node, time }: Harness): void => {
+    node.sinceLeaderContactMs = 60_000
+    time.run(1_000)
+    node.sinceLeaderContactMs = 0
+  }
+  type Ending = (harness: Harness, number: number) => unknown
+  const onceOpen =
+    (end: Ending): Ending =>
+    (harness, number) => {
+      harness.reads.pop()!(null)
+      end(harness, number)
+    }
+  const endings: Readonly<Record<string, Ending>> = {
+    'no read index': ({ reads }) => reads.pop()!(error),
+    'cancelled while it waits': ({ watches }, number) => watches.end(number),
+    'no leader while it waits': loseLeader,
+    cancelled: onceOpen(({ watches }, number) => watches.end(number)),
+    'no leader': onceOpen(loseLeader),
+    'ended by the machine': onceOpen(({ feeds }, number) => feeds[0]!.sink.ended(number, error)),
+    'refused by the machine': ({ feeds, reads }) => {
+      feeds[0]!.fault = error
+      reads.pop()!(null)
+      feeds[0]!.fault = null
+    }
+  }
+  for (const [ending, end] of Object.entries(endings)) {
+    const harness = new Harness()
+    // The first watch creates the feed.
+    harness.begin(1)
+    harness.watches.end(1)
+    for (let number = 2; number < 10; number++) {
+      harness.begin(number, true)
+      end(harness, number)
+    }
+    harness.refused.length = 0
+    for (const number of [11, 12, 13, 14]) harness.begin(number)
+    t.strictSame(harness.refused, [[14, 'TOO_LARGE']], ending)
+  }
 })

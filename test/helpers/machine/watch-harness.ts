@@ -186,6 +186,8 @@ export class WatchHarness {
   /** Number of started reads of earlier changes, and of scans. */
   walks = 0
   scans = 0
+  /** How many of them are not closed yet. */
+  openCursors = 0
   readonly table: {
     revision: number
     compacted: number
@@ -252,6 +254,7 @@ export class WatchHarness {
 
   #scan({ from, to, atRevision }: Scan): Source {
     this.scans++
+    this.openCursors++
     const revision = atRevision === 0 ? this.table.revision : atRevision
     const gone = revision < this.table.compacted
     const entries = this.oracle.history.range(text(from), to === null ? null : text(to), revision)
@@ -263,13 +266,14 @@ export class WatchHarness {
           done(null, { bytes: pack([revision, ...some.map(packed)]), last: entries.length === 0 })
         })
       },
-      close: () => {}
+      close: () => void this.openCursors--
     }
   }
 
   #past({ after, upTo, wants, previousBytesMax }: ChangesQuery): ChangeCursor {
     this.walks++
     if (after < this.table.compacted) throw new StrettoError('COMPACTED', 'gone')
+    this.openCursors++
     let at = after
     return {
       next: (_bytesMax, done) => {
@@ -293,7 +297,7 @@ export class WatchHarness {
           done(null, { each, upTo: end, last: end === upTo })
         })
       },
-      close: () => {}
+      close: () => void this.openCursors--
     }
   }
 }

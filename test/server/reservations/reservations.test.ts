@@ -132,6 +132,27 @@ t.test('a follower and a full table grant nothing', async t => {
   t.equal(large.answers.get('last'), false)
 })
 
+t.test('the table has all its room again, however held and waiting reservations have ended', async t => {
+  const ranges = upTo(100).map((at): [string, string] => [`w${at}`, `w${at}/`])
+  const names = upTo(12).map(String)
+  const endings: Readonly<Record<string, (leader: Leader, name: string) => unknown>> = {
+    released: (leader, name) => leader.send(name, packRelease(new Map())),
+    disconnected: (leader, name) => leader.reservations.closed(leader.owner(name)),
+    expired: ({ time }) => time.run(holdMsMax)
+  }
+  for (const [ending, end] of Object.entries(endings)) {
+    const leader = new Leader()
+    const refused = upTo(3).map(() => {
+      leader.answers.clear()
+      for (const name of names) leader.reserve(name, ranges)
+      const count = names.filter(name => leader.answers.get(name) === null).length
+      for (const name of names.toReversed()) end(leader, name)
+      return count
+    })
+    t.strictSame(refused, [3, 3, 3], ending)
+  }
+})
+
 t.test('a malformed request is refused, and another request is left to others', async t => {
   const leader = new Leader()
   const { value } = fc.letrec(tie => ({

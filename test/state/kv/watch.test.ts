@@ -59,10 +59,20 @@ const step = fc.oneof(
   { arbitrary: fc.record({ do: fc.constant('pass' as const), ms: fc.constantFrom(0, 0, 1, 300, 5000) }), weight: 6 }
 )
 
+/** Throws unless all cursors are closed, and all slots for them are free. It takes these slots. */
+function checkReleased({ hub, openCursors }: WatchHarness, slots: number): void {
+  if (openCursors !== 0) throw new Error(`${openCursors} cursors are open`)
+  for (const limit of [hub.initialStateLimit, hub.catchUpLimit]) {
+    let free = 0
+    for (let task = 0; task <= slots; task++) limit.run(() => free++)
+    if (free !== slots) throw new Error(`${free} of ${slots} slots are free`)
+  }
+}
+
 t.test('every watch gets all matching changes in order and once, after any steps', t => {
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 120 }), steps => {
-      const harness = new WatchHarness({ bufferBytesMax: 3000, initialStatesMax: 2, catchUpsMax: 1 })
+    fc.property(fc.array(step, { maxLength: 120, size: 'max' }), fc.integer({ min: 1, max: 2 }), (steps, slots) => {
+      const harness = new WatchHarness({ bufferBytesMax: 3000, initialStatesMax: slots, catchUpsMax: slots })
       const links: HarnessLink[] = [harness.link(), harness.link(), harness.link()]
       const watches: { readonly link: HarnessLink; readonly heard: ObservedWatch }[] = []
       for (const each of steps) {
@@ -110,9 +120,35 @@ t.test('every watch gets all matching changes in order and once, after any steps
       if (harness.hub.count !== open) throw new Error(`${harness.hub.count} watches are open, not ${open}`)
       if (open === 0 && harness.table.listener !== null)
         throw new Error('the table tells of changes that nobody watches')
+      checkReleased(harness, slots)
     }),
     { numRuns: runs }
   )
+  t.end()
+})
+
+t.test('the slots for scans are free again, however watches end that hold one or wait for one', t => {
+  const endings: Readonly<Record<string, (link: HarnessLink, watch: ObservedWatch, harness: WatchHarness) => unknown>> =
+    {
+      cancelled: (link, watch) => link.end(watch),
+      disconnected: link => link.feed.close(),
+      'a full connection': link => (link.open = false),
+      'no credit': () => {},
+      compacted: (_link, _watch, harness) => (harness.table.compacted = harness.put('a', 'later'))
+    }
+  for (const [ending, end] of Object.entries(endings)) {
+    for (const start of [{ initial: true }, { after: 1 }]) {
+      const harness = new WatchHarness({ initialStatesMax: 2, catchUpsMax: 2 })
+      for (const key of [...keys, ...keys]) harness.put(key, 'x'.repeat(100))
+      const links = Array.from({ length: 6 }, () => harness.link())
+      const watches = links.map(link => link.watch({ ...all, ...start, credit: 100 }))
+      harness.time.until(() => harness.openCursors === 2)
+      // Those that wait end first.
+      for (const link of links.toReversed()) end(link, watches.pop()!, harness)
+      harness.run(2 * watchLimits.stallMs)
+      t.doesNotThrow(() => checkReleased(harness, 2), ending)
+    }
+  }
   t.end()
 })
 
