@@ -10,7 +10,7 @@ t.test('a heap returns the first of its items, also after some were removed', as
     fc.record({ op: fc.constant('keep' as const), below: fc.nat(20) })
   )
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 100 }), steps => {
+    fc.property(fc.array(step, { maxLength: 100, size: 'max' }), steps => {
       const heap = new Heap<number>((a, b) => a < b)
       let model: number[] = []
       for (const step of steps) {

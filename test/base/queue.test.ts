@@ -10,7 +10,7 @@ t.test('a queue returns its items in their order', async () => {
     fc.constant('pop' as const)
   )
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 200 }), fc.nat(3_000), (steps, first) => {
+    fc.property(fc.array(step, { maxLength: 200, size: 'max' }), fc.nat(3_000), (steps, first) => {
       const queue = new Queue<number>()
       const model: number[] = []
       let next = 0

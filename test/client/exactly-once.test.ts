@@ -291,21 +291,25 @@ void t.test(
   async t => {
     let total = 0
     await fc.assert(
-      fc.asyncProperty(fc.nat(), fc.array(stepArbitrary, { minLength: 5, maxLength: 60 }), async (seed, steps) => {
-        const run = new Run(seed)
-        for (const step of steps) {
-          run.do(step)
-          await microtasks()
+      fc.asyncProperty(
+        fc.nat(),
+        fc.array(stepArbitrary, { minLength: 5, maxLength: 60, size: 'max' }),
+        async (seed, steps) => {
+          const run = new Run(seed)
+          for (const step of steps) {
+            run.do(step)
+            await microtasks()
+          }
+          await run.finish()
+          run.judge()
+          await run.resolveAll()
+          run.rig.time.run(3000)
+          run.judge()
+          total += run.written.length
+          await run.rig.settled(run.db.close())
+          if (run.problems.length > 0) throw new Error(run.problems.join('; '))
         }
-        await run.finish()
-        run.judge()
-        await run.resolveAll()
-        run.rig.time.run(3000)
-        run.judge()
-        total += run.written.length
-        await run.rig.settled(run.db.close())
-        if (run.problems.length > 0) throw new Error(run.problems.join('; '))
-      }),
+      ),
       { numRuns: runs }
     )
     t.ok(total > runs, `${total} writes were judged`)

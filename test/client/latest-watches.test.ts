@@ -86,7 +86,7 @@ t.test('whenever the program reads, it ends with the state of the store', async 
     value: fc.option(fc.constantFrom('1', '2')),
     reads: fc.boolean()
   })
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 30 }), async steps => {
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 30, size: 'max' }), async steps => {
     const client = new WatchClient()
     const watch = client.watch({ prefix: '', latest: true })
     client.receive(writeProgress({ revision: 1, numbers: [1] }))

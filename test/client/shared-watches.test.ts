@@ -250,7 +250,7 @@ t.test('each of many equal watches gets every change once and in order, after an
     { arbitrary: fc.record({ do: fc.constantFrom('pause', 'resume', 'return'), which: fc.nat() }), weight: 6 },
     { arbitrary: fc.record({ do: fc.constantFrom('break', 'settle', 'compact') }), weight: 3 }
   )
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 60 }), async steps => {
+  const property = fc.asyncProperty(fc.array(step, { maxLength: 60, size: 'max' }), async steps => {
     const wire = new Wire()
     const readers: Reader[] = []
     const value = 'v'.repeat(20_000)

@@ -25,7 +25,7 @@ void t.test('short and long deadlines expire in time unless they are cancelled',
     removeAfterMs: fc.option(fc.nat({ max: 500 }))
   })
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 40 }), steps => {
+    fc.property(fc.array(step, { maxLength: 40, size: 'max' }), steps => {
       const time = new VirtualTime()
       const wheel = new TimerWheel(time.env('wheel'))
       const problems: string[] = []

@@ -346,7 +346,7 @@ const stepArb: fc.Arbitrary<Step> = fc.record({
 for (const count of [3, 5]) {
   t.test(`${count} nodes that are started, stopped and wiped in any order form one cluster`, async t => {
     fc.assert(
-      fc.property(fc.nat({ max: 1_000_000 }), fc.array(stepArb, { maxLength: 25 }), (seed, steps) => {
+      fc.property(fc.nat({ max: 1_000_000 }), fc.array(stepArb, { maxLength: 25, size: 'max' }), (seed, steps) => {
         const rig = memoryRig(seed)
         return play(rig, founders(rig, count), steps)
       }),

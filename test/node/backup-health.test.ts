@@ -20,7 +20,7 @@ function reportsOf(
 }
 
 void t.test('an outage that hits all members impairs none, however their probes and reports are timed', async t => {
-  const probes = fc.array(fc.tuple(fc.nat(20_000), fc.nat(6_000)), { maxLength: 30 })
+  const probes = fc.array(fc.tuple(fc.nat(20_000), fc.nat(6_000)), { maxLength: 30, size: 'max' })
   // A member whose probes lie on both sides of the outage has seen nothing of it.
   const outageMs = fc.integer({ min: 5_001, max: 100_000 })
   const property = fc.property(probes, probes, fc.nat(60_000), outageMs, (one, other, from, ms) => {

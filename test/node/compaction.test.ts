@@ -204,7 +204,7 @@ t.test('compaction never removes unflushed or needed entries, and keeps the limi
     lag: fc.nat(60)
   })
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 30 }), steps => {
+    fc.property(fc.array(step, { maxLength: 30, size: 'max' }), steps => {
       const harness = new Harness()
       const { log } = harness
       let flushed = 0

@@ -23,7 +23,7 @@ const acts = ['take', 'propose', 'apply', 'lose', 'forward', 'relay', 'break', '
 
 t.test('after all requests have ended, no bytes are counted', t => {
   const step = fc.record({ act: fc.constantFrom('take', ...acts), bytes: fc.integer({ min: 1, max: 3_000 }) })
-  const property = fc.property(fc.array(step, { maxLength: 60 }), steps => {
+  const property = fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
     const [raft, log, transport, clusterTime] = [new FakeRaft(), new FakeLog(), new FakeTransport(), new ClusterTime()]
     const limits = { ...quickLimits, heldBytesMax: 12_000, uncommittedBytesMax: 9_000 }
     const machine = new HandMachine().replicated

@@ -108,7 +108,7 @@ t.test('each read ends once: answered, timed out, or refused', async t => {
     fc.record({ kind: fc.constant('expire' as const), now: fc.nat(30) })
   )
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), steps => {
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
       const reads = new PendingReads()
       const all: Asked[] = []
       const open = (): number => all.filter(({ ends }) => ends.length === 0).length

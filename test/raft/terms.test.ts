@@ -43,7 +43,7 @@ const operation = fc.oneof(
 
 t.test('the index gives the same terms as a log that keeps them for every entry', async t => {
   fc.assert(
-    fc.property(fc.array(operation, { maxLength: 40 }), operations => {
+    fc.property(fc.array(operation, { maxLength: 40, size: 'max' }), operations => {
       const trail = new TermTrail(logOrigin, [], 0)
       const naive = new NaiveLog()
       for (const step of operations) {

@@ -30,30 +30,34 @@ t.test('the error bounds hold for any weights and any decay', async () => {
     { weight: 1, arbitrary: fc.constant('halve' as const) }
   )
   fc.assert(
-    fc.property(fc.integer({ min: 1, max: 12 }), fc.array(step, { maxLength: 300 }), (remaining, steps) => {
-      const counted = new HeavyHitters(remaining)
-      const exact = new Map<string, number>()
-      for (const each of steps) {
-        if (each === 'halve') {
-          counted.scale(0.5)
-          for (const [key, count] of exact) exact.set(key, count / 2)
-        } else {
-          counted.add(each.name, each.weight)
-          exact.set(each.name, (exact.get(each.name) ?? 0) + each.weight)
+    fc.property(
+      fc.integer({ min: 1, max: 12 }),
+      fc.array(step, { maxLength: 300, size: 'max' }),
+      (remaining, steps) => {
+        const counted = new HeavyHitters(remaining)
+        const exact = new Map<string, number>()
+        for (const each of steps) {
+          if (each === 'halve') {
+            counted.scale(0.5)
+            for (const [key, count] of exact) exact.set(key, count / 2)
+          } else {
+            counted.add(each.name, each.weight)
+            exact.set(each.name, (exact.get(each.name) ?? 0) + each.weight)
+          }
         }
+        const total = [...exact.values()].reduce((sum, count) => sum + count, 0)
+        const top = counted.top(Number.POSITIVE_INFINITY)
+        const bounded = top.every(({ name: key, count, error }) => {
+          const truth = exact.get(key)!
+          return count >= truth - 1e-9 && count - error <= truth + 1e-9 && error <= total / remaining + 1e-9
+        })
+        const held = [...exact].every(
+          ([key, count]) => count <= total / remaining + 1e-9 || counted.get(key) !== undefined
+        )
+        const ordered = top.every(({ count }, at) => at === 0 || count <= top[at - 1]!.count)
+        return bounded && held && ordered && top.length <= Math.max(1, 2 * remaining - 1)
       }
-      const total = [...exact.values()].reduce((sum, count) => sum + count, 0)
-      const top = counted.top(Number.POSITIVE_INFINITY)
-      const bounded = top.every(({ name: key, count, error }) => {
-        const truth = exact.get(key)!
-        return count >= truth - 1e-9 && count - error <= truth + 1e-9 && error <= total / remaining + 1e-9
-      })
-      const held = [...exact].every(
-        ([key, count]) => count <= total / remaining + 1e-9 || counted.get(key) !== undefined
-      )
-      const ordered = top.every(({ count }, at) => at === 0 || count <= top[at - 1]!.count)
-      return bounded && held && ordered && top.length <= Math.max(1, 2 * remaining - 1)
-    }),
+    ),
     { numRuns: runs }
   )
 })

@@ -106,7 +106,7 @@ t.test('after any requests, answers and closed connections, none is held for eve
     fc.record({ kind: fc.constant('close' as const), connection: fc.nat(3) })
   )
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), steps => {
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
       const server = new Server(4)
       const closed = new Set<number>()
       for (const step of steps) {

@@ -131,7 +131,7 @@ t.test('the answers are those of the model, regardless of batches and crashes', 
   let drops = 0
   let expiries = 0
   fc.assert(
-    fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 25 }), steps => {
+    fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 25, size: 'max' }), steps => {
       const model = new SessionModel(limits)
       const log = new MachineLog()
       const slow = new Replica(limits)

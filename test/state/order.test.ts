@@ -79,31 +79,35 @@ const record = fc.record({
 t.test(
   'commands are executed in the order of their serials with the same answers, regardless of arrival, batches and restarts',
   async t => {
-    const property = fc.property(fc.array(record, { minLength: 1, maxLength: 30 }), fc.nat(5), (records, size) => {
-      const log = new MachineLog()
-      const alone = new Replica()
-      const batched = new Replica()
-      const answers: RecordResult[] = []
-      const blocks = records.map(({ kind, serial, floor, commands }, at) => {
-        const lower = Math.min(floor, serial - 1)
-        if (kind === 'resolve') return log.cut(at, resolveProposal(session, [serial], lower))
-        return log.cut(at, ordered({ serial, floor: lower, commands }))
-      })
-      for (const [at, block] of blocks.entries()) {
-        answers.push(...alone.apply(block))
-        if (records[at]!.flush) alone.flush()
-        if (!records[at]!.restart) continue
-        alone.restart()
-        alone.apply(...blocks.slice(0, at + 1))
+    const property = fc.property(
+      fc.array(record, { minLength: 1, maxLength: 30, size: 'max' }),
+      fc.nat(5),
+      (records, size) => {
+        const log = new MachineLog()
+        const alone = new Replica()
+        const batched = new Replica()
+        const answers: RecordResult[] = []
+        const blocks = records.map(({ kind, serial, floor, commands }, at) => {
+          const lower = Math.min(floor, serial - 1)
+          if (kind === 'resolve') return log.cut(at, resolveProposal(session, [serial], lower))
+          return log.cut(at, ordered({ serial, floor: lower, commands }))
+        })
+        for (const [at, block] of blocks.entries()) {
+          answers.push(...alone.apply(block))
+          if (records[at]!.flush) alone.flush()
+          if (!records[at]!.restart) continue
+          alone.restart()
+          alone.apply(...blocks.slice(0, at + 1))
+        }
+        const together: RecordResult[] = []
+        for (let at = 0; at < blocks.length; at += size + 1) {
+          together.push(...batched.apply(...blocks.slice(at, at + size + 1)))
+        }
+        const serials = serialsOf(alone)
+        const rising = serials.every((serial, at) => at === 0 || serial > serials[at - 1]!)
+        return rising && serials.join() === serialsOf(batched).join() && same(answers, together)
       }
-      const together: RecordResult[] = []
-      for (let at = 0; at < blocks.length; at += size + 1) {
-        together.push(...batched.apply(...blocks.slice(at, at + size + 1)))
-      }
-      const serials = serialsOf(alone)
-      const rising = serials.every((serial, at) => at === 0 || serial > serials[at - 1]!)
-      return rising && serials.join() === serialsOf(batched).join() && same(answers, together)
-    })
+    )
     fc.assert(property, { numRuns: runs })
     t.pass(`${runs} logs`)
   }

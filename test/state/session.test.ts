@@ -69,7 +69,7 @@ class Pair {
 }
 
 t.test('ranges of serials behave like single serials', async t => {
-  const property = fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 30 }), steps => {
+  const property = fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 30, size: 'max' }), steps => {
     const pair = new Pair()
     for (const step of steps) {
       if (step.kind === 'floor') pair.raiseFloor(step.floor)

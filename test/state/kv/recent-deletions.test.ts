@@ -8,7 +8,7 @@ const key = fc.nat(9).map(String)
 
 t.test('a reader gets each key that has lost its life of that revision once, in order', async t => {
   const range = fc.record({ from: key, to: fc.option(key), reverse: fc.boolean() })
-  const changes = fc.array(fc.uniqueArray(key), { maxLength: 30 })
+  const changes = fc.array(fc.uniqueArray(key), { maxLength: 30, size: 'max' })
   const { failed, counterexample } = fc.check(
     fc.property(changes, range, fc.integer({ min: 1, max: 5 }), (revisions, range, deletionsPerRun) => {
       const list = new RecentDeletions({ ...stateLimits, deletionsPerRun }, 2_000)

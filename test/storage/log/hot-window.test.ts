@@ -62,7 +62,7 @@ t.test('a dropped block is garbage collected', async t => {
 
 t.test('the block index behaves like an array', async t => {
   const action = fc.tuple(fc.constantFrom('push', 'push', 'push', 'cut', 'drop'), fc.nat(400))
-  const property = fc.property(fc.array(action, { maxLength: 120 }), actions => {
+  const property = fc.property(fc.array(action, { maxLength: 120, size: 'max' }), actions => {
     const index = new LogBlockIndex(base)
     const recent = new RecentBlocks()
     let model: Block[] = []

@@ -57,7 +57,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 
 void t.test('the table equals the model, and can be restored from the rows of its flushes', async () => {
   fc.assert(
-    fc.property(fc.array(step, { maxLength: 60 }), steps => {
+    fc.property(fc.array(step, { maxLength: 60, size: 'max' }), steps => {
       const table = new LeaseTable()
       const model = new Model()
       const disk = new Map<LeaseId, LeaseRow>()
