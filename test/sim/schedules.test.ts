@@ -7,7 +7,7 @@ import { type ShrunkRun, shrinkCase } from '../../lib/sim/shrink/shrink.ts'
 import { anySchedule } from '../helpers/sim/arbitrary-sim-case.ts'
 import { reportCases } from '../tools/runner/property-cases.ts'
 
-const runs = Number(process.env['FC_RUNS'] ?? 12)
+const runs = Number(process.env['FC_RUNS'] ?? 24)
 /** Repeats the cases of an earlier failure, or only the one that failed. */
 const repeat = {
   ...(process.env['FC_SEED'] !== undefined && { seed: Number(process.env['FC_SEED']) }),

@@ -4,7 +4,7 @@ import { day } from '../../helpers/daily.ts'
 import { reportCases } from '../../tools/runner/property-cases.ts'
 import { checkContentionProperty } from './contention-property.ts'
 
-const cases = Number(process.env['FC_RUNS'] ?? 12)
+const cases = Number(process.env['FC_RUNS'] ?? 24)
 
 t.test('competing transactions are strictly serializable and all commit, also during partitions', async t => {
   const pipelinedRuns = await checkContentionProperty(day, cases)

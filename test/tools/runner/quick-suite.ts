@@ -5,40 +5,42 @@ import { rotation } from './suites.ts'
 /** Seconds of CPU time. About two in five files need no more. */
 const cheapSecondsMax = 0.5
 
-/** The files that are worth their time, by directory. Most of them compare random cases with a model. */
+/**
+ * The files that are worth their time, by directory. Most of them compare random cases with a model. Consensus,
+ * network, log and whole nodes come first, because everything else relies on them.
+ */
 export const strongFiles: readonly string[] = Object.entries({
-  'adapters/differential': 'keyv unstorage verrou',
-  backup: 'newer-version prepared-location uploader',
-  client: 'interleavings lock-holders resolve seen-state transact-unawaited',
-  'client/contention': 'property',
-  collection: 'builds declarations live queries scans transactions',
+  backup: 'prepared-location uploader',
+  client: 'interleavings lock-holders released-resources resolve seen-state transact-unawaited',
+  'client/contention': 'failed-commits property',
+  collection: 'declarations live transactions',
   embedded: 'embed',
   'embedded/thread': 'port-fetch',
   etcd: 'etcd-api',
   export: 'round-trip',
-  network: 'ws-net',
+  network: 'peers ws-net',
   'network/tls': 'client',
-  node: 'interleavings proposals',
+  node: 'interleavings proposals replicator',
   offline: 'backup',
   options: 'options',
   protocol: 'client',
   'protocol/kv': 'commands',
-  queue: 'groups job-run outcomes redeclarations replace schedules start-order',
-  raft: 'cluster leases',
+  queue: 'job-run',
+  raft: 'cluster core leases members paper reads',
   'raft/scripts': 'snapshot',
-  server: 'early-query',
+  server: 'early-query released-resources',
   'server/auth': 'logins',
   sim: 'schedules',
   state: 'session',
   'state/application': 'table-machine',
   'state/kv': 'commands power-cut quotas transaction',
   'state/kv/auth': 'refusals',
-  'state/kv/indexes': 'life model readers',
+  'state/kv/indexes': 'life readers',
   'state/kv/leases': 'lease-machine',
   'storage/log': 'corruption durability level-log',
   'storage/lsm': 'compaction purge',
   'system/guarantees': 'guarantees interfaces',
-  undo: 'chains jobs numbers undo-writes'
+  undo: 'undo-writes'
 }).flatMap(([directory, names]) => names.split(' ').map(name => `test/${directory}/${name}.test.ts`))
 
 /** Whether `npm test` runs this file. A new file counts as cheap until its duration is recorded. */
