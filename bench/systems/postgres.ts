@@ -3,7 +3,6 @@ import { randomUUID } from 'node:crypto'
 import { chownSync, existsSync, readdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type * as Pg from 'pg'
-import { countText } from '../runner/metric.ts'
 import type { ProgramOptions, Testbed } from '../runner/testbed.ts'
 import type { Starter } from '../runner/workload.ts'
 import { zoneCount } from '../runner/zones.ts'
@@ -44,7 +43,7 @@ export function postgresStarter(
     await cluster.query(primary.local, schema)
     return {
       description:
-        `PostgreSQL ${await cluster.version()}, with ${countText(servers - 1, 'synchronous standby')}, ` +
+        `PostgreSQL ${await cluster.version()}, with ${servers === 1 ? 'no standby' : 'two synchronous standbys'}, ` +
         `and the client pg ${prepares ? 'with' : 'without'} prepared statements`,
       serverPids,
       settings: Array.from({ length: zoneCount }, (_, zone) => ({

@@ -75,7 +75,7 @@ function sampleOf(printed: v.InferOutput<typeof Printed>, { operation, watchers 
     p99Ms,
     p999Ms,
     maxMs: printed.max_ms,
-    inFlightMax: printed.in_flight_max ?? Number.NaN,
+    inFlightMax: printed.in_flight_max || Number.NaN,
     serverCpuUsPerOp: (1e6 * (printed.cpu_user_s + printed.cpu_sys_s)) / ops,
     clientCpuUsPerOp: (1e6 * clientSeconds) / ops,
     clientCores: clientSeconds / secs,

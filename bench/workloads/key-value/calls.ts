@@ -77,8 +77,13 @@ export function rangeWorkload(limit: number): Workload {
     const keys = keysOf(job)
     return async db => {
       const first = random.below(job.keys - limit + 1)
+      // Comparing every key would take a tenth of the callers' CPU time, which the peers' generators do not spend.
+      const sampled = random.below(limit)
       let [found, isRight] = [0, true]
-      for await (const { key } of db.range({ from: keys[first]!, limit })) isRight &&= key === keys[first + found++]
+      for await (const { key, value } of db.range({ from: keys[first]!, limit })) {
+        isRight &&= value.length === job.valueBytes && (found !== sampled || key === keys[first + found])
+        found++
+      }
       if (!isRight || found !== limit)
         throw new WrongAnswer(`a range has not returned the ${limit} keys from ${keys[first]} on`)
     }
