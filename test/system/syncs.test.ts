@@ -199,6 +199,9 @@ t.test('a restore of the continuous backup into an existing directory', { skip }
   mkdirSync(dataDirOf('m2'), { recursive: true })
   const files = await traceCommand(t, 'snapshot', 'restore', backupUrl, '--data-dir', dataDirOf('m2'))
   t.match(files.steps('rename').at(-1), / m2\/data\/memory$/, 'the metadata completes the directory')
+  const steps = files.steps('sync', 'write', 'rename')
+  const firstMove = steps.findIndex(step => /^rename \S+ m2\/data\/[^/]+$/.test(step))
+  t.match(steps[firstMove - 1], /^sync m2\/data\/making-\d+$/, 'the complete directory is synced before it is moved')
 })
 
 t.test('a repair syncs the new log and the place for the old one before it exchanges them', { skip }, async t => {
@@ -226,6 +229,7 @@ t.test(
     const program = fileURLToPath(new URL('../helpers/strace/write-files.ts', import.meta.url))
     const files = await traceProgram(t, ['--import', 'tsx', program, state, root])
     const steps = files.steps('sync', 'remove')
+    t.ok(steps.includes('sync m2/data/state-1/CONVERTED'), 'the mark of the conversion is synced')
     for (const name of ['MANIFEST', 'CURRENT']) {
       const next = steps[steps.indexOf(`remove m2/data/state-1/${name}`) + 1]
       t.equal(next, 'sync m2/data/state-1', `${name} is durably removed before the files that it names`)
